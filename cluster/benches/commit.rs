@@ -3,7 +3,12 @@
 //!
 //! `cargo bench -p cluster --bench commit -- DIRECTORY [CALLS_PER_S …] [three]`. With `three`, two further voters run
 //! in the same process, linked in memory; their cost is included.
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::panic, missing_docs)]
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::panic,
+    missing_docs
+)]
 
 #[path = "../../crates/node/src/world/disk.rs"]
 #[allow(dead_code)]
@@ -31,7 +36,9 @@ impl Clock for Real {
     }
 
     fn wall(&self) -> machine::WallTime {
-        let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
+        let since = std::time::SystemTime::now()
+            .duration_since(std::time::UNIX_EPOCH)
+            .unwrap();
         machine::WallTime(since.as_millis() as i64)
     }
 }
@@ -79,8 +86,15 @@ impl Applied for Sink {
         let mut seen = self.0.lock().unwrap();
         seen.batches += 1;
         for command in &batch.commands {
-            if let Command::Call { call, command: CallCommand::Admit(_), .. } = command {
-                let Some(asked) = seen.asked.remove(call) else { continue };
+            if let Command::Call {
+                call,
+                command: CallCommand::Admit(_),
+                ..
+            } = command
+            {
+                let Some(asked) = seen.asked.remove(call) else {
+                    continue;
+                };
                 seen.waits_us.push(asked.elapsed().as_micros() as u64);
                 seen.answered.push(*call);
             }
@@ -93,9 +107,13 @@ fn processor_ns() -> BTreeMap<String, u64> {
     let mut threads = BTreeMap::new();
     for task in std::fs::read_dir("/proc/self/task").unwrap() {
         let path = task.unwrap().path();
-        let name = std::fs::read_to_string(path.join("comm")).unwrap().trim().to_owned();
+        let name = std::fs::read_to_string(path.join("comm"))
+            .unwrap()
+            .trim()
+            .to_owned();
         let stat = std::fs::read_to_string(path.join("schedstat")).unwrap();
-        *threads.entry(name).or_default() += stat.split(' ').next().unwrap().parse::<u64>().unwrap();
+        *threads.entry(name).or_default() +=
+            stat.split(' ').next().unwrap().parse::<u64>().unwrap();
     }
     threads
 }
@@ -116,7 +134,11 @@ impl Frames for Wired {
     fn send(&self, to: u64, purpose: Purpose, bytes: Vec<u8>) -> bool {
         let mut ends = self.1.0.lock().unwrap();
         let end = ends.entry(to).or_default();
-        end.arrived.push(LinkEvent::Frame { from: self.0, purpose, bytes });
+        end.arrived.push(LinkEvent::Frame {
+            from: self.0,
+            purpose,
+            bytes,
+        });
         if let Some(waker) = end.waker.take() {
             waker.wake();
         }
@@ -141,21 +163,30 @@ impl Frames for Wired {
     }
 }
 
-async fn open(directory: PathBuf, wires: Option<Wires>, node: u64, seen: Arc<Mutex<Seen>>) -> Cluster {
+async fn open(
+    directory: PathBuf,
+    wires: Option<Wires>,
+    node: u64,
+    seen: Arc<Mutex<Seen>>,
+) -> Cluster {
     let clock = Arc::new(Real(Instant::now()));
     let seams = Seams {
         clock: clock.clone(),
         entropy: Arc::new(Fixed),
         spawn: Arc::new(Tokio(clock)),
         disk: Arc::new(disk::FileDisk::open(&directory).unwrap()),
-        frames: wires.clone().map(|wires| Arc::new(Wired(node, wires)) as Arc<dyn Frames>),
+        frames: wires
+            .clone()
+            .map(|wires| Arc::new(Wired(node, wires)) as Arc<dyn Frames>),
     };
     let mut config = Config::alone(record::NodeId(node), support::name(&format!("n{node}")));
     if wires.is_some() {
         let at = std::net::SocketAddr::from(([127, 0, 0, 1], 7000));
         config.peers = (1..=3).map(|node| Peer { node, at }).collect();
     }
-    Cluster::open(config, seams, Box::new(Sink(seen)), Arc::new(())).await.unwrap()
+    Cluster::open(config, seams, Box::new(Sink(seen)), Arc::new(()))
+        .await
+        .unwrap()
 }
 
 /// Until the next arrival: Poisson, as the wire would bring them.
@@ -167,18 +198,35 @@ fn gap(rng: &mut machine::Rng, rate: u64) -> Duration {
 async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
     let seen = Arc::new(Mutex::new(Seen::default()));
     let wires = three.then(Wires::default);
-    let opening = |node: u64, seen| open(directory.join(node.to_string()), wires.clone(), node, seen);
-    let others: Vec<_> =
-        (2..=3).filter(|_| three).map(|node| tokio::spawn(opening(node, Arc::default()))).collect();
+    let opening =
+        |node: u64, seen| open(directory.join(node.to_string()), wires.clone(), node, seen);
+    let others: Vec<_> = (2..=3)
+        .filter(|_| three)
+        .map(|node| tokio::spawn(opening(node, Arc::default())))
+        .collect();
     let cluster = opening(1, seen.clone()).await;
     let others = futures::future::join_all(others).await;
-    let role = if cluster.status().leads { "leads" } else { "follows" };
+    let role = if cluster.status().leads {
+        "leads"
+    } else {
+        "follows"
+    };
     println!("{} nodes; the one that proposes {role}", others.len() + 1);
-    cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+    cluster
+        .put(vec![trunk("t", |_| ()), gateway("g", None)])
+        .await
+        .unwrap()
+        .unwrap();
     let held = cluster.booted().homes[0].clone();
     let propose = |id: CallId, command: CallCommand| {
-        let urgency = if command.is_urgent() { Urgency::Urgent } else { Urgency::Lazy };
-        cluster.proposer().propose(held.home, held.epoch, id, command, urgency);
+        let urgency = if command.is_urgent() {
+            Urgency::Urgent
+        } else {
+            Urgency::Lazy
+        };
+        cluster
+            .proposer()
+            .propose(held.home, held.epoch, id, command, urgency);
     };
     let invite: bytes::Bytes = vec![b'i'; 1000].into();
     let (before, syncs, began) = (processor_ns(), cluster.status().syncs, Instant::now());
@@ -198,7 +246,11 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
         }
         let answered: Vec<_> = seen.lock().unwrap().answered.drain(..).collect();
         for id in answered {
-            live.push_back((Instant::now() + Duration::from_millis(20 + id.0 % 10), id, false));
+            live.push_back((
+                Instant::now() + Duration::from_millis(20 + id.0 % 10),
+                id,
+                false,
+            ));
         }
         while live.front().is_some_and(|(at, _, _)| *at <= Instant::now()) {
             let (_, id, up) = live.pop_front().unwrap();
@@ -215,10 +267,13 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
     let (after, status) = (processor_ns(), cluster.status());
     let mut seen = std::mem::take(&mut *seen.lock().unwrap());
     seen.waits_us.sort_unstable();
-    let at =
-        |permille: usize| seen.waits_us[(seen.waits_us.len() * permille / 1000).min(seen.waits_us.len() - 1)];
-    let used: BTreeMap<_, _> =
-        after.iter().map(|(name, ns)| (name, ns - before.get(name).copied().unwrap_or(0))).collect();
+    let at = |permille: usize| {
+        seen.waits_us[(seen.waits_us.len() * permille / 1000).min(seen.waits_us.len() - 1)]
+    };
+    let used: BTreeMap<_, _> = after
+        .iter()
+        .map(|(name, ns)| (name, ns - before.get(name).copied().unwrap_or(0)))
+        .collect();
     let all: u64 = used.values().sum();
     let writes = status.syncs.count - syncs.count;
     println!(
@@ -240,14 +295,28 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
 }
 
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with("--")).collect();
+    let words: Vec<String> = std::env::args()
+        .skip(1)
+        .filter(|word| !word.starts_with("--"))
+        .collect();
     let (three, words): (Vec<String>, _) = words.into_iter().partition(|word| word == "three");
     let root = PathBuf::from(words.first().map_or("target/commit-bench", String::as_str));
-    let rates: Vec<u64> = words.iter().skip(1).map(|word| word.parse().unwrap()).collect();
-    for rate in if rates.is_empty() { vec![500, 2000] } else { rates } {
+    let rates: Vec<u64> = words
+        .iter()
+        .skip(1)
+        .map(|word| word.parse().unwrap())
+        .collect();
+    for rate in if rates.is_empty() {
+        vec![500, 2000]
+    } else {
+        rates
+    } {
         let directory = root.join(format!("{rate}"));
         let _ = std::fs::remove_dir_all(&directory);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(run(&directory, rate, 4, !three.is_empty()));
         let _ = std::fs::remove_dir_all(&directory);
     }

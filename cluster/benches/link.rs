@@ -2,7 +2,12 @@
 //! the CPU time of both sides together, and the round-trip time.
 //!
 //! `cargo bench -p cluster --bench link`
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::panic, missing_docs)]
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::panic,
+    missing_docs
+)]
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -16,7 +21,13 @@ use rustix::time::{ClockId, clock_gettime};
 fn start(node: u64) -> Arc<Quic> {
     let identity = Identity::Key(ClusterKey::parse(b"for a bench").unwrap().into());
     let listen = "127.0.0.1:0".parse().unwrap();
-    let config = LinkConfig { node, listen, identity, detect: Duration::from_millis(500), waits: false };
+    let config = LinkConfig {
+        node,
+        listen,
+        identity,
+        detect: Duration::from_millis(500),
+        waits: false,
+    };
     Quic::start(config, Rng::from_u64(node)).unwrap()
 }
 
@@ -37,7 +48,12 @@ async fn run(one: &Quic, two: Arc<Quic>, window: usize, total: usize, len: usize
         loop {
             events(&two, &mut seen).await;
             for event in seen.drain(..) {
-                if let LinkEvent::Frame { from, purpose, bytes } = event {
+                if let LinkEvent::Frame {
+                    from,
+                    purpose,
+                    bytes,
+                } = event
+                {
                     assert!(two.send(from, purpose, bytes));
                 }
             }
@@ -51,7 +67,10 @@ async fn run(one: &Quic, two: Arc<Quic>, window: usize, total: usize, len: usize
             sent += 1;
         }
         events(one, &mut seen).await;
-        back += seen.iter().filter(|event| matches!(event, LinkEvent::Frame { .. })).count();
+        back += seen
+            .iter()
+            .filter(|event| matches!(event, LinkEvent::Frame { .. }))
+            .count();
     }
     let (took, cpu) = (began.elapsed(), cpu() - cpu_before);
     let each = |all: Duration| all.as_secs_f64() * 1e6 / total as f64;
@@ -64,10 +83,22 @@ async fn run(one: &Quic, two: Arc<Quic>, window: usize, total: usize, len: usize
 }
 
 fn main() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let (one, two) = (start(1), start(2));
-        let peers = [Peer { node: 1, at: one.local().unwrap() }, Peer { node: 2, at: two.local().unwrap() }];
+        let peers = [
+            Peer {
+                node: 1,
+                at: one.local().unwrap(),
+            },
+            Peer {
+                node: 2,
+                at: two.local().unwrap(),
+            },
+        ];
         one.set_peers(&peers);
         two.set_peers(&peers);
         let mut seen = Vec::new();

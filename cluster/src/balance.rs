@@ -27,7 +27,10 @@ impl Balance {
 
     /// The time of its oldest payment, if earlier ones may be forgotten.
     pub fn complete_since(&self) -> Option<WallTime> {
-        self.payments.first().filter(|_| self.payments.len() >= crate::state::PAYMENTS_MAX).map(|it| it.at)
+        self.payments
+            .first()
+            .filter(|_| self.payments.len() >= crate::state::PAYMENTS_MAX)
+            .map(|it| it.at)
     }
 
     /// Whether amounts of this currency can be added and taken.

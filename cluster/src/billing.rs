@@ -25,7 +25,10 @@ pub struct Journal {
 impl Journal {
     /// What it had at the end of a day.
     pub fn holdings_on(&self, day: i64) -> &[Holding] {
-        self.holdings.iter().rfind(|(since, _)| *since <= day).map_or(&[], |(_, all)| all)
+        self.holdings
+            .iter()
+            .rfind(|(since, _)| *since <= day)
+            .map_or(&[], |(_, all)| all)
     }
 }
 
@@ -48,21 +51,36 @@ pub struct Holding {
 
 impl Holding {
     /// The holdings of all tenants that are `wanted`. It looks at every trunk if any tariff has a fee.
-    pub fn all(resources: &Resources, wanted: impl Fn(&Name) -> bool) -> BTreeMap<Name, Vec<Holding>> {
-        let has_fees =
-            |tariff: &&std::sync::Arc<trunk::Tariff>| tariff.trunk_fee.0 > 0 || tariff.number_fee.0 > 0;
+    pub fn all(
+        resources: &Resources,
+        wanted: impl Fn(&Name) -> bool,
+    ) -> BTreeMap<Name, Vec<Holding>> {
+        let has_fees = |tariff: &&std::sync::Arc<trunk::Tariff>| {
+            tariff.trunk_fee.0 > 0 || tariff.number_fee.0 > 0
+        };
         let mut all: BTreeMap<Name, Vec<Holding>> = BTreeMap::new();
         if !resources.tariffs.values().any(|tariff| has_fees(&tariff)) {
             return all;
         }
-        let tariff_of = |trunk: &Trunk| resources.tariffs.get(trunk.tariff.as_ref()?).filter(has_fees);
+        let tariff_of = |trunk: &Trunk| {
+            resources
+                .tariffs
+                .get(trunk.tariff.as_ref()?)
+                .filter(has_fees)
+        };
         for trunk in resources.trunks.values() {
-            let Some((tenant, tariff)) = trunk.tenant.as_ref().filter(|it| wanted(it)).zip(tariff_of(trunk))
+            let Some((tenant, tariff)) = trunk
+                .tenant
+                .as_ref()
+                .filter(|it| wanted(it))
+                .zip(tariff_of(trunk))
             else {
                 continue;
             };
-            let (held, numbers) =
-                (all.entry(tenant.clone()).or_default(), resources.count_numbers_of(&trunk.name));
+            let (held, numbers) = (
+                all.entry(tenant.clone()).or_default(),
+                resources.count_numbers_of(&trunk.name),
+            );
             match held.iter_mut().find(|it| it.tariff == tariff.name) {
                 Some(it) => (it.trunks, it.numbers) = (it.trunks + 1, it.numbers + numbers as u64),
                 None => held.push(Holding {
@@ -125,12 +143,19 @@ pub struct Excess {
 impl TenantAlert {
     /// One sentence for people, without the tenant's name.
     pub fn message(&self) -> String {
-        let Some(Excess { amount, threshold, currency }) = &self.excess else {
+        let Some(Excess {
+            amount,
+            threshold,
+            currency,
+        }) = &self.excess
+        else {
             return format!("{} is over", self.kind.word());
         };
         let amount = format!("{amount} {currency}");
         match self.kind {
-            AlertKind::LowBalance => format!("low balance: {} left, below {threshold}", amount.trim_end()),
+            AlertKind::LowBalance => {
+                format!("low balance: {} left, below {threshold}", amount.trim_end())
+            }
             AlertKind::UnusualSpending => {
                 format!("unusual spending: {amount} within an hour, above {threshold}")
             }

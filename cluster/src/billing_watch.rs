@@ -34,7 +34,11 @@ impl BillingWatch {
             self.recorded = None;
             return;
         }
-        let propose = |order| cluster.proposer().tell(Command::Billing(Box::new(order)), Urgency::Soon);
+        let propose = |order| {
+            cluster
+                .proposer()
+                .tell(Command::Billing(Box::new(order)), Urgency::Soon)
+        };
         let today = now.0.div_euclid(DAY_MS);
         if self.recorded != Some((resources.version, today)) && is_date_committed(cluster, now) {
             let changed = changed_holdings(cluster, &resources, today);
@@ -44,12 +48,19 @@ impl BillingWatch {
             }
         }
         let unpriced = cluster.read(|state| state.unpriced_calls().clone());
-        let over = unpriced.values().filter(|call| call.is_over(&resources, now));
+        let over = unpriced
+            .values()
+            .filter(|call| call.is_over(&resources, now));
         let over: Vec<_> = over.take(ORDER_MAX).map(|call| (**call).clone()).collect();
         if !over.is_empty() {
             propose(BillingOrder::ClearUnpriced(now, over));
         }
-        let mut alerts = changes(cluster, AlertKind::LowBalance, low_balances(cluster, &resources), now);
+        let mut alerts = changes(
+            cluster,
+            AlertKind::LowBalance,
+            low_balances(cluster, &resources),
+            now,
+        );
         // While usage is unknown, these alerts stay as they are.
         if let Ok(unusual) = self.unusual_spending(cluster, &resources, now) {
             alerts.extend(changes(cluster, AlertKind::UnusualSpending, unusual, now));
@@ -67,20 +78,40 @@ impl BillingWatch {
         now: WallTime,
     ) -> Result<BTreeMap<Name, Excess>, UsageError> {
         let mut unusual = BTreeMap::new();
-        if resources.tenants.values().all(|tenant| tenant.spending_alert.is_none()) {
+        if resources
+            .tenants
+            .values()
+            .all(|tenant| tenant.spending_alert.is_none())
+        {
             return Ok(unusual);
         }
         let since = WallTime((now.0.div_euclid(HOUR_MS / 4) - 3) * (HOUR_MS / 4));
         for (key, amount) in dearest(cluster, since, None, None)? {
             let id = TenantId::parse(&key.0).filter(|id| resources.has_tenant(id));
-            let Some(tenant) = id.and_then(|id| resources.tenants.get(id.name())) else { continue };
+            let Some(tenant) = id.and_then(|id| resources.tenants.get(id.name())) else {
+                continue;
+            };
             if tenant.spending_alert.is_none_or(|floor| amount <= floor.0) {
                 continue;
             }
-            let usual = self.usual(cluster, now.0.div_euclid(DAY_MS))?.get(&key).copied().unwrap_or(0);
-            if let Some(threshold) = tenant.spending_threshold(Money(usual)).filter(|it| amount > it.0) {
+            let usual = self
+                .usual(cluster, now.0.div_euclid(DAY_MS))?
+                .get(&key)
+                .copied()
+                .unwrap_or(0);
+            if let Some(threshold) = tenant
+                .spending_threshold(Money(usual))
+                .filter(|it| amount > it.0)
+            {
                 let amount = Sum(i64::try_from(amount).unwrap_or(i64::MAX));
-                unusual.insert(tenant.name.clone(), Excess { amount, threshold, currency: key.1 });
+                unusual.insert(
+                    tenant.name.clone(),
+                    Excess {
+                        amount,
+                        threshold,
+                        currency: key.1,
+                    },
+                );
             }
         }
         Ok(unusual)
@@ -94,12 +125,15 @@ impl BillingWatch {
                 for day in today - USUAL_DAYS..today {
                     let hours: Period = Box::new(|at| WallTime(at.0 - at.0.rem_euclid(HOUR_MS)));
                     let until = Some(WallTime((day + 1) * DAY_MS));
-                    for (key, amount) in dearest(cluster, WallTime(day * DAY_MS), until, Some(hours))? {
+                    for (key, amount) in
+                        dearest(cluster, WallTime(day * DAY_MS), until, Some(hours))?
+                    {
                         let sum = sums.entry(key).or_default();
                         *sum = sum.saturating_add(amount);
                     }
                 }
-                sums.values_mut().for_each(|sum| *sum /= USUAL_DAYS.unsigned_abs());
+                sums.values_mut()
+                    .for_each(|sum| *sum /= USUAL_DAYS.unsigned_abs());
                 (today, sums)
             }
         };
@@ -134,14 +168,30 @@ fn dearest(
 fn low_balances(cluster: &Cluster, resources: &Resources) -> BTreeMap<Name, Excess> {
     let low = |tenant: &Tenant| {
         let (threshold, credit) = tenant.balance_alert.zip(tenant.credit)?;
-        let known =
-            cluster.read(|state| state.balance(&tenant.name).map(|it| (it.money, it.currency.clone())));
+        let known = cluster.read(|state| {
+            state
+                .balance(&tenant.name)
+                .map(|it| (it.money, it.currency.clone()))
+        });
         let (money, currency) = known.unwrap_or_default();
         let left = money.0.saturating_add_unsigned(credit.0);
         let is_low = i128::from(left) < i128::from(threshold.0);
-        is_low.then(|| (tenant.name.clone(), Excess { amount: Sum(left), threshold, currency }))
+        is_low.then(|| {
+            (
+                tenant.name.clone(),
+                Excess {
+                    amount: Sum(left),
+                    threshold,
+                    currency,
+                },
+            )
+        })
     };
-    resources.tenants.values().filter_map(|tenant| low(tenant)).collect()
+    resources
+        .tenants
+        .values()
+        .filter_map(|tenant| low(tenant))
+        .collect()
 }
 
 /// The alerts to raise and to clear, so that exactly `due` are raised.
@@ -152,22 +202,41 @@ fn changes(
     at: WallTime,
 ) -> Vec<TenantAlert> {
     let raised = cluster.read(|state| state.tenant_alerts().clone());
-    let raised: BTreeSet<&Name> =
-        raised.keys().filter(|(_, it)| *it == kind).map(|(tenant, _)| tenant).collect();
-    let over = raised.iter().filter(|tenant| !due.contains_key(**tenant)).map(|tenant| (*tenant, None));
+    let raised: BTreeSet<&Name> = raised
+        .keys()
+        .filter(|(_, it)| *it == kind)
+        .map(|(tenant, _)| tenant)
+        .collect();
+    let over = raised
+        .iter()
+        .filter(|tenant| !due.contains_key(**tenant))
+        .map(|tenant| (*tenant, None));
     let new = due
         .iter()
         .filter(|(tenant, _)| !raised.contains(tenant))
         .map(|(tenant, it)| (tenant, Some(it.clone())));
-    over.chain(new).map(|(tenant, excess)| TenantAlert { tenant: tenant.clone(), kind, at, excess }).collect()
+    over.chain(new)
+        .map(|(tenant, excess)| TenantAlert {
+            tenant: tenant.clone(),
+            kind,
+            at,
+            excess,
+        })
+        .collect()
 }
 
 /// The tenants whose holdings are not those that their journals have last.
-fn changed_holdings(cluster: &Cluster, resources: &Resources, today: i64) -> Vec<(Name, Vec<Holding>)> {
+fn changed_holdings(
+    cluster: &Cluster,
+    resources: &Resources,
+    today: i64,
+) -> Vec<(Name, Vec<Holding>)> {
     let by_name = Holding::all(resources, |_| true).into_iter();
-    let mut all: BTreeMap<Name, Vec<Holding>> =
-        by_name.map(|(tenant, held)| (resources.tenant_id(&tenant).key(), held)).collect();
-    let (journals, is_kept) = cluster.read(|state| (state.journals().clone(), state.calendar().is_kept()));
+    let mut all: BTreeMap<Name, Vec<Holding>> = by_name
+        .map(|(tenant, held)| (resources.tenant_id(&tenant).key(), held))
+        .collect();
+    let (journals, is_kept) =
+        cluster.read(|state| (state.journals().clone(), state.calendar().is_kept()));
     for (tenant, journal) in &journals {
         let last = journal.holdings_on(i64::MAX);
         // The last entry is of a later day if the date has been set back.

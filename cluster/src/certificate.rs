@@ -60,7 +60,11 @@ impl SharedCertificate {
             return false;
         }
         // An operator who changed the node files is waiting for the certificate, so skip the backoff.
-        let earliest = if self.asked == *wanted { self.not_before } else { later(self.asked_at, MOMENT) };
+        let earliest = if self.asked == *wanted {
+            self.not_before
+        } else {
+            later(self.asked_at, MOMENT)
+        };
         let was_set_back = later(now, MOMENT) < self.asked_at;
         now >= earliest || was_set_back
     }
@@ -70,7 +74,8 @@ impl SharedCertificate {
     pub fn renews_at(&self) -> WallTime {
         let life = (self.ends.0 - self.since.0).max(0);
         let after = self.suggested.map_or(life / 3 * 2, |at| {
-            at.0.saturating_sub(self.since.0).clamp((life / 10).min(HOUR_MS), life / 5 * 4)
+            at.0.saturating_sub(self.since.0)
+                .clamp((life / 10).min(HOUR_MS), life / 5 * 4)
         });
         WallTime(self.since.0 + after)
     }
@@ -89,7 +94,8 @@ impl SharedCertificate {
 
     /// Ends the backoff once the cause of the last failure is fixed. `false` if there is nothing to shorten.
     pub fn hurry(&mut self, now: WallTime) -> bool {
-        let may = self.error.is_some() && now < self.not_before && now >= later(self.asked_at, MOMENT);
+        let may =
+            self.error.is_some() && now < self.not_before && now >= later(self.asked_at, MOMENT);
         if may {
             self.not_before = now;
         }
@@ -98,7 +104,9 @@ impl SharedCertificate {
 
     /// Records a failed order. `pause` is the retry delay that the CA requested, if any.
     pub fn fail(&mut self, now: WallTime, why: String, pause: Option<Duration>) {
-        self.not_before = self.not_before.max(later(now, pause.unwrap_or_default().min(PAUSE_MAX * 14)));
+        self.not_before = self
+            .not_before
+            .max(later(now, pause.unwrap_or_default().min(PAUSE_MAX * 14)));
         self.error = Some((why, now));
     }
 
@@ -106,9 +114,18 @@ impl SharedCertificate {
     ///
     /// # Errors
     /// The certificate has already expired; it is not stored.
-    pub fn take(&mut self, now: WallTime, chain: String, key: Vec<u8>, ends: WallTime) -> Result<(), String> {
+    pub fn take(
+        &mut self,
+        now: WallTime,
+        chain: String,
+        key: Vec<u8>,
+        ends: WallTime,
+    ) -> Result<(), String> {
         if ends <= now {
-            return Err(format!("the certificate has ended at {}: is the clock right?", ends.to_rfc3339()));
+            return Err(format!(
+                "the certificate has ended at {}: is the clock right?",
+                ends.to_rfc3339()
+            ));
         }
         (self.chain, self.key, self.of) = (chain, key, self.asked.clone());
         (self.since, self.ends, self.not_before) = (now, ends, now);
@@ -143,14 +160,20 @@ mod tests {
     const DAY: i64 = 86_400_000;
 
     fn wanted(name: &str) -> Wanted {
-        Wanted { directory: "https://ca.test/dir".to_owned(), names: vec![name.to_owned()], profile: None }
+        Wanted {
+            directory: "https://ca.test/dir".to_owned(),
+            names: vec![name.to_owned()],
+            profile: None,
+        }
     }
 
     /// A certificate issued at time 0 and valid for 90 days.
     fn issued() -> SharedCertificate {
         let mut shared = SharedCertificate::default();
         shared.begin(WallTime(0), &wanted("a"));
-        shared.take(WallTime(0), "chain".to_owned(), vec![1], WallTime(90 * DAY)).expect("it counts");
+        shared
+            .take(WallTime(0), "chain".to_owned(), vec![1], WallTime(90 * DAY))
+            .expect("it counts");
         shared
     }
 
@@ -175,14 +198,21 @@ mod tests {
             }
         }
         // 5, 10, 20, 40, 80, 160, 320, 640 minutes, and then every twelve hours.
-        assert_eq!(begun, [0, 5, 15, 35, 75, 155, 315, 635, 1_275, 1_995, 2_715]);
+        assert_eq!(
+            begun,
+            [0, 5, 15, 35, 75, 155, 315, 635, 1_275, 1_995, 2_715]
+        );
     }
 
     #[test]
     fn an_authority_that_names_a_pause_gets_it() {
         let (mut shared, wanted) = (SharedCertificate::default(), wanted("a"));
         shared.begin(WallTime(DAY), &wanted);
-        shared.fail(WallTime(DAY), "too many".to_owned(), Some(Duration::from_secs(7_200)));
+        shared.fail(
+            WallTime(DAY),
+            "too many".to_owned(),
+            Some(Duration::from_secs(7_200)),
+        );
         assert!(!shared.is_due(WallTime(DAY + 119 * MINUTE), &wanted));
         assert!(shared.is_due(WallTime(DAY + 120 * MINUTE), &wanted));
     }
@@ -216,7 +246,10 @@ mod tests {
         shared.fail(now, "no".to_owned(), None);
         assert_eq!((shared.chain.as_str(), &shared.of), ("chain", &wanted("a")));
         assert!(!shared.is_due(WallTime(now.0 + MINUTE), &wanted("b")));
-        assert!(!shared.is_due(WallTime(30 * DAY), &wanted("a")), "it is there");
+        assert!(
+            !shared.is_due(WallTime(30 * DAY), &wanted("a")),
+            "it is there"
+        );
     }
 
     #[test]
@@ -225,7 +258,10 @@ mod tests {
         let ended = shared.take(WallTime(DAY), "other".to_owned(), vec![2], WallTime(DAY));
         assert_eq!(
             ended,
-            Err("the certificate has ended at 1970-01-02T00:00:00.000Z: is the clock right?".to_owned())
+            Err(
+                "the certificate has ended at 1970-01-02T00:00:00.000Z: is the clock right?"
+                    .to_owned()
+            )
         );
         assert_eq!(shared.chain, "chain");
     }
@@ -233,14 +269,28 @@ mod tests {
     #[test]
     fn the_ca_may_move_the_renewal_within_bounds() {
         let mut shared = issued();
-        for (suggested, renewed) in
-            [(5 * DAY, 5 * DAY), (70 * DAY, 70 * DAY), (-DAY, 60 * MINUTE), (95 * DAY, 72 * DAY)]
-        {
+        for (suggested, renewed) in [
+            (5 * DAY, 5 * DAY),
+            (70 * DAY, 70 * DAY),
+            (-DAY, 60 * MINUTE),
+            (95 * DAY, 72 * DAY),
+        ] {
             shared.suggested = Some(WallTime(suggested));
             assert!(!shared.is_due(WallTime(renewed - 1), &wanted("a")));
             assert!(shared.is_due(WallTime(renewed), &wanted("a")));
         }
-        shared.take(WallTime(72 * DAY), "next".to_owned(), vec![2], WallTime(162 * DAY)).unwrap();
-        assert_eq!(shared.renews_at(), WallTime(132 * DAY), "the suggestion was for its predecessor");
+        shared
+            .take(
+                WallTime(72 * DAY),
+                "next".to_owned(),
+                vec![2],
+                WallTime(162 * DAY),
+            )
+            .unwrap();
+        assert_eq!(
+            shared.renews_at(),
+            WallTime(132 * DAY),
+            "the suggestion was for its predecessor"
+        );
     }
 }

@@ -27,8 +27,8 @@ use crate::marks::Mark;
 use crate::projection::{Projection, ProjectionError, Series};
 use crate::proposer::{Backlog, Pace, Proposer, Urgency};
 use crate::raft::{
-    Beginning, Change, ChangeError, Leader, Member, OlderCopy, Place, Raft, RaftError, UnusableSnapshot,
-    Waiting, aside, condemn, find_snapshot, older_copy, tell_kept,
+    Beginning, Change, ChangeError, Leader, Member, OlderCopy, Place, Raft, RaftError,
+    UnusableSnapshot, Waiting, aside, condemn, find_snapshot, older_copy, tell_kept,
 };
 use crate::removal::{self, Removal};
 use crate::replica::{Applied, Replica};
@@ -239,12 +239,18 @@ impl Cluster {
         frames: Arc<dyn FrameSink>,
     ) -> Result<Cluster, OpenError> {
         let (mut chance, audience) = (chance(&seams), Audience::new(sink));
-        let Recalled { log, place, proposer, projection, replica } =
-            recall(&config, &seams, Box::new(audience.clone()), &mut chance).await?;
+        let Recalled {
+            log,
+            place,
+            proposer,
+            projection,
+            replica,
+        } = recall(&config, &seams, Box::new(audience.clone()), &mut chance).await?;
         let (nonce, waiting) = (chance.next_u64(), config.waiting.clone());
         // Upkeep is not running yet, so without these retries a write to a full disk would wait forever.
         let _retries = Retries::begin(&log, &seams);
-        let (node, shard, detect, replicated) = (config.node, ShardId::MAIN, config.detect, replica.clone());
+        let (node, shard, detect, replicated) =
+            (config.node, ShardId::MAIN, config.detect, replica.clone());
         let begin = Beginning {
             node,
             shard,
@@ -261,9 +267,26 @@ impl Cluster {
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;
         let (leases, shards) = (dispatch.leases.clone(), dispatch.shards.clone());
         let tasks = dispatch.begin();
-        seams.spawn.spawn("newcomer", Box::pin(raft.clone().find_its_place(config.peers, config.joins)));
-        let Config { name, homes, floating, region, supports, .. } = config;
-        let asked = proposer.ask(Command::Boot(Boot { nonce, name, homes, floating, region, supports }));
+        seams.spawn.spawn(
+            "newcomer",
+            Box::pin(raft.clone().find_its_place(config.peers, config.joins)),
+        );
+        let Config {
+            name,
+            homes,
+            floating,
+            region,
+            supports,
+            ..
+        } = config;
+        let asked = proposer.ask(Command::Boot(Boot {
+            nonce,
+            name,
+            homes,
+            floating,
+            region,
+            supports,
+        }));
         let failed = removal::start_failed(node, &raft, &log, waiting.clone(), &seams);
         let removed = || waiting.say(removal::own(node, &raft, &seams).to_string());
         let booted = match boot(node, asked, failed, removed).await {
@@ -361,7 +384,13 @@ impl Cluster {
 
     /// The newest state digest at each level of log indexes.
     pub fn marks(&self) -> Vec<Mark> {
-        self.shared.replica.marks().newest().into_iter().filter(|mark| mark.index > 0).collect()
+        self.shared
+            .replica
+            .marks()
+            .newest()
+            .into_iter()
+            .filter(|mark| mark.index > 0)
+            .collect()
     }
 
     /// The state digest at a log index, if it is still retained.
@@ -375,9 +404,16 @@ impl Cluster {
         self.shared.leases.rest();
         let why = match condemn(&*self.shared.seams.disk, agreed).await {
             Ok(()) => OpenError::Differs(agreed).to_string(),
-            Err(error) => format!("{}, and that can't be written down: {error}", OpenError::Differs(agreed)),
+            Err(error) => format!(
+                "{}, and that can't be written down: {error}",
+                OpenError::Differs(agreed)
+            ),
         };
-        self.shared.failed.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(why);
+        self.shared
+            .failed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get_or_insert(why);
     }
 
     /// Entries of the log below this index are on this node's disk.
@@ -398,12 +434,20 @@ impl Cluster {
 
     /// Sends a frame to another node's [`FrameSink`]. `false` if it is lost: that node can't be reached now.
     pub fn send(&self, to: NodeId, purpose: Purpose, bytes: Vec<u8>) -> bool {
-        self.shared.seams.frames.as_ref().is_some_and(|frames| frames.send(to.0, purpose, bytes))
+        self.shared
+            .seams
+            .frames
+            .as_ref()
+            .is_some_and(|frames| frames.send(to.0, purpose, bytes))
     }
 
     /// Whether a node can be reached now.
     pub fn is_linked(&self, node: NodeId) -> bool {
-        self.shared.seams.frames.as_ref().is_some_and(|frames| frames.is_up(node.0))
+        self.shared
+            .seams
+            .frames
+            .as_ref()
+            .is_some_and(|frames| frames.is_up(node.0))
     }
 
     /// This node's estimate of cluster time: the time of the last batch plus the time elapsed since.
@@ -467,7 +511,12 @@ impl Cluster {
         if !self.read(|state| state.version().knows(kind)) {
             return Some(Err(trunk::DeleteError::Unknown { kind, name }));
         }
-        match self.shared.proposer.ask(Command::DeleteResource { kind, name }).await? {
+        match self
+            .shared
+            .proposer
+            .ask(Command::DeleteResource { kind, name })
+            .await?
+        {
             Outcome::Deleted(result) => Some(result),
             _ => None,
         }
@@ -538,12 +587,25 @@ impl Cluster {
             if is_settled && self.shared.projection.durable() >= made {
                 break;
             }
-            self.shared.seams.spawn.sleep_until(self.shared.seams.clock.now() + CLOSE_STEP).await;
+            self.shared
+                .seams
+                .spawn
+                .sleep_until(self.shared.seams.clock.now() + CLOSE_STEP)
+                .await;
         }
         self.shared.raft.hand_over().await;
-        self.shared.tasks.lock().unwrap_or_else(PoisonError::into_inner).drain(..).for_each(|t| t.abort());
+        self.shared
+            .tasks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .drain(..)
+            .for_each(|t| t.abort());
         // Writes that wait for space on a full disk never complete. The process exits without them, as in a crash.
-        let end = self.shared.seams.spawn.sleep_until(self.shared.seams.clock.now() + CLOSE_MAX);
+        let end = self
+            .shared
+            .seams
+            .spawn
+            .sleep_until(self.shared.seams.clock.now() + CLOSE_MAX);
         let stop = futures::future::join(self.shared.raft.group.stop(), self.shared.shards.stop());
         futures::future::select(pin!(stop), end).await;
     }
@@ -561,15 +623,23 @@ struct MembershipProgress {
 impl Shared {
     /// The health of the membership.
     fn health(&self) -> Health {
-        let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let failed = self
+            .failed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         match (failed, self.log.health()) {
             (Some(why), _) => Health::Failed(why),
             (None, LogHealth::Full) => Health::DiskFull,
             (None, LogHealth::ReadOnly) if self.seams.frames.is_none() => Health::DiskReadOnly,
             (None, LogHealth::ReadOnly) => Health::Failed("the disk is read-only".to_owned()),
             (None, LogHealth::Hangs) => Health::DiskHangs,
-            (None, LogHealth::Failed(kind)) => Health::Failed(format!("the log can't be written: {kind}")),
-            (None, LogHealth::Writing) if self.replica.read(|state| state.cdrs().len()) >= CDRS_MAX => {
+            (None, LogHealth::Failed(kind)) => {
+                Health::Failed(format!("the log can't be written: {kind}"))
+            }
+            (None, LogHealth::Writing)
+                if self.replica.read(|state| state.cdrs().len()) >= CDRS_MAX =>
+            {
                 Health::CdrsPile
             }
             (None, LogHealth::Writing) => Health::Ready,
@@ -583,18 +653,32 @@ impl Shared {
         let (spawn, weak) = (&self.seams.spawn, || Arc::downgrade(self));
         let upkeep = spawn.spawn("upkeep", Box::pin(keep_up(weak(), self.seams.clone())));
         let pulse = spawn.spawn("pulse", Box::pin(feel(weak(), self.seams.clone())));
-        let shards =
-            self.raft.group.clone().vital("shards", self.shards.clone().run(self.booted.incarnation));
+        let shards = self
+            .raft
+            .group
+            .clone()
+            .vital("shards", self.shards.clone().run(self.booted.incarnation));
         let shards = spawn.spawn("shards", Box::pin(shards));
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([upkeep, pulse, shards]);
+        self.tasks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend([upkeep, pulse, shards]);
     }
 
     /// A dead node that is in the state but is not a member. Versions below 5 let a node boot again while it was being
     /// removed.
     fn left_over(&self) -> Option<NodeId> {
-        let members: Vec<NodeId> = self.raft.members().into_iter().map(|member| member.node).collect();
+        let members: Vec<NodeId> = self
+            .raft
+            .members()
+            .into_iter()
+            .map(|member| member.node)
+            .collect();
         self.replica.read(|state| {
-            let mut dead = state.nodes().filter(|(_, node)| !node.alive).map(|(id, _)| id);
+            let mut dead = state
+                .nodes()
+                .filter(|(_, node)| !node.alive)
+                .map(|(id, _)| id);
             dead.find(|id| !members.contains(id) && state.held(*id).is_empty())
         })
     }
@@ -606,11 +690,14 @@ impl Shared {
         }
         if let Some(version) = self.replica.read(State::version_to_raise) {
             tracing::info!(version, "raising the format version: all nodes support it");
-            self.proposer.tell(Command::RaiseVersion(version), Urgency::Urgent);
+            self.proposer
+                .tell(Command::RaiseVersion(version), Urgency::Urgent);
         } else if let Some(node) = self.left_over() {
             tracing::info!(%node, "a node that is no member any more is forgotten");
             self.proposer.tell(Command::Remove(node), Urgency::Urgent);
-        } else if self.seams.clock.now().since(self.replica.heard().1) >= self.replica.read(State::idle_max) {
+        } else if self.seams.clock.now().since(self.replica.heard().1)
+            >= self.replica.read(State::idle_max)
+        {
             // Windows and cached responses must expire in an idle cluster too.
             self.proposer.tell(Command::Tick, Urgency::Lazy);
         }
@@ -646,16 +733,35 @@ async fn recall(
         return Err(found.into());
     }
     let (disk, clock) = (seams.disk.clone(), seams.clock.clone());
-    let log = Log::open(disk.clone(), clock.clone(), config.segment_len, chance.next_u64())
-        .await
-        .map_err(RaftError::Log)?;
+    let log = Log::open(
+        disk.clone(),
+        clock.clone(),
+        config.segment_len,
+        chance.next_u64(),
+    )
+    .await
+    .map_err(RaftError::Log)?;
     let (state, place) = find_snapshot(&*disk, State::from_snapshot)?;
     let projection = Projection::open(disk.clone(), config.cdr_file_len).await?;
     let audit_files = Projection::open_series(Series::Audit, disk, config.cdr_file_len).await?;
     let proposer = Proposer::new(clock.clone(), config.pace, config.node);
     let (told, cdrs) = (proposer.clone(), projection.clone());
-    let replica = Arc::new(Replica::new(config.node, clock, state, sink, told, cdrs, audit_files));
-    Ok(Recalled { log, place, proposer, projection, replica })
+    let replica = Arc::new(Replica::new(
+        config.node,
+        clock,
+        state,
+        sink,
+        told,
+        cdrs,
+        audit_files,
+    ));
+    Ok(Recalled {
+        log,
+        place,
+        proposer,
+        projection,
+        replica,
+    })
 }
 
 /// Waits until a node is part of the cluster, or can't be.
@@ -709,9 +815,18 @@ impl Drop for Retries {
 /// Detects promptly that consensus or the log has stopped. A separate task, since upkeep may block on a response.
 async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
     loop {
-        seams.spawn.sleep_until(seams.clock.now().next_tick(PULSE)).await;
-        let Some(shared) = shared.upgrade() else { return };
-        if let Some(why) = shared.raft.stopped().map(|it| it.to_string()).or_else(|| shared.shards.failure())
+        seams
+            .spawn
+            .sleep_until(seams.clock.now().next_tick(PULSE))
+            .await;
+        let Some(shared) = shared.upgrade() else {
+            return;
+        };
+        if let Some(why) = shared
+            .raft
+            .stopped()
+            .map(|it| it.to_string())
+            .or_else(|| shared.shards.failure())
         {
             let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);
             failed.get_or_insert(why);
@@ -727,15 +842,23 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
     let (mut was_half, mut told) = (false, (0, 0));
     let mut cdrs_due = Instant::ZERO;
     loop {
-        seams.spawn.sleep_until(seams.clock.now().next_tick(UPKEEP)).await;
-        let Some(shared) = shared.upgrade() else { return };
+        seams
+            .spawn
+            .sleep_until(seams.clock.now().next_tick(UPKEEP))
+            .await;
+        let Some(shared) = shared.upgrade() else {
+            return;
+        };
         let half = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_half_changed();
         if half && was_half {
             shared.raft.end_change().await;
         }
         was_half = half;
         shared.raft.tend_voters().await;
-        let kept = shared.replica.applied().min(shared.log.durable().saturating_sub(1));
+        let kept = shared
+            .replica
+            .applied()
+            .min(shared.log.durable().saturating_sub(1));
         if kept != told.0 || told.1 == 0 {
             tell_kept(&shared.raft, kept);
             told = (kept, TELL_AGAIN);
@@ -749,7 +872,9 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
             shared.projection.flush();
         }
         let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
-        shared.projection.skip_to(shared.replica.read(State::cdrs_released));
+        shared
+            .projection
+            .skip_to(shared.replica.read(State::cdrs_released));
         if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
             shared.raft.ask_cdrs(NodeId(node), span);
         }
@@ -757,13 +882,19 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         shared.log.retry();
         let durable = shared.projection.durable();
         let known = shared.replica.read(|state| {
-            state.nodes().find(|(id, _)| *id == shared.node).map_or(0, |(_, node)| node.cdrs_durable)
+            state
+                .nodes()
+                .find(|(id, _)| *id == shared.node)
+                .map_or(0, |(_, node)| node.cdrs_durable)
         });
         if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
-            shared.proposer.tell(Command::CdrsDurable(durable), Urgency::Lazy);
+            shared
+                .proposer
+                .tell(Command::CdrsDurable(durable), Urgency::Lazy);
         }
         let written = shared.log.syncs().sample().bytes + shared.replica.replay_surcharge();
-        if written.saturating_sub(shared.course.snapshot_at.load(Ordering::Relaxed)) >= shared.snapshot_every
+        if written.saturating_sub(shared.course.snapshot_at.load(Ordering::Relaxed))
+            >= shared.snapshot_every
         {
             shared.course.snapshot_at.store(written, Ordering::Relaxed);
             if let Err(error) = shared.raft.group.snapshot().await {

@@ -111,7 +111,10 @@ impl bincode::enc::write::Writer for Output<'_> {
     }
 }
 
-fn decode_within<T: DeserializeOwned>(bytes: &[u8], bytes_max: usize) -> Result<(T, usize), DecodeError> {
+fn decode_within<T: DeserializeOwned>(
+    bytes: &[u8],
+    bytes_max: usize,
+) -> Result<(T, usize), DecodeError> {
     match bincode::borrow_decode_from_slice_with_context(bytes, CONFIG, bytes_max) {
         Ok((Bounded(value), used)) => Ok((value, used)),
         Err(_) => Err(DecodeError::Nonsense),
@@ -154,7 +157,10 @@ mod tests {
     fn a_deeply_nested_value_is_refused() {
         // Lists of one item around `true`.
         let nested = |depth: usize| [[3, 1].repeat(depth), vec![2, 1]].concat();
-        assert_eq!(decode_section::<trunk::FlowValue>(&nested(500_000)), Err(DecodeError::Nonsense));
+        assert_eq!(
+            decode_section::<trunk::FlowValue>(&nested(500_000)),
+            Err(DecodeError::Nonsense)
+        );
         assert!(decode_section::<trunk::FlowValue>(&nested(20)).is_ok());
     }
 

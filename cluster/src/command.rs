@@ -211,7 +211,10 @@ impl Command {
             | Command::User(_)
             | Command::NodePlacement(_) => true,
             Command::Billing(order) => {
-                matches!(**order, BillingOrder::Close(_) | BillingOrder::DeleteStatements(_))
+                matches!(
+                    **order,
+                    BillingOrder::Close(_) | BillingOrder::DeleteStatements(_)
+                )
             }
             Command::Call { .. }
             | Command::CdrsDurable(_)
@@ -280,7 +283,10 @@ pub struct NodePlacement {
 
 impl Default for NodePlacement {
     fn default() -> NodePlacement {
-        NodePlacement { zone: None, weight: NonZeroU32::MIN }
+        NodePlacement {
+            zone: None,
+            weight: NonZeroU32::MIN,
+        }
     }
 }
 
@@ -377,7 +383,9 @@ pub enum Refused {
         supported: u32,
     },
     /// The program of a booting node is too old for this cluster.
-    #[error("this cluster needs a program that supports version {needed}; node {node} supports {supported}")]
+    #[error(
+        "this cluster needs a program that supports version {needed}; node {node} supports {supported}"
+    )]
     TooOld {
         /// Which node.
         node: NodeId,
@@ -409,7 +417,9 @@ pub enum Refused {
         currency: String,
     },
     /// A refund exceeds the available amount.
-    #[error("{tenant} has {free} that is neither spent nor set aside for calls: no more can be taken back")]
+    #[error(
+        "{tenant} has {free} that is neither spent nor set aside for calls: no more can be taken back"
+    )]
     NotThere {
         /// The tenant.
         tenant: Name,
@@ -432,7 +442,9 @@ pub enum Refused {
     #[error("a part of the change is damaged, and nothing of it was applied: apply it again")]
     DamagedChunk,
     /// A prompt is above a limit.
-    #[error("it lasts {length_s} s, and {what} may last {max_s} s in all: shorten it, or delete another")]
+    #[error(
+        "it lasts {length_s} s, and {what} may last {max_s} s in all: shorten it, or delete another"
+    )]
     PromptTooLong {
         /// Its length.
         length_s: usize,

@@ -36,12 +36,19 @@ struct Watched {
 impl Detector {
     /// Holds a node dead after `detect` of silence, and after half of it if something hinted at its death.
     pub fn new(detect: Duration, now: Instant) -> Detector {
-        Detector { detect, watched: BTreeMap::new(), ticked_at: now }
+        Detector {
+            detect,
+            watched: BTreeMap::new(),
+            ticked_at: now,
+        }
     }
 
     /// Sets the nodes to watch. The timeout of a new node starts now; nodes not listed are dropped.
     pub fn watch(&mut self, nodes: impl Iterator<Item = NodeId>, now: Instant) {
-        let fresh = Watched { heard_at: now, hinted: false };
+        let fresh = Watched {
+            heard_at: now,
+            hinted: false,
+        };
         let watched = nodes.map(|node| (node, self.watched.get(&node).copied().unwrap_or(fresh)));
         self.watched = watched.collect();
     }
@@ -49,7 +56,10 @@ impl Detector {
     /// A frame of a node came.
     pub fn heard(&mut self, node: NodeId, now: Instant) {
         if let Some(watched) = self.watched.get_mut(&node) {
-            *watched = Watched { heard_at: now.max(watched.heard_at), hinted: false };
+            *watched = Watched {
+                heard_at: now.max(watched.heard_at),
+                hinted: false,
+            };
         }
     }
 
@@ -63,14 +73,18 @@ impl Detector {
     /// The node's own tick. A late tick means that this node could not receive, so all timeouts restart.
     pub fn tick(&mut self, now: Instant) {
         if now.since(self.ticked_at) > self.detect / 4 {
-            self.watched.values_mut().for_each(|watched| watched.heard_at = now);
+            self.watched
+                .values_mut()
+                .for_each(|watched| watched.heard_at = now);
         }
         self.ticked_at = now;
     }
 
     /// The liveness of a node. A node that is not watched is `Dead`.
     pub fn light(&self, node: NodeId, now: Instant) -> Liveness {
-        let Some(watched) = self.watched.get(&node) else { return Liveness::Dead };
+        let Some(watched) = self.watched.get(&node) else {
+            return Liveness::Dead;
+        };
         let silence = now.since(watched.heard_at);
         let half = self.detect / 2;
         match watched.hinted {
@@ -118,7 +132,12 @@ mod tests {
     fn silence_turns_a_node_yellow_then_red() {
         let mut detector = detector();
         let lights = |it: &Detector, times: [u64; 4]| times.map(|ms| it.light(A, at(ms)));
-        let expected = [Liveness::Alive, Liveness::Suspect, Liveness::Suspect, Liveness::Dead];
+        let expected = [
+            Liveness::Alive,
+            Liveness::Suspect,
+            Liveness::Suspect,
+            Liveness::Dead,
+        ];
         assert_eq!(lights(&detector, [249, 250, 499, 500]), expected);
         detector.heard(A, at(400));
         assert_eq!(lights(&detector, [649, 650, 899, 900]), expected);
@@ -132,9 +151,15 @@ mod tests {
         detector.heard(A, at(100));
         detector.hinted(A);
         assert_eq!(detector.light(A, at(101)), Liveness::Suspect);
-        assert_eq!([349, 350].map(|ms| detector.light(A, at(ms))), [Liveness::Suspect, Liveness::Dead]);
+        assert_eq!(
+            [349, 350].map(|ms| detector.light(A, at(ms))),
+            [Liveness::Suspect, Liveness::Dead]
+        );
         detector.heard(A, at(360));
-        assert_eq!([361, 609].map(|ms| detector.light(A, at(ms))), [Liveness::Alive, Liveness::Alive]);
+        assert_eq!(
+            [361, 609].map(|ms| detector.light(A, at(ms))),
+            [Liveness::Alive, Liveness::Alive]
+        );
     }
 
     #[test]

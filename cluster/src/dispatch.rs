@@ -51,7 +51,10 @@ pub(crate) struct Dispatch {
 impl Dispatch {
     /// Makes the parts that frames are for.
     pub(crate) async fn open(main: MainGroup, raft: Raft, sink: Arc<dyn FrameSink>) -> Dispatch {
-        let (time, copy) = (LeaderTime::new(main.seams.clock.clone()), main.replica.clone());
+        let (time, copy) = (
+            LeaderTime::new(main.seams.clock.clone()),
+            main.replica.clone(),
+        );
         let (replica, node, detect) = (main.replica.clone(), main.config.node, main.config.detect);
         let outbox = Outbox {
             proposer: main.proposer.clone(),
@@ -63,7 +66,14 @@ impl Dispatch {
         let shards = Shards::open(main).await;
         let leases = LeaseService::new(node, detect, &outbox, raft.clone(), replica.clone());
         shards.require_lease(&leases);
-        Dispatch { outbox, raft, replica, leases, shards, sink }
+        Dispatch {
+            outbox,
+            raft,
+            replica,
+            leases,
+            shards,
+            sink,
+        }
     }
 
     /// Starts what a node does all the time.
@@ -86,7 +96,9 @@ impl Dispatch {
         let read = poll_fn(|cx| {
             let has_more = (0..ROUNDS).all(|_| {
                 let has_come = frames.poll_events(cx, &mut events).is_ready();
-                events.drain(..).for_each(|event| self.take(&mut answers, event, cx));
+                events
+                    .drain(..)
+                    .for_each(|event| self.take(&mut answers, event, cx));
                 has_come
             });
             answers.poll(cx);
@@ -111,49 +123,83 @@ impl Dispatch {
             LinkEvent::Up(node) => {
                 tracing::debug!(node, "linked");
                 self.outbox.linked(NodeId(node));
-                self.shards.members().iter().for_each(|it| it.outbox.linked(NodeId(node)));
+                self.shards
+                    .members()
+                    .iter()
+                    .for_each(|it| it.outbox.linked(NodeId(node)));
             }
             LinkEvent::Down(node) => {
                 tracing::info!(node, "the link is gone");
                 self.raft.group.lost(NodeId(node));
-                self.shards.members().iter().for_each(|it| it.outbox.group.lost(NodeId(node)));
+                self.shards
+                    .members()
+                    .iter()
+                    .for_each(|it| it.outbox.group.lost(NodeId(node)));
                 self.leases.hinted(NodeId(node));
             }
-            LinkEvent::Frame { from, purpose: Purpose::Forward, bytes } => {
+            LinkEvent::Frame {
+                from,
+                purpose: Purpose::Forward,
+                bytes,
+            } => {
                 self.sink.forwarded(NodeId(from), bytes);
             }
-            LinkEvent::Frame { from, purpose: Purpose::Query, bytes } => {
+            LinkEvent::Frame {
+                from,
+                purpose: Purpose::Query,
+                bytes,
+            } => {
                 self.sink.asked(NodeId(from), bytes);
             }
-            LinkEvent::Frame { from, purpose: Purpose::Spool, bytes } => {
+            LinkEvent::Frame {
+                from,
+                purpose: Purpose::Spool,
+                bytes,
+            } => {
                 self.sink.spool_frame(NodeId(from), bytes);
             }
-            LinkEvent::Frame { from, purpose: Purpose::Raft | Purpose::Snapshot, bytes } => {
+            LinkEvent::Frame {
+                from,
+                purpose: Purpose::Raft | Purpose::Snapshot,
+                bytes,
+            } => {
                 let from = NodeId(from);
                 if let Some((shard, _)) = of_shard(&bytes) {
                     return self.shards.receive(shard, from, bytes);
                 }
                 match self.raft.receive(answers, from, &bytes, cx) {
                     Some(Received::Proposed(stamped)) => self.outbox.take(from, stamped),
-                    Some(Received::Refused(incarnation, seq)) => self.outbox.refused(incarnation, seq),
-                    Some(Received::Asked(ask)) => self.raft.answer_lease(from, self.leases.asked(from, ask)),
+                    Some(Received::Refused(incarnation, seq)) => {
+                        self.outbox.refused(incarnation, seq)
+                    }
+                    Some(Received::Asked(ask)) => {
+                        self.raft.answer_lease(from, self.leases.asked(from, ask))
+                    }
                     Some(Received::Leased(answer)) => self.leases.answered(answer),
                     Some(Received::Missing(span)) => {
-                        self.raft.answer_cdrs(from, self.replica.projection().lines(span));
+                        self.raft
+                            .answer_cdrs(from, self.replica.projection().lines(span));
                     }
                     Some(Received::Found(lines)) => self.replica.projection().fill(from.0, lines),
                     Some(Received::MissingAudit(span)) => {
-                        self.raft.answer_audit(from, self.replica.audit_files().lines(span));
+                        self.raft
+                            .answer_audit(from, self.replica.audit_files().lines(span));
                     }
-                    Some(Received::FoundAudit(lines)) => self.replica.audit_files().fill(from.0, lines),
+                    Some(Received::FoundAudit(lines)) => {
+                        self.replica.audit_files().fill(from.0, lines)
+                    }
                     Some(Received::Kept(upto)) => self.raft.kept(from, upto),
                     Some(Received::WantsRollups(wanted)) => {
                         let found = Rollups::from(self.replica.projection()).rollups_for(&wanted);
-                        found.into_iter().for_each(|found| self.raft.answer_rollups(from, found));
+                        found
+                            .into_iter()
+                            .for_each(|found| self.raft.answer_rollups(from, found));
                     }
                     Some(Received::Rollups(found)) => self.take_rollups(from, found),
                     Some(Received::WantsFrozen(range)) => self.shards.send_frozen(from, range),
-                    Some(Received::Frozen(range, calls)) => self.shards.receive_frozen(range, calls),
+                    Some(Received::Frozen(range, calls)) => {
+                        self.shards.receive_frozen(range, calls)
+                    }
                     None => {}
                 }
             }

@@ -43,7 +43,11 @@ impl Fence {
     /// The server wants these addresses until then. A time that has passed means that it has no lease.
     pub fn hold(&mut self, now: Instant, wanted: BTreeSet<IpAddr>, until: Instant) -> Vec<Act> {
         self.wanted = wanted;
-        self.until = if now < until { until } else { self.until.min(now) };
+        self.until = if now < until {
+            until
+        } else {
+            self.until.min(now)
+        };
         if planted("kept-address-comes-back") && now < self.until + self.keeping.limit {
             self.standing.clone_from(&self.wanted);
             self.watched.clone_from(&self.wanted);
@@ -104,10 +108,17 @@ impl Fence {
 
     /// When there is something to do next.
     pub fn timeout(&self) -> Option<Instant> {
-        let deadline = if self.has_lapsed { self.kept_until() } else { self.until };
+        let deadline = if self.has_lapsed {
+            self.kept_until()
+        } else {
+            self.until
+        };
         let deadline = (!self.standing.is_empty()).then_some(deadline);
         let announcement = self.announcements.first().map(|(at, _)| *at);
-        [deadline, announcement, self.renew_at].into_iter().flatten().min()
+        [deadline, announcement, self.renew_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn kept_until(&self) -> Instant {
@@ -130,18 +141,32 @@ impl Fence {
 
     fn act(&mut self, now: Instant) -> Vec<Act> {
         let due = self.due(now);
-        let mut acts: Vec<Act> = self.standing.difference(&due).copied().map(Act::Take).collect();
+        let mut acts: Vec<Act> = self
+            .standing
+            .difference(&due)
+            .copied()
+            .map(Act::Take)
+            .collect();
         let had_lapsed = std::mem::replace(&mut self.has_lapsed, now >= self.until);
         // A kept address is announced with the next lease, since neighbours may have learned another machine.
         let is_resumed = had_lapsed && !self.has_lapsed;
-        let fresh: Vec<IpAddr> =
-            due.iter().copied().filter(|it| is_resumed || !self.standing.contains(it)).collect();
+        let fresh: Vec<IpAddr> = due
+            .iter()
+            .copied()
+            .filter(|it| is_resumed || !self.standing.contains(it))
+            .collect();
         self.standing = due;
-        self.watched.retain(|address| self.standing.contains(address));
+        self.watched
+            .retain(|address| self.standing.contains(address));
         for address in fresh {
             acts.push(Act::Put(address));
-            let times = if address.is_ipv4() { &ANNOUNCE[..] } else { &ADVERTISE[..] };
-            self.announcements.extend(times.iter().map(|after| (now + *after, address)));
+            let times = if address.is_ipv4() {
+                &ANNOUNCE[..]
+            } else {
+                &ADVERTISE[..]
+            };
+            self.announcements
+                .extend(times.iter().map(|after| (now + *after, address)));
             self.renew_at.get_or_insert(now + RENEW);
         }
         acts.extend(self.announce(now));
@@ -163,9 +188,15 @@ impl Fence {
         if planted("announcement-not-repeated") {
             repeats = false;
         }
-        self.announcements.retain(|(_, address)| may_announce && self.standing.contains(address));
+        self.announcements
+            .retain(|(_, address)| may_announce && self.standing.contains(address));
         let mut acts = Vec::new();
-        while let Some((at, address)) = self.announcements.first().copied().filter(|(at, _)| *at <= now) {
+        while let Some((at, address)) = self
+            .announcements
+            .first()
+            .copied()
+            .filter(|(at, _)| *at <= now)
+        {
             self.announcements.remove(&(at, address));
             acts.push(Act::Announce(address));
         }
@@ -179,10 +210,18 @@ impl Fence {
 }
 
 /// The times at which a new address is announced. A single announcement may be lost, or arrive before a switch has learned.
-const ANNOUNCE: [Duration; 4] =
-    [Duration::ZERO, Duration::from_millis(50), Duration::from_millis(200), Duration::from_millis(1_000)];
+const ANNOUNCE: [Duration; 4] = [
+    Duration::ZERO,
+    Duration::from_millis(50),
+    Duration::from_millis(200),
+    Duration::from_millis(1_000),
+];
 /// The same for IPv6, where more than three, or any within a second of another, are too many (RFC 4861 §7.2.6, §10).
-const ADVERTISE: [Duration; 3] = [Duration::ZERO, Duration::from_secs(1), Duration::from_secs(2)];
+const ADVERTISE: [Duration; 3] = [
+    Duration::ZERO,
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+];
 /// The interval of repeated announcements: the shortest that RFC 4861 §7.2.6 allows.
 const REPEAT: Duration = Duration::from_secs(1);
 /// The interval at which an address's lifetime is renewed in the kernel; see `LIFETIME_S` in the guard's `netlink.rs`.
@@ -207,14 +246,20 @@ mod tests {
     #[test]
     fn an_address_is_put_then_announced_four_times() {
         let mut fence = Fence::default();
-        assert_eq!(fence.hold(at(0), set([1]), at(9_999)), [Act::Put(ip(1)), Act::Announce(ip(1))]);
+        assert_eq!(
+            fence.hold(at(0), set([1]), at(9_999)),
+            [Act::Put(ip(1)), Act::Announce(ip(1))]
+        );
         for ms in [50, 200] {
             assert_eq!(fence.timeout(), Some(at(ms)));
             assert_eq!(fence.handle_timeout(at(ms)), [Act::Announce(ip(1))]);
         }
         assert_eq!(fence.handle_timeout(at(999)), []);
         // Its lifetime is renewed at the same moment as it is announced last.
-        assert_eq!(fence.handle_timeout(at(1_000)), [Act::Announce(ip(1)), Act::Put(ip(1))]);
+        assert_eq!(
+            fence.handle_timeout(at(1_000)),
+            [Act::Announce(ip(1)), Act::Put(ip(1))]
+        );
         assert_eq!(fence.timeout(), Some(at(2_000)));
     }
 
@@ -225,7 +270,10 @@ mod tests {
         let mut fence = Fence::default();
         let mut told = vec![(0, fence.hold(at(0), [address].into(), at(9_999)))];
         told.extend((1..40).map(|step| (step * 100, fence.handle_timeout(at(step * 100)))));
-        let told = told.iter().filter(|(_, acts)| acts.contains(&Act::Announce(address))).map(|(ms, _)| *ms);
+        let told = told
+            .iter()
+            .filter(|(_, acts)| acts.contains(&Act::Announce(address)))
+            .map(|(ms, _)| *ms);
         assert_eq!(told.collect::<Vec<_>>(), [0, 1_000, 2_000]);
     }
 
@@ -234,9 +282,19 @@ mod tests {
         let mut fence = Fence::default();
         fence.hold(at(0), set([1, 2]), at(250));
         assert_eq!(fence.hold(at(40), set([1, 2]), at(290)), []);
-        assert_eq!(fence.handle_timeout(at(289)).iter().filter(|act| matches!(act, Act::Take(_))).count(), 0);
+        assert_eq!(
+            fence
+                .handle_timeout(at(289))
+                .iter()
+                .filter(|act| matches!(act, Act::Take(_)))
+                .count(),
+            0
+        );
         assert_eq!(fence.timeout(), Some(at(290)));
-        assert_eq!(fence.handle_timeout(at(290)), [Act::Take(ip(1)), Act::Take(ip(2))]);
+        assert_eq!(
+            fence.handle_timeout(at(290)),
+            [Act::Take(ip(1)), Act::Take(ip(2))]
+        );
         assert_eq!(fence.timeout(), None);
         // A server that was stopped meanwhile may still send what it wrote before.
         assert_eq!(fence.hold(at(600), set([1, 2]), at(300)), []);
@@ -249,7 +307,10 @@ mod tests {
         let mut fence = Fence::default();
         fence.hold(at(0), set([1]), at(9_999));
         let acts = fence.hold(at(10), set([2]), at(9_999));
-        assert_eq!(acts, [Act::Take(ip(1)), Act::Put(ip(2)), Act::Announce(ip(2))]);
+        assert_eq!(
+            acts,
+            [Act::Take(ip(1)), Act::Put(ip(2)), Act::Announce(ip(2))]
+        );
         // Nothing is announced that is gone.
         assert_eq!(fence.handle_timeout(at(50)), []);
         assert_eq!(fence.handle_timeout(at(60)), [Act::Announce(ip(2))]);
@@ -260,13 +321,22 @@ mod tests {
         let mut fence = Fence::default();
         fence.hold(at(0), set([1]), at(9_999));
         fence.refused(ip(1));
-        assert_eq!(fence.handle_timeout(at(500)), [Act::Put(ip(1)), Act::Announce(ip(1))]);
+        assert_eq!(
+            fence.handle_timeout(at(500)),
+            [Act::Put(ip(1)), Act::Announce(ip(1))]
+        );
     }
 
     /// A fence that keeps addresses for 5 s. Its lease of 1 and 2 ends at 1,500 ms; only 1 is watched.
     fn keeping() -> Fence {
         let mut fence = Fence::default();
-        fence.keep(at(0), Keeping { limit: Duration::from_secs(5), repeats: true });
+        fence.keep(
+            at(0),
+            Keeping {
+                limit: Duration::from_secs(5),
+                repeats: true,
+            },
+        );
         fence.hold(at(0), set([1, 2]), at(1_500));
         fence.watch(ip(1), true);
         fence.watch(ip(2), false);
@@ -278,7 +348,12 @@ mod tests {
     fn run(fence: &mut Fence, until_ms: u64) -> Vec<(u64, Act)> {
         let mut done = Vec::new();
         while let Some(now) = fence.timeout().filter(|it| *it <= at(until_ms)) {
-            done.extend(fence.handle_timeout(now).into_iter().map(|act| (now.as_nanos() / 1_000_000, act)));
+            done.extend(
+                fence
+                    .handle_timeout(now)
+                    .into_iter()
+                    .map(|act| (now.as_nanos() / 1_000_000, act)),
+            );
         }
         done.retain(|(_, act)| !matches!(act, Act::Put(_)));
         done
@@ -298,30 +373,61 @@ mod tests {
     #[test]
     fn an_announcement_of_another_machine_ends_a_kept_address_until_the_next_lease() {
         let mut fence = keeping();
-        assert_eq!(fence.announced_elsewhere(at(1_499), ip(1)), [], "the lease still runs");
+        assert_eq!(
+            fence.announced_elsewhere(at(1_499), ip(1)),
+            [],
+            "the lease still runs"
+        );
         run(&mut fence, 2_000);
         assert_eq!(fence.announced_elsewhere(at(2_100), ip(9)), []);
-        assert_eq!(fence.announced_elsewhere(at(2_200), ip(1)), [Act::Take(ip(1))]);
+        assert_eq!(
+            fence.announced_elsewhere(at(2_200), ip(1)),
+            [Act::Take(ip(1))]
+        );
         assert_eq!(fence.hold(at(2_300), set([1]), Instant::ZERO), []);
-        assert_eq!(fence.hold(at(2_400), set([1]), at(2_650)), [Act::Put(ip(1)), Act::Announce(ip(1))]);
+        assert_eq!(
+            fence.hold(at(2_400), set([1]), at(2_650)),
+            [Act::Put(ip(1)), Act::Announce(ip(1))]
+        );
     }
 
     #[test]
     fn a_kept_address_is_announced_with_the_next_lease_and_goes_when_it_is_not_wanted() {
         let mut fence = keeping();
         run(&mut fence, 2_000);
-        assert_eq!(fence.hold(at(2_100), set([1]), at(2_350)), [Act::Put(ip(1)), Act::Announce(ip(1))]);
-        assert_eq!(fence.hold(at(2_400), set([]), Instant::ZERO), [Act::Take(ip(1))]);
+        assert_eq!(
+            fence.hold(at(2_100), set([1]), at(2_350)),
+            [Act::Put(ip(1)), Act::Announce(ip(1))]
+        );
+        assert_eq!(
+            fence.hold(at(2_400), set([]), Instant::ZERO),
+            [Act::Take(ip(1))]
+        );
     }
 
     #[test]
     fn announcements_are_repeated_each_second_while_that_is_asked_for() {
         let (mut fence, limit) = (Fence::default(), Duration::from_secs(5));
-        fence.keep(at(0), Keeping { limit, repeats: true });
+        fence.keep(
+            at(0),
+            Keeping {
+                limit,
+                repeats: true,
+            },
+        );
         fence.hold(at(0), set([1]), at(99_000));
         let times = |done: Vec<(u64, Act)>| done.into_iter().map(|(ms, _)| ms).collect::<Vec<_>>();
-        assert_eq!(times(run(&mut fence, 3_500)), [50, 200, 1_000, 2_000, 3_000]);
-        fence.keep(at(3_500), Keeping { limit, repeats: false });
+        assert_eq!(
+            times(run(&mut fence, 3_500)),
+            [50, 200, 1_000, 2_000, 3_000]
+        );
+        fence.keep(
+            at(3_500),
+            Keeping {
+                limit,
+                repeats: false,
+            },
+        );
         assert_eq!(times(run(&mut fence, 9_000)), [4_000]);
     }
 }

@@ -103,25 +103,46 @@ pub struct Holder {
 impl Holder {
     /// A holder without a lease.
     pub fn new(times: Times, incarnation: Incarnation, now: Instant) -> Holder {
-        Holder { times, incarnation, asked: 0, waiting: VecDeque::new(), until: None, ticked_at: now }
+        Holder {
+            times,
+            incarnation,
+            asked: 0,
+            waiting: VecDeque::new(),
+            until: None,
+            ticked_at: now,
+        }
     }
 
     /// Creates a request to the leader. Send it at once: the lease counts from `now`.
     pub fn ask(&mut self, now: Instant) -> Ask {
         self.asked += 1;
-        while self.waiting.front().is_some_and(|(_, sent)| *sent + self.times.lease <= now) {
+        while self
+            .waiting
+            .front()
+            .is_some_and(|(_, sent)| *sent + self.times.lease <= now)
+        {
             self.waiting.pop_front();
         }
         self.waiting.push_back((self.asked, now));
-        Ask { incarnation: self.incarnation, number: self.asked }
+        Ask {
+            incarnation: self.incarnation,
+            number: self.asked,
+        }
     }
 
     /// Handles a response. `true` if it extends the lease.
     pub fn answered(&mut self, answer: Answer) -> bool {
-        let Answer::Granted { ask, for_us } = answer else { return false };
+        let Answer::Granted { ask, for_us } = answer else {
+            return false;
+        };
         // Ignore responses to an earlier incarnation.
-        let mut mine = self.waiting.iter().filter(|_| ask.incarnation == self.incarnation);
-        let Some((_, sent)) = mine.find(|(asked, _)| *asked == ask.number) else { return false };
+        let mut mine = self
+            .waiting
+            .iter()
+            .filter(|_| ask.incarnation == self.incarnation);
+        let Some((_, sent)) = mine.find(|(asked, _)| *asked == ask.number) else {
+            return false;
+        };
         // No leader grants more than L; a broken one shall not either.
         let mut from = *sent;
         if planted("lease-counts-from-the-answer") {
@@ -234,8 +255,14 @@ impl Grantor {
         let Some(reign) = self.reign.as_mut().filter(|reign| reign.caught_up) else {
             return Answer::Unable { ask };
         };
-        let evicting = reign.evicting.get(&node).is_some_and(|life| *life >= ask.incarnation);
-        let dead = reign.dead.get(&node).is_some_and(|life| *life >= ask.incarnation);
+        let evicting = reign
+            .evicting
+            .get(&node)
+            .is_some_and(|life| *life >= ask.incarnation);
+        let dead = reign
+            .dead
+            .get(&node)
+            .is_some_and(|life| *life >= ask.incarnation);
         let mut is_out = !alive || evicting || dead;
         if planted("lease-for-the-evicted") {
             is_out = evicting || dead;
@@ -245,8 +272,9 @@ impl Grantor {
         }
         // Another leader can only have been elected by a voter that acknowledged before it voted, so none acts
         // before this has run out.
-        let mut left =
-            reign.quorum_at.map_or(Duration::ZERO, |at| self.times.lease.saturating_sub(now.since(at)));
+        let mut left = reign.quorum_at.map_or(Duration::ZERO, |at| {
+            self.times.lease.saturating_sub(now.since(at))
+        });
         if planted("lease-without-quorum") {
             left = self.times.lease;
         }
@@ -254,7 +282,10 @@ impl Grantor {
             return Answer::Unable { ask };
         }
         reign.granted_at.insert(node, now);
-        Answer::Granted { ask, for_us: left.as_micros() as u64 }
+        Answer::Granted {
+            ask,
+            for_us: left.as_micros() as u64,
+        }
     }
 
     /// Voids the lease of an incarnation that has ended, as reported by its guard, which outlives it.
@@ -267,8 +298,13 @@ impl Grantor {
 
     /// Whether every lease of this incarnation has ended, including those of earlier leaders.
     pub fn may_evict(&self, node: NodeId, incarnation: Incarnation, now: Instant) -> bool {
-        let Some(reign) = self.reign.as_ref().filter(|reign| reign.caught_up) else { return false };
-        let dead = reign.dead.get(&node).is_some_and(|life| *life >= incarnation);
+        let Some(reign) = self.reign.as_ref().filter(|reign| reign.caught_up) else {
+            return false;
+        };
+        let dead = reign
+            .dead
+            .get(&node)
+            .is_some_and(|life| *life >= incarnation);
         if planted("eviction-without-waiting") {
             return true;
         }
@@ -288,14 +324,23 @@ impl Grantor {
 
     /// Decides to evict a node: the command to propose, once, if it may be. The node is granted nothing
     /// until [`Grantor::decided`].
-    pub fn evict(&mut self, node: NodeId, incarnation: Incarnation, now: Instant) -> Option<Command> {
+    pub fn evict(
+        &mut self,
+        node: NodeId,
+        incarnation: Incarnation,
+        now: Instant,
+    ) -> Option<Command> {
         let is_due = self.may_evict(node, incarnation, now);
         let reign = self.reign.as_mut().filter(|_| is_due)?;
         if reign.evicting.get(&node) == Some(&incarnation) {
             return None;
         }
         reign.evicting.insert(node, incarnation);
-        Some(Command::Evict { node, incarnation, term: reign.term })
+        Some(Command::Evict {
+            node,
+            incarnation,
+            term: reign.term,
+        })
     }
 
     /// Records that an eviction proposed in this term was applied, whatever its outcome. The state decides again.
@@ -327,7 +372,13 @@ mod tests {
     }
 
     fn granted(number: u64, ms: u64) -> Answer {
-        Answer::Granted { ask: Ask { incarnation: LIFE, number }, for_us: ms * 1000 }
+        Answer::Granted {
+            ask: Ask {
+                incarnation: LIFE,
+                number,
+            },
+            for_us: ms * 1000,
+        }
     }
 
     /// A leader since 1,000 ms that has applied what was before it.
@@ -339,7 +390,9 @@ mod tests {
     }
 
     fn ticking(holder: &mut Holder, from: u64, to: u64) {
-        (from..=to).step_by(10).for_each(|ms| assert_eq!(holder.tick(at(ms)), Ticked::Well));
+        (from..=to)
+            .step_by(10)
+            .for_each(|ms| assert_eq!(holder.tick(at(ms)), Ticked::Well));
     }
 
     #[test]
@@ -348,7 +401,17 @@ mod tests {
         let ms = Duration::from_millis;
         let (lease, wait, ask, tick, late) = (ms(250), ms(265), ms(40), ms(20), ms(125));
         let succeed = Duration::from_millis(500) / 12;
-        assert_eq!(times(), Times { lease, wait, ask, tick, late, succeed });
+        assert_eq!(
+            times(),
+            Times {
+                lease,
+                wait,
+                ask,
+                tick,
+                late,
+                succeed
+            }
+        );
     }
 
     #[test]
@@ -385,8 +448,14 @@ mod tests {
         // Neither do numbers that were never asked, refusals, or a leader that grants too much.
         assert!(!holder.answered(granted(99, 250)));
         assert!(!holder.answered(Answer::Evicted { ask: second }));
-        let before = Ask { incarnation: Incarnation(0), ..third };
-        assert!(!holder.answered(Answer::Granted { ask: before, for_us: 250_000 }));
+        let before = Ask {
+            incarnation: Incarnation(0),
+            ..third
+        };
+        assert!(!holder.answered(Answer::Granted {
+            ask: before,
+            for_us: 250_000
+        }));
         assert!(holder.answered(granted(third.number, 9_999)));
         assert_eq!(holder.until(), Some(at(330)));
     }
@@ -398,7 +467,10 @@ mod tests {
         assert!(holder.answered(granted(before.number, 250)));
         // Its tick was due at 20 ms; half a lease later it stops sending, despite its lease and before it ticks.
         assert!(holder.may_send(at(145)) && !holder.may_send(at(146)));
-        assert_eq!(holder.tick(at(150)), Ticked::Stalled(Duration::from_millis(130)));
+        assert_eq!(
+            holder.tick(at(150)),
+            Ticked::Stalled(Duration::from_millis(130))
+        );
         assert!(!holder.may_send(at(150)));
         // A response to a request from before the stall is ignored.
         assert!(!holder.answered(granted(before.number, 250)));
@@ -410,15 +482,30 @@ mod tests {
     #[test]
     fn a_leader_grants_what_is_left_of_its_quorums_acknowledgement() {
         let mut grantor = leader();
-        let ask = Ask { incarnation: LIFE, number: 7 };
-        assert_eq!(grantor.answer(OTHER, ask, true, at(1005)), Answer::Unable { ask });
+        let ask = Ask {
+            incarnation: LIFE,
+            number: 7,
+        };
+        assert_eq!(
+            grantor.answer(OTHER, ask, true, at(1005)),
+            Answer::Unable { ask }
+        );
         grantor.acknowledged(at(1010));
         grantor.acknowledged(at(1002));
         assert_eq!(grantor.answer(OTHER, ask, true, at(1110)), granted(7, 150));
-        assert_eq!(grantor.answer(OTHER, ask, true, at(1260)), Answer::Unable { ask });
-        assert_eq!(grantor.answer(OTHER, ask, false, at(1110)), Answer::Evicted { ask });
+        assert_eq!(
+            grantor.answer(OTHER, ask, true, at(1260)),
+            Answer::Unable { ask }
+        );
+        assert_eq!(
+            grantor.answer(OTHER, ask, false, at(1110)),
+            Answer::Evicted { ask }
+        );
         grantor.deposed();
-        assert_eq!(grantor.answer(OTHER, ask, true, at(1110)), Answer::Unable { ask });
+        assert_eq!(
+            grantor.answer(OTHER, ask, true, at(1110)),
+            Answer::Unable { ask }
+        );
     }
 
     #[test]
@@ -426,8 +513,14 @@ mod tests {
         let mut grantor = Grantor::new(times());
         grantor.elected(3, at(1000));
         grantor.acknowledged(at(1001));
-        let ask = Ask { incarnation: LIFE, number: 1 };
-        assert_eq!(grantor.answer(OTHER, ask, true, at(1002)), Answer::Unable { ask });
+        let ask = Ask {
+            incarnation: LIFE,
+            number: 1,
+        };
+        assert_eq!(
+            grantor.answer(OTHER, ask, true, at(1002)),
+            Answer::Unable { ask }
+        );
         assert!(!grantor.may_evict(OTHER, LIFE, at(9000)));
         grantor.caught_up();
         assert_eq!(grantor.answer(OTHER, ask, true, at(1002)), granted(1, 249));
@@ -436,14 +529,28 @@ mod tests {
     #[test]
     fn a_leader_evicts_a_wait_after_its_last_grant_or_its_election() {
         let mut grantor = leader();
-        assert!(!grantor.may_evict(OTHER, LIFE, at(1264)) && grantor.may_evict(OTHER, LIFE, at(1265)));
+        assert!(
+            !grantor.may_evict(OTHER, LIFE, at(1264)) && grantor.may_evict(OTHER, LIFE, at(1265))
+        );
         grantor.acknowledged(at(1300));
-        grantor.answer(OTHER, Ask { incarnation: LIFE, number: 1 }, true, at(1310));
-        assert!(!grantor.may_evict(OTHER, LIFE, at(1574)) && grantor.may_evict(OTHER, LIFE, at(1575)));
+        grantor.answer(
+            OTHER,
+            Ask {
+                incarnation: LIFE,
+                number: 1,
+            },
+            true,
+            at(1310),
+        );
+        assert!(
+            !grantor.may_evict(OTHER, LIFE, at(1574)) && grantor.may_evict(OTHER, LIFE, at(1575))
+        );
         // Elected again, it waits again: it does not know what was granted in between.
         grantor.elected(5, at(2000));
         grantor.caught_up();
-        assert!(!grantor.may_evict(OTHER, LIFE, at(2264)) && grantor.may_evict(OTHER, LIFE, at(2265)));
+        assert!(
+            !grantor.may_evict(OTHER, LIFE, at(2264)) && grantor.may_evict(OTHER, LIFE, at(2265))
+        );
     }
 
     #[test]
@@ -451,17 +558,41 @@ mod tests {
         let mut grantor = leader();
         grantor.acknowledged(at(1200));
         assert_eq!(grantor.evict(OTHER, LIFE, at(1264)), None);
-        let evict = Command::Evict { node: OTHER, incarnation: LIFE, term: 3 };
+        let evict = Command::Evict {
+            node: OTHER,
+            incarnation: LIFE,
+            term: 3,
+        };
         assert_eq!(grantor.evict(OTHER, LIFE, at(1265)), Some(evict));
         assert_eq!(grantor.evict(OTHER, LIFE, at(1266)), None);
         let answer = |grantor: &mut Grantor, life| {
-            grantor.answer(OTHER, Ask { incarnation: life, number: 1 }, true, at(1270))
+            grantor.answer(
+                OTHER,
+                Ask {
+                    incarnation: life,
+                    number: 1,
+                },
+                true,
+                at(1270),
+            )
         };
-        let ask = Ask { incarnation: LIFE, number: 1 };
-        let next = Ask { incarnation: Incarnation(2), number: 1 };
+        let ask = Ask {
+            incarnation: LIFE,
+            number: 1,
+        };
+        let next = Ask {
+            incarnation: Incarnation(2),
+            number: 1,
+        };
         assert_eq!(answer(&mut grantor, LIFE), Answer::Evicted { ask });
         // Its next incarnation is not affected.
-        assert_eq!(answer(&mut grantor, Incarnation(2)), Answer::Granted { ask: next, for_us: 180_000 });
+        assert_eq!(
+            answer(&mut grantor, Incarnation(2)),
+            Answer::Granted {
+                ask: next,
+                for_us: 180_000
+            }
+        );
         grantor.decided(OTHER, LIFE, 2);
         assert_eq!(answer(&mut grantor, LIFE), Answer::Evicted { ask });
         grantor.decided(OTHER, LIFE, 3);
@@ -472,11 +603,25 @@ mod tests {
     fn a_certain_death_needs_no_wait_and_ends_that_life_alone() {
         let mut grantor = leader();
         grantor.acknowledged(at(1010));
-        grantor.answer(OTHER, Ask { incarnation: LIFE, number: 1 }, true, at(1011));
+        grantor.answer(
+            OTHER,
+            Ask {
+                incarnation: LIFE,
+                number: 1,
+            },
+            true,
+            at(1011),
+        );
         grantor.died(OTHER, LIFE);
         assert!(grantor.may_evict(OTHER, LIFE, at(1012)));
         assert!(!grantor.may_evict(OTHER, Incarnation(2), at(1012)));
-        let ask = Ask { incarnation: LIFE, number: 2 };
-        assert_eq!(grantor.answer(OTHER, ask, true, at(1012)), Answer::Evicted { ask });
+        let ask = Ask {
+            incarnation: LIFE,
+            number: 2,
+        };
+        assert_eq!(
+            grantor.answer(OTHER, ask, true, at(1012)),
+            Answer::Evicted { ask }
+        );
     }
 }

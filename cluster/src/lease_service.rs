@@ -67,7 +67,9 @@ impl LeaseService {
         raft: Raft,
         replica: Arc<Replica>,
     ) -> Arc<LeaseService> {
-        let Outbox { proposer, seams, .. } = outbox.clone();
+        let Outbox {
+            proposer, seams, ..
+        } = outbox.clone();
         let (times, now) = (Times::from_detect(detect), seams.clock.now());
         let watch = Mutex::new(Watch {
             holder: None,
@@ -80,7 +82,15 @@ impl LeaseService {
             stalls: 0,
             dead: BTreeMap::new(),
         });
-        Arc::new(LeaseService { node, times, seams, raft, replica, proposer, watch })
+        Arc::new(LeaseService {
+            node,
+            times,
+            seams,
+            raft,
+            replica,
+            proposer,
+            watch,
+        })
     }
 
     /// Starts requesting leases for the incarnation that has booted.
@@ -100,14 +110,20 @@ impl LeaseService {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             self.tick();
-            self.seams.spawn.sleep_until(self.seams.clock.now().next_tick(self.times.tick)).await;
+            self.seams
+                .spawn
+                .sleep_until(self.seams.clock.now().next_tick(self.times.tick))
+                .await;
         }
     }
 
     /// Whether this node may send for its homes now.
     pub(crate) fn may_send(&self) -> bool {
         let now = self.seams.clock.now();
-        self.lock().holder.as_ref().is_some_and(|holder| holder.may_send(now))
+        self.lock()
+            .holder
+            .as_ref()
+            .is_some_and(|holder| holder.may_send(now))
     }
 
     /// The end of this node's lease, if it may send now.
@@ -123,7 +139,11 @@ impl LeaseService {
 
     /// If this node leads: the time for which `node` may still hold a lease.
     pub(crate) fn lease_of(&self, node: NodeId) -> Option<Duration> {
-        let (now, leading, watch) = (self.seams.clock.now(), self.raft.group.leader(), self.lock());
+        let (now, leading, watch) = (
+            self.seams.clock.now(),
+            self.raft.group.leader(),
+            self.lock(),
+        );
         // One that was deposed since the last tick grants nothing more.
         let leads = leading.0 == Leader::Me && leading == watch.leading;
         watch.grantor.lease_runs(node, now).filter(|_| leads)
@@ -133,11 +153,24 @@ impl LeaseService {
         let now = self.seams.clock.now();
         let watch = self.lock();
         let until = watch.sends_until(now);
-        let others = self.replica.read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
+        let others = self
+            .replica
+            .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
         let others = others.into_iter().filter(|id| *id != self.node);
-        let lights = others.map(|id| (id, watch.detector.light(id, now))).collect();
-        let (round_trip, detect_needed) = (watch.round_trips.current(), watch.round_trips.detect_needed());
-        Standing { until, stalls: watch.stalls, round_trip, detect_needed, lights }
+        let lights = others
+            .map(|id| (id, watch.detector.light(id, now)))
+            .collect();
+        let (round_trip, detect_needed) = (
+            watch.round_trips.current(),
+            watch.round_trips.detect_needed(),
+        );
+        Standing {
+            until,
+            stalls: watch.stalls,
+            round_trip,
+            detect_needed,
+            lights,
+        }
     }
 
     /// Something came from a node.
@@ -171,8 +204,12 @@ impl LeaseService {
     /// Replaces a leader whose process has ended. The first remaining node stands for election at once, and each next
     /// one a moment later if there is still no leader, to avoid a split vote.
     fn succeed(self: &Arc<Self>, dead: NodeId, others: &[(NodeId, Incarnation)]) {
-        let before = others.iter().filter(|(id, _)| *id != dead && *id < self.node).count();
-        let at = self.seams.clock.now() + self.times.succeed * u32::try_from(before).unwrap_or(u32::MAX);
+        let before = others
+            .iter()
+            .filter(|(id, _)| *id != dead && *id < self.node)
+            .count();
+        let at =
+            self.seams.clock.now() + self.times.succeed * u32::try_from(before).unwrap_or(u32::MAX);
         let leases = self.clone();
         let task = async move {
             if before > 0 {
@@ -188,7 +225,9 @@ impl LeaseService {
     /// The other nodes that count as alive.
     fn others_alive(&self) -> Vec<(NodeId, Incarnation)> {
         self.replica.read(|state| {
-            let alive = state.nodes().filter(|(id, node)| node.alive && *id != self.node);
+            let alive = state
+                .nodes()
+                .filter(|(id, node)| node.alive && *id != self.node);
             alive.map(|(id, node)| (id, node.incarnation)).collect()
         })
     }
@@ -196,7 +235,9 @@ impl LeaseService {
     /// A node asks for its lease.
     pub(crate) fn asked(&self, from: NodeId, ask: Ask) -> Answer {
         let now = self.seams.clock.now();
-        let alive = self.replica.read(|state| state.is_alive(from, ask.incarnation));
+        let alive = self
+            .replica
+            .read(|state| state.is_alive(from, ask.incarnation));
         let mut watch = self.lock();
         self.follow(&mut watch, now);
         watch.grantor.answer(from, ask, alive, now)
@@ -205,14 +246,23 @@ impl LeaseService {
     /// The leader has answered.
     pub(crate) fn answered(self: &Arc<Self>, answer: Answer) {
         let mut watch = self.lock();
-        let Some(holder) = watch.holder.as_mut() else { return };
+        let Some(holder) = watch.holder.as_mut() else {
+            return;
+        };
         holder.answered(answer);
-        let (Answer::Granted { ask, .. } | Answer::Unable { ask } | Answer::Evicted { ask }) = answer;
+        let (Answer::Granted { ask, .. } | Answer::Unable { ask } | Answer::Evicted { ask }) =
+            answer;
         if watch.leading.0 != Leader::Me {
-            watch.round_trips.answered(ask.number, self.seams.clock.now());
+            watch
+                .round_trips
+                .answered(ask.number, self.seams.clock.now());
         }
-        let Answer::Evicted { ask } = answer else { return };
-        let is_evicted = !self.replica.read(|state| state.is_alive(self.node, ask.incarnation));
+        let Answer::Evicted { ask } = answer else {
+            return;
+        };
+        let is_evicted = !self
+            .replica
+            .read(|state| state.is_alive(self.node, ask.incarnation));
         if is_evicted && !watch.returning {
             watch.returning = true;
             tracing::warn!("this node was held dead; it asks to count again");
@@ -250,13 +300,18 @@ impl LeaseService {
         if watch.leading.0 == Leader::Me {
             self.evict(&mut watch, &others, now);
         }
-        let (leader, ask) = (watch.leading.0, watch.holder.as_mut().map(|holder| holder.ask(now)));
+        let (leader, ask) = (
+            watch.leading.0,
+            watch.holder.as_mut().map(|holder| holder.ask(now)),
+        );
         match (leader, ask) {
             (Leader::Me, _) if !others.is_empty() => {
                 let acknowledged = self.raft.acknowledged(watch.leading.1, now);
                 // The last acknowledged append was sent up to one heartbeat interval before the next.
                 acknowledged.into_iter().for_each(|at| {
-                    watch.round_trips.measured(now.since(at).saturating_sub(self.times.ask), now)
+                    watch
+                        .round_trips
+                        .measured(now.since(at).saturating_sub(self.times.ask), now)
                 });
             }
             (Leader::Other(_), Some(ask)) => watch.round_trips.asked(ask.number, now),
@@ -279,10 +334,15 @@ impl LeaseService {
             if leader == Leader::Me {
                 watch.grantor.elected(term, now);
                 let Watch { grantor, dead, .. } = watch;
-                dead.iter().for_each(|(node, life)| grantor.died(*node, *life));
+                dead.iter()
+                    .for_each(|(node, life)| grantor.died(*node, *life));
                 // Followers receive frames only from the leader, not from each other.
-                let others = self.replica.read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
-                let unheard = others.into_iter().filter(|id| before.0 != Leader::Other(*id));
+                let others = self
+                    .replica
+                    .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
+                let unheard = others
+                    .into_iter()
+                    .filter(|id| before.0 != Leader::Other(*id));
                 unheard.for_each(|id| watch.detector.heard(id, now));
             } else {
                 watch.grantor.deposed();
@@ -301,18 +361,25 @@ impl LeaseService {
     /// Evicts dead nodes whose leases have ended. A leader that may have been replaced does nothing.
     fn evict(self: &Arc<Self>, watch: &mut Watch, others: &[(NodeId, Incarnation)], now: Instant) {
         let term = watch.leading.1;
-        let leads_surely =
-            self.raft.acknowledged(term, now).is_some_and(|at| now.since(at) < self.times.lease);
+        let leads_surely = self
+            .raft
+            .acknowledged(term, now)
+            .is_some_and(|at| now.since(at) < self.times.lease);
         if !leads_surely {
             return;
         }
         let red: Vec<NodeId> = watch.detector.red(now).collect();
         for (node, incarnation) in others.iter().copied() {
-            let is_dead = watch.dead.get(&node).is_some_and(|life| *life >= incarnation);
+            let is_dead = watch
+                .dead
+                .get(&node)
+                .is_some_and(|life| *life >= incarnation);
             if !is_dead && !red.contains(&node) {
                 continue;
             }
-            let Some(command) = watch.grantor.evict(node, incarnation, now) else { continue };
+            let Some(command) = watch.grantor.evict(node, incarnation, now) else {
+                continue;
+            };
             tracing::warn!(%node, is_dead, "a node is silent: its homes go to others");
             let leases = self.clone();
             let task = async move {
@@ -333,6 +400,9 @@ impl LeaseService {
 
 impl Watch {
     fn sends_until(&self, now: Instant) -> Option<Instant> {
-        self.holder.as_ref().filter(|holder| holder.may_send(now)).and_then(Holder::until)
+        self.holder
+            .as_ref()
+            .filter(|holder| holder.may_send(now))
+            .and_then(Holder::until)
     }
 }

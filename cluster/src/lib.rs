@@ -54,25 +54,28 @@ pub use billing_watch::BillingWatch;
 pub use certificate::{CertificateNote, SharedCertificate, Wanted};
 pub use cluster::{Cluster, Config, Health, OpenError, Seams, Status};
 pub use command::{
-    Batch, Boot, Booted, Command, DrainedUntil, Encoding, FloatingHome, Held, NodePlacement, Outcome,
-    Refused, Stamped, Verdict,
+    Batch, Boot, Booted, Command, DrainedUntil, Encoding, FloatingHome, Held, NodePlacement,
+    Outcome, Refused, Stamped, Verdict,
 };
 pub use connections::{Connection, ConnectionUpdate};
 pub use dispatch::FrameSink;
-pub use enrolment::{OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate};
+pub use enrolment::{
+    OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
+};
 pub use health::{Down, Turn, Turned, Watched};
 pub use lease_service::Standing;
 pub use marks::Mark;
 pub use projection::{
-    AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, Unwritten, is_same_number,
-    is_withheld, to_json,
+    AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, Unwritten,
+    is_same_number, is_withheld, to_json,
 };
 pub use projection::{Dimension, Figures, Period, UsageError, UsageQuery, UsageReport, UsageRow};
 pub use projection::{RecordFiles, RollupFile};
 pub use proposer::{Backlog, Pace, Proposer, Urgency};
 pub use quality::AttemptSums;
 pub use raft::{
-    ChangeError, Member, OlderCopy, RaftError, Repair, RepairError, Stopped, UnusableSnapshot, Waiting,
+    ChangeError, Member, OlderCopy, RaftError, Repair, RepairError, Stopped, UnusableSnapshot,
+    Waiting,
 };
 pub use registration::{Binding, ContactUpdate, Device, Place, Rebind, Register, Registered};
 pub use removal::Removal;
@@ -80,8 +83,8 @@ pub use replica::Applied;
 pub use sink::{SinkProgress, SinkReport, SinkStep};
 pub use state::{
     APPLY_VERSION, Activation, Calendar, CalendarReport, Delta, HomeKind, LiveCall, LiveCallCounts,
-    LiveCalls, Owners, QueueFigures, QueueHistory, QueueInterval, Restore, SnapshotError, StageOrder, State,
-    Usage,
+    LiveCalls, Owners, QueueFigures, QueueHistory, QueueInterval, Restore, SnapshotError,
+    StageOrder, State, Usage,
 };
 pub use statement::{ClosedStatement, SavedUsage, Statements, UsageExtent, UsageSum};
 pub use unpriced::UnpricedCall;

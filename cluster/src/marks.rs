@@ -32,12 +32,18 @@ impl Marks {
 
     /// The newest of each kind.
     pub(crate) fn newest(&self) -> [Mark; LEVELS] {
-        self.0.each_ref().map(|marks| marks.back().copied().unwrap_or_default())
+        self.0
+            .each_ref()
+            .map(|marks| marks.back().copied().unwrap_or_default())
     }
 
     /// The digest at an index, if it is still retained.
     pub(crate) fn at(&self, index: u64) -> Option<u64> {
-        self.0.iter().flatten().find(|mark| mark.index == index).map(|mark| mark.digest)
+        self.0
+            .iter()
+            .flatten()
+            .find(|mark| mark.index == index)
+            .map(|mark| mark.digest)
     }
 
     /// Drops all marks, because the state was replaced.
@@ -58,12 +64,22 @@ mod tests {
     #[test]
     fn a_node_that_is_far_ahead_still_knows_an_index_that_another_names() {
         let (mut ahead, mut behind) = (Marks::default(), Marks::default());
-        let mark = |index| Mark { index, digest: index * 7 };
+        let mark = |index| Mark {
+            index,
+            digest: index * 7,
+        };
         (1..=9_000).for_each(|index| ahead.note(mark(index)));
         (1..=5_000).for_each(|index| behind.note(mark(index)));
-        let common: Vec<u64> = behind.newest().iter().filter_map(|it| ahead.at(it.index)).collect();
+        let common: Vec<u64> = behind
+            .newest()
+            .iter()
+            .filter_map(|it| ahead.at(it.index))
+            .collect();
         assert_eq!(common, [4096 * 7], "5000, 4992 and 4864 are forgotten");
-        assert_eq!(ahead.newest().map(|it| it.index), [9_000, 8_992, 8_960, 8_192, 0]);
+        assert_eq!(
+            ahead.newest().map(|it| it.index),
+            [9_000, 8_992, 8_960, 8_192, 0]
+        );
         ahead.clear();
         assert_eq!(ahead.at(4096), None);
     }

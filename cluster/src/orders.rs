@@ -21,12 +21,16 @@ impl Cluster {
     /// to wait for the last node.
     pub fn set_placement(&self, seat: &crate::NodePlacement) {
         if self.may_send() && self.read(|state| state.lacks_placement(self.node(), seat)) {
-            self.proposer().tell(Command::NodePlacement(seat.clone()), Urgency::Urgent);
+            self.proposer()
+                .tell(Command::NodePlacement(seat.clone()), Urgency::Urgent);
         }
     }
 
     /// Puts resources in place, all or nothing. `None` if this process was fenced off meanwhile.
-    pub async fn put(&self, set: Vec<Resource>) -> Option<Result<Vec<trunk::Applied>, trunk::ApplyError>> {
+    pub async fn put(
+        &self,
+        set: Vec<Resource>,
+    ) -> Option<Result<Vec<trunk::Applied>, trunk::ApplyError>> {
         loop {
             // Only another change of the same resources refuses it.
             if let Ok(result) = self.put_at(None, set.clone()).await? {
@@ -74,7 +78,11 @@ impl Cluster {
         if !self.read(|state| state.version().has_tokens()) {
             return self.delete(kind, name).await.map(Ok);
         }
-        match self.proposer().ask(Command::Edit(Box::new(Edit::Delete(version, kind, name)))).await? {
+        match self
+            .proposer()
+            .ask(Command::Edit(Box::new(Edit::Delete(version, kind, name))))
+            .await?
+        {
             Outcome::Deleted(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,
@@ -87,7 +95,13 @@ impl Cluster {
         version: u64,
         numbers: Vec<Name>,
     ) -> Option<Result<Result<(), trunk::DeleteError>, Refused>> {
-        match self.proposer().ask(Command::Edit(Box::new(Edit::DeleteNumbers(version, numbers)))).await? {
+        match self
+            .proposer()
+            .ask(Command::Edit(Box::new(Edit::DeleteNumbers(
+                version, numbers,
+            ))))
+            .await?
+        {
             Outcome::Deleted(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,
@@ -96,7 +110,11 @@ impl Cluster {
 
     /// Changes a block list. `None` if this process was fenced off meanwhile.
     pub async fn change_blocklist(&self, change: trunk::ListChange) -> Option<Result<(), Refused>> {
-        match self.proposer().ask(Command::Blocklist(Box::new(change))).await? {
+        match self
+            .proposer()
+            .ask(Command::Blocklist(Box::new(change)))
+            .await?
+        {
             Outcome::Refused(why) => Some(Err(why)),
             _ => Some(Ok(())),
         }
@@ -124,7 +142,8 @@ impl Cluster {
         right: crate::Right,
         is_granted: bool,
     ) -> Option<Result<(), Refused>> {
-        self.order_access(AccessOrder::SetRight(principal, right, is_granted)).await
+        self.order_access(AccessOrder::SetRight(principal, right, is_granted))
+            .await
     }
 
     /// Changes users or sessions. `None` if this process was fenced off meanwhile.
@@ -143,7 +162,11 @@ impl Cluster {
 
     /// Appends entries to the audit log. `author` is the tenant of the token or user that has made them. `None` if this
     /// process was fenced off meanwhile.
-    pub async fn note(&self, author: Option<Name>, deeds: Vec<Deed>) -> Option<Result<(), Refused>> {
+    pub async fn note(
+        &self,
+        author: Option<Name>,
+        deeds: Vec<Deed>,
+    ) -> Option<Result<(), Refused>> {
         let order = if self.read(|state| state.version().keeps_audit_files()) {
             AccessOrder::NoteBy(author, deeds)
         } else {
@@ -154,18 +177,27 @@ impl Cluster {
 
     /// Ends the binding with this id of an account, or all its bindings. `None`: this node has stopped.
     pub async fn unbind(&self, trunk: trunk::Name, account: u8, device: Option<u32>) -> Option<()> {
-        self.proposer().ask(Command::Unbind(trunk, account, device)).await.map(drop)
+        self.proposer()
+            .ask(Command::Unbind(trunk, account, device))
+            .await
+            .map(drop)
     }
 
     /// Proposes whether this node is out of disk, files or memory, if the state differs.
     pub fn set_exhausted(&self, exhausted: bool) {
         let is_news = |state: &crate::State| {
             state.version().records_moves()
-                && state.node(self.node()).is_some_and(|it| it.exhausted != exhausted)
+                && state
+                    .node(self.node())
+                    .is_some_and(|it| it.exhausted != exhausted)
         };
 
-        if self.read(is_news) && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX {
-            self.proposer().tell(Command::Exhausted(exhausted), crate::proposer::Urgency::Urgent);
+        if self.read(is_news) && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX
+        {
+            self.proposer().tell(
+                Command::Exhausted(exhausted),
+                crate::proposer::Urgency::Urgent,
+            );
         }
     }
 
@@ -173,20 +205,35 @@ impl Cluster {
     pub fn report_calendar(&self, report: CalendarReport) {
         let is_supported = self.read(|state| state.version().keeps_calendar());
         if is_supported && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX {
-            self.proposer().tell(Command::Calendar(Box::new(report)), Urgency::Urgent);
+            self.proposer()
+                .tell(Command::Calendar(Box::new(report)), Urgency::Urgent);
         }
     }
 
     async fn order_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
-        match self.proposer().ask(Command::Access(Box::new(order))).await? {
+        match self
+            .proposer()
+            .ask(Command::Access(Box::new(order)))
+            .await?
+        {
             Outcome::Refused(why) => Some(Err(why)),
             _ => Some(Ok(())),
         }
     }
 
     /// Adds money to a tenant's balance, or takes some back. `None` if this process was fenced off meanwhile.
-    pub async fn pay(&self, tenant: Name, currency: String, payment: Payment) -> Option<Result<(), Refused>> {
-        self.order_balance(BalanceOrder::Pay { tenant, currency, payment }).await
+    pub async fn pay(
+        &self,
+        tenant: Name,
+        currency: String,
+        payment: Payment,
+    ) -> Option<Result<(), Refused>> {
+        self.order_balance(BalanceOrder::Pay {
+            tenant,
+            currency,
+            payment,
+        })
+        .await
     }
 
     /// Numbers and stores statements, unless their months are closed. The state shows the result. `None` if this process
@@ -197,7 +244,8 @@ impl Cluster {
 
     /// Deletes the statements of the months before this one. `None` if this process was fenced off meanwhile.
     pub async fn delete_statements(&self, before: String) -> Option<()> {
-        self.order_billing(BillingOrder::DeleteStatements(before)).await
+        self.order_billing(BillingOrder::DeleteStatements(before))
+            .await
     }
 
     /// Waits until this node has applied all that was committed before the call. `None` if this process was fenced off.
@@ -206,11 +254,18 @@ impl Cluster {
     }
 
     async fn order_billing(&self, order: BillingOrder) -> Option<()> {
-        self.proposer().ask(Command::Billing(Box::new(order))).await.map(drop)
+        self.proposer()
+            .ask(Command::Billing(Box::new(order)))
+            .await
+            .map(drop)
     }
 
     async fn order_balance(&self, order: BalanceOrder) -> Option<Result<(), Refused>> {
-        match self.proposer().ask(Command::Balance(Box::new(order))).await? {
+        match self
+            .proposer()
+            .ask(Command::Balance(Box::new(order)))
+            .await?
+        {
             Outcome::Refused(why) => Some(Err(why)),
             _ => Some(Ok(())),
         }
@@ -218,7 +273,10 @@ impl Cluster {
 
     /// Extends the reservations of active calls. Does not wait: the result appears in the state.
     pub fn renew_reserves(&self, calls: Vec<CallId>) {
-        self.proposer().tell(Command::Balance(Box::new(BalanceOrder::Renew(calls))), Urgency::Lazy);
+        self.proposer().tell(
+            Command::Balance(Box::new(BalanceOrder::Renew(calls))),
+            Urgency::Lazy,
+        );
     }
 
     /// Replicates the certificate state, provided that it has had exactly `follows` updates. `None` if this process was
@@ -230,7 +288,11 @@ impl Cluster {
     ) -> Option<Result<(), Refused>> {
         let text = serde_json::to_string(it).expect("texts and numbers are JSON");
         let note = CertificateNote { follows, text };
-        match self.proposer().ask(Command::Certificate(Box::new(note))).await? {
+        match self
+            .proposer()
+            .ask(Command::Certificate(Box::new(note)))
+            .await?
+        {
             Outcome::Refused(why) => Some(Err(why)),
             _ => Some(Ok(())),
         }
@@ -239,7 +301,8 @@ impl Cluster {
     /// Reports the result of a delivery to a sink. Does not wait: if the report is lost with this process, the next
     /// process recovers it.
     pub fn note_sink(&self, report: SinkReport) {
-        self.proposer().tell(Command::Sink(Box::new(report)), Urgency::Lazy);
+        self.proposer()
+            .tell(Command::Sink(Box::new(report)), Urgency::Lazy);
     }
 
     /// Waits until a cluster that was just founded or upgraded has agreed on its version, for 3 s at most.

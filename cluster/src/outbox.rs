@@ -36,7 +36,11 @@ impl Outbox {
             };
             match self.proposer.next(clock.now(), stamp) {
                 Step::Send(stamped, again) => {
-                    let stamped = if again { restamp(stamped, stamp()) } else { stamped };
+                    let stamped = if again {
+                        restamp(stamped, stamp())
+                    } else {
+                        stamped
+                    };
                     self.hand_over(leader, stamped);
                 }
                 Step::Wait(until) => {
@@ -70,7 +74,9 @@ impl Outbox {
             Leader::Me => {
                 let (proposer, clock) = (self.proposer.clone(), self.seams.clock.clone());
                 // A leader is not writable from its very first moment on.
-                self.rounds.join(stamped, move || proposer.refused(incarnation, seq, clock.now() + REFUSED));
+                self.rounds.join(stamped, move || {
+                    proposer.refused(incarnation, seq, clock.now() + REFUSED)
+                });
             }
             Leader::Other(leader) => {
                 // Lost, it is sent again when the link is back, another leads, or time is up.
@@ -90,14 +96,22 @@ impl Outbox {
         let (Leader::Me, term) = self.group.leader() else {
             return self.group.refuse(from, &stamped.batch);
         };
-        let (group, batch) = (self.group.clone(), Batch { commands: Vec::new(), ..stamped.batch });
+        let (group, batch) = (
+            self.group.clone(),
+            Batch {
+                commands: Vec::new(),
+                ..stamped.batch
+            },
+        );
         Arc::make_mut(&mut stamped).time = (self.time)(term);
-        self.rounds.join(stamped, move || group.refuse(from, &batch));
+        self.rounds
+            .join(stamped, move || group.refuse(from, &batch));
     }
 
     /// A batch of this node's did not reach the log.
     pub(crate) fn refused(&self, incarnation: record::Incarnation, seq: u64) {
-        self.proposer.refused(incarnation, seq, self.seams.clock.now() + REFUSED);
+        self.proposer
+            .refused(incarnation, seq, self.seams.clock.now() + REFUSED);
     }
 
     /// Tracks the leader, and calls `changed` when the leader or the members change.
@@ -127,8 +141,14 @@ impl Outbox {
 
     /// Starts what takes batches to the log.
     pub(crate) fn begin(&self) -> Vec<Box<dyn Task>> {
-        let rounds = self.rounds.clone().run(self.group.clone(), self.seams.clone());
-        vec![self.spawn("proposer", self.clone().run()), self.spawn("rounds", rounds)]
+        let rounds = self
+            .rounds
+            .clone()
+            .run(self.group.clone(), self.seams.clone());
+        vec![
+            self.spawn("proposer", self.clone().run()),
+            self.spawn("rounds", rounds),
+        ]
     }
 
     /// Starts a task without which this node has no part in the group.
@@ -137,7 +157,9 @@ impl Outbox {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> Box<dyn Task> {
-        self.seams.spawn.spawn(name, Box::pin(self.group.clone().vital(name, task)))
+        self.seams
+            .spawn
+            .spawn(name, Box::pin(self.group.clone().vital(name, task)))
     }
 }
 

@@ -23,7 +23,12 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(raft: Raft, seams: Seams) -> Peers {
-        Peers { raft, seams, told: Mutex::default(), missed: AtomicU32::new(0) }
+        Peers {
+            raft,
+            seams,
+            told: Mutex::default(),
+            missed: AtomicU32::new(0),
+        }
     }
 
     /// Handles a change of the leader or the members.
@@ -37,18 +42,29 @@ impl Peers {
         if planted("unknown-leader-refused") {
             return;
         }
-        let Some(frames) = &self.seams.frames else { return };
+        let Some(frames) = &self.seams.frames else {
+            return;
+        };
         loop {
-            self.seams.spawn.sleep_until(self.seams.clock.now().next_tick(LOOK_EVERY)).await;
+            self.seams
+                .spawn
+                .sleep_until(self.seams.clock.now().next_tick(LOOK_EVERY))
+                .await;
             // A former leader may be linked, and sends nothing.
             let mut is_silent = self.raft.quiet_for() > LOOK_EVERY;
             if planted("former-leader-awaited") {
                 is_silent = false;
             }
-            let is_missed =
-                matches!(self.raft.group.leader().0, Leader::Other(it) if is_silent || !frames.is_up(it.0));
+            let is_missed = matches!(self.raft.group.leader().0, Leader::Other(it) if is_silent || !frames.is_up(it.0));
             let before = self.missed.load(Ordering::Relaxed);
-            self.missed.store(if is_missed { before.saturating_add(1) } else { 0 }, Ordering::Relaxed);
+            self.missed.store(
+                if is_missed {
+                    before.saturating_add(1)
+                } else {
+                    0
+                },
+                Ordering::Relaxed,
+            );
             self.tell();
         }
     }
@@ -66,7 +82,10 @@ impl Peers {
             // A node without peers may be an old copy of a node that had some.
             Leader::Me => members.is_empty(),
         };
-        let (now, mut told) = ((members, open), self.told.lock().unwrap_or_else(PoisonError::into_inner));
+        let (now, mut told) = (
+            (members, open),
+            self.told.lock().unwrap_or_else(PoisonError::into_inner),
+        );
         if now != *told && (!now.0.is_empty() || leader == Leader::Me) {
             if let Some(frames) = &self.seams.frames {
                 frames.set_open(open);

@@ -136,7 +136,13 @@ impl Proposer {
             let stream = self.lock();
             (stream.node, stream.numbered.clone())
         };
-        Proposer::counting_in(self.shared.commits.clone(), numbered, self.shared.clock.clone(), pace, node)
+        Proposer::counting_in(
+            self.shared.commits.clone(),
+            numbered,
+            self.shared.clock.clone(),
+            pace,
+            node,
+        )
     }
 
     /// All streams of this node write numbered fields from now on, if every member reads them.
@@ -169,7 +175,15 @@ impl Proposer {
             fenced: false,
         };
         let (wake, stream) = (Notify::new(), Mutex::new(stream));
-        Proposer { shared: Arc::new(Shared { clock, pace, wake, commits, stream }) }
+        Proposer {
+            shared: Arc::new(Shared {
+                clock,
+                pace,
+                wake,
+                commits,
+                stream,
+            }),
+        }
     }
 
     /// Makes it the stream to a shard, of a process that has booted.
@@ -191,13 +205,36 @@ impl Proposer {
     /// The commands of a kind that are not applied yet, in their order.
     pub(crate) fn pending(&self, is_meant: impl Fn(&Command) -> bool) -> Vec<Command> {
         let stream = self.lock();
-        let under_way = stream.under_way.iter().flat_map(|it| &it.stamped.batch.commands);
-        under_way.chain(&stream.open).filter(|it| is_meant(it)).cloned().collect()
+        let under_way = stream
+            .under_way
+            .iter()
+            .flat_map(|it| &it.stamped.batch.commands);
+        under_way
+            .chain(&stream.open)
+            .filter(|it| is_meant(it))
+            .cloned()
+            .collect()
     }
 
     /// Proposes a call's command. Its outcome comes through [`crate::Applied`], in the order of proposals.
-    pub fn propose(&self, home: HomeId, epoch: Epoch, call: CallId, command: CallCommand, urgency: Urgency) {
-        self.push(Command::Call { call, home, epoch, command }, urgency, None);
+    pub fn propose(
+        &self,
+        home: HomeId,
+        epoch: Epoch,
+        call: CallId,
+        command: CallCommand,
+        urgency: Urgency,
+    ) {
+        self.push(
+            Command::Call {
+                call,
+                home,
+                epoch,
+                command,
+            },
+            urgency,
+            None,
+        );
     }
 
     /// Proposes a command and waits for its outcome; `None` if this process was fenced off meanwhile, or was so
@@ -237,7 +274,11 @@ impl Proposer {
     /// Whether a batch is the Boot that this process has under way.
     pub(crate) fn is_booting(&self, batch: &Batch) -> bool {
         let stream = self.lock();
-        stream.incarnation.0 == 0 && stream.under_way.as_ref().is_some_and(|it| it.stamped.batch == *batch)
+        stream.incarnation.0 == 0
+            && stream
+                .under_way
+                .as_ref()
+                .is_some_and(|it| it.stamped.batch == *batch)
     }
 
     /// Waits until there may be another step.
@@ -280,7 +321,9 @@ impl Proposer {
     /// The batch under way is sent again at `at`, unless it is applied before.
     pub(crate) fn retry(&self, at: Instant) {
         let mut stream = self.lock();
-        let Some(under_way) = stream.under_way.as_mut().filter(|it| it.resend_at > at) else { return };
+        let Some(under_way) = stream.under_way.as_mut().filter(|it| it.resend_at > at) else {
+            return;
+        };
         under_way.resend_at = at;
         drop(stream);
         self.shared.wake.notify_one();
@@ -288,8 +331,9 @@ impl Proposer {
 
     /// The same, if the batch under way is this one.
     pub(crate) fn refused(&self, incarnation: Incarnation, seq: u64, at: Instant) {
-        let is_under_way =
-            |it: &InFlightBatch| (it.stamped.batch.incarnation, it.stamped.batch.seq) == (incarnation, seq);
+        let is_under_way = |it: &InFlightBatch| {
+            (it.stamped.batch.incarnation, it.stamped.batch.seq) == (incarnation, seq)
+        };
         if self.lock().under_way.as_ref().is_some_and(is_under_way) {
             self.retry(at);
         }
@@ -318,7 +362,8 @@ impl Proposer {
         // The log may still deliver the Boots of earlier incarnations, and no Boot has a sequence number.
         let ours = stream.incarnation == batch.incarnation
             && stream.under_way.as_ref().is_some_and(|it| {
-                it.stamped.batch.seq == batch.seq && (batch.incarnation.0 != 0 || it.stamped.batch == *batch)
+                it.stamped.batch.seq == batch.seq
+                    && (batch.incarnation.0 != 0 || it.stamped.batch == *batch)
             });
         let outcomes = match verdict {
             Verdict::Applied(outcomes) if ours => outcomes,
@@ -339,7 +384,10 @@ impl Proposer {
         }
         let wake = !stream.open.is_empty();
         drop(stream);
-        self.shared.commits.record(self.shared.clock.now().since(under_way.since), outcomes.len());
+        self.shared.commits.record(
+            self.shared.clock.now().since(under_way.since),
+            outcomes.len(),
+        );
         for (index, ask) in under_way.asks {
             debug_assert!(index < outcomes.len(), "each command has an outcome");
             if let Some(outcome) = outcomes.get(index) {
@@ -388,7 +436,10 @@ impl Proposer {
     }
 
     fn lock(&self) -> MutexGuard<'_, Stream> {
-        self.shared.stream.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared
+            .stream
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -422,7 +473,9 @@ impl Stream {
         debug_assert!(taken > 0, "a batch has a command");
         let rest = self.open.split_off(taken);
         let commands = std::mem::replace(&mut self.open, rest);
-        let (mine, later) = std::mem::take(&mut self.asks).into_iter().partition(|(at, _)| *at < taken);
+        let (mine, later) = std::mem::take(&mut self.asks)
+            .into_iter()
+            .partition(|(at, _)| *at < taken);
         self.asks = later;
         self.asks.iter_mut().for_each(|(at, _)| *at -= taken);
         self.urgent &= !self.open.is_empty();
@@ -431,17 +484,33 @@ impl Stream {
         let (node, incarnation, seq) = (self.node, self.incarnation, self.seq);
         // A node that lags may forward what a shard stored after the version rose. Then every member reads numbered fields.
         let is_numbered = self.numbered.load(Ordering::Relaxed) || !v2::holds(&commands);
-        let encoding = if is_numbered { Encoding::Numbered } else { Encoding::Positional };
+        let encoding = if is_numbered {
+            Encoding::Numbered
+        } else {
+            Encoding::Positional
+        };
         let stamped = Arc::new(Stamped {
             time,
-            batch: Batch { node, incarnation, seq, shard: self.shard.0, encoding, commands },
+            batch: Batch {
+                node,
+                incarnation,
+                seq,
+                shard: self.shard.0,
+                encoding,
+                commands,
+            },
         });
         self.under_way = Some(InFlightBatch {
             stamped: stamped.clone(),
             asks: mine,
             since: now,
             // Right after an election the first write may find no leader yet.
-            resend_at: now + if incarnation.0 == 0 { BOOT_RESEND } else { pace.resend },
+            resend_at: now
+                + if incarnation.0 == 0 {
+                    BOOT_RESEND
+                } else {
+                    pace.resend
+                },
             resends: 0,
         });
         stamped
@@ -491,17 +560,30 @@ mod tests {
 
     /// The same under load: no moment counts as quiet.
     fn busy() -> (Proposer, Arc<Hand>) {
-        booted_at(Pace { quiet: 0, ..Pace::default() })
+        booted_at(Pace {
+            quiet: 0,
+            ..Pace::default()
+        })
     }
 
     fn booted_at(pace: Pace) -> (Proposer, Arc<Hand>) {
         let clock = Arc::new(Hand::default());
         let proposer = Proposer::new(clock.clone(), pace, NodeId(1));
         proposer.tell(Command::Tick, Urgency::Urgent);
-        let batch = sent(&proposer, clock.now()).expect("the first goes at once").batch.clone();
-        let booted = Booted { incarnation: Incarnation(7), homes: Vec::new() };
+        let batch = sent(&proposer, clock.now())
+            .expect("the first goes at once")
+            .batch
+            .clone();
+        let booted = Booted {
+            incarnation: Incarnation(7),
+            homes: Vec::new(),
+        };
         let outcomes = vec![Outcome::Booted(booted)];
-        assert!(proposer.applied(&batch, Verdict::Applied(outcomes)).is_some());
+        assert!(
+            proposer
+                .applied(&batch, Verdict::Applied(outcomes))
+                .is_some()
+        );
         clock.turn(1_000_000);
         (proposer, clock)
     }
@@ -515,22 +597,36 @@ mod tests {
 
     fn apply(proposer: &Proposer, stamped: &Stamped) {
         let outcomes = vec![Outcome::Done; stamped.batch.commands.len()];
-        assert!(proposer.applied(&stamped.batch, Verdict::Applied(outcomes)).is_some());
+        assert!(
+            proposer
+                .applied(&stamped.batch, Verdict::Applied(outcomes))
+                .is_some()
+        );
     }
 
     #[test]
-    fn under_load_an_urgent_command_goes_at_once_after_a_pause_and_otherwise_at_the_next_interval() {
+    fn under_load_an_urgent_command_goes_at_once_after_a_pause_and_otherwise_at_the_next_interval()
+    {
         let (proposer, clock) = busy();
         proposer.tell(Command::Tick, Urgency::Urgent);
         let first = sent(&proposer, clock.now()).expect("at once");
-        assert_eq!((first.batch.incarnation, first.batch.seq), (Incarnation(7), 1));
+        assert_eq!(
+            (first.batch.incarnation, first.batch.seq),
+            (Incarnation(7), 1)
+        );
         // One batch is under way at a time.
         proposer.tell(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.turn(900)).is_none());
         apply(&proposer, &first);
         // The clock began at 2,000 ms, and 2,004 is a multiple of 6.
         assert!(sent(&proposer, clock.turn(3_099)).is_none());
-        assert_eq!(sent(&proposer, clock.turn(1)).expect("at 2,004 ms").batch.seq, 2);
+        assert_eq!(
+            sent(&proposer, clock.turn(1))
+                .expect("at 2,004 ms")
+                .batch
+                .seq,
+            2
+        );
     }
 
     #[test]
@@ -547,7 +643,10 @@ mod tests {
         (0..100).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
         apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
         proposer.tell(Command::Tick, Urgency::Urgent);
-        apply(&proposer, &sent(&proposer, clock.turn(100_000)).expect("long ago"));
+        apply(
+            &proposer,
+            &sent(&proposer, clock.turn(100_000)).expect("long ago"),
+        );
         proposer.tell(Command::Tick, Urgency::Urgent);
         // From 2,100 to 2,106 ms.
         assert!(sent(&proposer, clock.turn(5_999)).is_none());
@@ -571,11 +670,25 @@ mod tests {
         proposer.tell(Command::Tick, Urgency::Lazy);
         proposer.tell(Command::Tick, Urgency::Soon);
         assert!(sent(&proposer, clock.turn(5999)).is_none());
-        assert_eq!(sent(&proposer, clock.turn(1)).expect("6 ms").batch.commands.len(), 2);
+        assert_eq!(
+            sent(&proposer, clock.turn(1))
+                .expect("6 ms")
+                .batch
+                .commands
+                .len(),
+            2
+        );
         let (proposer, clock) = booted();
         proposer.tell(Command::Tick, Urgency::Soon);
         proposer.tell(Command::Tick, Urgency::Urgent);
-        assert_eq!(sent(&proposer, clock.now()).expect("at once").batch.commands.len(), 2);
+        assert_eq!(
+            sent(&proposer, clock.now())
+                .expect("at once")
+                .batch
+                .commands
+                .len(),
+            2
+        );
     }
 
     #[test]
@@ -583,16 +696,33 @@ mod tests {
         let (proposer, clock) = booted();
         proposer.tell(Command::Tick, Urgency::Lazy);
         assert!(sent(&proposer, clock.turn(19_999)).is_none());
-        assert_eq!(sent(&proposer, clock.turn(1)).expect("20 ms").batch.commands.len(), 1);
+        assert_eq!(
+            sent(&proposer, clock.turn(1))
+                .expect("20 ms")
+                .batch
+                .commands
+                .len(),
+            1
+        );
         let (proposer, clock) = booted();
         proposer.tell(Command::Tick, Urgency::Lazy);
         proposer.tell(Command::Tick, Urgency::Urgent);
-        assert_eq!(sent(&proposer, clock.now()).expect("at once").batch.commands.len(), 2);
+        assert_eq!(
+            sent(&proposer, clock.now())
+                .expect("at once")
+                .batch
+                .commands
+                .len(),
+            2
+        );
     }
 
     #[test]
     fn with_a_beat_commands_wait_for_it_unless_one_is_urgent_or_their_batch_is_full() {
-        let (proposer, clock) = booted_at(Pace { beat: Some(Duration::from_millis(20)), ..Pace::default() });
+        let (proposer, clock) = booted_at(Pace {
+            beat: Some(Duration::from_millis(20)),
+            ..Pace::default()
+        });
         clock.turn(7_000);
         proposer.tell(Command::Tick, Urgency::Soon);
         assert!(sent(&proposer, clock.turn(12_999)).is_none());
@@ -615,7 +745,11 @@ mod tests {
         let first = sent(&proposer, clock.now()).expect("at once");
         for pause_ms in [500, 1000, 2000, 4000, 8000, 8000] {
             assert!(sent(&proposer, clock.turn(pause_ms * 1000 - 1)).is_none());
-            assert_eq!(sent(&proposer, clock.turn(1)).expect("again"), first, "after {pause_ms} ms");
+            assert_eq!(
+                sent(&proposer, clock.turn(1)).expect("again"),
+                first,
+                "after {pause_ms} ms"
+            );
         }
         apply(&proposer, &first);
         // The copies come through the log too; the first was answered.
@@ -636,13 +770,22 @@ mod tests {
         assert_eq!(first.batch.commands.len(), BATCH_MAX);
         apply(&proposer, &first);
         let second = sent(&proposer, clock.turn(2000)).expect("the rest");
-        assert_eq!(second.batch.commands.first(), Some(&Command::CdrsDurable(BATCH_MAX as u64)));
-        let answered =
-            asks.iter_mut().map(|ask| matches!(ask.try_recv(), Ok(Some(_)))).filter(|it| *it).count();
+        assert_eq!(
+            second.batch.commands.first(),
+            Some(&Command::CdrsDurable(BATCH_MAX as u64))
+        );
+        let answered = asks
+            .iter_mut()
+            .map(|ask| matches!(ask.try_recv(), Ok(Some(_))))
+            .filter(|it| *it)
+            .count();
         assert_eq!(answered, BATCH_MAX);
         apply(&proposer, &second);
         let rest = asks.iter_mut().skip(BATCH_MAX);
-        assert!(rest.into_iter().all(|ask| matches!(ask.try_recv(), Ok(Some(Outcome::Done)))));
+        assert!(
+            rest.into_iter()
+                .all(|ask| matches!(ask.try_recv(), Ok(Some(Outcome::Done))))
+        );
     }
 
     #[test]
@@ -662,16 +805,25 @@ mod tests {
     fn an_earlier_lifes_boot_that_the_log_still_brings_is_not_this_ones() {
         let clock = Arc::new(Hand::default());
         let proposer = Proposer::new(clock.clone(), Pace::default(), NodeId(1));
-        let boot = |nonce| crate::Boot { nonce, name: "a".to_owned(), ..crate::Boot::default() };
+        let boot = |nonce| crate::Boot {
+            nonce,
+            name: "a".to_owned(),
+            ..crate::Boot::default()
+        };
         proposer.tell(Command::Boot(boot(2)), Urgency::Urgent);
         let ours = sent(&proposer, clock.now()).expect("at once");
         let mut earlier = ours.batch.clone();
         earlier.commands = vec![Command::Boot(boot(1))];
         let booted = |n| {
-            let booted = Booted { incarnation: Incarnation(n), homes: Vec::new() };
+            let booted = Booted {
+                incarnation: Incarnation(n),
+                homes: Vec::new(),
+            };
             Verdict::Applied(vec![Outcome::Booted(booted)])
         };
         assert!(!proposer.is_booting(&earlier) && proposer.applied(&earlier, booted(1)).is_none());
-        assert!(proposer.is_booting(&ours.batch) && proposer.applied(&ours.batch, booted(2)).is_some());
+        assert!(
+            proposer.is_booting(&ours.batch) && proposer.applied(&ours.batch, booted(2)).is_some()
+        );
     }
 }

@@ -72,7 +72,10 @@ impl GatewayQuality {
             return;
         }
         if let Some(shortfall) = self.samples.add(limits, customer, evidence) {
-            (self.samples, self.demoted) = (Samples::default(), Some((shortfall, now + limits.retry_after)));
+            (self.samples, self.demoted) = (
+                Samples::default(),
+                Some((shortfall, now + limits.retry_after)),
+            );
         }
     }
 
@@ -83,14 +86,20 @@ impl GatewayQuality {
 
     pub(crate) fn demotion(&self, now: ClusterTime) -> Option<Demotion> {
         let (shortfall, until) = self.demoted.filter(|(_, until)| now < *until)?;
-        Some(Demotion { shortfall, left: until.since(now) })
+        Some(Demotion {
+            shortfall,
+            left: until.since(now),
+        })
     }
 
     /// The sums over a span of at most an hour. It consists of whole periods, the current one included.
     pub(crate) fn sums(&self, now: ClusterTime, span: Duration) -> AttemptSums {
         let (current, periods) = (now.0 / PERIOD_MS, span.as_secs() * 1_000 / PERIOD_MS);
         let mut all = AttemptSums::default();
-        self.periods.iter().filter(|(it, _)| it + periods > current).for_each(|(_, sums)| all.add(sums));
+        self.periods
+            .iter()
+            .filter(|(it, _)| it + periods > current)
+            .for_each(|(_, sums)| all.add(sums));
         all
     }
 
@@ -98,7 +107,15 @@ impl GatewayQuality {
     pub(crate) fn fingerprint(&self) -> [u64; 7] {
         let (period, last) = self.periods.back().copied().unwrap_or_default();
         let until = self.demoted.map_or(0, |(_, until)| until.0);
-        [period, last.attempts, last.answered, last.failed, last.delay_ms, last.duration_ms, until]
+        [
+            period,
+            last.attempts,
+            last.answered,
+            last.failed,
+            last.delay_ms,
+            last.duration_ms,
+            until,
+        ]
     }
 }
 

@@ -69,7 +69,11 @@ pub struct Device {
 impl Default for Device {
     /// The device of an account with one binding.
     fn default() -> Device {
-        Device { id: 0, q: 1000, instance: None }
+        Device {
+            id: 0,
+            q: 1000,
+            instance: None,
+        }
     }
 }
 
@@ -136,12 +140,17 @@ pub struct Binding {
 impl Binding {
     /// The time of its last REGISTER, in milliseconds of cluster time.
     pub(crate) fn refreshed(&self) -> u64 {
-        self.expires.0.saturating_sub(u64::from(self.place.expires_s) * 1000)
+        self.expires
+            .0
+            .saturating_sub(u64::from(self.place.expires_s) * 1000)
     }
 
     /// A stored binding with its device.
     pub(crate) fn with_device(binding: &Binding, device: Device) -> Arc<Binding> {
-        Arc::new(Binding { device, ..binding.clone() })
+        Arc::new(Binding {
+            device,
+            ..binding.clone()
+        })
     }
 }
 

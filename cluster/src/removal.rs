@@ -34,14 +34,21 @@ pub(crate) fn told(node: NodeId, seams: &Seams) -> Option<Removal> {
 
 /// The removal error of a node that knows that it was removed.
 pub(crate) fn own(node: NodeId, raft: &Raft, seams: &Seams) -> Removal {
-    told(node, seams).unwrap_or_else(|| Removal { node, next: raft.is_used(node).1 })
+    told(node, seams).unwrap_or_else(|| Removal {
+        node,
+        next: raft.is_used(node).1,
+    })
 }
 
 /// Passes the removed nodes to the links, which notify each of them.
 pub(crate) fn tell(node: NodeId, raft: &Raft, replica: &Replica, seams: &Seams) {
     let Some(frames) = &seams.frames else { return };
     // Until it has left the members, its vote may be needed.
-    let members: BTreeSet<NodeId> = raft.members().into_iter().map(|member| member.node).collect();
+    let members: BTreeSet<NodeId> = raft
+        .members()
+        .into_iter()
+        .map(|member| member.node)
+        .collect();
     let removed = replica.read(State::removed);
     let removed: Vec<u64> = removed.difference(&members).map(|node| node.0).collect();
     frames.set_removed(&removed, raft.is_used(node).1);

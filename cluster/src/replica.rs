@@ -99,7 +99,10 @@ impl Replica {
             keeps_calendar: AtomicBool::new(state.calendar().is_kept()),
             marks: Mutex::default(),
             state: Mutex::new(state),
-            audience: Mutex::new(Audience { sink, deltas: Vec::new() }),
+            audience: Mutex::new(Audience {
+                sink,
+                deltas: Vec::new(),
+            }),
             proposer,
             projection,
             audit_files,
@@ -139,7 +142,8 @@ impl Replica {
         self.term.store(term, Ordering::Relaxed);
         let mut audience = self.audience.lock().unwrap_or_else(PoisonError::into_inner);
         self.hear(state.time());
-        self.keeps_calendar.store(state.calendar().is_kept(), Ordering::Relaxed);
+        self.keeps_calendar
+            .store(state.calendar().is_kept(), Ordering::Relaxed);
         self.proposer.follow_version(&state);
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
         self.marks().clear();
@@ -155,7 +159,11 @@ impl Replica {
 
     /// Passes a snapshot's CDRs that are on too few disks to the projection, ahead of any later CDR.
     fn take_over_cdrs(&self) {
-        self.read(|state| state.cdrs().for_each(|(number, cdr)| self.projection.add(number, cdr)));
+        self.read(|state| {
+            state
+                .cdrs()
+                .for_each(|(number, cdr)| self.projection.add(number, cdr))
+        });
     }
 
     /// Passes the state's entries of the audit log to the files, unless they have them.
@@ -209,10 +217,13 @@ impl Replica {
 
     /// From this process's own Boot on, it is part of the cluster.
     fn wake_up(&self, batch: &Batch, verdict: &Verdict) {
-        let ([Command::Boot(_)], Verdict::Applied(outcomes)) = (batch.commands.as_slice(), verdict) else {
+        let ([Command::Boot(_)], Verdict::Applied(outcomes)) = (batch.commands.as_slice(), verdict)
+        else {
             return;
         };
-        let [Outcome::Booted(_)] = outcomes.as_slice() else { return };
+        let [Outcome::Booted(_)] = outcomes.as_slice() else {
+            return;
+        };
         if self.proposer.is_booting(batch) {
             self.live.store(true, Ordering::Relaxed);
         }
@@ -222,7 +233,10 @@ impl Replica {
 impl Replicated for Replica {
     fn enter_term(&self, term: u64) {
         if self.term.swap(term, Ordering::Relaxed) != term {
-            self.state.lock().unwrap_or_else(PoisonError::into_inner).enter_term(term);
+            self.state
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .enter_term(term);
         }
     }
 
@@ -230,7 +244,10 @@ impl Replicated for Replica {
         let (own, mut stamped) = (std::cell::OnceCell::new(), stamped);
         if planted("batch-at-own-time") {
             let time = ClusterTime(u64::try_from(self.clock.wall().0).unwrap_or(0));
-            stamped = own.get_or_init(|| Stamped { time, ..stamped.clone() });
+            stamped = own.get_or_init(|| Stamped {
+                time,
+                ..stamped.clone()
+            });
         }
         let mut audience = self.audience.lock().unwrap_or_else(PoisonError::into_inner);
         let Audience { sink, deltas } = &mut *audience;
@@ -239,19 +256,32 @@ impl Replicated for Replica {
         let (verdict, digest) = {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
             state.enter_term(term);
-            let verdict = match (state.apply(stamped, deltas), stamped.batch.commands.as_slice()) {
+            let verdict = match (
+                state.apply(stamped, deltas),
+                stamped.batch.commands.as_slice(),
+            ) {
                 // This process's Boot arrived in a snapshot, so its outcome was never delivered.
-                (Verdict::Repeated, [Command::Boot(boot)]) if self.proposer.is_booting(&stamped.batch) => {
+                (Verdict::Repeated, [Command::Boot(boot)])
+                    if self.proposer.is_booting(&stamped.batch) =>
+                {
                     state
                         .booted(self.node, boot.nonce)
-                        .map_or(Verdict::Repeated, |booted| Verdict::Applied(vec![Outcome::Booted(booted)]))
+                        .map_or(Verdict::Repeated, |booted| {
+                            Verdict::Applied(vec![Outcome::Booted(booted)])
+                        })
                 }
                 (verdict, _) => verdict,
             };
-            if stamped.batch.commands.iter().any(|it| matches!(it, Command::RaiseVersion(_))) {
+            if stamped
+                .batch
+                .commands
+                .iter()
+                .any(|it| matches!(it, Command::RaiseVersion(_)))
+            {
                 self.proposer.follow_version(&state);
             }
-            self.keeps_calendar.store(state.calendar().is_kept(), Ordering::Relaxed);
+            self.keeps_calendar
+                .store(state.calendar().is_kept(), Ordering::Relaxed);
             (verdict, state.digest())
         };
         self.marks().note(Mark { index, digest });
@@ -272,7 +302,11 @@ impl Replicated for Replica {
                 self.projection.add(*number, cdr);
             }
         }
-        if batch.commands.iter().any(|command| matches!(command, Command::Access(_))) {
+        if batch
+            .commands
+            .iter()
+            .any(|command| matches!(command, Command::Access(_)))
+        {
             self.take_over_audit_log();
         }
         if self.live.load(Ordering::Relaxed) {

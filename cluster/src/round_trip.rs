@@ -25,7 +25,12 @@ pub(crate) struct RoundTrips {
 
 impl RoundTrips {
     pub(crate) fn new(detect: Duration) -> RoundTrips {
-        RoundTrips { detect, asked: VecDeque::new(), window: None, current: Duration::ZERO }
+        RoundTrips {
+            detect,
+            asked: VecDeque::new(),
+            window: None,
+            current: Duration::ZERO,
+        }
     }
 
     pub(crate) fn asked(&mut self, number: u64, now: Instant) {
@@ -47,8 +52,9 @@ impl RoundTrips {
             self.window = None;
             return;
         }
-        let (began, shortest) =
-            self.window.map_or((now, sample), |(began, shortest)| (began, shortest.min(sample)));
+        let (began, shortest) = self.window.map_or((now, sample), |(began, shortest)| {
+            (began, shortest.min(sample))
+        });
         self.window = Some((began, shortest));
         if now.since(began) < WINDOW {
             return;
@@ -70,7 +76,8 @@ impl RoundTrips {
 
     /// Eight round trips, rounded up to 100 ms, where `detect` is below six.
     pub(crate) fn detect_needed(&self) -> Option<Duration> {
-        let tenths = u32::try_from((self.current * 8).as_millis().div_ceil(100)).unwrap_or(u32::MAX);
+        let tenths =
+            u32::try_from((self.current * 8).as_millis().div_ceil(100)).unwrap_or(u32::MAX);
         (self.detect < self.current * 6).then(|| Duration::from_millis(100) * tenths)
     }
 }
@@ -80,8 +87,9 @@ mod tests {
     use super::*;
 
     fn after(round_trips_ms: impl Fn(u64) -> u64) -> Option<Duration> {
-        let (mut all, at) =
-            (RoundTrips::new(Duration::from_millis(500)), |ms: u64| Instant::from_nanos(ms * 1_000_000));
+        let (mut all, at) = (RoundTrips::new(Duration::from_millis(500)), |ms: u64| {
+            Instant::from_nanos(ms * 1_000_000)
+        });
         for number in 0..20 {
             all.asked(number, at(number * 200));
             all.answered(number, at(number * 200 + round_trips_ms(number)));

@@ -45,13 +45,23 @@ impl Rounds {
     /// `company` returns the number of batches that are sent at the same time as a given one, including it.
     pub(crate) fn new(company: impl Fn(&Batch) -> usize + Send + Sync + 'static) -> Rounds {
         let company = Box::new(company);
-        Rounds { shared: Arc::new(Shared { wake: Notify::new(), queue: Mutex::default(), company }) }
+        Rounds {
+            shared: Arc::new(Shared {
+                wake: Notify::new(),
+                queue: Mutex::default(),
+                company,
+            }),
+        }
     }
 
     /// Puts a batch into the next round; `refused` is called if it does not reach the log.
     pub(crate) fn join(&self, stamped: Arc<Stamped>, refused: impl FnOnce() + Send + 'static) {
         let (company, mut queue) = ((self.shared.company)(&stamped.batch), self.lock());
-        queue.expected = if queue.waiting.is_empty() { company } else { queue.expected.min(company) };
+        queue.expected = if queue.waiting.is_empty() {
+            company
+        } else {
+            queue.expected.min(company)
+        };
         queue.waiting.push((stamped, Box::new(refused)));
         drop(queue);
         self.shared.wake.notify_one();
@@ -122,7 +132,10 @@ impl Rounds {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared
+            .queue
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -161,7 +174,13 @@ mod tests {
             encoding: crate::Encoding::Numbered,
             commands: Vec::new(),
         };
-        rounds.join(Arc::new(Stamped { time: ClusterTime(0), batch }), || {});
+        rounds.join(
+            Arc::new(Stamped {
+                time: ClusterTime(0),
+                batch,
+            }),
+            || {},
+        );
     }
 
     /// The numbers of a round's batches, if there is one now.
@@ -195,7 +214,10 @@ mod tests {
         join(&rounds, 2);
         assert_eq!(round(&rounds, at(21)), Some((1, vec![1, 2])));
         join(&rounds, 3);
-        assert_eq!([40, 42, 43].map(|ms| round(&rounds, at(ms))), [None, None, Some((2, vec![3]))]);
+        assert_eq!(
+            [40, 42, 43].map(|ms| round(&rounds, at(ms))),
+            [None, None, Some((2, vec![3]))]
+        );
         join(&rounds, 9);
         assert_eq!(round(&rounds, at(60)), Some((3, vec![9])));
     }

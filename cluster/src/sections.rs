@@ -16,7 +16,9 @@ pub(crate) fn write<S: Serialize>(
     let next = move || {
         let mut chunk = vec![0; 8];
         while chunk.len() < CHUNK {
-            let Some(section) = sections.next() else { break };
+            let Some(section) = sections.next() else {
+                break;
+            };
             codec::append(&section, &mut chunk);
         }
         let payload = chunk.get(8..).filter(|payload| !payload.is_empty())?;
@@ -34,7 +36,11 @@ pub(crate) fn read<S: DeserializeOwned, T>(
     bytes: &[u8],
     mut take: impl FnMut(S, SnapshotError) -> Result<ControlFlow<T>, SnapshotError>,
 ) -> Result<T, SnapshotError> {
-    let mut rest = match bytes.strip_prefix(&magic).ok_or(SnapshotError::Magic)?.split_first() {
+    let mut rest = match bytes
+        .strip_prefix(&magic)
+        .ok_or(SnapshotError::Magic)?
+        .split_first()
+    {
         Some((&codec::VERSION, rest)) => rest,
         Some((version, _)) => return Err(SnapshotError::Version(*version)),
         None => return Err(SnapshotError::Short),
@@ -43,8 +49,9 @@ pub(crate) fn read<S: DeserializeOwned, T>(
         let damaged = SnapshotError::Damaged((bytes.len() - rest.len()) as u64);
         let (len, after) = rest.split_first_chunk().ok_or(SnapshotError::Short)?;
         let (crc, after) = after.split_first_chunk().ok_or(SnapshotError::Short)?;
-        let (mut chunk, after) =
-            after.split_at_checked(u32::from_le_bytes(*len) as usize).ok_or(SnapshotError::Short)?;
+        let (mut chunk, after) = after
+            .split_at_checked(u32::from_le_bytes(*len) as usize)
+            .ok_or(SnapshotError::Short)?;
         if crc32c::crc32c(chunk) != u32::from_le_bytes(*crc) {
             return Err(damaged);
         }
@@ -52,7 +59,11 @@ pub(crate) fn read<S: DeserializeOwned, T>(
             let (section, used) = codec::decode_section(chunk).map_err(|_| damaged)?;
             chunk = chunk.get(used..).unwrap_or_default();
             if let ControlFlow::Break(whole) = take(section, damaged)? {
-                return if chunk.is_empty() { Ok(whole) } else { Err(damaged) };
+                return if chunk.is_empty() {
+                    Ok(whole)
+                } else {
+                    Err(damaged)
+                };
             }
         }
         rest = after;

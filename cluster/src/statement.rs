@@ -54,7 +54,8 @@ impl Statements {
 
     /// The statement of a tenant's month, if that is closed.
     pub fn get(&self, tenant: &TenantId, month: &str) -> Option<&Arc<ClosedStatement>> {
-        self.by_number.get(self.numbers.get(&(tenant.clone(), month.to_owned()))?)
+        self.by_number
+            .get(self.numbers.get(&(tenant.clone(), month.to_owned()))?)
     }
 
     /// All of them, in the order of their numbers.
@@ -74,15 +75,21 @@ impl Statements {
 
     /// Gives a statement the next number. It is ignored if its month is closed already, or if there is no room.
     pub(crate) fn close(&mut self, statement: &ClosedStatement) {
-        let is_open =
-            self.get(&statement.tenant, &statement.month).is_none() && !self.is_deleted(&statement.month);
+        let is_open = self.get(&statement.tenant, &statement.month).is_none()
+            && !self.is_deleted(&statement.month);
         if planted("statement-number-skipped")
-            && self.iter().next_back().is_some_and(|last| last.month != statement.month)
+            && self
+                .iter()
+                .next_back()
+                .is_some_and(|last| last.month != statement.month)
         {
             self.head.last_number += 1;
         }
         if is_open && self.bytes + statement.document.len() <= Statements::BYTES_MAX {
-            self.put(Arc::new(ClosedStatement { number: self.head.last_number + 1, ..statement.clone() }));
+            self.put(Arc::new(ClosedStatement {
+                number: self.head.last_number + 1,
+                ..statement.clone()
+            }));
         }
     }
 
@@ -92,11 +99,15 @@ impl Statements {
             return;
         }
         month.clone_into(&mut self.head.first_month);
-        let old: Vec<_> =
-            self.iter().filter(|statement| self.is_deleted(&statement.month)).cloned().collect();
+        let old: Vec<_> = self
+            .iter()
+            .filter(|statement| self.is_deleted(&statement.month))
+            .cloned()
+            .collect();
         for statement in old {
             self.by_number.remove(&statement.number);
-            self.numbers.remove(&(statement.tenant.clone(), statement.month.clone()));
+            self.numbers
+                .remove(&(statement.tenant.clone(), statement.month.clone()));
             self.bytes -= statement.document.len();
         }
     }
@@ -122,15 +133,24 @@ impl Statements {
     /// The head, unless it is that of a new cluster, and the statements.
     pub(crate) fn into_rows(
         self,
-    ) -> (Option<StatementsHead>, impl Iterator<Item = Arc<ClosedStatement>> + Send) {
+    ) -> (
+        Option<StatementsHead>,
+        impl Iterator<Item = Arc<ClosedStatement>> + Send,
+    ) {
         let head = Some(self.head).filter(|head| *head != StatementsHead::default());
-        (head, self.by_number.into_iter().map(|(_, statement)| statement))
+        (
+            head,
+            self.by_number.into_iter().map(|(_, statement)| statement),
+        )
     }
 
     /// Whether one of these has the number or the month of a different statement of `other`.
     pub fn conflicts_with(&self, other: &Statements) -> bool {
         self.iter().any(|own| {
-            let rivals = [other.by_number.get(&own.number), other.get(&own.tenant, &own.month)];
+            let rivals = [
+                other.by_number.get(&own.number),
+                other.get(&own.tenant, &own.month),
+            ];
             rivals.into_iter().flatten().any(|rival| rival != own)
         })
     }

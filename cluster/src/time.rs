@@ -17,25 +17,41 @@ pub(crate) struct LeaderTime {
 
 impl LeaderTime {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> LeaderTime {
-        LeaderTime { clock, leading: Mutex::new(None) }
+        LeaderTime {
+            clock,
+            leading: Mutex::new(None),
+        }
     }
 
     /// The current time for the leader of `term`. `heard` is the time of the last applied batch, and when it was
     /// applied.
-    pub(crate) fn stamp(&self, term: u64, heard: (ClusterTime, Instant), is_steered: bool) -> ClusterTime {
+    pub(crate) fn stamp(
+        &self,
+        term: u64,
+        heard: (ClusterTime, Instant),
+        is_steered: bool,
+    ) -> ClusterTime {
         let (now, wall) = (self.clock.now(), self.clock.wall());
         let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
         match &mut *leading {
             Some((of, clock)) if *of == term => {
                 clock.catch_up(heard);
-                if is_steered { clock.stamp(now, wall) } else { clock.stamp_unsteered(now) }
+                if is_steered {
+                    clock.stamp(now, wall)
+                } else {
+                    clock.stamp_unsteered(now)
+                }
             }
             stale => {
                 let mut clock = LeaderClock::new(heard.0, heard.1, wall);
                 if !is_steered {
                     clock.permille = 1000;
                 }
-                let time = if is_steered { clock.stamp(now, wall) } else { clock.at(now) };
+                let time = if is_steered {
+                    clock.stamp(now, wall)
+                } else {
+                    clock.at(now)
+                };
                 *stale = Some((term, clock));
                 time
             }
@@ -55,8 +71,16 @@ pub(crate) struct LeaderClock {
 impl LeaderClock {
     /// A clock that goes on from `last`; the very first cluster time is civil time.
     pub(crate) fn new(last: ClusterTime, now: Instant, wall: WallTime) -> LeaderClock {
-        let anchor = if last == ClusterTime(0) { ClusterTime(civil(wall)) } else { last };
-        let mut clock = LeaderClock { anchor, anchored_at: now, permille: 1000 };
+        let anchor = if last == ClusterTime(0) {
+            ClusterTime(civil(wall))
+        } else {
+            last
+        };
+        let mut clock = LeaderClock {
+            anchor,
+            anchored_at: now,
+            permille: 1000,
+        };
         clock.steer(wall);
         clock
     }
@@ -74,7 +98,11 @@ impl LeaderClock {
     /// The cluster's time now. From now on it runs at the rate of the monotonic clock.
     fn stamp_unsteered(&mut self, now: Instant) -> ClusterTime {
         if self.permille != 1000 {
-            *self = LeaderClock { anchor: self.at(now), anchored_at: now, permille: 1000 };
+            *self = LeaderClock {
+                anchor: self.at(now),
+                anchored_at: now,
+                permille: 1000,
+            };
         }
         self.at(now)
     }
@@ -116,8 +144,14 @@ mod tests {
     #[test]
     fn a_new_cluster_starts_at_civil_time_and_follows_it() {
         let mut clock = LeaderClock::new(ClusterTime(0), at(0), WallTime(1_000_000));
-        assert_eq!(clock.stamp(at(10), WallTime(1_000_010)), ClusterTime(1_000_010));
-        assert_eq!(clock.stamp(at(2_000), WallTime(1_002_000)), ClusterTime(1_002_000));
+        assert_eq!(
+            clock.stamp(at(10), WallTime(1_000_010)),
+            ClusterTime(1_000_010)
+        );
+        assert_eq!(
+            clock.stamp(at(2_000), WallTime(1_002_000)),
+            ClusterTime(1_002_000)
+        );
     }
 
     #[test]
@@ -151,15 +185,24 @@ mod tests {
         assert_eq!(time.stamp(7, last, true), ClusterTime(4_600_950));
         // A batch of the leader before, which comes to light only now, is later than that.
         *hand.0.lock().unwrap_or_else(PoisonError::into_inner) = (at(9_100), WallTime(1_000_100));
-        assert_eq!(time.stamp(7, (ClusterTime(4_602_000), at(9_000)), true), ClusterTime(4_602_095));
+        assert_eq!(
+            time.stamp(7, (ClusterTime(4_602_000), at(9_000)), true),
+            ClusterTime(4_602_095)
+        );
         // A new term restarts from the last applied batch, not from this node's own clock.
-        assert_eq!(time.stamp(9, (ClusterTime(4_601_500), at(9_100)), true), ClusterTime(4_601_500));
+        assert_eq!(
+            time.stamp(9, (ClusterTime(4_601_500), at(9_100)), true),
+            ClusterTime(4_601_500)
+        );
     }
 
     #[test]
     fn with_a_calendar_the_wall_clock_has_no_effect() {
         let hand = Arc::new(Hand(Mutex::new((at(9_000), WallTime(1_000_000)))));
-        let (time, last) = (LeaderTime::new(hand.clone()), (ClusterTime(4_600_000), at(8_000)));
+        let (time, last) = (
+            LeaderTime::new(hand.clone()),
+            (ClusterTime(4_600_000), at(8_000)),
+        );
         assert_eq!(time.stamp(7, last, false), ClusterTime(4_601_000));
         *hand.0.lock().unwrap() = (at(3_609_000), WallTime(0));
         assert_eq!(time.stamp(7, last, false), ClusterTime(8_201_000));

@@ -42,8 +42,13 @@ impl UnpricedCall {
 
     /// Whether the alert can be cleared: the same call would now be priced or refused, or a day has passed.
     pub(crate) fn is_over(&self, resources: &Resources, now: WallTime) -> bool {
-        let Some(tariff) = resources.tariff_of(&Scope::Trunk(self.trunk.clone())) else { return true };
-        resources.trunks.get(&self.trunk).is_some_and(|trunk| trunk.refuse_unrated)
+        let Some(tariff) = resources.tariff_of(&Scope::Trunk(self.trunk.clone())) else {
+            return true;
+        };
+        resources
+            .trunks
+            .get(&self.trunk)
+            .is_some_and(|trunk| trunk.refuse_unrated)
             || tariff.rate(Rated::outgoing(&self.number, "", now)) != Charged::Unknown
             || now.0.saturating_sub(self.ended_at.0) >= DAY_MS
     }
@@ -51,7 +56,9 @@ impl UnpricedCall {
     /// One sentence for people, without the trunk's name.
     pub fn message(&self) -> String {
         let UnpricedCall { number, tariff, .. } = self;
-        format!("a call to {number} had no price: add a rate to tariff {tariff}, or set refuse_unrated")
+        format!(
+            "a call to {number} had no price: add a rate to tariff {tariff}, or set refuse_unrated"
+        )
     }
 
     /// The alert's line for a sink, with the keys of a tenant's alert and with its end.

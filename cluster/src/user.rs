@@ -93,8 +93,18 @@ mod tests {
     #[test]
     fn a_session_ends_after_thirty_idle_minutes_or_twelve_hours() {
         let minute = |n: i64| WallTime(n * 60_000);
-        let used = |at| Session { digest: [0; 32], made_at: minute(0), used_at: minute(at) };
-        assert_eq!([0, 100, 700].map(|at| used(at).ends_at()), [30, 130, 720].map(minute));
-        assert_eq!([104, 105].map(|now| used(100).records_use_at(minute(now))), [false, true]);
+        let used = |at| Session {
+            digest: [0; 32],
+            made_at: minute(0),
+            used_at: minute(at),
+        };
+        assert_eq!(
+            [0, 100, 700].map(|at| used(at).ends_at()),
+            [30, 130, 720].map(minute)
+        );
+        assert_eq!(
+            [104, 105].map(|now| used(100).records_use_at(minute(now))),
+            [false, true]
+        );
     }
 }

@@ -39,19 +39,32 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
         if is_zone {
             for area in areas_of(plan, numbers)? {
-                countries.entry(format!("{code}{area}")).or_default().insert(plan.id());
+                countries
+                    .entry(format!("{code}{area}"))
+                    .or_default()
+                    .insert(plan.id());
             }
         }
     }
     let rows = |rows: Vec<String>| format!("&[{}]", rows.join(",\n"));
     let folder = PathBuf::from(std::env::var("OUT_DIR")?);
-    let countries = countries.iter().map(|(prefix, all)| format!("({prefix:?}, &{:?})", Vec::from_iter(all)));
+    let countries = countries
+        .iter()
+        .map(|(prefix, all)| format!("({prefix:?}, &{:?})", Vec::from_iter(all)));
     let lengths_by_code: Vec<String> = lengths.keys().cloned().collect();
-    let lengths = lengths.iter().map(|(code, bits)| format!("({code:?}, {bits:?})"));
+    let lengths = lengths
+        .iter()
+        .map(|(code, bits)| format!("({code:?}, {bits:?})"));
     write(&folder.join("countries.rs"), &rows(countries.collect()))?;
     write(&folder.join("lengths.rs"), &rows(lengths.collect()))?;
-    write(&folder.join("plans.rs"), &rows(plans.into_values().collect()))?;
-    let numberings = lengths_by_code.iter().map(|code| numbering(code)).collect::<Result<_, _>>()?;
+    write(
+        &folder.join("plans.rs"),
+        &rows(plans.into_values().collect()),
+    )?;
+    let numberings = lengths_by_code
+        .iter()
+        .map(|code| numbering(code))
+        .collect::<Result<_, _>>()?;
     write(&folder.join("numberings.rs"), &rows(numberings))?;
     println!("cargo::rerun-if-changed=build.rs");
     Ok(())
@@ -62,18 +75,28 @@ fn numbering(code: &str) -> Result<String, Box<dyn Error>> {
     let plans = DATABASE.by_code(&code.parse::<u16>()?).unwrap_or_default();
     let mut numbers = BTreeSet::new();
     for plan in &plans {
-        for kind in KINDS.iter().filter_map(|kind| plan.descriptors().get(*kind)) {
+        for kind in KINDS
+            .iter()
+            .filter_map(|kind| plan.descriptors().get(*kind))
+        {
             numbers.insert(digit_pattern(kind.national_number().as_str(), None)?);
         }
     }
-    let main =
-        plans.iter().max_by_key(|plan| plan.is_main_country_for_code()).ok_or("a code without a plan")?;
+    let main = plans
+        .iter()
+        .max_by_key(|plan| plan.is_main_country_for_code())
+        .ok_or("a code without a plan")?;
     let mut formats = Vec::new();
     for format in main.formats() {
-        let leading = format.leading_digits().last().map_or("", |pattern| pattern.as_str());
+        let leading = format
+            .leading_digits()
+            .last()
+            .map_or("", |pattern| pattern.as_str());
         // A rule such as `($FG)` adds no digit to the number.
         let has_prefix = format.national_prefix().is_some_and(|rule| {
-            rule.replace("$1", "").contains(|c: char| c.is_ascii_digit()) || rule.contains("$NP")
+            rule.replace("$1", "")
+                .contains(|c: char| c.is_ascii_digit())
+                || rule.contains("$NP")
         });
         formats.push(format!(
             "Format {{ leading: {}, whole: {}, needs_prefix: {} }}",
@@ -95,23 +118,39 @@ fn digit_pattern(pattern: &str, group: Option<u32>) -> Result<String, Box<dyn Er
 }
 
 fn pattern_source(pattern: &Hir, group: Option<u32>) -> String {
-    let list =
-        |parts: &[Hir]| parts.iter().map(|part| pattern_source(part, group)).collect::<Vec<_>>().join(",");
+    let list = |parts: &[Hir]| {
+        parts
+            .iter()
+            .map(|part| pattern_source(part, group))
+            .collect::<Vec<_>>()
+            .join(",")
+    };
     let class = |digits: Vec<u32>| {
-        let digits = digits.into_iter().filter_map(|code| char::from_u32(code)?.to_digit(10));
+        let digits = digits
+            .into_iter()
+            .filter_map(|code| char::from_u32(code)?.to_digit(10));
         format!("Digit({})", digits.fold(0, |bits, digit| bits | 1 << digit))
     };
     match pattern.kind() {
         HirKind::Literal(digits) => format!("Literal({:?})", String::from_utf8_lossy(&digits.0)),
-        HirKind::Class(Class::Bytes(ranges)) => {
-            class(ranges.iter().flat_map(|range| range.start().into()..=range.end().into()).collect())
-        }
-        HirKind::Class(Class::Unicode(ranges)) => {
-            class(ranges.iter().flat_map(|range| range.start().into()..=range.end().into()).collect())
-        }
+        HirKind::Class(Class::Bytes(ranges)) => class(
+            ranges
+                .iter()
+                .flat_map(|range| range.start().into()..=range.end().into())
+                .collect(),
+        ),
+        HirKind::Class(Class::Unicode(ranges)) => class(
+            ranges
+                .iter()
+                .flat_map(|range| range.start().into()..=range.end().into())
+                .collect(),
+        ),
         HirKind::Repetition(repeated) => {
             let (min, max) = (repeated.min, repeated.max.unwrap_or(DIGITS_MAX));
-            format!("Repeat(&{}, {min}, {max})", pattern_source(&repeated.sub, group))
+            format!(
+                "Repeat(&{}, {min}, {max})",
+                pattern_source(&repeated.sub, group)
+            )
         }
         HirKind::Capture(capture) if Some(capture.index) == group => {
             format!("Capture(&{})", pattern_source(&capture.sub, group))
@@ -135,13 +174,20 @@ fn national_plan(plan: &Metadata) -> Result<String, Box<dyn Error>> {
     // A rule such as `9$1` puts digits before the part of the prefix that belongs to the number.
     let (inserted, group) = match plan.national_prefix_transform_rule() {
         Some(rule) => {
-            let (inserted, group) = rule.split_once('$').ok_or("a transform rule without a group")?;
+            let (inserted, group) = rule
+                .split_once('$')
+                .ok_or("a transform rule without a group")?;
             (inserted, Some(group.parse()?))
         }
         None => ("", None),
     };
-    let prefixes = plan.national_prefix_for_parsing().map(|pattern| pattern.as_str()).or(national);
-    let prefixes = prefixes.map_or(Ok("Any(&[])".to_owned()), |pattern| digit_pattern(pattern, group))?;
+    let prefixes = plan
+        .national_prefix_for_parsing()
+        .map(|pattern| pattern.as_str())
+        .or(national);
+    let prefixes = prefixes.map_or(Ok("Any(&[])".to_owned()), |pattern| {
+        digit_pattern(pattern, group)
+    })?;
     let [listed, toll_free, other] = columns(SHORT_NUMBERS, country);
     let [general, police, fire, ambulance, further] = columns(EMERGENCY_SERVICES, country);
     let emergency: BTreeSet<&str> = [listed, general, police, fire, ambulance, further]
@@ -160,15 +206,24 @@ fn national_plan(plan: &Metadata) -> Result<String, Box<dyn Error>> {
 
 /// The columns that follow a country in a table.
 fn columns<const N: usize>(table: &'static str, country: &str) -> [&'static str; N] {
-    let row = table.lines().find(|line| line.starts_with(country)).unwrap_or_default();
+    let row = table
+        .lines()
+        .find(|line| line.starts_with(country))
+        .unwrap_or_default();
     std::array::from_fn(|column| row.split('\t').nth(column + 1).unwrap_or_default())
 }
 
 /// The prefixes by which a country dials abroad, longest first. Some of them select a carrier.
 fn international_prefixes(plan: &Metadata) -> Result<Vec<String>, Box<dyn Error>> {
-    let Some(pattern) = plan.international_prefix() else { return Ok(Vec::new()) };
-    let sequence = Extractor::new().limit_total(10_000).extract(&parse(pattern.as_str())?);
-    let literals = sequence.literals().ok_or("too many international prefixes")?;
+    let Some(pattern) = plan.international_prefix() else {
+        return Ok(Vec::new());
+    };
+    let sequence = Extractor::new()
+        .limit_total(10_000)
+        .extract(&parse(pattern.as_str())?);
+    let literals = sequence
+        .literals()
+        .ok_or("too many international prefixes")?;
     let mut prefixes = Vec::new();
     for literal in literals {
         prefixes.push(String::from_utf8(literal.as_bytes().to_vec())?);
@@ -177,7 +232,10 @@ fn international_prefixes(plan: &Metadata) -> Result<Vec<String>, Box<dyn Error>
     Ok(prefixes)
 }
 
-#[allow(clippy::disallowed_methods, reason = "a build script has no simulated disk")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a build script has no simulated disk"
+)]
 fn write(path: &std::path::Path, text: &str) -> std::io::Result<()> {
     std::fs::write(path, text)
 }
@@ -185,10 +243,19 @@ fn write(path: &std::path::Path, text: &str) -> std::io::Result<()> {
 /// The national numbers of all kinds.
 fn numbers_of(plan: &Metadata) -> Result<Shapes, Box<dyn Error>> {
     let mut all = Shapes::new();
-    for kind in KINDS.iter().filter_map(|kind| plan.descriptors().get(*kind)) {
-        let is_possible = |length: usize| kind.possible_length().iter().any(|it| usize::from(*it) == length);
+    for kind in KINDS
+        .iter()
+        .filter_map(|kind| plan.descriptors().get(*kind))
+    {
+        let is_possible = |length: usize| {
+            kind.possible_length()
+                .iter()
+                .any(|it| usize::from(*it) == length)
+        };
         all.extend(
-            shapes(kind.national_number().as_str())?.into_iter().filter(|(_, length)| is_possible(*length)),
+            shapes(kind.national_number().as_str())?
+                .into_iter()
+                .filter(|(_, length)| is_possible(*length)),
         );
     }
     Ok(all)
@@ -197,9 +264,15 @@ fn numbers_of(plan: &Metadata) -> Result<Shapes, Box<dyn Error>> {
 /// The area codes of a country in a zone. Only those that its metadata names, where it names any: the toll-free codes of +1
 /// are in the patterns of all its countries.
 fn areas_of(plan: &Metadata, numbers: Shapes) -> Result<Vec<String>, Box<dyn Error>> {
-    let leading = plan.leading_digits().map(|pattern| shapes(pattern.as_str())).transpose()?;
-    let is_own =
-        |area: &str| leading.as_ref().is_none_or(|all| all.iter().any(|(first, _)| area.starts_with(first)));
+    let leading = plan
+        .leading_digits()
+        .map(|pattern| shapes(pattern.as_str()))
+        .transpose()?;
+    let is_own = |area: &str| {
+        leading
+            .as_ref()
+            .is_none_or(|all| all.iter().any(|(first, _)| area.starts_with(first)))
+    };
     Ok(numbers
         .into_iter()
         .filter(|(area, length)| *length == 10 && is_own(area))
@@ -208,28 +281,44 @@ fn areas_of(plan: &Metadata, numbers: Shapes) -> Result<Vec<String>, Box<dyn Err
 }
 
 fn parse(pattern: &str) -> Result<Hir, Box<dyn Error>> {
-    Ok(ParserBuilder::new().ignore_whitespace(true).unicode(false).build().parse(pattern)?)
+    Ok(ParserBuilder::new()
+        .ignore_whitespace(true)
+        .unicode(false)
+        .build()
+        .parse(pattern)?)
 }
 
 fn shapes(pattern: &str) -> Result<Shapes, Box<dyn Error>> {
-    Ok(extended(Shapes::from([(String::new(), 0)]), &parse(pattern)?))
+    Ok(extended(
+        Shapes::from([(String::new(), 0)]),
+        &parse(pattern)?,
+    ))
 }
 
 /// The shapes of these numbers with a match of a pattern appended.
 fn extended(before: Shapes, pattern: &Hir) -> Shapes {
     match pattern.kind() {
-        HirKind::Literal(digits) => {
-            digits.0.iter().fold(before, |shapes, digit| appended(&shapes, &[*digit]))
-        }
-        HirKind::Class(Class::Bytes(class)) => {
-            appended(&before, &class.iter().flat_map(|range| range.start()..=range.end()).collect::<Vec<_>>())
-        }
+        HirKind::Literal(digits) => digits
+            .0
+            .iter()
+            .fold(before, |shapes, digit| appended(&shapes, &[*digit])),
+        HirKind::Class(Class::Bytes(class)) => appended(
+            &before,
+            &class
+                .iter()
+                .flat_map(|range| range.start()..=range.end())
+                .collect::<Vec<_>>(),
+        ),
         HirKind::Class(Class::Unicode(class)) => appended(
             &before,
-            &class.iter().flat_map(|range| range.start() as u8..=range.end() as u8).collect::<Vec<_>>(),
+            &class
+                .iter()
+                .flat_map(|range| range.start() as u8..=range.end() as u8)
+                .collect::<Vec<_>>(),
         ),
         HirKind::Repetition(repeated) => {
-            let mut last = (0..repeated.min).fold(before, |shapes, _| extended(shapes, &repeated.sub));
+            let mut last =
+                (0..repeated.min).fold(before, |shapes, _| extended(shapes, &repeated.sub));
             let mut all = last.clone();
             for _ in repeated.min..repeated.max.unwrap_or(DIGITS_MAX) {
                 last = extended(last, &repeated.sub);
@@ -239,9 +328,10 @@ fn extended(before: Shapes, pattern: &Hir) -> Shapes {
         }
         HirKind::Capture(group) => extended(before, &group.sub),
         HirKind::Concat(parts) => parts.iter().fold(before, extended),
-        HirKind::Alternation(choices) => {
-            choices.iter().flat_map(|choice| extended(before.clone(), choice)).collect()
-        }
+        HirKind::Alternation(choices) => choices
+            .iter()
+            .flat_map(|choice| extended(before.clone(), choice))
+            .collect(),
         HirKind::Empty | HirKind::Look(_) => before,
     }
 }
@@ -251,7 +341,11 @@ fn appended(before: &Shapes, digits: &[u8]) -> Shapes {
     let mut after = Shapes::new();
     for (first, length) in before {
         if first.len() < AREA_DIGITS {
-            after.extend(digits.iter().map(|digit| (format!("{first}{}", char::from(*digit)), length + 1)));
+            after.extend(
+                digits
+                    .iter()
+                    .map(|digit| (format!("{first}{}", char::from(*digit)), length + 1)),
+            );
         } else {
             after.insert((first.clone(), length + 1));
         }

@@ -45,12 +45,19 @@ pub struct Response {
 impl Api {
     pub(crate) fn new(node: NodeHandle, spawn: VirtualSpawn) -> Api {
         let clock = Arc::clone(&spawn.clock);
-        Api { router: ::api::InMemory::new(node, OPERATOR_TOKEN.to_owned(), clock), spawn }
+        Api {
+            router: ::api::InMemory::new(node, OPERATOR_TOKEN.to_owned(), clock),
+            spawn,
+        }
     }
 
     /// Starts a request at once, as a task of the node. The result is `None` if the node dies before it has responded.
     pub fn send(&self, request: Request) -> BoxFuture<'static, Option<Response>> {
-        let kind = if request.body.starts_with('{') { "application/json" } else { "application/toml" };
+        let kind = if request.body.starts_with('{') {
+            "application/json"
+        } else {
+            "application/toml"
+        };
         self.send_bytes(&request, kind, request.body.clone().into_bytes())
     }
 
@@ -71,7 +78,9 @@ impl Api {
         if let Some(key) = &request.idempotency_key {
             head = head.header("idempotency-key", key);
         }
-        let handler = self.router.handle(head.body(body).expect("a valid method, path and token"));
+        let handler = self
+            .router
+            .handle(head.body(body).expect("a valid method, path and token"));
         let (sender, response) = oneshot::channel();
         let task = async move {
             // The client may have stopped waiting.

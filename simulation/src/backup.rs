@@ -29,8 +29,15 @@ pub(crate) struct Backup {
 
 enum Progress {
     Due(Instant),
-    Requested { node: NodeHandle, state: Box<State>, response: BoxFuture<'static, Option<Response>> },
-    Taken { state: Box<State>, file: Vec<u8> },
+    Requested {
+        node: NodeHandle,
+        state: Box<State>,
+        response: BoxFuture<'static, Option<Response>>,
+    },
+    Taken {
+        state: Box<State>,
+        file: Vec<u8>,
+    },
     Failed(String),
 }
 
@@ -40,18 +47,41 @@ impl Backup {
         if !plan.deployment.restore {
             return None;
         }
-        let (node, api) = members.handle(1).zip(members.api(1)).expect("all nodes are up before the faults");
-        while !node.cluster().read(|state| state.version().has_tokens() && state.version().has_balances()) {
+        let (node, api) = members
+            .handle(1)
+            .zip(members.api(1))
+            .expect("all nodes are up before the faults");
+        while !node
+            .cluster()
+            .read(|state| state.version().has_tokens() && state.version().has_balances())
+        {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         post(&api, "/v1/apply", "[[tenant]]\nname = 'backed-up'\n").await;
-        post(&api, BALANCE, r#"{"id": "INV-1", "amount": "12.50", "currency": "EUR"}"#).await;
-        let made =
-            post(&api, "/v1/tokens", r#"{"name": "backed-up", "role": "read", "tenant": "backed-up"}"#).await;
-        let token = made["secret"].as_str().expect("a new token has a secret").to_owned();
+        post(
+            &api,
+            BALANCE,
+            r#"{"id": "INV-1", "amount": "12.50", "currency": "EUR"}"#,
+        )
+        .await;
+        let made = post(
+            &api,
+            "/v1/tokens",
+            r#"{"name": "backed-up", "role": "read", "tenant": "backed-up"}"#,
+        )
+        .await;
+        let token = made["secret"]
+            .as_str()
+            .expect("a new token has a secret")
+            .to_owned();
         let mut rng = Rng::from_u64(plan.seed ^ SALT);
-        let due = FIRST + Duration::from_millis(rng.below(plan.calm.since(FIRST).as_millis() as u64));
-        Some(Backup { rng, token, progress: Progress::Due(due) })
+        let due =
+            FIRST + Duration::from_millis(rng.below(plan.calm.since(FIRST).as_millis() as u64));
+        Some(Backup {
+            rng,
+            token,
+            progress: Progress::Due(due),
+        })
     }
 
     /// Asks a node for the backup once it is due. It is asked for again if the node dies, or if its data changes
@@ -64,16 +94,29 @@ impl Backup {
                 if let Some((node, api)) = members.handle(id).zip(members.api(id)) {
                     let state = Box::new(node.cluster().read(State::clone));
                     let response = api.send(request("GET", "/v1/backup"));
-                    self.progress = Progress::Requested { node: node.clone(), state, response };
+                    self.progress = Progress::Requested {
+                        node: node.clone(),
+                        state,
+                        response,
+                    };
                 }
             }
-            Progress::Requested { node, state, response } => {
-                let Some(response) = response.now_or_never() else { return };
-                let is_unchanged = node.cluster().read(|after| difference(state, after).is_none());
+            Progress::Requested {
+                node,
+                state,
+                response,
+            } => {
+                let Some(response) = response.now_or_never() else {
+                    return;
+                };
+                let is_unchanged = node
+                    .cluster()
+                    .read(|after| difference(state, after).is_none());
                 self.progress = match success(response.as_ref()) {
-                    Ok(response) if is_unchanged => {
-                        Progress::Taken { state: state.clone(), file: response.bytes.clone() }
-                    }
+                    Ok(response) if is_unchanged => Progress::Taken {
+                        state: state.clone(),
+                        file: response.bytes.clone(),
+                    },
                     Err(why) if response.is_some() => Progress::Failed(why),
                     Ok(_) | Err(_) => Progress::Due(now),
                 };
@@ -87,23 +130,34 @@ impl Backup {
         let (original, file) = match self.progress {
             Progress::Taken { state, file } => (state, file),
             Progress::Failed(why) => return Err(format!("the backup fails with {why}")),
-            Progress::Due(_) | Progress::Requested { .. } => return Err("no node gives a backup".to_owned()),
+            Progress::Due(_) | Progress::Requested { .. } => {
+                return Err("no node gives a backup".to_owned());
+            }
         };
         let api = |id| fresh.api(id).expect("the fresh cluster has no faults");
-        let response =
-            api(FRESH[0]).send_bytes(&request("POST", "/v1/restore"), "application/octet-stream", file);
+        let response = api(FRESH[0]).send_bytes(
+            &request("POST", "/v1/restore"),
+            "application/octet-stream",
+            file,
+        );
         success(response.await.as_ref()).map_err(|why| format!("the restore fails with {why}"))?;
         tokio::time::sleep(REPLICATION).await;
         for node in fresh.alive() {
             let id = node.cluster().node().0;
-            if let Some(found) =
-                node.cluster().read(|state| difference(&original, state).or_else(|| leftover(state)))
+            if let Some(found) = node
+                .cluster()
+                .read(|state| difference(&original, state).or_else(|| leftover(state)))
             {
                 return Err(format!("after the restore, node {id} has {found}"));
             }
-            let response =
-                api(id).send(Request { token: Some(self.token.clone()), ..request("GET", BALANCE) }).await;
-            let balance = success(response.as_ref()).map_err(|why| format!("a restored token gets {why}"))?;
+            let response = api(id)
+                .send(Request {
+                    token: Some(self.token.clone()),
+                    ..request("GET", BALANCE)
+                })
+                .await;
+            let balance =
+                success(response.as_ref()).map_err(|why| format!("a restored token gets {why}"))?;
             if !balance.body.contains("\"12.5") {
                 return Err(format!("a tenant has paid 12.50, and has {}", balance.body));
             }
@@ -114,7 +168,9 @@ impl Backup {
 
 /// Restores the world's backup, if it has one, and checks the result.
 pub(crate) async fn judge(site: &mut Site<'_>) {
-    let Some(backup) = site.backup.take() else { return };
+    let Some(backup) = site.backup.take() else {
+        return;
+    };
     let mut fresh = fresh_cluster(site.plan, site.world).await;
     if let Err(found) = backup.restore(&fresh).await {
         site.oracle.found(site.world.clock.now(), CLAUSE, found);
@@ -127,22 +183,42 @@ pub(crate) async fn judge(site: &mut Site<'_>) {
 /// Founds a cluster with the plan's domain, key and homes. It has a SIP network of its own, because the first cluster
 /// still holds those homes and registers at the same carriers.
 async fn fresh_cluster(plan: &Plan, world: &mut World) -> Members {
-    let peers = FRESH.map(|node| env::Peer { node, at: SocketAddr::new(plan::node(node), 7000) });
+    let peers = FRESH.map(|node| env::Peer {
+        node,
+        at: SocketAddr::new(plan::node(node), 7000),
+    });
     let mut configs = Vec::new();
     for peer in &peers {
         let mut config = plan.config(peer.node);
         config.supports = APPLY_VERSION;
-        let cluster = config.cluster.as_mut().expect("the nodes of a plan are a cluster");
+        let cluster = config
+            .cluster
+            .as_mut()
+            .expect("the nodes of a plan are a cluster");
         cluster.peers = peers.to_vec();
         cluster.shard_size = 0;
         configs.push((peer.at, 0, config));
     }
     let guards = Arc::new(Guards::new(world.clock.clone(), []));
-    let parts = (Latency { min: Duration::ZERO, max: Duration::ZERO }, Arc::default(), guards.clone());
-    let wire = Wire::new(world.clock.clone(), Arc::new(Trace::new(false)), parts, world.rng());
+    let parts = (
+        Latency {
+            min: Duration::ZERO,
+            max: Duration::ZERO,
+        },
+        Arc::default(),
+        guards.clone(),
+    );
+    let wire = Wire::new(
+        world.clock.clone(),
+        Arc::new(Trace::new(false)),
+        parts,
+        world.rng(),
+    );
     let first_wire = std::mem::replace(&mut world.wire, wire);
     let first_guards = std::mem::replace(&mut world.guards, guards);
-    let fresh = Members::found(world, configs).await.expect("nodes start on empty disks");
+    let fresh = Members::found(world, configs)
+        .await
+        .expect("nodes start on empty disks");
     world.wire = first_wire;
     world.guards = first_guards;
     fresh
@@ -157,8 +233,10 @@ fn difference(original: &State, copy: &State) -> Option<String> {
     }
     for tenant in original.resources().tenants.keys() {
         let [expected, found] = [original, copy].map(|state| {
-            let balance =
-                Balance { reserved: Money(0), ..state.balance(tenant).cloned().unwrap_or_default() };
+            let balance = Balance {
+                reserved: Money(0),
+                ..state.balance(tenant).cloned().unwrap_or_default()
+            };
             (
                 balance,
                 state
@@ -174,32 +252,51 @@ fn difference(original: &State, copy: &State) -> Option<String> {
     }
     for (trunk, account, binding) in original.bindings() {
         // The fixed homes of the first cluster do not exist in the fresh one.
-        let floats = original.home(binding.place.home).is_some_and(|home| home.floating().is_some());
+        let floats = original
+            .home(binding.place.home)
+            .is_some_and(|home| home.floating().is_some());
         let expires = original.calendar().date(binding.expires);
         let is_kept = copy.bindings_of(trunk, account).iter().any(|kept| {
             kept.device == binding.device
                 && copy.calendar().date(kept.expires).0.abs_diff(expires.0) <= CALENDAR_ERROR_MS
         });
         // One that is kept with the earliest expiry allowed is gone by then.
-        let left_ms = expires.0.saturating_sub(copy.calendar().date(copy.time()).0);
+        let left_ms = expires
+            .0
+            .saturating_sub(copy.calendar().date(copy.time()).0);
         if floats && left_ms > CALENDAR_ERROR_MS.cast_signed() && !is_kept {
-            return Some(format!("lost a registration of {trunk} that has {left_ms} ms left"));
+            return Some(format!(
+                "lost a registration of {trunk} that has {left_ms} ms left"
+            ));
         }
     }
     let parts = [
-        ("block lists", original.resources().blocklists == copy.resources().blocklists),
-        ("deleted tenants", original.resources().former_tenants == copy.resources().former_tenants),
+        (
+            "block lists",
+            original.resources().blocklists == copy.resources().blocklists,
+        ),
+        (
+            "deleted tenants",
+            original.resources().former_tenants == copy.resources().former_tenants,
+        ),
         ("statements", original.statements() == copy.statements()),
         ("prompts", original.prompts() == copy.prompts()),
         ("tokens", original.tokens().eq(copy.tokens())),
         ("users", original.users().iter().eq(copy.users().iter())),
     ];
-    parts.iter().find(|(_, is_equal)| !is_equal).map(|(part, _)| format!("other {part}"))
+    parts
+        .iter()
+        .find(|(_, is_equal)| !is_equal)
+        .map(|(part, _)| format!("other {part}"))
 }
 
 /// What a restored state has of the first cluster's calls.
 fn leftover(state: &State) -> Option<String> {
-    let balances = state.resources().tenants.keys().filter_map(|tenant| state.balance(tenant));
+    let balances = state
+        .resources()
+        .tenants
+        .keys()
+        .filter_map(|tenant| state.balance(tenant));
     let reserved: u64 = balances.map(|balance| balance.reserved.0).sum();
     let calls = state.call_counts().all();
     let cdrs = state.cdrs_made();
@@ -208,11 +305,22 @@ fn leftover(state: &State) -> Option<String> {
 }
 
 fn request(method: &'static str, path: &str) -> Request {
-    Request { method, path: path.to_owned(), token: None, idempotency_key: None, body: String::new() }
+    Request {
+        method,
+        path: path.to_owned(),
+        token: None,
+        idempotency_key: None,
+        body: String::new(),
+    }
 }
 
 async fn post(api: &Api, path: &str, body: &str) -> serde_json::Value {
-    let response = api.send(Request { body: body.to_owned(), ..request("POST", path) }).await;
+    let response = api
+        .send(Request {
+            body: body.to_owned(),
+            ..request("POST", path)
+        })
+        .await;
     let response = success(response.as_ref()).expect("a valid request before the faults");
     serde_json::from_str(&response.body).expect("the API responds in JSON")
 }

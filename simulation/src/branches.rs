@@ -70,7 +70,9 @@ impl Branches {
         let verdict = self.state.apply(stamped, &mut deltas);
         for delta in deltas {
             match delta {
-                Delta::Summary(it) if it.answered_at.is_none() => self.take("shard-call=admitted".to_owned()),
+                Delta::Summary(it) if it.answered_at.is_none() => {
+                    self.take("shard-call=admitted".to_owned())
+                }
                 Delta::Decided(_) => self.take("shard-call=decided".to_owned()),
                 Delta::HandedOver(_) => self.take("shard-call=handed-over".to_owned()),
                 _ => {}
@@ -91,7 +93,8 @@ impl Branches {
             self.refused_late(limited);
         }
         self.take("batch=applied".to_owned());
-        for ((command, outcome), phase) in stamped.batch.commands.iter().zip(&outcomes).zip(before) {
+        for ((command, outcome), phase) in stamped.batch.commands.iter().zip(&outcomes).zip(before)
+        {
             self.take(format!("{}={}", name(command, phase), word(outcome)));
         }
     }
@@ -100,7 +103,8 @@ impl Branches {
     fn applied_once(&mut self, batch: &Batch) {
         let (node, life, number) = (batch.node.0, batch.incarnation.0, batch.seq);
         if life != 0 && !self.applied.insert((node, life.into(), number)) {
-            let found = || format!("batch {number} of node {node} in its life {life} is applied twice");
+            let found =
+                || format!("batch {number} of node {node} in its life {life} is applied twice");
             self.twice.get_or_insert_with(found);
         }
     }
@@ -108,15 +112,19 @@ impl Branches {
     /// The state is as it was when a call was refused.
     fn refused_late(&mut self, limited: &Limited) {
         let scope = Scope::Trunk(limited.scope.clone());
-        let (used, recall) = (self.state.usage(&scope).concurrent, Order::Recall(scope.clone()));
+        let (used, recall) = (
+            self.state.usage(&scope).concurrent,
+            Order::Recall(scope.clone()),
+        );
         let is_unasked =
             |shard: &Shard| shard.lent(&scope) > 0 && !shard.orders(0).messages.contains(&recall);
         if limited.kind == LimitedBy::Concurrent
             && used < limited.limit
             && self.state.shards().iter().any(|(_, it)| is_unasked(it))
         {
-            self.refused_early
-                .get_or_insert_with(|| format!("{} is full with {used} of {}", limited.scope, limited.limit));
+            self.refused_early.get_or_insert_with(|| {
+                format!("{} is full with {used} of {}", limited.scope, limited.limit)
+            });
         }
     }
 
@@ -129,7 +137,9 @@ impl Branches {
 fn phases(state: &State, batch: &Batch) -> Vec<&'static str> {
     let mut seen = BTreeSet::new();
     let phase = |command: &Command| match command {
-        Command::Call { call, .. } if seen.insert(*call) => state.call(*call).map_or("gone", |it| phase(it)),
+        Command::Call { call, .. } if seen.insert(*call) => {
+            state.call(*call).map_or("gone", |it| phase(it))
+        }
         _ => "then",
     };
     batch.commands.iter().map(phase).collect()
@@ -137,7 +147,9 @@ fn phases(state: &State, batch: &Batch) -> Vec<&'static str> {
 
 fn phase(record: &CallRecord) -> &'static str {
     match &record.phase {
-        Phase::Ringing { cancelled: true, .. } => "cancelled",
+        Phase::Ringing {
+            cancelled: true, ..
+        } => "cancelled",
         Phase::Ringing { early, .. } if early.is_empty() => "trying",
         Phase::Ringing { .. } => "ringing",
         Phase::Answered { acked: false, .. } => "answered",
@@ -147,7 +159,10 @@ fn phase(record: &CallRecord) -> &'static str {
 
 fn name(command: &Command, phase: &str) -> String {
     let change = match command {
-        Command::Call { command: CallCommand::Change(change), .. } => change,
+        Command::Call {
+            command: CallCommand::Change(change),
+            ..
+        } => change,
         _ => return plain(command).to_owned(),
     };
     let change = match change {
@@ -180,8 +195,14 @@ fn name(command: &Command, phase: &str) -> String {
 fn plain(command: &Command) -> &'static str {
     match command {
         Command::Boot(_) => "boot",
-        Command::Call { command: CallCommand::Admit(_), .. } => "admit",
-        Command::Call { command: CallCommand::Refuse(_), .. } => "refuse",
+        Command::Call {
+            command: CallCommand::Admit(_),
+            ..
+        } => "admit",
+        Command::Call {
+            command: CallCommand::Refuse(_),
+            ..
+        } => "refuse",
         Command::Call { .. } => "change",
         Command::PutResources(_) => "put",
         Command::DeleteResource { .. } => "delete",

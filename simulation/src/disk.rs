@@ -72,7 +72,10 @@ impl Default for MemDisk {
             unread: 0,
             woken: None,
         };
-        MemDisk { shared: Arc::new(Mutex::new(shared)), life: 0 }
+        MemDisk {
+            shared: Arc::new(Mutex::new(shared)),
+            life: 0,
+        }
     }
 }
 
@@ -83,7 +86,9 @@ impl MemDisk {
         if shared.life != self.life {
             return false;
         }
-        let Some((op, done)) = shared.lane(lane).pop_front() else { return false };
+        let Some((op, done)) = shared.lane(lane).pop_front() else {
+            return false;
+        };
         let (result, bytes) = match shared.failing[index(lane)].take() {
             Some(rng) => shared.fail(op, rng),
             None => shared.perform(op),
@@ -116,7 +121,10 @@ impl MemDisk {
         }
         shared.life += 1;
         shared.woken = None;
-        MemDisk { shared: self.shared.clone(), life: shared.life }
+        MemDisk {
+            shared: self.shared.clone(),
+            life: shared.life,
+        }
     }
 
     /// From now on the directory holds at most so many bytes.
@@ -169,8 +177,21 @@ impl MemDisk {
     /// The disk's counters.
     pub fn counts(&self) -> DiskCounts {
         let shared = self.lock();
-        let Shared { performed, refused, torn, failed, unread, .. } = *shared;
-        DiskCounts { performed, refused, torn, failed, unread }
+        let Shared {
+            performed,
+            refused,
+            torn,
+            failed,
+            unread,
+            ..
+        } = *shared;
+        DiskCounts {
+            performed,
+            refused,
+            torn,
+            failed,
+            unread,
+        }
     }
 
     /// The bytes of a file.
@@ -216,8 +237,10 @@ impl MemDisk {
 impl Disk for MemDisk {
     fn list(&self) -> io::Result<Vec<FileEntry>> {
         let shared = self.lock();
-        let entry =
-            |(name, bytes): (&String, &Vec<u8>)| FileEntry { name: name.clone(), len: bytes.len() as u64 };
+        let entry = |(name, bytes): (&String, &Vec<u8>)| FileEntry {
+            name: name.clone(),
+            len: bytes.len() as u64,
+        };
         Ok(shared.files.iter().map(entry).collect())
     }
 
@@ -228,7 +251,9 @@ impl Disk for MemDisk {
             return Err(io_error());
         }
         let bytes = shared.files.get(file).ok_or(io::ErrorKind::NotFound)?;
-        let tail = bytes.get(usize::try_from(at).unwrap_or(usize::MAX)..).unwrap_or_default();
+        let tail = bytes
+            .get(usize::try_from(at).unwrap_or(usize::MAX)..)
+            .unwrap_or_default();
         Ok(tail.get(..max.min(tail.len())).unwrap_or_default().to_vec())
     }
 
@@ -252,7 +277,12 @@ impl Shared {
     }
 
     fn room_for(&mut self, file: &str, len: usize) -> io::Result<()> {
-        let others: u64 = self.files.iter().filter(|(n, _)| *n != file).map(|(_, b)| b.len() as u64).sum();
+        let others: u64 = self
+            .files
+            .iter()
+            .filter(|(n, _)| *n != file)
+            .map(|(_, b)| b.len() as u64)
+            .sum();
         let own = self.files.get(file).map_or(0, Vec::len);
         if self.full || len > own && others + len as u64 > self.capacity {
             self.refused += 1;
@@ -290,12 +320,20 @@ impl Shared {
             DiskOp::Truncate { file, len } => {
                 let len = usize::try_from(len).unwrap_or(usize::MAX);
                 let cut = self.files.get_mut(&*file).map(|bytes| bytes.truncate(len));
-                (cut.ok_or_else(|| io::ErrorKind::NotFound.into()), Vec::new())
+                (
+                    cut.ok_or_else(|| io::ErrorKind::NotFound.into()),
+                    Vec::new(),
+                )
             }
             DiskOp::Rename { from, to } => {
-                let moved =
-                    self.files.remove(&*from).map(|bytes| drop(self.files.insert(to.to_string(), bytes)));
-                (moved.ok_or_else(|| io::ErrorKind::NotFound.into()), Vec::new())
+                let moved = self
+                    .files
+                    .remove(&*from)
+                    .map(|bytes| drop(self.files.insert(to.to_string(), bytes)));
+                (
+                    moved.ok_or_else(|| io::ErrorKind::NotFound.into()),
+                    Vec::new(),
+                )
             }
             DiskOp::Remove { file } => {
                 self.files.remove(&*file);
@@ -341,7 +379,11 @@ impl Shared {
                 false => usize::try_from(rng.below(2)).unwrap_or(0) * block.len(),
             };
             if let Some(part) = block.get(..kept).filter(|part| !part.is_empty()) {
-                overwrite(self.files.entry(file.to_string()).or_default(), at + start, part);
+                overwrite(
+                    self.files.entry(file.to_string()).or_default(),
+                    at + start,
+                    part,
+                );
             }
         }
     }
@@ -384,7 +426,15 @@ mod tests {
         let done: DiskDone = Box::new(move |result, bytes| {
             *told.lock().expect("nobody panics") = Some((result.is_ok(), bytes))
         });
-        disk.submit(Lane::Log, DiskOp::Write { file, at: 0, bytes: bytes.to_vec() }, done);
+        disk.submit(
+            Lane::Log,
+            DiskOp::Write {
+                file,
+                at: 0,
+                bytes: bytes.to_vec(),
+            },
+            done,
+        );
         disk.settle();
         heard
     }
@@ -399,9 +449,23 @@ mod tests {
             Some((false, b"abc".to_vec())),
             "its bytes come back"
         );
-        assert_eq!((disk.counts().failed, disk.counts().torn, disk.counts().performed), (1, 0, 0));
+        assert_eq!(
+            (
+                disk.counts().failed,
+                disk.counts().torn,
+                disk.counts().performed
+            ),
+            (1, 0, 0)
+        );
         let heard = write(&disk, b"abc");
-        assert_eq!(heard.lock().expect("nobody panics").as_ref().map(|(good, _)| *good), Some(true));
+        assert_eq!(
+            heard
+                .lock()
+                .expect("nobody panics")
+                .as_ref()
+                .map(|(good, _)| *good),
+            Some(true)
+        );
         assert_eq!(disk.file("f").as_deref(), Some(&b"abc"[..]));
     }
 
@@ -421,9 +485,13 @@ mod tests {
         let disk = MemDisk::default();
         let bytes = [0, 0, 7, 0, 9, 9, 9, 9, 0, 0];
         write(&disk, &bytes);
-        let (file, place) = disk.flip("f", &mut Rng::from_u64(3)).expect("there is something");
+        let (file, place) = disk
+            .flip("f", &mut Rng::from_u64(3))
+            .expect("there is something");
         let now = disk.file(&file).expect("it is there");
-        let changed: Vec<usize> = (0..bytes.len()).filter(|at| now[*at] != bytes[*at]).collect();
+        let changed: Vec<usize> = (0..bytes.len())
+            .filter(|at| now[*at] != bytes[*at])
+            .collect();
         assert_eq!(changed, [place]);
         assert_ne!(bytes[place], 0);
         assert_eq!((now[place] ^ bytes[place]).count_ones(), 1);

@@ -27,7 +27,12 @@ pub(crate) struct Eavesdropper {
 
 impl Eavesdropper {
     pub(crate) fn new(plan: &Plan, wire: Arc<Wire>) -> Eavesdropper {
-        Eavesdropper { wire, nodes: plan.nodes, variety: plan.variety, copies: BTreeMap::new() }
+        Eavesdropper {
+            wire,
+            nodes: plan.nodes,
+            variety: plan.variety,
+            copies: BTreeMap::new(),
+        }
     }
 
     /// Whether a message is its own, or for it. Those belong to no call of the plan.
@@ -44,21 +49,28 @@ impl Eavesdropper {
         (message, bytes): (&SipText<'_>, &[u8]),
     ) -> Option<String> {
         // An emergency call is admitted regardless of its credentials (I-27).
-        let number =
-            message.number.filter(|it| !self.variety.is_emergency(*it) && message.cseq.1 == "INVITE")?;
+        let number = message
+            .number
+            .filter(|it| !self.variety.is_emergency(*it) && message.cseq.1 == "INVITE")?;
         match message.start {
             Start::Response(..300) if way.to == address() => {
                 return Some(format!("node {sender} lets in a copy of call #{number}"));
             }
             Start::Response(..300) if plan::is_caller(way.to.ip()) => {
                 let copy = self.copies.get_mut(&(number, message.cseq.0))?.take()?;
-                let other =
-                    (sender + u64::from(number) % self.nodes.saturating_sub(1).max(1)) % self.nodes + 1;
+                let other = (sender + u64::from(number) % self.nodes.saturating_sub(1).max(1))
+                    % self.nodes
+                    + 1;
                 let (wire, door) = (self.wire.clone(), plan::sip_of(plan::node(other)));
-                self.wire.schedule(at, Box::new(move || wire.send(&Life::of_peers(), address(), door, copy)));
+                self.wire.schedule(
+                    at,
+                    Box::new(move || wire.send(&Life::of_peers(), address(), door, copy)),
+                );
             }
             Start::Request(_) if plan::is_caller(way.from.ip()) && way.from != address() => {
-                self.copies.entry((number, message.cseq.0)).or_insert_with(|| copy_of(number, bytes));
+                self.copies
+                    .entry((number, message.cseq.0))
+                    .or_insert_with(|| copy_of(number, bytes));
             }
             Start::Request(_) | Start::Response(_) => {}
         }
@@ -68,7 +80,11 @@ impl Eavesdropper {
 
 /// Another call with the same Request-URI and credentials.
 fn copy_of(number: u32, invite: &[u8]) -> Option<Bytes> {
-    let (proof, to, from) = (header(invite, "Proxy-Authorization")?, header(invite, "To")?, address());
+    let (proof, to, from) = (
+        header(invite, "Proxy-Authorization")?,
+        header(invite, "To")?,
+        address(),
+    );
     let request = std::str::from_utf8(invite).ok()?.lines().next()?;
     let copy = format!(
         "{request}\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKcopy{number}\r\nMax-Forwards: 70\r\n\

@@ -26,7 +26,10 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn fill(&self, out: &mut [u8]) {
-        self.0.lock().expect("no holder of this lock panics").fill(out);
+        self.0
+            .lock()
+            .expect("no holder of this lock panics")
+            .fill(out);
     }
 }
 
@@ -103,7 +106,8 @@ pub unsafe extern "C" fn syscall(
         ORIGINAL.store(original, Ordering::Relaxed);
     }
     // SAFETY: this is the type of the C library's function.
-    let original: unsafe extern "C" fn(c_long, ...) -> c_long = unsafe { std::mem::transmute(original) };
+    let original: unsafe extern "C" fn(c_long, ...) -> c_long =
+        unsafe { std::mem::transmute(original) };
     // SAFETY: the arguments are passed on as they came. The kernel ignores those that the call does not have.
     unsafe { original(number, arg1, arg2, arg3, arg4, arg5, arg6) }
 }

@@ -114,13 +114,42 @@ struct Lane {
 
 /// A scheduled link event.
 enum Turn {
-    Dial { pair: Key, attempt: u64 },
-    Accept { pair: Key, attempt: u64, ends: [u64; 2] },
-    Confirm { pair: Key, attempt: u64, ends: [u64; 2] },
-    Arrive { from: u64, to: u64, connection: u64, purpose: Purpose, bytes: Vec<u8> },
-    Release { from: u64, to: u64, connection: u64 },
-    Expire { node: u64, peer: u64, silence: u64 },
-    Reset { node: u64, peer: u64, connection: u64 },
+    Dial {
+        pair: Key,
+        attempt: u64,
+    },
+    Accept {
+        pair: Key,
+        attempt: u64,
+        ends: [u64; 2],
+    },
+    Confirm {
+        pair: Key,
+        attempt: u64,
+        ends: [u64; 2],
+    },
+    Arrive {
+        from: u64,
+        to: u64,
+        connection: u64,
+        purpose: Purpose,
+        bytes: Vec<u8>,
+    },
+    Release {
+        from: u64,
+        to: u64,
+        connection: u64,
+    },
+    Expire {
+        node: u64,
+        peer: u64,
+        silence: u64,
+    },
+    Reset {
+        node: u64,
+        peer: u64,
+        connection: u64,
+    },
 }
 
 const fn key(a: u64, b: u64) -> Key {
@@ -143,10 +172,21 @@ impl State {
                 _ => (5_000, 20_000),
             };
             let min = Duration::from_micros(min_us + rng.below(min_us));
-            let latency = Latency { min, max: min + Duration::from_micros(spread_us) };
+            let latency = Latency {
+                min,
+                max: min + Duration::from_micros(spread_us),
+            };
             let sides = [Side::default(); 2];
             let (connection, confirmed) = (0, Instant::ZERO);
-            Pair { latency, sides, attempt: 0, rest: REST_MIN, connection, confirmed, lanes: BTreeMap::new() }
+            Pair {
+                latency,
+                sides,
+                attempt: 0,
+                rest: REST_MIN,
+                connection,
+                confirmed,
+                lanes: BTreeMap::new(),
+            }
         })
     }
 
@@ -157,7 +197,10 @@ impl State {
 
     fn delay(&mut self, key: Key) -> Duration {
         let Latency { min, max } = self.pair(key).latency;
-        min + Duration::from_nanos(self.rng.below(max.saturating_sub(min).as_nanos() as u64 + 1))
+        min + Duration::from_nanos(
+            self.rng
+                .below(max.saturating_sub(min).as_nanos() as u64 + 1),
+        )
     }
 
     fn frame_delay(&mut self, key: Key, purpose: Purpose) -> Duration {
@@ -165,7 +208,10 @@ impl State {
             return self.delay(key);
         }
         let Latency { min, max } = self.pair(key).latency;
-        min + Duration::from_nanos(self.spool_rng.below(max.saturating_sub(min).as_nanos() as u64 + 1))
+        min + Duration::from_nanos(
+            self.spool_rng
+                .below(max.saturating_sub(min).as_nanos() as u64 + 1),
+        )
     }
 
     fn is_open(&self, from: u64, to: u64) -> bool {
@@ -173,7 +219,9 @@ impl State {
     }
 
     fn up(&self, node: u64, peer: u64) -> Option<u64> {
-        self.pairs.get(&key(node, peer)).and_then(|pair| pair.sides[side(node, peer)].up)
+        self.pairs
+            .get(&key(node, peer))
+            .and_then(|pair| pair.sides[side(node, peer)].up)
     }
 
     /// Whether a node is alive, in this incarnation if one is given.
@@ -188,23 +236,40 @@ impl State {
         let (Some(low), Some(high)) = (self.nodes.get(&lower), self.nodes.get(&higher)) else {
             return false;
         };
-        let (there, back) =
-            (low.peers.get(&higher) == Some(&high.at), high.peers.get(&lower) == Some(&low.at));
-        there && (high.peers.contains_key(&lower) || high.takes_guests()) || back && low.takes_guests()
+        let (there, back) = (
+            low.peers.get(&higher) == Some(&high.at),
+            high.peers.get(&lower) == Some(&low.at),
+        );
+        there && (high.peers.contains_key(&lower) || high.takes_guests())
+            || back && low.takes_guests()
     }
 
     /// Whether a node waits to be admitted, and the other lists it as a peer.
     fn is_guest(&self, node: u64, of: u64) -> bool {
-        let waits = self.nodes.get(&node).is_some_and(|it| it.alive && it.takes_guests());
-        waits && self.nodes.get(&of).is_some_and(|it| it.peers.contains_key(&node))
+        let waits = self
+            .nodes
+            .get(&node)
+            .is_some_and(|it| it.alive && it.takes_guests());
+        waits
+            && self
+                .nodes
+                .get(&of)
+                .is_some_and(|it| it.peers.contains_key(&node))
     }
 
     fn neighbours(&self, node: u64) -> Vec<u64> {
-        self.nodes.keys().copied().filter(|peer| *peer != node).collect()
+        self.nodes
+            .keys()
+            .copied()
+            .filter(|peer| *peer != node)
+            .collect()
     }
 
     fn lane(&mut self, from: u64, to: u64, purpose: Purpose, connection: u64) -> Option<&mut Lane> {
-        let pair = self.pairs.get_mut(&key(from, to)).filter(|pair| pair.connection == connection)?;
+        let pair = self
+            .pairs
+            .get_mut(&key(from, to))
+            .filter(|pair| pair.connection == connection)?;
         Some(pair.lanes.entry((from, purpose)).or_default())
     }
 }
@@ -228,14 +293,23 @@ impl Links {
             slowed: BTreeMap::new(),
             cuts: BTreeMap::new(),
         };
-        Arc::new(Links { state: Mutex::new(state), wire, clock, trace, idle: detect * 2 })
+        Arc::new(Links {
+            state: Mutex::new(state),
+            wire,
+            clock,
+            trace,
+            idle: detect * 2,
+        })
     }
 
     /// The links of a node's next incarnation. The one before is dead from now on.
     pub fn open(self: &Arc<Links>, node: Peer) -> Arc<MemoryFrames> {
         self.kill(node.node);
         let mut state = self.lock();
-        let incarnation = state.nodes.get(&node.node).map_or(1, |before| before.incarnation + 1);
+        let incarnation = state
+            .nodes
+            .get(&node.node)
+            .map_or(1, |before| before.incarnation + 1);
         let (peers, inbox) = (BTreeMap::new(), VecDeque::new());
         let new = Node {
             at: node.at,
@@ -251,7 +325,11 @@ impl Links {
         // The new process resets the connections that peers still consider up.
         self.reset_others(&mut state, node.node);
         drop(state);
-        Arc::new(MemoryFrames { links: self.clone(), node: node.node, incarnation })
+        Arc::new(MemoryFrames {
+            links: self.clone(),
+            node: node.node,
+            incarnation,
+        })
     }
 
     /// Marks a newly opened node as waiting for admission: it has no peers, and accepts any node that lists it.
@@ -266,7 +344,9 @@ impl Links {
     /// Kills a node without notifying its peers.
     pub fn kill(self: &Arc<Links>, node: u64) {
         let mut state = self.lock();
-        let Some(it) = state.nodes.get_mut(&node) else { return };
+        let Some(it) = state.nodes.get_mut(&node) else {
+            return;
+        };
         it.alive = false;
         it.inbox.clear();
         it.waker = None;
@@ -291,8 +371,17 @@ impl Links {
 
     /// Nothing passes between these nodes and all others any more.
     pub fn isolate(self: &Arc<Links>, nodes: &[u64]) {
-        let others: Vec<u64> = self.lock().nodes.keys().copied().filter(|it| !nodes.contains(it)).collect();
-        for (node, other) in nodes.iter().flat_map(|node| others.iter().map(move |other| (*node, *other))) {
+        let others: Vec<u64> = self
+            .lock()
+            .nodes
+            .keys()
+            .copied()
+            .filter(|it| !nodes.contains(it))
+            .collect();
+        for (node, other) in nodes
+            .iter()
+            .flat_map(|node| others.iter().map(move |other| (*node, *other)))
+        {
             self.cut(node, other);
             self.cut(other, node);
         }
@@ -301,7 +390,9 @@ impl Links {
     /// Ends a cut, if it was the last of its kind. What it has held up comes some time later.
     pub fn heal(self: &Arc<Links>, from: u64, to: u64) {
         let mut state = self.lock();
-        let Some(reasons) = state.cuts.get_mut(&(from, to)) else { return };
+        let Some(reasons) = state.cuts.get_mut(&(from, to)) else {
+            return;
+        };
         *reasons -= 1;
         if *reasons > 0 {
             return;
@@ -312,13 +403,26 @@ impl Links {
         // A sender without acknowledgements retransmits at growing intervals.
         let probe = Duration::from_nanos(state.rng.below(PROBE_MAX.as_nanos() as u64));
         let after = probe + state.delay(key(from, to));
-        self.later(after, Turn::Release { from, to, connection });
+        self.later(
+            after,
+            Turn::Release {
+                from,
+                to,
+                connection,
+            },
+        );
     }
 
     /// Ends all cuts.
     pub fn heal_all(self: &Arc<Links>) {
-        let cuts: Vec<_> = self.lock().cuts.iter().map(|(way, reasons)| (*way, *reasons)).collect();
-        cuts.into_iter().for_each(|((from, to), reasons)| (0..reasons).for_each(|_| self.heal(from, to)));
+        let cuts: Vec<_> = self
+            .lock()
+            .cuts
+            .iter()
+            .map(|(way, reasons)| (*way, *reasons))
+            .collect();
+        cuts.into_iter()
+            .for_each(|((from, to), reasons)| (0..reasons).for_each(|_| self.heal(from, to)));
     }
 
     /// The number of frames delayed by cuts so far.
@@ -373,18 +477,44 @@ impl Links {
         let state = &mut *self.lock();
         match turn {
             Turn::Dial { pair, attempt } => self.dial(state, pair, attempt),
-            Turn::Accept { pair, attempt, ends } => self.accept(state, pair, attempt, ends),
-            Turn::Confirm { pair, attempt, ends } => self.confirm(state, pair, attempt, ends),
-            Turn::Arrive { from, to, connection, purpose, bytes } => {
+            Turn::Accept {
+                pair,
+                attempt,
+                ends,
+            } => self.accept(state, pair, attempt, ends),
+            Turn::Confirm {
+                pair,
+                attempt,
+                ends,
+            } => self.confirm(state, pair, attempt, ends),
+            Turn::Arrive {
+                from,
+                to,
+                connection,
+                purpose,
+                bytes,
+            } => {
                 self.arrive(state, (from, to), connection, purpose, bytes);
             }
-            Turn::Release { from, to, connection } => self.release(state, (from, to), connection),
-            Turn::Expire { node, peer, silence } => {
+            Turn::Release {
+                from,
+                to,
+                connection,
+            } => self.release(state, (from, to), connection),
+            Turn::Expire {
+                node,
+                peer,
+                silence,
+            } => {
                 if state.pair(key(node, peer)).sides[side(node, peer)].silence == Some(silence) {
                     self.down(state, node, peer);
                 }
             }
-            Turn::Reset { node, peer, connection } => {
+            Turn::Reset {
+                node,
+                peer,
+                connection,
+            } => {
                 if state.up(node, peer) == Some(connection) && state.is_open(peer, node) {
                     self.down(state, node, peer);
                 }
@@ -395,7 +525,10 @@ impl Links {
     /// Nodes with higher ids link with one that does not know of them yet.
     fn invite(self: &Arc<Links>, state: &mut State, guest: u64) {
         let higher = state.neighbours(guest).into_iter().filter(|it| guest < *it);
-        for host in higher.filter(|it| state.is_guest(guest, *it)).collect::<Vec<_>>() {
+        for host in higher
+            .filter(|it| state.is_guest(guest, *it))
+            .collect::<Vec<_>>()
+        {
             state.pair((guest, host)).rest = REST_MIN;
             self.dial_later(state, (guest, host));
         }
@@ -413,8 +546,12 @@ impl Links {
 
     /// Whether an attempt still counts, and may go on.
     fn may_dial(&self, state: &mut State, (lower, higher): Key, attempt: u64) -> bool {
-        let counts = state.pair((lower, higher)).attempt == attempt && state.up(lower, higher).is_none();
-        let wanted = state.nodes.get(&lower).is_some_and(|it| it.alive && it.peers.contains_key(&higher));
+        let counts =
+            state.pair((lower, higher)).attempt == attempt && state.up(lower, higher).is_none();
+        let wanted = state
+            .nodes
+            .get(&lower)
+            .is_some_and(|it| it.alive && it.peers.contains_key(&higher));
         counts && (wanted || state.is_guest(lower, higher))
     }
 
@@ -428,7 +565,14 @@ impl Links {
         if self.passes(state, pair, ends) {
             // The handshake takes three one-way trips (RFC 9001 §4.1.2).
             let after = state.delay(pair) + state.delay(pair) + state.delay(pair);
-            self.later(after, Turn::Accept { pair, attempt, ends });
+            self.later(
+                after,
+                Turn::Accept {
+                    pair,
+                    attempt,
+                    ends,
+                },
+            );
         } else {
             self.dial_later(state, pair);
         }
@@ -456,9 +600,19 @@ impl Links {
         it.connection = attempt;
         it.confirmed = confirmed;
         it.lanes.clear();
-        it.sides[1] = Side { up: Some(attempt), silence: None };
+        it.sides[1] = Side {
+            up: Some(attempt),
+            silence: None,
+        };
         self.tell(state, higher, LinkEvent::Up(lower), attempt);
-        self.at(confirmed, Turn::Confirm { pair, attempt, ends });
+        self.at(
+            confirmed,
+            Turn::Confirm {
+                pair,
+                attempt,
+                ends,
+            },
+        );
         self.listen(state, pair);
     }
 
@@ -472,7 +626,10 @@ impl Links {
         }
         let it = state.pair(pair);
         it.rest = REST_MIN;
-        it.sides[0] = Side { up: Some(attempt), silence: None };
+        it.sides[0] = Side {
+            up: Some(attempt),
+            silence: None,
+        };
         self.tell(state, lower, LinkEvent::Up(higher), attempt);
         self.listen(state, pair);
     }
@@ -486,7 +643,14 @@ impl Links {
             match (it.up, hears, it.silence) {
                 (Some(_), false, None) => {
                     it.silence = Some(silence);
-                    self.later(self.idle, Turn::Expire { node, peer, silence });
+                    self.later(
+                        self.idle,
+                        Turn::Expire {
+                            node,
+                            peer,
+                            silence,
+                        },
+                    );
                 }
                 (_, true, Some(_)) => it.silence = None,
                 (None, ..) | (Some(_), true, None) | (Some(_), false, Some(_)) => {}
@@ -497,7 +661,9 @@ impl Links {
     /// One side gives a connection up.
     fn down(self: &Arc<Links>, state: &mut State, node: u64, peer: u64) {
         let pair = key(node, peer);
-        let Some(connection) = state.up(node, peer) else { return };
+        let Some(connection) = state.up(node, peer) else {
+            return;
+        };
         state.pair(pair).sides[side(node, peer)] = Side::default();
         self.tell(state, node, LinkEvent::Down(peer), connection);
         self.listen(state, pair);
@@ -514,9 +680,18 @@ impl Links {
     }
 
     fn reset_other(self: &Arc<Links>, state: &mut State, node: u64, peer: u64) {
-        let Some(connection) = state.up(peer, node) else { return };
+        let Some(connection) = state.up(peer, node) else {
+            return;
+        };
         let after = state.delay(key(node, peer));
-        self.later(after, Turn::Reset { node: peer, peer: node, connection });
+        self.later(
+            after,
+            Turn::Reset {
+                node: peer,
+                peer: node,
+                connection,
+            },
+        );
     }
 
     fn send(
@@ -527,14 +702,22 @@ impl Links {
         purpose: Purpose,
         bytes: Vec<u8>,
     ) -> bool {
-        let Some(connection) = state.up(from, to) else { return false };
+        let Some(connection) = state.up(from, to) else {
+            return false;
+        };
         if let Some(frames) = state.slowed.get_mut(&key(from, to)) {
             *frames += 1;
         }
         let now = self.clock.now();
         let delay = state.frame_delay(key(from, to), purpose);
-        let not_before = if from < to { Instant::ZERO } else { state.pair(key(from, to)).confirmed + TICK };
-        let Some(lane) = state.lane(from, to, purpose, connection) else { return false };
+        let not_before = if from < to {
+            Instant::ZERO
+        } else {
+            state.pair(key(from, to)).confirmed + TICK
+        };
+        let Some(lane) = state.lane(from, to, purpose, connection) else {
+            return false;
+        };
         let cost = bytes.len() + OVERHEAD;
         if bytes.len() > FRAME_MAX || lane.bytes + cost > QUEUED_BYTES_MAX {
             return false;
@@ -543,7 +726,16 @@ impl Links {
         lane.free = lane.free.max(now) + Duration::from_nanos(NS_PER_BYTE * bytes.len() as u64);
         lane.last = (lane.free + delay).max(lane.last + TICK).max(not_before);
         let at = lane.last;
-        self.at(at, Turn::Arrive { from, to, connection, purpose, bytes });
+        self.at(
+            at,
+            Turn::Arrive {
+                from,
+                to,
+                connection,
+                purpose,
+                bytes,
+            },
+        );
         true
     }
 
@@ -559,10 +751,21 @@ impl Links {
             return;
         }
         let is_open = state.is_open(from, to);
-        let Some(lane) = state.lane(from, to, purpose, connection) else { return };
+        let Some(lane) = state.lane(from, to, purpose, connection) else {
+            return;
+        };
         // Frames behind a delayed frame wait too: a stream keeps its order.
         if is_open && lane.held.is_empty() {
-            self.tell(state, to, LinkEvent::Frame { from, purpose, bytes }, connection);
+            self.tell(
+                state,
+                to,
+                LinkEvent::Frame {
+                    from,
+                    purpose,
+                    bytes,
+                },
+                connection,
+            );
         } else {
             lane.held.push_back(bytes);
             state.held_up += 1;
@@ -575,9 +778,20 @@ impl Links {
             return;
         }
         for purpose in Purpose::ALL {
-            let Some(lane) = state.lane(from, to, purpose, connection) else { return };
+            let Some(lane) = state.lane(from, to, purpose, connection) else {
+                return;
+            };
             for bytes in std::mem::take(&mut lane.held) {
-                self.tell(state, to, LinkEvent::Frame { from, purpose, bytes }, connection);
+                self.tell(
+                    state,
+                    to,
+                    LinkEvent::Frame {
+                        from,
+                        purpose,
+                        bytes,
+                    },
+                    connection,
+                );
             }
         }
     }
@@ -586,11 +800,20 @@ impl Links {
         let (peer, what, bytes) = match &event {
             LinkEvent::Up(peer) => (peer, "up", &[][..]),
             LinkEvent::Down(peer) => (peer, "down", &[][..]),
-            LinkEvent::Frame { from, purpose, bytes } => (from, word(*purpose), &bytes[..]),
+            LinkEvent::Frame {
+                from,
+                purpose,
+                bytes,
+            } => (from, word(*purpose), &bytes[..]),
         };
-        let Some(from) = state.nodes.get(peer).map(|it| it.at) else { return };
-        let Some(it) = state.nodes.get_mut(&node).filter(|it| it.alive) else { return };
-        self.trace.message(self.clock.now(), what, from, it.at, bytes);
+        let Some(from) = state.nodes.get(peer).map(|it| it.at) else {
+            return;
+        };
+        let Some(it) = state.nodes.get_mut(&node).filter(|it| it.alive) else {
+            return;
+        };
+        self.trace
+            .message(self.clock.now(), what, from, it.at, bytes);
         it.inbox.push_back((event, connection));
         if let Some(waker) = it.waker.take() {
             waker.wake();
@@ -608,13 +831,19 @@ impl Frames for MemoryFrames {
     fn poll_events(&self, cx: &mut Context<'_>, events: &mut Vec<LinkEvent>) -> Poll<()> {
         let state = &mut *self.links.lock();
         let alive = state.is_alive(self.node, Some(self.incarnation));
-        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else { return Poll::Pending };
+        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else {
+            return Poll::Pending;
+        };
         if node.inbox.is_empty() {
             node.waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
         for (event, connection) in std::mem::take(&mut node.inbox) {
-            if let LinkEvent::Frame { from, purpose, bytes } = &event
+            if let LinkEvent::Frame {
+                from,
+                purpose,
+                bytes,
+            } = &event
                 && let Some(lane) = state.lane(*from, self.node, *purpose, connection)
             {
                 lane.bytes = lane.bytes.saturating_sub(bytes.len() + OVERHEAD);
@@ -627,7 +856,9 @@ impl Frames for MemoryFrames {
     fn set_open(&self, open: bool) {
         let state = &mut *self.links.lock();
         let alive = state.is_alive(self.node, Some(self.incarnation));
-        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else { return };
+        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else {
+            return;
+        };
         node.open = open;
         if open {
             self.links.invite(state, self.node);
@@ -637,24 +868,36 @@ impl Frames for MemoryFrames {
     fn set_peers(&self, peers: &[Peer]) {
         let state = &mut *self.links.lock();
         let alive = state.is_alive(self.node, Some(self.incarnation));
-        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else { return };
-        let new: BTreeMap<u64, SocketAddr> =
-            peers.iter().filter(|it| it.node != self.node).map(|it| (it.node, it.at)).collect();
+        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else {
+            return;
+        };
+        let new: BTreeMap<u64, SocketAddr> = peers
+            .iter()
+            .filter(|it| it.node != self.node)
+            .map(|it| (it.node, it.at))
+            .collect();
         node.waits &= new.is_empty();
         let guests = node.takes_guests();
         let old: BTreeMap<u64, SocketAddr> = std::mem::replace(&mut node.peers, new);
         let new = node.peers.clone();
         let at = |state: &State, peer: &u64| state.nodes.get(peer).map(|it| it.at);
         for peer in state.neighbours(self.node) {
-            let is_peer = new.get(&peer).is_some_and(|there| Some(*there) == at(state, &peer));
-            let was_there =
-                old.get(&peer).is_some_and(|there| new.get(&peer).is_some_and(|now| now != there));
+            let is_peer = new
+                .get(&peer)
+                .is_some_and(|there| Some(*there) == at(state, &peer));
+            let was_there = old
+                .get(&peer)
+                .is_some_and(|there| new.get(&peer).is_some_and(|now| now != there));
             if was_there || !is_peer && (!guests || new.contains_key(&peer)) {
                 self.links.reset_other(state, self.node, peer);
                 self.links.down(state, self.node, peer);
             }
         }
-        for peer in new.iter().filter(|(peer, at)| old.get(peer) != Some(at)).map(|(peer, _)| *peer) {
+        for peer in new
+            .iter()
+            .filter(|(peer, at)| old.get(peer) != Some(at))
+            .map(|(peer, _)| *peer)
+        {
             if self.node < peer {
                 state.pair((self.node, peer)).rest = REST_MIN;
                 self.links.dial_later(state, (self.node, peer));
@@ -681,8 +924,10 @@ const fn word(purpose: Purpose) -> &'static str {
 }
 
 /// A pair in one rack.
-pub(crate) const QUICK: Latency =
-    Latency { min: Duration::from_micros(100), max: Duration::from_micros(600) };
+pub(crate) const QUICK: Latency = Latency {
+    min: Duration::from_micros(100),
+    max: Duration::from_micros(600),
+};
 const TICK: Duration = Duration::from_nanos(1);
 /// A gigabit each second.
 const NS_PER_BYTE: u64 = 8;

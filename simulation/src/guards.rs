@@ -76,21 +76,33 @@ impl State {
     /// Lets the guards act on the ends of their servers and on their deadlines up to now.
     fn advance(&mut self, now: Instant) {
         for (node, guard) in self.guards.extract_if(.., |_, guard| guard.life.is_over()) {
-            self.interfaces
-                .retain(|(machine, address), _| *machine != node || !guard.put.contains_key(address));
+            self.interfaces.retain(|(machine, address), _| {
+                *machine != node || !guard.put.contains_key(address)
+            });
         }
         loop {
-            let due =
-                self.guards.iter().filter_map(|(node, guard)| Some((guard.fence.timeout()?, *node))).min();
-            let Some((at, node)) = due.filter(|(at, _)| *at <= now) else { return };
+            let due = self
+                .guards
+                .iter()
+                .filter_map(|(node, guard)| Some((guard.fence.timeout()?, *node)))
+                .min();
+            let Some((at, node)) = due.filter(|(at, _)| *at <= now) else {
+                return;
+            };
             self.perform(node, at, |fence| fence.handle_timeout(at));
         }
     }
 
     fn perform(&mut self, node: u64, now: Instant, ask: impl FnOnce(&mut Fence) -> Vec<Act>) {
-        let acts = self.guards.get_mut(&node).map(|guard| ask(&mut guard.fence)).unwrap_or_default();
+        let acts = self
+            .guards
+            .get_mut(&node)
+            .map(|guard| ask(&mut guard.fence))
+            .unwrap_or_default();
         for act in acts {
-            let Some(guard) = self.guards.get_mut(&node) else { return };
+            let Some(guard) = self.guards.get_mut(&node) else {
+                return;
+            };
             match act {
                 Act::Put(address) => {
                     guard.put.entry(address).or_default();
@@ -114,10 +126,16 @@ impl State {
         let links = self.links.upgrade();
         let mut reached = Vec::new();
         for (node, guard) in self.guards.iter_mut().filter(|(node, _)| **node != from) {
-            let Some(observed) = guard.put.get_mut(&address) else { continue };
+            let Some(observed) = guard.put.get_mut(&address) else {
+                continue;
+            };
             if now < guard.until {
-                self.doubles.push(format!("{address} is on node {node} and comes to node {from}"));
-            } else if guard.life.is_halted() || links.as_ref().is_none_or(|it| it.are_joined(from, *node)) {
+                self.doubles.push(format!(
+                    "{address} is on node {node} and comes to node {from}"
+                ));
+            } else if guard.life.is_halted()
+                || links.as_ref().is_none_or(|it| it.are_joined(from, *node))
+            {
                 // A pause closes the server's links, and not its guard's socket.
                 observed.is_claimed = true;
                 reached.push(*node);
@@ -129,14 +147,23 @@ impl State {
     }
 
     fn has(&self, now: Instant, node: u64, address: IpAddr) -> bool {
-        self.interfaces.get(&(node, address)).is_some_and(|until| now < *until)
+        self.interfaces
+            .get(&(node, address))
+            .is_some_and(|until| now < *until)
     }
 }
 
 impl Guards {
     /// Guards of these addresses; of none, every machine has every address.
-    pub(crate) fn new(clock: Arc<VirtualClock>, floats: impl IntoIterator<Item = IpAddr>) -> Guards {
-        Guards { clock, floats: floats.into_iter().collect(), state: Mutex::default() }
+    pub(crate) fn new(
+        clock: Arc<VirtualClock>,
+        floats: impl IntoIterator<Item = IpAddr>,
+    ) -> Guards {
+        Guards {
+            clock,
+            floats: floats.into_iter().collect(),
+            state: Mutex::default(),
+        }
     }
 
     /// From now on an address takes this long to arrive at a machine, as it does by a cloud's hook.
@@ -160,7 +187,13 @@ impl Guards {
             return None;
         }
         let (now, state) = self.current();
-        Some(state.announcers.get(&address).copied().filter(|node| state.has(now, *node, address)))
+        Some(
+            state
+                .announcers
+                .get(&address)
+                .copied()
+                .filter(|node| state.has(now, *node, address)),
+        )
     }
 
     /// Whether a machine may send from an address: it has it, or the address does not float.
@@ -201,7 +234,10 @@ impl Guards {
     /// Whether a machine's guard was killed so recently that its server may not have noticed.
     pub(crate) fn was_just_killed(&self, node: u64) -> bool {
         let (now, state) = self.current();
-        state.unguarded.get(&node).is_some_and(|until| until.since(now) + RENEWAL_MAX >= SPAWN_AGAIN)
+        state
+            .unguarded
+            .get(&node)
+            .is_some_and(|until| until.since(now) + RENEWAL_MAX >= SPAWN_AGAIN)
     }
 
     /// Drops the next notification of a machine's guard: its server is about to end.
@@ -230,7 +266,12 @@ impl Guards {
         }
         let guard = state.guards.entry(node).or_insert_with(|| {
             let (fence, until, put) = Default::default();
-            Guard { life: life.clone(), fence, until, put }
+            Guard {
+                life: life.clone(),
+                fence,
+                until,
+                put,
+            }
         });
         if now < order.until {
             guard.until = order.until;
@@ -243,13 +284,22 @@ impl Guards {
             }
         }
         guard.fence.keep(now, order.keeping);
-        state.perform(node, now, |fence| fence.hold(now, order.addresses.clone(), order.until));
-        state.guards.get(&node).map(|guard| guard.fence.kept().clone()).unwrap_or_default()
+        state.perform(node, now, |fence| {
+            fence.hold(now, order.addresses.clone(), order.until)
+        });
+        state
+            .guards
+            .get(&node)
+            .map(|guard| guard.fence.kept().clone())
+            .unwrap_or_default()
     }
 
     /// The time, and the state at that time.
     fn current(&self) -> (Instant, MutexGuard<'_, State>) {
-        let (now, mut state) = (self.clock.now(), self.state.lock().expect("no holder of this lock panics"));
+        let (now, mut state) = (
+            self.clock.now(),
+            self.state.lock().expect("no holder of this lock panics"),
+        );
         state.advance(now);
         (now, state)
     }
@@ -284,7 +334,9 @@ impl MemoryAddresses {
 impl Addresses for MemoryAddresses {
     fn add(&self, address: IpAddr) -> BoxFuture<'static, io::Result<()>> {
         let (this, delay) = (self.clone(), self.guards.current().1.delay);
-        let put = move || drop(this.order(|order| order.addresses.extend(this.guards.floats.get(&address))));
+        let put = move || {
+            drop(this.order(|order| order.addresses.extend(this.guards.floats.get(&address))))
+        };
         if delay.is_zero() {
             put();
             return Box::pin(async { Ok(()) });
@@ -302,7 +354,9 @@ impl Addresses for MemoryAddresses {
     }
 
     fn renew(&self, until: Option<Instant>) {
-        self.order(|order| order.until = until.map_or(Instant::ZERO, |until| self.clock.true_time(until)));
+        self.order(|order| {
+            order.until = until.map_or(Instant::ZERO, |until| self.clock.true_time(until))
+        });
     }
 
     fn keep(&self, keeping: Keeping) -> BTreeSet<IpAddr> {
@@ -325,7 +379,12 @@ mod tests {
 
     fn server(guards: &Arc<Guards>, life: &Arc<Life>) -> MemoryAddresses {
         let clock = Arc::new(NodeClock::right(guards.clock.clone()));
-        MemoryAddresses { guards: guards.clone(), clock, life: life.clone(), wanted: Arc::default() }
+        MemoryAddresses {
+            guards: guards.clone(),
+            clock,
+            life: life.clone(),
+            wanted: Arc::default(),
+        }
     }
 
     fn at(ms: u64) -> Option<Instant> {
@@ -340,17 +399,31 @@ mod tests {
         one.renew(at(250));
         one.add(HOME).await.expect("it comes");
         assert_eq!(
-            (guards.receiver_of(HOME), guards.has(1, HOME), guards.has(2, HOME)),
+            (
+                guards.receiver_of(HOME),
+                guards.has(1, HOME),
+                guards.has(2, HOME)
+            ),
             (Some(Some(1)), true, false)
         );
         tokio::time::sleep(Duration::from_millis(251)).await;
-        assert_eq!((guards.receiver_of(HOME), guards.has(1, HOME)), (Some(None), false));
+        assert_eq!(
+            (guards.receiver_of(HOME), guards.has(1, HOME)),
+            (Some(None), false)
+        );
         two.renew(at(900));
         two.add(HOME).await.expect("it comes");
-        assert_eq!((guards.receiver_of(HOME), guards.double()), (Some(Some(2)), None));
+        assert_eq!(
+            (guards.receiver_of(HOME), guards.double()),
+            (Some(Some(2)), None)
+        );
         one.renew(at(900));
         assert!(guards.double().is_some(), "two machines have it");
-        assert_eq!(guards.receiver_of([10, 0, 9, 2].into()), None, "it does not float");
+        assert_eq!(
+            guards.receiver_of([10, 0, 9, 2].into()),
+            None,
+            "it does not float"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -362,7 +435,10 @@ mod tests {
         one.add(HOME).await.expect("it comes");
         guards.kill(1);
         life.end();
-        assert!(!guards.guards(1) && guards.has(1, HOME), "the kernel keeps it");
+        assert!(
+            !guards.guards(1) && guards.has(1, HOME),
+            "the kernel keeps it"
+        );
         tokio::time::sleep(LIFETIME).await;
         assert!(guards.guards(1) && !guards.has(1, HOME));
         let next = Life::new(1, 2);

@@ -16,13 +16,22 @@ pub struct Progress {
 impl Progress {
     /// Now.
     pub fn of(nodes: &[NodeHandle]) -> Option<Progress> {
-        let foremost = nodes.iter().map(NodeHandle::cluster).max_by_key(|it| it.applied())?;
-        Some(Progress { applied: foremost.applied(), cdrs: foremost.read(State::cdrs_made) })
+        let foremost = nodes
+            .iter()
+            .map(NodeHandle::cluster)
+            .max_by_key(|it| it.applied())?;
+        Some(Progress {
+            applied: foremost.applied(),
+            cdrs: foremost.read(State::cdrs_made),
+        })
     }
 
     fn missed_by(self, node: &NodeHandle) -> Option<String> {
-        let waits = node.cluster().read(|state| state.cdrs_made() - (state.cdrs().len() as u64) < self.cdrs);
-        (waits || node.cluster().applied() < self.applied).then(|| format!("it lags behind {self:?}"))
+        let waits = node
+            .cluster()
+            .read(|state| state.cdrs_made() - (state.cdrs().len() as u64) < self.cdrs);
+        (waits || node.cluster().applied() < self.applied)
+            .then(|| format!("it lags behind {self:?}"))
     }
 }
 
@@ -40,14 +49,22 @@ pub fn ails(
         return Some(format!("node {down} is not up"));
     }
     if let Some(node) = nodes.iter().find(|node| !node.is_ready()) {
-        return Some(format!("node {} is not ready: {}", node.cluster().node(), node.why_not_ready()));
+        return Some(format!(
+            "node {} is not ready: {}",
+            node.cluster().node(),
+            node.why_not_ready()
+        ));
     }
-    let leaders: BTreeSet<_> = nodes.iter().map(|node| node.cluster().status().leader).collect();
+    let leaders: BTreeSet<_> = nodes
+        .iter()
+        .map(|node| node.cluster().status().leader)
+        .collect();
     if leaders.len() != 1 || leaders.contains(&None) {
         return Some(format!("the nodes follow {leaders:?}"));
     }
-    if let Some(wrong) =
-        nodes.first().and_then(|first| first.cluster().read(|state| unfit_shards(state, nodes)))
+    if let Some(wrong) = nodes
+        .first()
+        .and_then(|first| first.cluster().read(|state| unfit_shards(state, nodes)))
     {
         return Some(wrong);
     }
@@ -55,7 +72,8 @@ pub fn ails(
         return Some(crowded);
     }
     nodes.iter().find_map(|node| {
-        of_node(node, nodes, lingering, before).map(|what| format!("node {}: {what}", node.cluster().node()))
+        of_node(node, nodes, lingering, before)
+            .map(|what| format!("node {}: {what}", node.cluster().node()))
     })
 }
 
@@ -63,21 +81,41 @@ pub fn ails(
 fn crowded_votes(nodes: &[NodeHandle]) -> Option<String> {
     let knows_zones =
         |node: &&NodeHandle| node.cluster().read(State::apply_version) == cluster::APPLY_VERSION;
-    let members = nodes.first().filter(knows_zones)?.cluster().status().members;
-    let votes = |node: &&NodeHandle| members.iter().any(|it| it.node == node.config().id && it.is_voter);
+    let members = nodes
+        .first()
+        .filter(knows_zones)?
+        .cluster()
+        .status()
+        .members;
+    let votes = |node: &&NodeHandle| {
+        members
+            .iter()
+            .any(|it| it.node == node.config().id && it.is_voter)
+    };
     let in_zone = |of: &NodeHandle| {
-        nodes.iter().filter(votes).filter(|it| it.config().seat.zone == of.config().seat.zone).count()
+        nodes
+            .iter()
+            .filter(votes)
+            .filter(|it| it.config().seat.zone == of.config().seat.zone)
+            .count()
     };
     let most = nodes.iter().map(in_zone).max()?;
-    let passed_over = nodes.iter().find(|node| !votes(node) && in_zone(node) + 2 <= most)?;
-    Some(format!("one zone has {most} votes, and node {} of another has none", passed_over.config().id))
+    let passed_over = nodes
+        .iter()
+        .find(|node| !votes(node) && in_zone(node) + 2 <= most)?;
+    Some(format!(
+        "one zone has {most} votes, and node {} of another has none",
+        passed_over.config().id
+    ))
 }
 
 /// A node without a shard where there are enough, or a shard that the loss of one node or zone would leave without a majority.
 fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
     let size = usize::from(nodes.first()?.config().cluster.as_ref()?.shard_size);
     let zones = |ids: &mut dyn Iterator<Item = NodeId>| {
-        ids.filter_map(|id| Some(&state.node(id)?.seat.zone)).collect::<BTreeSet<_>>().len()
+        ids.filter_map(|id| Some(&state.node(id)?.seat.zone))
+            .collect::<BTreeSet<_>>()
+            .len()
     };
     let has_zones = zones(&mut nodes.iter().map(|it| it.config().id)) >= 3;
     for (id, shard) in state.shards().iter() {
@@ -91,7 +129,9 @@ fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
             ));
         }
     }
-    let without = nodes.iter().find(|it| state.shards().used_by(it.config().id).is_none())?;
+    let without = nodes
+        .iter()
+        .find(|it| state.shards().used_by(it.config().id).is_none())?;
     (size > 0 && nodes.len() >= size * 2 && state.version().knows_shards())
         .then(|| format!("node {} has no shard", without.config().id))
 }
@@ -123,7 +163,9 @@ fn of_node(
 }
 
 fn homeless(state: &State) -> Option<String> {
-    let home = state.homes().find(|(_, home)| home.floating().is_some() && home.holder.is_none());
+    let home = state
+        .homes()
+        .find(|(_, home)| home.floating().is_some() && home.holder.is_none());
     let node = || state.nodes().find(|(id, _)| state.is_homeless(*id));
     home.map(|(_, home)| home.name.to_string())
         .or_else(|| node().map(|(id, _)| format!("node {id}'s own address")))

@@ -45,7 +45,10 @@ pub const ALL: &[KnownFailure] = &[
         name: "direct-call-refuses-join",
         plans: &["direct-call-refuses-join"],
         invariant: "I-61",
-        texts: &["`attended`", "NOTIFY reports 488|the customer ends with Released"],
+        texts: &[
+            "`attended`",
+            "NOTIFY reports 488|the customer ends with Released",
+        ],
         circumstances: &["direct", "joined|recoded"],
         faults: &[],
     },
@@ -178,7 +181,12 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["bye-lost-in-restarts"],
         invariant: "I-44",
         texts: &["the customer is not released"],
-        circumstances: &["ended-in-cluster", "cluster-changed", "one-channel", "repriced"],
+        circumstances: &[
+            "ended-in-cluster",
+            "cluster-changed",
+            "one-channel",
+            "repriced",
+        ],
         faults: &[Kind::CrashAtSync],
     },
     KnownFailure {
@@ -201,17 +209,33 @@ pub const ALL: &[KnownFailure] = &[
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
 pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
-    let bracketed = violation.found.split('[').skip(1).filter_map(|rest| Some(rest.split_once(']')?.0));
+    let bracketed = violation
+        .found
+        .split('[')
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once(']')?.0));
     let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
     ALL.iter().find(|known| {
-        violation.clause.split(' ').any(|word| known.invariant.split(' ').any(|number| number == word))
-            && known.circumstances.iter().all(|part| part.split('|').any(|word| words.contains(&word)))
-            && known.texts.iter().all(|part| part.split('|').any(|text| violation.found.contains(text)))
+        violation
+            .clause
+            .split(' ')
+            .any(|word| known.invariant.split(' ').any(|number| number == word))
+            && known
+                .circumstances
+                .iter()
+                .all(|part| part.split('|').any(|word| words.contains(&word)))
+            && known
+                .texts
+                .iter()
+                .all(|part| part.split('|').any(|text| violation.found.contains(text)))
     })
 }
 
 /// The entry that explains a violation, in a run where these faults took effect.
-pub(crate) fn find(violation: &Violation, effects: &[(Kind, u64)]) -> Option<&'static KnownFailure> {
+pub(crate) fn find(
+    violation: &Violation,
+    effects: &[(Kind, u64)],
+) -> Option<&'static KnownFailure> {
     described_by(violation).filter(|known| {
         known.faults.is_empty() || effects.iter().any(|(kind, _)| known.faults.contains(kind))
     })
@@ -236,13 +260,38 @@ mod tests {
             let effects: Vec<_> = known.faults.iter().map(|kind| (*kind, 1)).collect();
             assert_eq!(find(&violation, &effects), Some(known));
             assert_eq!(find(&violation, &[]).is_some(), known.faults.is_empty());
-            assert_eq!(find(&Violation { clause: "I-500", ..violation.clone() }, &effects), None);
+            assert_eq!(
+                find(
+                    &Violation {
+                        clause: "I-500",
+                        ..violation.clone()
+                    },
+                    &effects
+                ),
+                None
+            );
             let found = format!("{} [] {circumstances}", known.texts.join(" "));
             assert_eq!(
-                find(&Violation { found, ..violation.clone() }, &effects).is_some(),
+                find(
+                    &Violation {
+                        found,
+                        ..violation.clone()
+                    },
+                    &effects
+                )
+                .is_some(),
                 circumstances.is_empty()
             );
-            assert_eq!(find(&Violation { found: known.texts[1..].join(" "), ..violation }, &effects), None);
+            assert_eq!(
+                find(
+                    &Violation {
+                        found: known.texts[1..].join(" "),
+                        ..violation
+                    },
+                    &effects
+                ),
+                None
+            );
         }
     }
 
@@ -250,7 +299,11 @@ mod tests {
     fn the_manual_lists_every_known_failure() {
         let page = include_str!("../../docs/reference/known-problems.md");
         for known in ALL {
-            assert!(page.contains(&format!("`{}`", known.name)), "{}", known.name);
+            assert!(
+                page.contains(&format!("`{}`", known.name)),
+                "{}",
+                known.name
+            );
         }
     }
 }

@@ -26,7 +26,11 @@ impl Life {
 
     /// A node's life, the `number`th from 1.
     pub fn new(node: u64, number: u64) -> Arc<Life> {
-        Arc::new(Life { node, number, ..Life::default() })
+        Arc::new(Life {
+            node,
+            number,
+            ..Life::default()
+        })
     }
 
     /// The node's id; 0 for the peers.
@@ -47,7 +51,11 @@ impl Life {
     /// Ends it: its tasks are aborted, its handles do nothing any more.
     pub fn end(&self) {
         self.dead.store(true, Ordering::Relaxed);
-        self.tasks.lock().expect("no holder of this lock panics").drain(..).for_each(|task| task.abort());
+        self.tasks
+            .lock()
+            .expect("no holder of this lock panics")
+            .drain(..)
+            .for_each(|task| task.abort());
     }
 
     /// Stops it, as SIGSTOP stops a process: its tasks do nothing until it goes on.
@@ -58,7 +66,8 @@ impl Life {
     /// Lets it go on where it stood; gives how many tasks had something to do meanwhile.
     pub fn go_on(&self) -> usize {
         self.halted.store(false, Ordering::Relaxed);
-        let waiting = std::mem::take(&mut *self.waiting.lock().expect("no holder of this lock panics"));
+        let waiting =
+            std::mem::take(&mut *self.waiting.lock().expect("no holder of this lock panics"));
         let tasks = waiting.len();
         waiting.into_iter().for_each(Waker::wake);
         tasks

@@ -39,7 +39,11 @@ pub enum Choice {
 impl Choice {
     /// The choice of a name: a manner's, or `rude`.
     pub fn named(name: &str) -> Option<Choice> {
-        if name == RUDE { Some(Choice::Rude) } else { Manner::named(name).map(Choice::Alone) }
+        if name == RUDE {
+            Some(Choice::Rude)
+        } else {
+            Manner::named(name).map(Choice::Alone)
+        }
     }
 
     /// The manners of the world of this seed.
@@ -48,7 +52,9 @@ impl Choice {
             Choice::Rude => draw(&mut Rng::from_u64(seed ^ SALT ^ 1)),
             Choice::Alone(Manner::Update) => Manners::of(UPDATING),
             // An early answer needs a caller that supports reliable provisional responses.
-            Choice::Alone(Manner::EarlyAnswer) => Manners::of([Manner::Reliable, Manner::EarlyAnswer]),
+            Choice::Alone(Manner::EarlyAnswer) => {
+                Manners::of([Manner::Reliable, Manner::EarlyAnswer])
+            }
             Choice::Alone(manner) => Manners::of([manner]),
         }
     }
@@ -66,14 +72,25 @@ impl fmt::Display for Choice {
 /// The manners that follow from a seed.
 pub fn of(seed: u64) -> Manners {
     let mut rng = Rng::from_u64(seed ^ SALT);
-    if rng.below(4) == 0 { Choice::Rude.manners(seed) } else { Manners::default() }
+    if rng.below(4) == 0 {
+        Choice::Rude.manners(seed)
+    } else {
+        Manners::default()
+    }
 }
 
 fn draw(rng: &mut Rng) -> Manners {
     let drawn = Manners::of(
-        SHARES.into_iter().filter(|(_, share)| rng.below(100) < *share).map(|(manner, _)| manner),
+        SHARES
+            .into_iter()
+            .filter(|(_, share)| rng.below(100) < *share)
+            .map(|(manner, _)| manner),
     );
-    let updating = if drawn.has(Manner::Update) { &UPDATING[..] } else { &[] };
+    let updating = if drawn.has(Manner::Update) {
+        &UPDATING[..]
+    } else {
+        &[]
+    };
     Manners::of(drawn.iter().chain(updating.iter().copied()))
 }
 
@@ -90,11 +107,17 @@ mod tests {
 
     #[test]
     fn one_world_of_four_is_rude_and_every_manner_is_drawn() {
-        let drawn: Vec<Manners> = (0..2_000).map(of).filter(|manners| !manners.is_empty()).collect();
+        let drawn: Vec<Manners> = (0..2_000)
+            .map(of)
+            .filter(|manners| !manners.is_empty())
+            .collect();
         assert!(drawn.len() < 600, "{}", drawn.len());
         for (place, (manner, share)) in SHARES.into_iter().enumerate() {
             assert_eq!(manner as usize, place, "the table has each once");
-            assert!(share > 0 && drawn.iter().any(|drawn| drawn.has(manner)), "{manner:?}");
+            assert!(
+                share > 0 && drawn.iter().any(|drawn| drawn.has(manner)),
+                "{manner:?}"
+            );
             let choice = Choice::named(manner.name()).expect("it has a name");
             assert!(choice.manners(1).has(manner) && choice.to_string() == manner.name());
         }

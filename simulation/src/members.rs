@@ -63,7 +63,13 @@ impl NodeSetup {
     fn start(&mut self, world: &mut World) -> Starting {
         self.api = OnceLock::new();
         self.config.recordings = Some(self.services.open_recordings(self.config.id.0, &self.spool));
-        let seams = world.node_by(self.clock.clone(), &self.life, &self.disk, Some(self.links), &self.config);
+        let seams = world.node_by(
+            self.clock.clone(),
+            &self.life,
+            &self.disk,
+            Some(self.links),
+            &self.config,
+        );
         Box::pin(Node::start(seams, self.config.clone()))
     }
 
@@ -73,7 +79,10 @@ impl NodeSetup {
     }
 
     fn spawn(&self) -> VirtualSpawn {
-        VirtualSpawn { clock: self.clock.clone(), life: self.life.clone() }
+        VirtualSpawn {
+            clock: self.clock.clone(),
+            life: self.life.clone(),
+        }
     }
 }
 
@@ -108,19 +117,30 @@ impl Members {
 
     /// The nodes that are up, by their ids; halted ones among them.
     pub fn alive(&self) -> Vec<NodeHandle> {
-        self.seats.values().filter_map(|seat| seat.handle.clone()).collect()
+        self.seats
+            .values()
+            .filter_map(|seat| seat.handle.clone())
+            .collect()
     }
 
     /// The ids of the nodes that are up or starting, and not halted.
     pub fn up(&self) -> Vec<u64> {
-        let up = self.seats.iter().filter(|(_, seat)| !seat.life.is_over() && !seat.life.is_halted());
+        let up = self
+            .seats
+            .iter()
+            .filter(|(_, seat)| !seat.life.is_over() && !seat.life.is_halted());
         up.map(|(node, _)| *node).collect()
     }
 
     /// The status messages of the nodes that are starting.
     pub fn waiting(&self) -> Vec<(u64, String)> {
-        let starting = self.seats.iter().filter(|(_, seat)| seat.handle.is_none() && !seat.life.is_over());
-        starting.map(|(node, seat)| (*node, seat.config.waiting.words())).collect()
+        let starting = self
+            .seats
+            .iter()
+            .filter(|(_, seat)| seat.handle.is_none() && !seat.life.is_over());
+        starting
+            .map(|(node, seat)| (*node, seat.config.waiting.words()))
+            .collect()
     }
 
     /// All nodes.
@@ -137,7 +157,11 @@ impl Members {
     pub fn api(&self, node: u64) -> Option<Api> {
         let seat = self.seats.get(&node)?;
         let handle = seat.handle.as_ref()?;
-        Some(seat.api.get_or_init(|| Api::new(handle.clone(), seat.spawn())).clone())
+        Some(
+            seat.api
+                .get_or_init(|| Api::new(handle.clone(), seat.spawn()))
+                .clone(),
+        )
     }
 
     /// The present, last or next life of a node.
@@ -164,11 +188,24 @@ impl Members {
 
     /// Kills a node; gives whether it was up or starting.
     pub fn kill(&mut self, world: &mut World, node: u64) -> bool {
-        let others: Vec<NodeHandle> =
-            self.alive().into_iter().filter(|it| it.cluster().node().0 != node).collect();
-        let Some(seat) = self.seats.get_mut(&node).filter(|seat| !seat.life.is_over()) else { return false };
+        let others: Vec<NodeHandle> = self
+            .alive()
+            .into_iter()
+            .filter(|it| it.cluster().node().0 != node)
+            .collect();
+        let Some(seat) = self
+            .seats
+            .get_mut(&node)
+            .filter(|seat| !seat.life.is_over())
+        else {
+            return false;
+        };
         if let Some(handle) = seat.handle.as_ref().filter(|_| world.guards.guards(node)) {
-            world.tell_of(handle.cluster().node(), handle.cluster().booted().incarnation, others);
+            world.tell_of(
+                handle.cluster().node(),
+                handle.cluster().booted().incarnation,
+                others,
+            );
         }
         seat.disk = world.kill(&seat.life, &seat.disk);
         // Tasks that libraries spawned do not end with the life. Their I/O handles are dead; let them shut down.
@@ -180,11 +217,22 @@ impl Members {
 
     /// Starts a node that is down, with what its disk has kept. [`Members::started`] takes the outcome.
     pub fn start(&mut self, world: &mut World, node: u64) -> Option<Starting> {
-        let seat = self.seats.get_mut(&node).filter(|seat| seat.life.is_over() && !seat.is_held)?;
+        let seat = self
+            .seats
+            .get_mut(&node)
+            .filter(|seat| seat.life.is_over() && !seat.is_held)?;
         seat.life = Life::new(node, seat.life.number() + 1);
-        world.trace.note(world.clock.now(), &format!("node {node} begins its life {}", seat.life.number()));
+        world.trace.note(
+            world.clock.now(),
+            &format!("node {node} begins its life {}", seat.life.number()),
+        );
         let starting = seat.start(world);
-        if seat.config.cluster.as_ref().is_some_and(|cluster| cluster.peers.is_empty()) {
+        if seat
+            .config
+            .cluster
+            .as_ref()
+            .is_some_and(|cluster| cluster.peers.is_empty())
+        {
             world.links.wait(node);
         }
         Some(starting)
@@ -194,7 +242,8 @@ impl Members {
     pub fn started(&mut self, node: u64, life: u64, handle: NodeHandle) -> bool {
         let seat = self.seats.get_mut(&node);
         // It may have been killed as it started.
-        let Some(seat) = seat.filter(|seat| seat.life.number() == life && !seat.life.is_over()) else {
+        let Some(seat) = seat.filter(|seat| seat.life.number() == life && !seat.life.is_over())
+        else {
             return false;
         };
         seat.started(handle);
@@ -220,10 +269,14 @@ impl Members {
         let node = config.id.0;
         let before = self.seats.remove(&node);
         let number = before.as_ref().map_or(0, |seat| seat.life.number());
-        let clock = before.map_or_else(|| Arc::new(NodeClock::right(world.clock.clone())), |seat| seat.clock);
+        let clock = before.map_or_else(
+            || Arc::new(NodeClock::right(world.clock.clone())),
+            |seat| seat.clock,
+        );
         let life = Life::new(node, number);
         life.end();
-        self.seats.insert(node, NodeSetup::new(world, config, links, clock, life));
+        self.seats
+            .insert(node, NodeSetup::new(world, config, links, clock, life));
     }
 
     /// A machine is taken away, with its disk.

@@ -36,13 +36,23 @@ pub fn name_of(callee: usize) -> String {
 
 /// The callee that has this host name.
 pub(crate) fn callee_of(host: &str) -> Option<usize> {
-    host.strip_prefix("carrier")?.strip_suffix(DOMAIN)?.parse().ok()
+    host.strip_prefix("carrier")?
+        .strip_suffix(DOMAIN)?
+        .parse()
+        .ok()
 }
 
 impl Names {
     /// A resolver whose delays follow from `rng`.
     pub(crate) fn new(effects: Arc<Effects>, rng: Rng) -> Names {
-        Names { state: Mutex::new(State { rng, moods: BTreeMap::new(), asked: 0 }), effects }
+        Names {
+            state: Mutex::new(State {
+                rng,
+                moods: BTreeMap::new(),
+                asked: 0,
+            }),
+            effects,
+        }
     }
 
     /// Starts a fault on a callee's name, or with `None` ends it.
@@ -61,17 +71,30 @@ impl Names {
         }
         let mut state = self.lock();
         if let Some(addresses) = redirects::addresses_of(host) {
-            return (Duration::from_micros(300 + state.rng.below(8_000)), addresses);
+            return (
+                Duration::from_micros(300 + state.rng.below(8_000)),
+                addresses,
+            );
         }
-        let Some(place) = callee_of(host) else { return (Duration::ZERO, Vec::new()) };
+        let Some(place) = callee_of(host) else {
+            return (Duration::ZERO, Vec::new());
+        };
         state.asked += 1;
-        let mut answer = (Duration::from_micros(300 + state.rng.below(8_000)), vec![callee(place).ip()]);
+        let mut answer = (
+            Duration::from_micros(300 + state.rng.below(8_000)),
+            vec![callee(place).ip()],
+        );
         let moods: Vec<(Kind, usize)> = state.moods.values().copied().collect();
         for (kind, whose) in moods {
             match kind {
                 Kind::DnsEmpty if whose == place => answer.1.clear(),
                 // A domain that is gone is found out by asking several servers.
-                Kind::DnsNxdomain => answer = (Duration::from_micros(state.rng.below(1_500_000)), Vec::new()),
+                Kind::DnsNxdomain => {
+                    answer = (
+                        Duration::from_micros(state.rng.below(1_500_000)),
+                        Vec::new(),
+                    )
+                }
                 // Change the order each time, and every second time put an unused address first.
                 Kind::DnsFlip if whose == place && state.asked.is_multiple_of(2) => {
                     answer.1.insert(0, nobody().ip())
@@ -101,7 +124,12 @@ impl Resolve for Asking {
             }
             // Each callee's host is the only one of its domain; by TCP it is called without SRV.
             (RecordKind::Srv, Some(host)) if callee_of(host).is_some() => {
-                records.srv = vec![Srv { priority: 0, weight: 0, port: 5060, host: host.to_owned() }];
+                records.srv = vec![Srv {
+                    priority: 0,
+                    weight: 0,
+                    port: 5060,
+                    host: host.to_owned(),
+                }];
             }
             (RecordKind::Srv | RecordKind::Naptr, _) => {}
         }
@@ -131,21 +159,32 @@ mod tests {
     fn a_name_leads_to_its_callee_and_an_address_to_itself() {
         let (names, effects) = names();
         assert_eq!(names.answer(&name_of(1)).1, [callee(1).ip()]);
-        assert_eq!(names.answer("10.0.2.1"), (Duration::ZERO, vec![callee(0).ip()]));
+        assert_eq!(
+            names.answer("10.0.2.1"),
+            (Duration::ZERO, vec![callee(0).ip()])
+        );
         assert!(names.answer("elsewhere.example").1.is_empty());
         assert!(effects.counts().is_empty());
     }
 
     #[test]
     fn each_trouble_meets_its_name_and_is_counted() {
-        for (kind, met) in [(Kind::DnsEmpty, 0), (Kind::DnsNxdomain, 0), (Kind::DnsFlip, 2)] {
+        for (kind, met) in [
+            (Kind::DnsEmpty, 0),
+            (Kind::DnsNxdomain, 0),
+            (Kind::DnsFlip, 2),
+        ] {
             let (names, effects) = names();
             names.set(7, Some((kind, 0)));
             // Every second answer flips; this is the second.
             let others = names.answer(&name_of(1)).1.len();
             assert_eq!(names.answer(&name_of(0)).1.len(), met, "{kind}");
             assert_eq!(others, usize::from(kind != Kind::DnsNxdomain), "{kind}");
-            assert_eq!(effects.counts().get(&kind), Some(&if others == 0 { 2 } else { 1 }), "{kind}");
+            assert_eq!(
+                effects.counts().get(&kind),
+                Some(&if others == 0 { 2 } else { 1 }),
+                "{kind}"
+            );
             names.set(7, None);
             assert_eq!(names.answer(&name_of(0)).1, [callee(0).ip()]);
         }

@@ -10,7 +10,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{Batch, BoxFuture, Clock, Datagrams, Listener, LostConnection, Network, Outgoing, Stream};
+use env::{
+    Batch, BoxFuture, Clock, Datagrams, Listener, LostConnection, Network, Outgoing, Stream,
+};
 use machine::{Instant, Rng};
 use tokio::sync::Notify;
 
@@ -91,7 +93,12 @@ struct State {
 impl std::fmt::Debug for Wire {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let state = lock(&self.state);
-        write!(f, "{} sockets, {} on their way", state.sockets.len(), state.heap.len())
+        write!(
+            f,
+            "{} sockets, {} on their way",
+            state.sockets.len(),
+            state.heap.len()
+        )
     }
 }
 
@@ -107,7 +114,11 @@ struct Place<T> {
 
 /// The machine and the receiver that get an address's traffic.
 fn heard<T: Clone>(places: &Places<T>, at: SocketAddr, guards: &Guards) -> Option<(u64, T)> {
-    let mut there = places.get(&at)?.iter().rev().filter(|place| !place.life.is_over());
+    let mut there = places
+        .get(&at)?
+        .iter()
+        .rev()
+        .filter(|place| !place.life.is_over());
     let alive = match guards.receiver_of(at.ip()) {
         None => there.next(),
         Some(machine) => there.find(|place| Some(place.life.node()) == machine),
@@ -119,7 +130,10 @@ fn heard<T: Clone>(places: &Places<T>, at: SocketAddr, guards: &Guards) -> Optio
 fn take<T>(places: &mut Places<T>, at: SocketAddr, place: Place<T>) -> io::Result<()> {
     let there = places.entry(at).or_default();
     there.retain(|other| !other.life.is_over());
-    if there.iter().any(|other| place.life.shares_host(&other.life)) {
+    if there
+        .iter()
+        .any(|other| place.life.shares_host(&other.life))
+    {
         return Err(io::ErrorKind::AddrInUse.into());
     }
     there.push(place);
@@ -128,7 +142,9 @@ fn take<T>(places: &mut Places<T>, at: SocketAddr, place: Place<T>) -> io::Resul
 
 /// Lets go of an address.
 fn let_go<T>(places: &mut Places<T>, at: SocketAddr, is_it: impl Fn(&Place<T>) -> bool) {
-    let Some(there) = places.get_mut(&at) else { return };
+    let Some(there) = places.get_mut(&at) else {
+        return;
+    };
     there.retain(|place| !is_it(place));
     if there.is_empty() {
         places.remove(&at);
@@ -159,7 +175,11 @@ struct Flight {
 }
 
 pub(crate) enum InTransit {
-    Datagram { from: SocketAddr, to: SocketAddr, bytes: Bytes },
+    Datagram {
+        from: SocketAddr,
+        to: SocketAddr,
+        bytes: Bytes,
+    },
     Segment(Segment),
     Turn(Turn),
 }
@@ -212,7 +232,11 @@ impl Wire {
         mut rng: Rng,
     ) -> Arc<Wire> {
         let weather = Mutex::new(PacketFaults::new(rng.fork()));
-        let state = State { rng: Some(rng), ports: 50_000, ..State::default() };
+        let state = State {
+            rng: Some(rng),
+            ports: 50_000,
+            ..State::default()
+        };
         let (changed, tap, lines) = (Notify::new(), Mutex::new(None), Mutex::default());
         let state = Mutex::new(state);
         Arc::new(Wire {
@@ -234,18 +258,29 @@ impl Wire {
 
     /// Divides the wire into the networks of a deployment.
     pub fn deploy(&self, deployment: Deployment) {
-        self.deployment.set(deployment).expect("a world has one deployment");
+        self.deployment
+            .set(deployment)
+            .expect("a world has one deployment");
     }
 
     /// The source and the destination of a packet as its receiver sees them, or `None` if it has no route.
-    pub(crate) fn route(&self, from: SocketAddr, to: SocketAddr) -> Option<(SocketAddr, SocketAddr)> {
-        self.deployment.get().map_or(Some((from, to)), |deployment| deployment.route(from, to))
+    pub(crate) fn route(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> Option<(SocketAddr, SocketAddr)> {
+        self.deployment
+            .get()
+            .map_or(Some((from, to)), |deployment| deployment.route(from, to))
     }
 
     /// Delivers what is due, for as long as the world lasts.
     pub async fn run(self: Arc<Wire>) {
         loop {
-            let next = lock(&self.state).heap.peek().map(|Reverse(flight)| flight.at);
+            let next = lock(&self.state)
+                .heap
+                .peek()
+                .map(|Reverse(flight)| flight.at);
             let changed = self.changed.notified();
             match next {
                 None => changed.await,
@@ -264,16 +299,24 @@ impl Wire {
         let now = self.clock.now();
         loop {
             let mut state = lock(&self.state);
-            if state.heap.peek().is_none_or(|Reverse(flight)| flight.at > now) {
+            if state
+                .heap
+                .peek()
+                .is_none_or(|Reverse(flight)| flight.at > now)
+            {
                 return;
             }
-            let Some(Reverse(flight)) = state.heap.pop() else { return };
+            let Some(Reverse(flight)) = state.heap.pop() else {
+                return;
+            };
             match flight.cargo {
                 InTransit::Datagram { from, to, bytes } => {
                     let receiver = heard(&state.sockets, to, &self.guards);
                     drop(state);
                     // No listener: a real host would send an ICMP error.
-                    let heard = receiver.as_ref().map_or(("void", 0), |(node, _)| ("got", *node));
+                    let heard = receiver
+                        .as_ref()
+                        .map_or(("void", 0), |(node, _)| ("got", *node));
                     if !node::is_probe(&bytes) {
                         self.trace.datagram(now, heard, from, to, &bytes);
                     }
@@ -305,7 +348,10 @@ impl Wire {
             Some(rng) => (rng.below(spread + 1), rng.next_u64()),
             None => (0, 0),
         };
-        (self.clock.now() + self.latency.min + Duration::from_nanos(extra), tie)
+        (
+            self.clock.now() + self.latency.min + Duration::from_nanos(extra),
+            tie,
+        )
     }
 
     /// Sends something on its way, to arrive no sooner than this; gives when it does.
@@ -330,7 +376,12 @@ impl Wire {
     fn push(&self, mut state: MutexGuard<'_, State>, at: Instant, tie: u64, cargo: InTransit) {
         state.sent += 1;
         let number = state.sent;
-        state.heap.push(Reverse(Flight { at, tie, number, cargo }));
+        state.heap.push(Reverse(Flight {
+            at,
+            tie,
+            number,
+            cargo,
+        }));
         drop(state);
         self.changed.notify_one();
     }
@@ -357,41 +408,61 @@ impl Wire {
         let now = self.clock.now();
         if !self.guards.has(life.node(), from.ip()) {
             // The address is on no interface of this machine: ENETUNREACH.
-            self.trace.datagram(now, ("unsent", life.node()), from, to, &bytes);
+            self.trace
+                .datagram(now, ("unsent", life.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return;
         }
-        let from = lock(&self.nat).get(&from).map_or(from, |port| SocketAddr::new(from.ip(), *port));
-        self.trace.datagram(now, ("put", life.node()), from, to, &bytes);
+        let from = lock(&self.nat)
+            .get(&from)
+            .map_or(from, |port| SocketAddr::new(from.ip(), *port));
+        self.trace
+            .datagram(now, ("put", life.node()), from, to, &bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
-            tap(now, life, Hop { from, to, line: None }, &bytes);
+            tap(
+                now,
+                life,
+                Hop {
+                    from,
+                    to,
+                    line: None,
+                },
+                &bytes,
+            );
         }
         let Some(to) = self.through_nat(to) else {
-            self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            self.trace
+                .datagram(now, ("lost", life.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return self.effects.harm(crate::fault::Kind::NatRebinding, &bytes);
         };
         let Some((from, to)) = self.route(from, to) else {
-            return self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            return self
+                .trace
+                .datagram(now, ("lost", life.node()), from, to, &bytes);
         };
         if self.crosses_dead_link(life, to) {
-            self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            self.trace
+                .datagram(now, ("lost", life.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return self.effects.harm(crate::fault::Kind::DeadLink, &bytes);
         }
         let mut weather = lock(&self.weather);
         if weather.is_fair() {
             drop(weather);
-            self.effects.transmitted(now, to, &bytes, Some(Duration::ZERO));
+            self.effects
+                .transmitted(now, to, &bytes, Some(Duration::ZERO));
             self.launch_datagram(from, to, bytes);
             return;
         }
         let copies = weather.meet(from.ip(), to.ip(), &bytes, &self.effects);
         drop(weather);
-        self.effects.transmitted(now, to, &bytes, copies.iter().map(|(late, _)| *late).min());
+        self.effects
+            .transmitted(now, to, &bytes, copies.iter().map(|(late, _)| *late).min());
         if copies.is_empty() {
-            self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            self.trace
+                .datagram(now, ("lost", life.node()), from, to, &bytes);
         }
         for (late, bytes) in copies {
             if late.is_zero() {
@@ -411,7 +482,8 @@ impl Wire {
             return false;
         }
         let receiver = heard(&lock(&self.state).sockets, to, &self.guards);
-        self.has_dead_link(life.node()) || receiver.is_some_and(|(node, _)| self.has_dead_link(node))
+        self.has_dead_link(life.node())
+            || receiver.is_some_and(|(node, _)| self.has_dead_link(node))
     }
 
     /// The NAT before a socket gives it the next outside port.
@@ -427,13 +499,16 @@ impl Wire {
         };
         nat.iter()
             .find(is_its)
-            .map_or(Some(to), |(inside, outside)| (*outside == to.port()).then_some(*inside))
+            .map_or(Some(to), |(inside, outside)| {
+                (*outside == to.port()).then_some(*inside)
+            })
     }
 
     /// A message leaves on a stream.
     pub(crate) fn says(&self, life: &Life, way: Hop, bytes: &[u8]) {
         let now = self.clock.now();
-        self.trace.datagram(now, ("put", life.node()), way.from, way.to, bytes);
+        self.trace
+            .datagram(now, ("put", life.node()), way.from, way.to, bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
             tap(now, life, way, bytes);
@@ -454,15 +529,20 @@ impl Wire {
     /// predecessor's.
     pub(crate) fn is_at_home(&self, life: &Life, ip: IpAddr) -> bool {
         let state = lock(&self.state);
-        [crate::plan::sip_of(ip), SocketAddr::new(ip, deployment::TLS_PORT)]
-            .into_iter()
-            .filter_map(|at| heard(&state.listeners, at, &self.guards))
-            .any(|(node, _)| node == life.node())
+        [
+            crate::plan::sip_of(ip),
+            SocketAddr::new(ip, deployment::TLS_PORT),
+        ]
+        .into_iter()
+        .filter_map(|at| heard(&state.listeners, at, &self.guards))
+        .any(|(node, _)| node == life.node())
     }
 
     /// Removes the listener with this number from an address.
     pub(crate) fn unlisten(&self, at: SocketAddr, number: u64) {
-        let_go(&mut lock(&self.state).listeners, at, |place| place.number == number);
+        let_go(&mut lock(&self.state).listeners, at, |place| {
+            place.number == number
+        });
     }
 
     /// Starts a packet fault under this id, or with `None` ends it.
@@ -480,12 +560,15 @@ impl Wire {
     /// # Errors
     /// The address is taken, or the life over.
     pub fn attach(&self, life: &Arc<Life>, at: SocketAddr, handler: Handler) -> io::Result<()> {
-        self.take_socket(life, at, Receiver::Handler(handler)).map(drop)
+        self.take_socket(life, at, Receiver::Handler(handler))
+            .map(drop)
     }
 
     /// This life does not listen at this address any more.
     pub fn detach(&self, life: &Arc<Life>, at: SocketAddr) {
-        let_go(&mut lock(&self.state).sockets, at, |place| Arc::ptr_eq(&place.life, life));
+        let_go(&mut lock(&self.state).sockets, at, |place| {
+            Arc::ptr_eq(&place.life, life)
+        });
     }
 
     fn take_socket(&self, life: &Arc<Life>, at: SocketAddr, receiver: Receiver) -> io::Result<u64> {
@@ -495,7 +578,15 @@ impl Wire {
         let mut state = lock(&self.state);
         state.bound += 1;
         let number = state.bound;
-        take(&mut state.sockets, at, Place { life: life.clone(), number, receiver })?;
+        take(
+            &mut state.sockets,
+            at,
+            Place {
+                life: life.clone(),
+                number,
+                receiver,
+            },
+        )?;
         Ok(number)
     }
 
@@ -522,9 +613,17 @@ impl Network for MemoryNetwork {
     fn bind(&self, at: SocketAddr) -> io::Result<Arc<dyn Datagrams>> {
         let at = self.wire.free_port(at);
         let inbox = Arc::new(Mutex::new(Inbox::default()));
-        let number = self.wire.take_socket(&self.life, at, Receiver::Queue(inbox.clone()))?;
+        let number = self
+            .wire
+            .take_socket(&self.life, at, Receiver::Queue(inbox.clone()))?;
         let (wire, life) = (self.wire.clone(), self.life.clone());
-        Ok(Arc::new(MemorySocket { at, number, inbox, wire, life }))
+        Ok(Arc::new(MemorySocket {
+            at,
+            number,
+            inbox,
+            wire,
+            life,
+        }))
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
@@ -533,13 +632,27 @@ impl Network for MemoryNetwork {
         let mut state = lock(&self.wire.state);
         state.bound += 1;
         let number = state.bound;
-        let place = Place { life: self.life.clone(), number, receiver: backlog.clone() };
+        let place = Place {
+            life: self.life.clone(),
+            number,
+            receiver: backlog.clone(),
+        };
         take(&mut state.listeners, at, place)?;
         let (wire, life) = (self.wire.clone(), self.life.clone());
-        Ok(Box::new(MemoryListener { at, number, backlog, wire, life }))
+        Ok(Box::new(MemoryListener {
+            at,
+            number,
+            backlog,
+            wire,
+            life,
+        }))
     }
 
-    fn dial(&self, from: SocketAddr, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn dial(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         // Use an ephemeral port: a host does not dial from its listening port.
         let from = self.wire.free_port(SocketAddr::new(from.ip(), 0));
         self.wire.clone().dial_stream(self.life.clone(), from, to)
@@ -551,7 +664,10 @@ impl Network for MemoryNetwork {
     }
 
     fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
-        self.wire.deployment.get()?.source_towards(crate::plan::node(self.life.node()), peer.ip())
+        self.wire
+            .deployment
+            .get()?
+            .source_towards(crate::plan::node(self.life.node()), peer.ip())
     }
 }
 
@@ -565,7 +681,9 @@ struct MemorySocket {
 
 impl Drop for MemorySocket {
     fn drop(&mut self) {
-        let_go(&mut lock(&self.wire.state).sockets, self.at, |place| place.number == self.number);
+        let_go(&mut lock(&self.wire.state).sockets, self.at, |place| {
+            place.number == self.number
+        });
     }
 }
 
@@ -588,7 +706,8 @@ impl Datagrams for MemorySocket {
 
     fn send(&self, datagrams: &[Outgoing]) -> usize {
         for datagram in datagrams {
-            self.wire.send(&self.life, self.at, datagram.to, datagram.bytes.clone());
+            self.wire
+                .send(&self.life, self.at, datagram.to, datagram.bytes.clone());
         }
         datagrams.len()
     }

@@ -34,7 +34,10 @@ pub(crate) type Copy = (Duration, Bytes);
 
 impl PacketFaults {
     pub(crate) fn new(rng: Rng) -> PacketFaults {
-        PacketFaults { fronts: BTreeMap::new(), rng }
+        PacketFaults {
+            fronts: BTreeMap::new(),
+            rng,
+        }
     }
 
     /// Starts a fault, or with `None` ends it.
@@ -50,7 +53,13 @@ impl PacketFaults {
     }
 
     /// Applies the active faults to a datagram, and returns the copies that arrive.
-    pub(crate) fn meet(&mut self, from: IpAddr, to: IpAddr, bytes: &Bytes, effects: &Effects) -> Vec<Copy> {
+    pub(crate) fn meet(
+        &mut self,
+        from: IpAddr,
+        to: IpAddr,
+        bytes: &Bytes,
+        effects: &Effects,
+    ) -> Vec<Copy> {
         let mut copies = vec![(Duration::ZERO, bytes.clone())];
         let PacketFaults { fronts, rng } = self;
         for front in fronts.values() {
@@ -87,13 +96,22 @@ fn strike(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
         Kind::Duplication => {
             let again: Vec<Copy> = copies
                 .iter()
-                .map(|(late, bytes)| (*late + Duration::from_micros(rng.below(TWIN_US)), bytes.clone()))
+                .map(|(late, bytes)| {
+                    (
+                        *late + Duration::from_micros(rng.below(TWIN_US)),
+                        bytes.clone(),
+                    )
+                })
                 .collect();
             copies.extend(again);
         }
-        Kind::Corruption => copies.iter_mut().for_each(|(_, bytes)| *bytes = corrupt(bytes, rng)),
+        Kind::Corruption => copies
+            .iter_mut()
+            .for_each(|(_, bytes)| *bytes = corrupt(bytes, rng)),
         // The only other kind that strikes datagrams one by one is to be overtaken.
-        _ => copies.iter_mut().for_each(|(late, _)| *late += Duration::from_micros(rng.below(OVERTAKEN_US))),
+        _ => copies
+            .iter_mut()
+            .for_each(|(late, _)| *late += Duration::from_micros(rng.below(OVERTAKEN_US))),
     }
 }
 
@@ -152,11 +170,17 @@ mod tests {
 
     #[test]
     fn what_a_front_does_not_meet_passes_as_it_was() {
-        for front in
-            [PacketFault::Chance(Kind::Loss, 0), PacketFault::Mtu(4), PacketFault::Cut([10, 0, 1, 2].into())]
-        {
+        for front in [
+            PacketFault::Chance(Kind::Loss, 0),
+            PacketFault::Mtu(4),
+            PacketFault::Cut([10, 0, 1, 2].into()),
+        ] {
             let (copies, counts) = meet(front, b"four");
-            assert_eq!(copies, [(Duration::ZERO, Bytes::from_static(b"four"))], "{front:?}");
+            assert_eq!(
+                copies,
+                [(Duration::ZERO, Bytes::from_static(b"four"))],
+                "{front:?}"
+            );
             assert!(counts.is_empty());
         }
     }

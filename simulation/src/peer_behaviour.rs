@@ -21,7 +21,12 @@ pub(crate) struct PeerBehaviour {
 impl PeerBehaviour {
     pub(crate) fn new(effects: Arc<Effects>) -> PeerBehaviour {
         let (cancelled, unacknowledged) = (BTreeSet::new(), BTreeMap::new());
-        PeerBehaviour { effects, cancelled, unacknowledged, hung_up: BTreeMap::new() }
+        PeerBehaviour {
+            effects,
+            cancelled,
+            unacknowledged,
+            hung_up: BTreeMap::new(),
+        }
     }
 
     /// A message leaves, of a peer or of a node.
@@ -41,11 +46,15 @@ impl PeerBehaviour {
             (Start::Request("ACK"), _, true) => {
                 let sent = self.unacknowledged.remove(id).unwrap_or_default();
                 // An ACK that the network lost counts as another fault.
-                let harmed = message.number.is_some_and(|number| self.effects.is_affected(number));
+                let harmed = message
+                    .number
+                    .is_some_and(|number| self.effects.is_affected(number));
                 (sent > 1 && !harmed).then_some(Kind::LostAck)
             }
             (Start::Request("CANCEL"), _, true) => Some(Kind::Cancel),
-            (Start::Request("INVITE"), _, true) if !message.to_tag.is_empty() => Some(Kind::Reinvite),
+            (Start::Request("INVITE"), _, true) if !message.to_tag.is_empty() => {
+                Some(Kind::Reinvite)
+            }
             (Start::Request("BYE"), _, true) => {
                 let ends = self.hung_up.entry(message.number?).or_default();
                 (ends.insert(id.to_owned()) && ends.len() == 2).then_some(Kind::Glare)
@@ -54,7 +63,9 @@ impl PeerBehaviour {
                 self.cancelled.insert(id.to_owned());
                 None
             }
-            (Start::Response(200), "INVITE", true) => self.cancelled.remove(id).then_some(Kind::LateAnswer),
+            (Start::Response(200), "INVITE", true) => {
+                self.cancelled.remove(id).then_some(Kind::LateAnswer)
+            }
             (Start::Response(486 | 404 | 603 | 503), "INVITE", true) => Some(Kind::Refusal),
             _ => None,
         }
@@ -80,16 +91,30 @@ mod tests {
     #[test]
     fn ways_are_told_by_what_came_before() {
         let mut ways = PeerBehaviour::new(Arc::default());
-        let (answer, ack) =
-            (message(Start::Response(200), "INVITE", "a"), message(Start::Request("ACK"), "ACK", "a"));
-        assert_eq!((ways.way(&answer, false), ways.way(&ack, true)), (None, None));
-        assert_eq!((ways.way(&answer, false), ways.way(&answer, false)), (None, None));
+        let (answer, ack) = (
+            message(Start::Response(200), "INVITE", "a"),
+            message(Start::Request("ACK"), "ACK", "a"),
+        );
+        assert_eq!(
+            (ways.way(&answer, false), ways.way(&ack, true)),
+            (None, None)
+        );
+        assert_eq!(
+            (ways.way(&answer, false), ways.way(&answer, false)),
+            (None, None)
+        );
         assert_eq!(ways.way(&ack, true), Some(Kind::LostAck));
         assert_eq!(ways.way(&answer, true), None);
-        assert_eq!(ways.way(&message(Start::Response(200), "CANCEL", "a"), true), None);
+        assert_eq!(
+            ways.way(&message(Start::Response(200), "CANCEL", "a"), true),
+            None
+        );
         assert_eq!(ways.way(&answer, true), Some(Kind::LateAnswer));
         let bye = |leg| message(Start::Request("BYE"), "BYE", leg);
-        assert_eq!((ways.way(&bye("a"), true), ways.way(&bye("a"), true)), (None, None));
+        assert_eq!(
+            (ways.way(&bye("a"), true), ways.way(&bye("a"), true)),
+            (None, None)
+        );
         assert_eq!(ways.way(&bye("b"), true), Some(Kind::Glare));
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use machine::{Instant, Rng};
 use peer::{
-    Account, Agent, CallRef, Destination, Endpoint, Event, Flow, Guard, Local, Manner, Manners, MediaPorts,
-    Mix, NoMedia, Outcome, Output, Side, Transport,
+    Account, Agent, CallRef, Destination, Endpoint, Event, Flow, Guard, Local, Manner, Manners,
+    MediaPorts, Mix, NoMedia, Outcome, Output, Side, Transport,
 };
 
 use crate::plan::{Placed, sip_of};
@@ -48,7 +48,14 @@ impl End {
         call: CallRef,
         (began, answered, ended): (Instant, Option<Instant>, Option<(Instant, Outcome)>),
     ) -> End {
-        End { peer, call, began, answered, refused: None, ended }
+        End {
+            peer,
+            call,
+            began,
+            answered,
+            refused: None,
+            ended,
+        }
     }
 }
 
@@ -83,7 +90,14 @@ impl Stories {
         self.calls.values().all(Story::is_over)
     }
 
-    fn note(&mut self, peer: SocketAddr, number: Option<u32>, at: Instant, call: CallRef, event: Event) {
+    fn note(
+        &mut self,
+        peer: SocketAddr,
+        number: Option<u32>,
+        at: Instant,
+        call: CallRef,
+        event: Event,
+    ) {
         let Some(story) = number.and_then(|number| self.calls.get_mut(&number)) else {
             // A neighbour's call goes to a carrier while the called number is deleted.
             let is_dialled = number == Some(crate::conversations::NEIGHBOURS_CALL);
@@ -91,11 +105,21 @@ impl Stories {
             return;
         };
         if event == Event::Offered {
-            story.callees.push(End { peer, call, began: at, answered: None, refused: None, ended: None });
+            story.callees.push(End {
+                peer,
+                call,
+                began: at,
+                answered: None,
+                refused: None,
+                ended: None,
+            });
         }
         let end = match call.side {
             Side::Caller => story.caller.as_mut(),
-            Side::Callee => story.callees.iter_mut().find(|end| (end.peer, end.call) == (peer, call)),
+            Side::Callee => story
+                .callees
+                .iter_mut()
+                .find(|end| (end.peer, end.call) == (peer, call)),
         };
         match (end, event) {
             (Some(end), Event::Answered) => end.answered = Some(at),
@@ -140,15 +164,24 @@ pub struct PeerState {
 impl PeerState {
     /// Creates the shared state, without calls, over this RTP transport.
     pub fn new(air: Option<Air>) -> PeerState {
-        PeerState { air, ..PeerState::default() }
+        PeerState {
+            air,
+            ..PeerState::default()
+        }
     }
 
     /// The calls that both ends consider established.
     pub fn both_talk(&self) -> BTreeSet<u32> {
         let talking = self.talking.borrow();
         let mut ends: BTreeMap<u32, usize> = BTreeMap::new();
-        talking.values().flatten().for_each(|number| *ends.entry(*number).or_default() += 1);
-        ends.into_iter().filter(|(_, ends)| *ends > 1).map(|(number, _)| number).collect()
+        talking
+            .values()
+            .flatten()
+            .for_each(|number| *ends.entry(*number).or_default() += 1);
+        ends.into_iter()
+            .filter(|(_, ends)| *ends > 1)
+            .map(|(number, _)| number)
+            .collect()
     }
 }
 
@@ -177,24 +210,46 @@ impl Peer {
     fn local(&mut self) -> Local {
         let (address, transport) = (self.at, self.transport);
         let mut local = Local::new(transport, address, 1, true);
-        let over = if transport == Transport::Tcp { ";transport=tcp" } else { "" };
+        let over = if transport == Transport::Tcp {
+            ";transport=tcp"
+        } else {
+            ""
+        };
         // Callers stand behind two proxies, which share their address: the order of a route set shows only so.
-        local.record_routes = [2, 1].map(|hop| format!("<sip:{address}{over};lr;hop={hop}>")).into();
+        local.record_routes = [2, 1]
+            .map(|hop| format!("<sip:{address}{over};lr;hop={hop}>"))
+            .into();
         if self.shows_inside {
             local.lines = &INSIDE;
         }
         (local.guard, local.account) = (self.guard.take(), self.account.take());
         if transport != Transport::Udp {
             // These manners apply only to datagrams: a connection has a fixed destination.
-            let placed = [Manner::Route, Manner::StrictRoute, Manner::Port, Manner::Contact];
-            self.mix.manners = Manners::of(self.mix.manners.iter().filter(|manner| !placed.contains(manner)));
+            let placed = [
+                Manner::Route,
+                Manner::StrictRoute,
+                Manner::Port,
+                Manner::Contact,
+            ];
+            self.mix.manners = Manners::of(
+                self.mix
+                    .manners
+                    .iter()
+                    .filter(|manner| !placed.contains(manner)),
+            );
         }
         let manners = self.mix.manners;
         let door = |port| SocketAddr::new(address.ip(), port);
         local.pings = manners.has(Manner::Ping);
         if manners.has(Manner::Route) || manners.has(Manner::StrictRoute) {
-            let lr = if manners.has(Manner::StrictRoute) { "" } else { ";lr" };
-            local.record_routes = PROXIES.map(|port| format!("<sip:{}{lr}>", door(port))).into();
+            let lr = if manners.has(Manner::StrictRoute) {
+                ""
+            } else {
+                ";lr"
+            };
+            local.record_routes = PROXIES
+                .map(|port| format!("<sip:{}{lr}>", door(port)))
+                .into();
             local.doors.extend(PROXIES.map(door));
         }
         if manners.has(Manner::Contact) {
@@ -210,27 +265,44 @@ impl Peer {
 /// Runs a peer until it is instructed to leave.
 pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
     let local = peer.local();
-    let Peer { at: address, transport, mix, rng, calls, .. } = peer;
+    let Peer {
+        at: address,
+        transport,
+        mix,
+        rng,
+        calls,
+        ..
+    } = peer;
     let spells = mix.manners.has(Manner::Number);
-    let (mut rtp_senders, ports) =
-        peer_state.air.clone().map(|air| RtpSenders::new(air, address.ip())).unzip();
+    let (mut rtp_senders, ports) = peer_state
+        .air
+        .clone()
+        .map(|air| RtpSenders::new(air, address.ip()))
+        .unzip();
     let ports: Box<dyn MediaPorts> = match ports {
         Some(ports) => Box::new(ports),
         None => Box::new(NoMedia(address)),
     };
     let agent = Agent::new(local, mix, rng, ports);
-    let mut endpoints =
-        [Endpoint::open(world, transport, address, agent).expect("peers have addresses of their own")];
+    let mut endpoints = [Endpoint::open(world, transport, address, agent)
+        .expect("peers have addresses of their own")];
     let mut numbers = Vec::new();
     let mut todo = calls.into_iter().peekable();
     let mut granted = Wish::Nothing;
     while peer_state.wish.get() != Wish::Leave {
         let now = world.clock.now();
-        let next = todo.peek().map_or(now + SLICE, |call| call.at.min(now + SLICE));
-        let next = rtp_senders.as_ref().and_then(RtpSenders::next).map_or(next, |speaks| speaks.min(next));
+        let next = todo
+            .peek()
+            .map_or(now + SLICE, |call| call.at.min(now + SLICE));
+        let next = rtp_senders
+            .as_ref()
+            .and_then(RtpSenders::next)
+            .map_or(next, |speaks| speaks.min(next));
         let mut heard = Vec::new();
         let mut sink = |at: Instant, output: Output| heard.push((at, output));
-        peer::drive(world, &mut endpoints, next, &mut sink).await.expect("sockets of peers never fail");
+        peer::drive(world, &mut endpoints, next, &mut sink)
+            .await
+            .expect("sockets of peers never fail");
         let (now, [endpoint]) = (world.clock.now(), &mut endpoints);
         for (at, output) in heard {
             if let Some(rtp_senders) = &mut rtp_senders {
@@ -244,18 +316,39 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
         while let Some(call) = todo.next_if(|call| call.at <= now) {
             let (destination, to) = destination(&call, transport, spells);
             let made = endpoint.agent().place_to(now, call.at, destination, to);
-            let caller =
-                End { peer: address, call: made, began: now, answered: None, refused: None, ended: None };
-            let story = Story { caller: Some(caller), callees: Vec::new() };
-            peer_state.stories.borrow_mut().calls.insert(call.number, story);
+            let caller = End {
+                peer: address,
+                call: made,
+                began: now,
+                answered: None,
+                refused: None,
+                ended: None,
+            };
+            let story = Story {
+                caller: Some(caller),
+                callees: Vec::new(),
+            };
+            peer_state
+                .stories
+                .borrow_mut()
+                .calls
+                .insert(call.number, story);
             numbers.push(call.number);
         }
         if peer_state.wish.get() != granted {
             granted = peer_state.wish.get();
-            grant(granted, endpoint.agent(), peer_state, (address, &numbers), now);
+            grant(
+                granted,
+                endpoint.agent(),
+                peer_state,
+                (address, &numbers),
+                now,
+            );
         }
         let talking = endpoint.agent().talking();
-        let talking = talking.into_iter().filter_map(|call| number_of(endpoint.agent(), call, &numbers));
+        let talking = talking
+            .into_iter()
+            .filter_map(|call| number_of(endpoint.agent(), call, &numbers));
         let talking: BTreeSet<u32> = talking.collect();
         peer_state.talking.borrow_mut().insert(address, talking);
     }
@@ -264,7 +357,12 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
 /// Starts or stops an end's RTP.
 fn speak(rtp_senders: &mut RtpSenders, agent: &Agent, numbers: &[u32], output: &Output) {
     match *output {
-        Output::StartMedia { call, remote, payload, both_ways } => {
+        Output::StartMedia {
+            call,
+            remote,
+            payload,
+            both_ways,
+        } => {
             if let Some(number) = number_of(agent, call, numbers) {
                 rtp_senders.start(call, number, (remote, payload), both_ways);
             }
@@ -286,18 +384,24 @@ fn note(
     match output {
         // The emergency call of a conversation tries these gateways after its own.
         Output::Event { call, .. }
-            if agent.called(call).is_some_and(|uri| uri == "112" || uri.contains(":112@")) =>
+            if agent
+                .called(call)
+                .is_some_and(|uri| uri == "112" || uri.contains(":112@")) =>
         {
             stories.emergency_gateways.insert(address);
         }
         // The SDP of a callee without media names its SIP port, where the audio of such a call arrives.
-        Output::Stray(peer::Violation::Unreadable) if stories.emergency_gateways.contains(&address) => {}
+        Output::Stray(peer::Violation::Unreadable)
+            if stories.emergency_gateways.contains(&address) => {}
         Output::Event { call, event } => {
             let number = number_of(agent, call, numbers);
             stories.note(address, number, at, call, event);
         }
         Output::Stray(violation) => {
-            stories.strays.push(format!("{address} at {} ms: {violation}", at.as_nanos() / 1_000_000));
+            stories.strays.push(format!(
+                "{address} at {} ms: {violation}",
+                at.as_nanos() / 1_000_000
+            ));
         }
         _ => {}
     }
@@ -308,9 +412,10 @@ fn number_of(agent: &Agent, call: CallRef, placed: &[u32]) -> Option<u32> {
     match call.side {
         Side::Caller => placed.get(call.number as usize).copied(),
         // A callee that is called at its registered Contact finds the number in To.
-        Side::Callee => {
-            [agent.called(call), agent.to(call)].into_iter().flatten().find_map(|it| number_in(it.as_bytes()))
-        }
+        Side::Callee => [agent.called(call), agent.to(call)]
+            .into_iter()
+            .flatten()
+            .find_map(|it| number_in(it.as_bytes())),
     }
 }
 
@@ -325,7 +430,10 @@ fn grant(
         (Wish::CallersProbe, true) | (Wish::CalleesProbe, false) => {
             // Probe only calls established at both ends: an end whose BYE is in flight need not accept.
             let talking = peer_state.talking.borrow();
-            let others = talking.iter().filter(|(peer, _)| **peer != me).flat_map(|(_, numbers)| numbers);
+            let others = talking
+                .iter()
+                .filter(|(peer, _)| **peer != me)
+                .flat_map(|(_, numbers)| numbers);
             let both: BTreeSet<u32> = others.copied().collect();
             for call in agent.talking() {
                 if number_of(agent, call, placed).is_some_and(|number| both.contains(&number)) {
@@ -349,9 +457,20 @@ fn destination(call: &Placed, transport: Transport, spells: bool) -> (Destinatio
     let plain = format!("{PREFIX}{number:07}");
     let user = if spells { spelt(number) } else { plain.clone() };
     let uri = format!("sip:{user}@{to}{over}");
-    let name = if spells { format!("\"{plain}\" ") } else { String::new() };
+    let name = if spells {
+        format!("\"{plain}\" ")
+    } else {
+        String::new()
+    };
     let to = format!("{name}<{uri}>");
-    (Destination { flow, uri, user: "+31201234567".into() }, to)
+    (
+        Destination {
+            flow,
+            uri,
+            user: "+31201234567".into(),
+        },
+        to,
+    )
 }
 
 /// A number as people write it, and telephones pass it on (RFC 3966 §5.1.1, §5.1.4; RFC 3261 §19.1.4).

@@ -146,10 +146,17 @@ impl Plan {
 
     /// The same plan with another timing, and faults up to 100 ms earlier or later. Seed 0 changes nothing.
     fn retimed(&self, seed: u64) -> Plan {
-        let mut plan = Plan { timing: self.timing.wrapping_add(seed), ..self.clone() };
+        let mut plan = Plan {
+            timing: self.timing.wrapping_add(seed),
+            ..self.clone()
+        };
         let mut rng = Rng::from_u64(seed ^ SALT);
         let reach = SHIFTS[(seed % 3) as usize];
-        for fault in plan.faults.iter_mut().filter(|it| it.from >= FIRST && it.kind != Kind::Overload) {
+        for fault in plan
+            .faults
+            .iter_mut()
+            .filter(|it| it.from >= FIRST && it.kind != Kind::Overload)
+        {
             let lasting = fault.until.since(fault.from);
             let shift = Duration::from_micros(rng.below(2 * reach.as_micros() as u64 + 1));
             fault.from = (fault.from + shift - reach).max(FIRST).min(self.calm);
@@ -166,10 +173,24 @@ impl Plan {
         let glare = if rng.below(4) == 0 { 0.6 } else { 0.0 };
         let callers: Vec<Mix> = (0..=rng.below(3)).map(|_| mix(&mut rng, glare)).collect();
         let callees: Vec<Mix> = (0..=rng.below(2)).map(|_| mix(&mut rng, glare)).collect();
-        let limit = if rng.below(3) == 0 { 2 + rng.below(8) as u32 } else { 1_000 };
+        let limit = if rng.below(3) == 0 {
+            2 + rng.below(8) as u32
+        } else {
+            1_000
+        };
         let mut variety = Variety::of(seed);
-        cut.manner.into_iter().for_each(|choice| variety.choose(choice, seed));
-        let mut planned = Plan { homes, callers, callees, limit, variety, seed, ..Plan::default() };
+        cut.manner
+            .into_iter()
+            .for_each(|choice| variety.choose(choice, seed));
+        let mut planned = Plan {
+            homes,
+            callers,
+            callees,
+            limit,
+            variety,
+            seed,
+            ..Plan::default()
+        };
         planned.nodes = nodes;
         planned.threads = 1 + options.below(3);
         planned.zones = Some(options.below(4) == 0);
@@ -200,8 +221,8 @@ impl Plan {
         let any = |what: fn(Kind) -> bool| planned.faults.iter().any(|fault| what(fault.kind));
         let (named, guarded) = (any(Kind::needs_names), any(Kind::needs_guards));
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
-        let old =
-            any(|kind| kind == Kind::RollingUpgrade) && (planned.shard_size == 0 || options.below(13) == 0);
+        let old = any(|kind| kind == Kind::RollingUpgrade)
+            && (planned.shard_size == 0 || options.below(13) == 0);
         let has_old_program = old || any(|kind| kind == Kind::OldProgram);
         if has_old_program && cut.only.is_none() && Rng::from_u64(seed ^ RELEASE).below(2) == 0 {
             planned.old_version = LAST_RELEASE;
@@ -216,8 +237,14 @@ impl Plan {
         if busy {
             planned.limit = 1_000;
         }
-        planned
-            .place(&mut rng, if busy || cut.busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
+        planned.place(
+            &mut rng,
+            if busy || cut.busy {
+                BUSY
+            } else {
+                u32::from(planned.shard_size.clamp(1, 3))
+            },
+        );
         planned.homes = planned.variety.floating(homes);
         if cut.only.is_none() || cut.conversations {
             conversations::draw(&mut planned);
@@ -225,7 +252,11 @@ impl Plan {
         if cut.only.is_none() {
             planned.keep_floating(&mut options);
         }
-        planned.calm = planned.faults.iter().map(|fault| fault.until).fold(CALM, Instant::max);
+        planned.calm = planned
+            .faults
+            .iter()
+            .map(|fault| fault.until)
+            .fold(CALM, Instant::max);
         // An older program has none of these limits.
         if cut.only.is_none() && !has_old_program && !planned.old {
             limits::draw(&mut planned);
@@ -240,11 +271,15 @@ impl Plan {
         }
         if let Some(only) = &cut.faults {
             let mut place = 0..;
-            self.faults.retain(|_| place.next().is_some_and(|place| only.contains(&place)));
+            self.faults
+                .retain(|_| place.next().is_some_and(|place| only.contains(&place)));
         }
         let faults = &self.faults;
-        let over = |fault: &Fault, at| fault.kind == Kind::Overload && fault.from <= at && at < fault.until;
-        self.calls.retain(|call| !call.extra || faults.iter().any(|fault| over(fault, call.at)));
+        let over = |fault: &Fault, at| {
+            fault.kind == Kind::Overload && fault.from <= at && at < fault.until
+        };
+        self.calls
+            .retain(|call| !call.extra || faults.iter().any(|fault| over(fault, call.at)));
         self.calls.truncate(cut.calls.unwrap_or(usize::MAX));
     }
 
@@ -278,8 +313,18 @@ impl Plan {
 
     /// Adds the variety's behaviours to those drawn for each peer.
     fn take_ways(&mut self, glare: f64) {
-        let Variety { homes, callees_end, holds, accounts, .. } = self.variety;
-        let callee_ends = if callees_end && glare == 0.0 { 0.5 } else { 0.0 };
+        let Variety {
+            homes,
+            callees_end,
+            holds,
+            accounts,
+            ..
+        } = self.variety;
+        let callee_ends = if callees_end && glare == 0.0 {
+            0.5
+        } else {
+            0.0
+        };
         for mix in self.callers.iter_mut().chain(&mut self.callees) {
             (mix.callee_ends, mix.holds) = (callee_ends, if holds { 0.7 } else { 0.0 });
             let challenges = accounts.is_some_and(|it| it.challenges);
@@ -292,15 +337,23 @@ impl Plan {
 
     /// Peers take the manners of the world.
     fn behave(&mut self, choice: Option<Choice>) {
-        choice.into_iter().for_each(|choice| self.variety.choose(choice, self.seed));
+        choice
+            .into_iter()
+            .for_each(|choice| self.variety.choose(choice, self.seed));
         let manners = self.variety.manners;
-        self.callers.iter_mut().chain(&mut self.callees).for_each(|mix| mix.manners = manners);
+        self.callers
+            .iter_mut()
+            .chain(&mut self.callees)
+            .for_each(|mix| mix.manners = manners);
     }
 
     /// All peers mean to hold a call for the same time: so both ends hang up at once.
     fn hang_up_together(&mut self) {
         let hold = self.callers.first().map_or(Duration::ZERO, |mix| mix.hold);
-        self.callers.iter_mut().chain(&mut self.callees).for_each(|mix| mix.hold = hold);
+        self.callers
+            .iter_mut()
+            .chain(&mut self.callees)
+            .for_each(|mix| mix.hold = hold);
     }
 
     /// Peers do nothing but one thing; nothing at all, if that is cut. A limit that is never reached.
@@ -312,7 +365,11 @@ impl Plan {
         }
         let share = if is_cut { 0.0 } else { 0.6 };
         for mix in self.callers.iter_mut().chain(&mut self.callees) {
-            let hold_spread = if kind == Kind::Glare { Duration::ZERO } else { mix.hold_spread };
+            let hold_spread = if kind == Kind::Glare {
+                Duration::ZERO
+            } else {
+                mix.hold_spread
+            };
             *mix = Mix {
                 ring: mix.ring,
                 answer: mix.answer,
@@ -346,12 +403,24 @@ impl Plan {
             ..Mix::default()
         };
         let (callers, callees) = (vec![mix.clone()], vec![mix]);
-        let mut planned = Plan { callers, callees, calm: FIRST + lasting, seed, ..Plan::default() };
+        let mut planned = Plan {
+            callers,
+            callees,
+            calm: FIRST + lasting,
+            seed,
+            ..Plan::default()
+        };
         let count = u64::from(rate) * lasting.as_secs();
         for number in 0..count {
             let at = FIRST + Duration::from_nanos(1_000_000_000 / u64::from(rate) * number);
             let (number, to) = (number as u32, home((number % 3) as u8));
-            planned.calls.push(Placed { at, caller: 0, to, number, extra: false });
+            planned.calls.push(Placed {
+                at,
+                caller: 0,
+                to,
+                number,
+                extra: false,
+            });
         }
         planned
     }
@@ -366,10 +435,16 @@ impl Plan {
             times.push((at, false));
             at += gap / 2 + Duration::from_micros(rng.below(gap.as_micros() as u64));
         }
-        for fault in self.faults.iter().filter(|fault| fault.kind == Kind::Overload) {
+        for fault in self
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == Kind::Overload)
+        {
             let span = fault.until.since(fault.from);
             let calls = (span.as_nanos() / gap.as_nanos() + 1) as u32 * 10;
-            times.extend((0..calls.min(OVERLOAD_MAX)).map(|n| (fault.from + span / calls * n, true)));
+            times.extend(
+                (0..calls.min(OVERLOAD_MAX)).map(|n| (fault.from + span / calls * n, true)),
+            );
         }
         times.sort_unstable();
         let mut choice = Rng::from_u64(self.seed ^ CALLED);
@@ -377,7 +452,13 @@ impl Plan {
             let caller = rng.below(self.callers.len() as u64) as usize;
             let home = rng.below(u64::from(self.homes)) as u8;
             let to = self.variety.called(&mut choice, home, self.nodes);
-            self.calls.push(Placed { at, caller, to, number, extra });
+            self.calls.push(Placed {
+                at,
+                caller,
+                to,
+                number,
+                extra,
+            });
         }
     }
 
@@ -386,7 +467,11 @@ impl Plan {
         if self.nodes <= 5 && !self.zones.unwrap_or(self.seed.is_multiple_of(4)) {
             return cluster::NodePlacement::default();
         }
-        let zone = Name::new(&format!("zone{}", id.saturating_sub(1) * 3 / self.nodes % 3)).ok();
+        let zone = Name::new(&format!(
+            "zone{}",
+            id.saturating_sub(1) * 3 / self.nodes % 3
+        ))
+        .ok();
         cluster::NodePlacement {
             zone,
             weight: std::num::NonZeroU32::MIN.saturating_add(u32::from(id.is_multiple_of(3))),
@@ -423,7 +508,11 @@ impl Plan {
         pbx.settings.limits.paid_legs = self.limits.paid_legs;
         pbx.settings.limits.per_second = self.limits.per_second;
         pbx.settings.media = self.variety.trunk_media();
-        if self.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
+        if self
+            .faults
+            .iter()
+            .any(|fault| fault.kind == Kind::NatRebinding)
+        {
             pbx.settings.media.nat = trunk::settings::Nat::Always;
         }
         if let Some(account) = self.account() {
@@ -436,38 +525,69 @@ impl Plan {
         let carrier = |place: usize| {
             let mut carrier = Gateway::new(Name::new(&format!("carrier{place}")).expect("a name"));
             let host = self.host_of(place);
-            let over = if self.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
+            let over = if self.variety.is_callee_over_tcp(place) {
+                ";transport=tcp"
+            } else {
+                ""
+            };
             carrier.settings.media = self.variety.gateway_media();
             if place == 0 {
                 carrier.settings.limits.per_second = self.limits.gateway_per_second;
                 carrier.settings.limits.per_minute = self.limits.gateway_per_minute;
             }
-            let interval = if self.variety.watchful { PROBES / 4 } else { PROBES };
-            carrier.settings.probe = Probe { interval, down_after: 2, up_after: 2 };
+            let interval = if self.variety.watchful {
+                PROBES / 4
+            } else {
+                PROBES
+            };
+            carrier.settings.probe = Probe {
+                interval,
+                down_after: 2,
+                up_after: 2,
+            };
             if let Some(redirects) = self.variety.redirects {
                 carrier.settings.redirect = redirects.settings();
             }
-            carrier.targets = vec![SipTarget::parse(&format!("sip:{host}{over}")).expect("a target")];
+            carrier.targets =
+                vec![SipTarget::parse(&format!("sip:{host}{over}")).expect("a target")];
             if self.has_accounts_at_callees() {
                 carrier.accounts = vec![accounts::given(&accounts::at_callee(place))];
             }
             Resource::Gateway(Box::new(carrier))
         };
         let carriers = (0..self.gateways()).map(carrier);
-        let more = self.variety.accounts.map(|it| accounts::resources(self, &it)).unwrap_or_default();
+        let more = self
+            .variety
+            .accounts
+            .map(|it| accounts::resources(self, &it))
+            .unwrap_or_default();
         let help = self.variety.emergencies.then(|| self.emergency());
-        let forwarder =
-            self.variety.redirects.and_then(|it| it.trunk(self.prepaid().is_some())).into_iter().chain(help);
+        let forwarder = self
+            .variety
+            .redirects
+            .and_then(|it| it.trunk(self.prepaid().is_some()))
+            .into_iter()
+            .chain(help);
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
-        let all = [Resource::Trunk(Box::new(pbx))].into_iter().chain(forwarder).chain(carriers).chain(more);
-        let all = all.chain(paid).chain(self.deployment.sinks.then(crate::export::resource));
+        let all = [Resource::Trunk(Box::new(pbx))]
+            .into_iter()
+            .chain(forwarder)
+            .chain(carriers)
+            .chain(more);
+        let all = all
+            .chain(paid)
+            .chain(self.deployment.sinks.then(crate::export::resource));
         // Convert passwords to the form in which a node stores them.
         let seal = auth::Seal::new(&SECRET);
-        let mut all: Vec<Resource> =
-            all.map(|resource| resource.with_passwords_kept(DOMAIN, &seal)).collect();
+        let mut all: Vec<Resource> = all
+            .map(|resource| resource.with_passwords_kept(DOMAIN, &seal))
+            .collect();
         if self.old {
             // The older program can store only the older values of newer settings.
-            for resource in all.iter_mut().filter(|resource| matches!(resource, Resource::Gateway(_))) {
+            for resource in all
+                .iter_mut()
+                .filter(|resource| matches!(resource, Resource::Gateway(_)))
+            {
                 resource.keep("takes_extensions", None, self.old_version);
             }
         }
@@ -477,13 +597,18 @@ impl Plan {
     /// Whether each gateway has an account at its callee.
     pub fn has_accounts_at_callees(&self) -> bool {
         self.variety.manners.has(Manner::Challenge)
-            || self.variety.accounts.is_some_and(|accounts| accounts.at_callees)
+            || self
+                .variety
+                .accounts
+                .is_some_and(|accounts| accounts.at_callees)
     }
 
     /// The callers' credentials, if their address is not enough.
     pub fn account(&self) -> Option<peer::Account> {
-        self.has_passwords
-            .then(|| peer::Account { username: "pbx".to_owned(), password: accounts::password("pbx") })
+        self.has_passwords.then(|| peer::Account {
+            username: "pbx".to_owned(),
+            password: accounts::password("pbx"),
+        })
     }
 
     /// The prepaid mode, if any. An older program does not support it.
@@ -495,7 +620,8 @@ impl Plan {
     fn emergency(&self) -> Resource {
         let calls = self.calls.iter().map(|call| call.number);
         let calls = calls.filter(|number| self.variety.is_emergency(*number));
-        let gateways = (0..self.gateways()).filter_map(|place| Name::new(&format!("carrier{place}")).ok());
+        let gateways =
+            (0..self.gateways()).filter_map(|place| Name::new(&format!("carrier{place}")).ok());
         Resource::Emergency(Emergency {
             numbers: calls.map(|number| format!("{PREFIX}{number:07}")).collect(),
             gateways: gateways.collect(),
@@ -504,13 +630,20 @@ impl Plan {
 
     /// The number of callees that are gateway targets; they come first.
     pub fn gateways(&self) -> usize {
-        let beyond = self.variety.redirects.map_or(0, |it| usize::from(it.beyond));
+        let beyond = self
+            .variety
+            .redirects
+            .map_or(0, |it| usize::from(it.beyond));
         self.desk().unwrap_or(self.callees.len()) - beyond
     }
 
     /// The host of a callee, as gateways call it.
     pub fn host_of(&self, place: usize) -> String {
-        if self.named { names::name_of(place) } else { callee(place).to_string() }
+        if self.named {
+            names::name_of(place)
+        } else {
+            callee(place).to_string()
+        }
     }
 }
 
@@ -692,7 +825,11 @@ const RELEASE: u64 = 0x01D0_7E1E_A5E0_0015;
 const OVERLOAD_MAX: u32 = 120;
 const BUSY: u32 = 8;
 /// The amounts by which successive timings shift the faults of a stored plan.
-const SHIFTS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(10), Duration::from_millis(100)];
+const SHIFTS: [Duration; 3] = [
+    Duration::ZERO,
+    Duration::from_millis(10),
+    Duration::from_millis(100),
+];
 
 #[cfg(test)]
 mod tests {
@@ -701,7 +838,11 @@ mod tests {
     #[test]
     fn a_cut_leaves_out_faults_and_calls_and_changes_nothing_else() {
         let whole = Plan::of(11, &Cut::default());
-        let cut = Cut { faults: Some([0].into()), calls: Some(2), ..Cut::default() };
+        let cut = Cut {
+            faults: Some([0].into()),
+            calls: Some(2),
+            ..Cut::default()
+        };
         let part = Plan::of(11, &cut);
         assert!(whole.faults.len() > 1, "the seed was chosen so");
         assert_eq!(part.faults, whole.faults[..1]);
@@ -711,7 +852,10 @@ mod tests {
 
     #[test]
     fn peers_of_one_way_do_nothing_else_and_nothing_at_all_where_it_is_cut() {
-        let cut = Cut { only: Some(Kind::LostAck), ..Cut::default() };
+        let cut = Cut {
+            only: Some(Kind::LostAck),
+            ..Cut::default()
+        };
         let plan = Plan::of(3, &cut);
         assert!(plan.faults.is_empty());
         assert!(
@@ -719,7 +863,13 @@ mod tests {
                 .iter()
                 .all(|mix| mix.lose_ack > 0.0 && mix.cancel + mix.reinvite + mix.refuse == 0.0)
         );
-        let without = Plan::of(3, &Cut { faults: Some([].into()), ..cut });
+        let without = Plan::of(
+            3,
+            &Cut {
+                faults: Some([].into()),
+                ..cut
+            },
+        );
         assert!(without.callers.iter().all(|mix| mix.lose_ack == 0.0));
         assert_eq!(without.calls, plan.calls);
     }
@@ -727,23 +877,48 @@ mod tests {
     #[test]
     fn a_seed_changes_only_the_timing_of_a_stored_plan() {
         let drawn = Plan::of(11, &Cut::default());
-        let cut = Cut { stored: Some((String::new(), Box::new(drawn.clone()))), ..Cut::default() };
+        let cut = Cut {
+            stored: Some((String::new(), Box::new(drawn.clone()))),
+            ..Cut::default()
+        };
         assert_eq!(Plan::of(0, &cut), drawn);
         let other = Plan::of(2, &cut);
         assert_ne!(other.faults, drawn.faults);
         for (moved, fault) in other.faults.iter().zip(&drawn.faults) {
-            let distance = moved.from.since(fault.from).max(fault.from.since(moved.from));
+            let distance = moved
+                .from
+                .since(fault.from)
+                .max(fault.from.since(moved.from));
             assert!(distance <= Duration::from_millis(100), "{moved}, {fault}");
-            assert_eq!((moved.kind, moved.who, moved.amount), (fault.kind, fault.who, fault.amount));
+            assert_eq!(
+                (moved.kind, moved.who, moved.amount),
+                (fault.kind, fault.who, fault.amount)
+            );
         }
-        assert_eq!(Plan { timing: 0, faults: drawn.faults.clone(), ..other }, drawn);
+        assert_eq!(
+            Plan {
+                timing: 0,
+                faults: drawn.faults.clone(),
+                ..other
+            },
+            drawn
+        );
     }
 
     #[test]
     fn calls_of_an_overload_that_is_cut_are_not_placed() {
-        let cut = Cut { only: Some(Kind::Overload), ..Cut::default() };
+        let cut = Cut {
+            only: Some(Kind::Overload),
+            ..Cut::default()
+        };
         assert!(Plan::of(3, &cut).calls.iter().any(|call| call.extra));
-        let without = Plan::of(3, &Cut { faults: Some([].into()), ..cut });
+        let without = Plan::of(
+            3,
+            &Cut {
+                faults: Some([].into()),
+                ..cut
+            },
+        );
         assert!(without.calls.iter().all(|call| !call.extra));
     }
 }

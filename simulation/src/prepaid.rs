@@ -27,7 +27,11 @@ impl Prepaid {
         let is_prepaid = rng.below(6) == 0;
         let calls = 2 + u8::try_from(rng.below(14)).unwrap_or(0);
         let by_time = rng.below(3) == 0;
-        is_prepaid.then_some(if by_time { Prepaid::Time } else { Prepaid::Calls(calls) })
+        is_prepaid.then_some(if by_time {
+            Prepaid::Time
+        } else {
+            Prepaid::Calls(calls)
+        })
     }
 
     /// The tenant's credit limit.
@@ -94,7 +98,9 @@ pub fn is_spent(state: &State) -> bool {
     let tenants = state.resources().tenants.get(&tenant()).into_iter();
     let mut limited = tenants.filter_map(|tenant| Some((&tenant.name, tenant.credit?)));
     limited.any(|(name, credit)| {
-        let (money, reserved) = state.balance(name).map_or((0, 0), |it| (it.money.0, it.reserved.0));
+        let (money, reserved) = state
+            .balance(name)
+            .map_or((0, 0), |it| (it.money.0, it.reserved.0));
         i128::from(credit.0) + i128::from(money) - i128::from(reserved) < i128::from(CALL)
     })
 }

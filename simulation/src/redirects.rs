@@ -56,13 +56,19 @@ impl Redirects {
     pub fn settings(&self) -> Redirect {
         let read = |text: &str| HostPattern::parse(text).expect("a pattern of hosts");
         let mut trusted = vec![read("10.0.2.0/24"), read(&rebound())];
-        trusted.extend((0..CALLEES_MAX).flat_map(|place| [read(&name_of(place)), read(&mixed(place))]));
+        trusted.extend(
+            (0..CALLEES_MAX).flat_map(|place| [read(&name_of(place)), read(&mixed(place))]),
+        );
         Redirect {
             follow: true,
             trusted,
             deny: vec![read("10.0.4.0/24")],
             max_hops: self.max_hops,
-            untrusted: if self.forwards { Untrusted::Reauthorize } else { Untrusted::Reject },
+            untrusted: if self.forwards {
+                Untrusted::Reauthorize
+            } else {
+                Untrusted::Reject
+            },
             reauthorize_as: self.forwards.then(forwarder),
             ..Redirect::default()
         }
@@ -87,16 +93,23 @@ pub fn forwarder() -> Name {
 
 /// Adds the callees that only redirects lead to, with the behaviour of the others.
 pub fn widen(plan: &mut Plan) {
-    let beyond = plan.variety.redirects.map_or(0, |it| usize::from(it.beyond));
+    let beyond = plan
+        .variety
+        .redirects
+        .map_or(0, |it| usize::from(it.beyond));
     let more: Vec<_> = plan.callees.iter().cycle().take(beyond).cloned().collect();
     plan.callees.extend(more);
 }
 
 /// Gives the callees their redirect Contacts.
 pub fn lure(plan: &mut Plan) {
-    let Some(Redirects { share, .. }) = plan.variety.redirects else { return };
+    let Some(Redirects { share, .. }) = plan.variety.redirects else {
+        return;
+    };
     let gateways = plan.gateways();
-    let lists: Vec<_> = (0..callees(plan)).map(|place| contacts(plan, place)).collect();
+    let lists: Vec<_> = (0..callees(plan))
+        .map(|place| contacts(plan, place))
+        .collect();
     for ((place, mix), lists) in plan.callees.iter_mut().enumerate().zip(lists) {
         // Chains are longer than one now and then.
         mix.redirect = f64::from(share) / if place < gateways { 100.0 } else { 300.0 };
@@ -111,22 +124,45 @@ fn callees(plan: &Plan) -> usize {
 
 /// The lists of Contacts of which a callee draws.
 fn contacts(plan: &Plan, me: usize) -> Vec<String> {
-    let over = |place| if plan.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
+    let over = |place| {
+        if plan.variety.is_callee_over_tcp(place) {
+            ";transport=tcp"
+        } else {
+            ""
+        }
+    };
     let at = |host: &str, more: &str, q: &str| format!("<sip:{{user}}@{host}{more}>;q={q}");
     let callee = |place: usize, more: &str, q: &str| {
-        at(&plan::callee(place).to_string(), &format!("{}{more}", over(place)), q)
+        at(
+            &plan::callee(place).to_string(),
+            &format!("{}{more}", over(place)),
+            q,
+        )
     };
     // A callee that checks credentials knows only the account of its own gateway.
-    let gateways = if plan.variety.manners.has(Manner::Challenge) { 0 } else { plan.gateways() };
-    let others = (plan.gateways()..callees(plan)).chain(0..gateways).filter(|place| *place != me);
+    let gateways = if plan.variety.manners.has(Manner::Challenge) {
+        0
+    } else {
+        plan.gateways()
+    };
+    let others = (plan.gateways()..callees(plan))
+        .chain(0..gateways)
+        .filter(|place| *place != me);
     let others: Vec<usize> = others.collect();
     let near = others.first().copied().unwrap_or(me);
     let far = others.get(1).copied().unwrap_or(near);
-    let (stranger, other) = (plan::stranger().ip().to_string(), plan::other_stranger().ip().to_string());
+    let (stranger, other) = (
+        plan::stranger().ip().to_string(),
+        plan::other_stranger().ip().to_string(),
+    );
     let myself = at(&plan.host_of(me), over(me), "0.9");
     let under = |name: &str, q| at(name, over(near), q);
     // Forwarding to an untrusted Contact's number makes another call, so vary the number.
-    let other_user = if plan.variety.redirects.is_some_and(|it| it.forwards) { "{user}1" } else { "{user}" };
+    let other_user = if plan.variety.redirects.is_some_and(|it| it.forwards) {
+        "{user}1"
+    } else {
+        "{user}"
+    };
     let strange = |host: &str, q: &str| format!("<sip:{other_user}@{host}>;q={q}");
     vec![
         // The later one is preferred.
@@ -138,7 +174,11 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
         // These are not trusted.
         strange(&stranger, "1"),
         format!("{}, {}", callee(near, "", "0.1"), strange(&other, "1")),
-        format!("{}, {}", strange(&sounds(near), "0.9"), callee(near, "", "0.5")),
+        format!(
+            "{}, {}",
+            strange(&sounds(near), "0.9"),
+            callee(near, "", "0.5")
+        ),
         callee(near, &format!(";maddr={stranger}"), "1"),
         // This one is trusted by its name alone.
         at(&rebound(), "", "1"),
@@ -151,9 +191,16 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
 
 /// Classifies a Contact URI.
 pub fn fate(uri: &str) -> Fate {
-    let host = uri.split_once('@').map_or("", |(_, rest)| rest).split([':', ';']).next().unwrap_or_default();
+    let host = uri
+        .split_once('@')
+        .map_or("", |(_, rest)| rest)
+        .split([':', ';'])
+        .next()
+        .unwrap_or_default();
     let is_callee = host.parse::<IpAddr>().is_ok_and(plan::is_callee);
-    let is_name = callee_of(host).or_else(|| mixed_of(host)).is_some_and(|place| place < CALLEES_MAX);
+    let is_name = callee_of(host)
+        .or_else(|| mixed_of(host))
+        .is_some_and(|place| place < CALLEES_MAX);
     match (uri.contains(";maddr="), is_callee || is_name) {
         (false, true) => Fate::Good,
         (false, false) if host == rebound() => Fate::Nowhere,
@@ -166,7 +213,9 @@ pub fn addresses_of(host: &str) -> Option<Vec<IpAddr>> {
     if let Some(place) = mixed_of(host) {
         return Some(vec![plan::stranger().ip(), plan::callee(place).ip()]);
     }
-    let sounds_trusted = host.split_once('.').is_some_and(|(_, rest)| callee_of(rest).is_some());
+    let sounds_trusted = host
+        .split_once('.')
+        .is_some_and(|(_, rest)| callee_of(rest).is_some());
     match (host == rebound(), sounds_trusted) {
         (true, _) => Some(vec![plan::stranger().ip()]),
         (false, true) => Some(vec![plan::other_stranger().ip()]),
@@ -185,7 +234,10 @@ fn mixed(callee: usize) -> String {
 }
 
 fn mixed_of(host: &str) -> Option<usize> {
-    host.strip_prefix("mixed")?.strip_suffix(DOMAIN)?.parse().ok()
+    host.strip_prefix("mixed")?
+        .strip_suffix(DOMAIN)?
+        .parse()
+        .ok()
 }
 
 /// A name that ends as a trusted one does, and leads to the stranger.
@@ -206,18 +258,28 @@ mod tests {
     use crate::plan::Cut;
 
     fn world() -> Plan {
-        let seed = (1..).find(|seed| Redirects::of(*seed).is_some()).expect("one of six");
+        let seed = (1..)
+            .find(|seed| Redirects::of(*seed).is_some())
+            .expect("one of six");
         Plan::of(seed, &Cut::default())
     }
 
     #[test]
     fn one_seed_of_six_has_redirects_and_others_have_none() {
         let seeds = 600;
-        let with = (0..seeds).filter(|seed| Redirects::of(*seed).is_some()).count();
+        let with = (0..seeds)
+            .filter(|seed| Redirects::of(*seed).is_some())
+            .count();
         assert!((75..125).contains(&with), "{with}");
-        let without = (1..).find(|seed| Redirects::of(*seed).is_none()).expect("five of six");
+        let without = (1..)
+            .find(|seed| Redirects::of(*seed).is_none())
+            .expect("five of six");
         let plan = Plan::of(without, &Cut::default());
-        assert!(plan.callees.iter().all(|mix| mix.redirect == 0.0 && mix.contacts.is_empty()));
+        assert!(
+            plan.callees
+                .iter()
+                .all(|mix| mix.redirect == 0.0 && mix.contacts.is_empty())
+        );
         assert_eq!(plan.gateways(), plan.callees.len());
     }
 
@@ -227,24 +289,44 @@ mod tests {
         let settings = plan.variety.redirects.expect("it has them").settings();
         let mut fates = Vec::new();
         for list in plan.callees.iter().flat_map(|mix| &mix.contacts) {
-            for uri in list.split(", ").filter_map(|one| one.strip_prefix('<')?.split('>').next()) {
-                let host = uri.split(['@', ';']).nth(1).expect("a host").split(':').next().expect("a host");
+            for uri in list
+                .split(", ")
+                .filter_map(|one| one.strip_prefix('<')?.split('>').next())
+            {
+                let host = uri
+                    .split(['@', ';'])
+                    .nth(1)
+                    .expect("a host")
+                    .split(':')
+                    .next()
+                    .expect("a host");
                 let host = trunk::Host::parse(host).expect("a host");
                 // The node ignores any Contact with an maddr.
-                let trusted = settings.trusted.iter().any(|it| it.covers(&host)) && !uri.contains("maddr");
+                let trusted =
+                    settings.trusted.iter().any(|it| it.covers(&host)) && !uri.contains("maddr");
                 assert_eq!(trusted, fate(uri) != Fate::Strange, "{uri}");
                 fates.push(fate(uri));
             }
         }
-        assert!([Fate::Good, Fate::Nowhere, Fate::Strange].iter().all(|fate| fates.contains(fate)));
+        assert!(
+            [Fate::Good, Fate::Nowhere, Fate::Strange]
+                .iter()
+                .all(|fate| fates.contains(fate))
+        );
     }
 
     #[test]
     fn names_of_redirects_lead_where_their_fate_says() {
         let stranger = plan::stranger().ip();
         assert_eq!(addresses_of(&rebound()), Some(vec![stranger]));
-        assert_eq!(addresses_of(&sounds(1)), Some(vec![plan::other_stranger().ip()]));
-        assert_eq!(addresses_of(&mixed(1)), Some(vec![stranger, plan::callee(1).ip()]));
+        assert_eq!(
+            addresses_of(&sounds(1)),
+            Some(vec![plan::other_stranger().ip()])
+        );
+        assert_eq!(
+            addresses_of(&mixed(1)),
+            Some(vec![stranger, plan::callee(1).ip()])
+        );
         assert_eq!(addresses_of(&name_of(1)), None);
     }
 }

@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use env::{
-    Attachment, Clock as _, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId, RelaySide,
-    RelayUsage, Spawn as _, Speech, SrtpMark,
+    Attachment, Clock as _, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
+    RelaySide, RelayUsage, Spawn as _, Speech, SrtpMark,
 };
 use machine::Instant;
 use media::{Component, Prompt, RelaySession};
@@ -44,13 +44,24 @@ impl MemoryRelay {
         // A capture needs every packet.
         if world.kernel_relay && config.sound.is_none() {
             let home = config.own_home().ok();
-            let own =
-                home.iter().flat_map(|home| &home.interfaces).map(|interface| interface.media).collect();
+            let own = home
+                .iter()
+                .flat_map(|home| &home.interfaces)
+                .map(|interface| interface.media)
+                .collect();
             shared.set_kernel(Box::new(kernel.clone()), spawn.clock.clone(), own);
         }
-        let worker = Arc::new(Worker::new(world.wire.clone(), spawn.clone(), shared, kernel));
+        let worker = Arc::new(Worker::new(
+            world.wire.clone(),
+            spawn.clone(),
+            shared,
+            kernel,
+        ));
         spawn.spawn("relay", Box::pin(worker.clone().run()));
-        MemoryRelay { worker, services: world.services.clone() }
+        MemoryRelay {
+            worker,
+            services: world.services.clone(),
+        }
     }
 
     fn put(&self, id: RelayId, entry: RelayEntry, keeps_session: bool) -> io::Result<()> {
@@ -73,8 +84,13 @@ impl MemoryRelay {
             }
             None => step.begin(entry),
         };
-        let stream =
-            Stream { session: session.clone(), locals, is_costly, connected: [None; 2], is_new: true };
+        let stream = Stream {
+            session: session.clone(),
+            locals,
+            is_costly,
+            connected: [None; 2],
+            is_new: true,
+        };
         lock(&worker.streams).insert(id, stream);
         worker.play_if_needed(id, &session);
         Ok(())
@@ -96,7 +112,11 @@ impl MemoryRelay {
                     worker.arrive(id, port, from, bytes);
                 }
             };
-            if let Err(error) = self.worker.wire.attach(&self.worker.spawn.life, at, Arc::new(handler)) {
+            if let Err(error) =
+                self.worker
+                    .wire
+                    .attach(&self.worker.spawn.life, at, Arc::new(handler))
+            {
                 self.close(bound);
                 return Err(error);
             }
@@ -113,16 +133,24 @@ impl MemoryRelay {
         }
     }
 
-    fn change(&self, id: RelayId, change: impl FnOnce(&mut RelaySession, Instant)) -> Option<SharedSession> {
+    fn change(
+        &self,
+        id: RelayId,
+        change: impl FnOnce(&mut RelaySession, Instant),
+    ) -> Option<SharedSession> {
         let stream = self.worker.stream(id)?;
-        self.worker.step(id, stream.locals).change(lock(&stream.session).as_mut()?, change);
+        self.worker
+            .step(id, stream.locals)
+            .change(lock(&stream.session).as_mut()?, change);
         self.worker.play_if_needed(id, &stream.session);
         Some(stream.session)
     }
 
     /// Starts a playback. Its audio is loaded at once.
     fn play(&self, id: RelayId, speech: Option<Speech>, load: impl FnOnce(&str) -> Option<Prompt>) {
-        let audio = speech.as_ref().and_then(|speech| Some((speech.number, load(speech.file()?))));
+        let audio = speech
+            .as_ref()
+            .and_then(|speech| Some((speech.number, load(speech.file()?))));
         self.change(id, |session, now| {
             session.speak(now, speech);
             if let Some((number, prompt)) = audio {
@@ -177,13 +205,19 @@ impl Relay for MemoryRelay {
     }
 
     fn attach(&self, id: RelayId, number: u16, attachment: Option<&Attachment>) {
-        if let Some(session) = self.change(id, |session, now| session.attach(now, number, attachment)) {
-            self.worker.shared.set_consumer(id, number, &session, attachment);
+        if let Some(session) =
+            self.change(id, |session, now| session.attach(now, number, attachment))
+        {
+            self.worker
+                .shared
+                .set_consumer(id, number, &session, attachment);
         }
     }
 
     fn set_paused(&self, id: RelayId, is_paused: bool, except: &[u16]) {
-        self.change(id, |session, now| session.set_paused(now, is_paused, except));
+        self.change(id, |session, now| {
+            session.set_paused(now, is_paused, except)
+        });
     }
 
     fn has_codec_capacity(&self) -> bool {
@@ -191,7 +225,10 @@ impl Relay for MemoryRelay {
     }
 
     fn usage(&self) -> RelayUsage {
-        let costly = lock(&self.worker.streams).values().filter(|stream| stream.is_costly).count();
+        let costly = lock(&self.worker.streams)
+            .values()
+            .filter(|stream| stream.is_costly)
+            .count();
         self.worker.shared.usage(costly, COSTLY_PER_THREAD)
     }
 
@@ -204,13 +241,20 @@ impl Relay for MemoryRelay {
     }
 
     fn kernel_rules(&self) -> Result<usize, String> {
-        self.worker.shared.kernel_rules().ok_or_else(|| "this world has no kernel path".to_owned())
+        self.worker
+            .shared
+            .kernel_rules()
+            .ok_or_else(|| "this world has no kernel path".to_owned())
     }
 
     fn adopt_rules(&self) {
-        let sessions: Vec<_> =
-            lock(&self.worker.streams).values().map(|stream| stream.session.clone()).collect();
-        self.worker.shared.adopt_rules(self.worker.spawn.clock.now(), &sessions);
+        let sessions: Vec<_> = lock(&self.worker.streams)
+            .values()
+            .map(|stream| stream.session.clone())
+            .collect();
+        self.worker
+            .shared
+            .adopt_rules(self.worker.spawn.clock.now(), &sessions);
     }
 
     fn set_paid_until(&self, ends: BTreeMap<u64, Instant>) {
@@ -219,8 +263,20 @@ impl Relay for MemoryRelay {
 }
 
 const PORTS: [Port; 4] = [
-    Port { side: RelaySide::Ingress, component: Component::Rtp },
-    Port { side: RelaySide::Ingress, component: Component::Rtcp },
-    Port { side: RelaySide::Egress, component: Component::Rtp },
-    Port { side: RelaySide::Egress, component: Component::Rtcp },
+    Port {
+        side: RelaySide::Ingress,
+        component: Component::Rtp,
+    },
+    Port {
+        side: RelaySide::Ingress,
+        component: Component::Rtcp,
+    },
+    Port {
+        side: RelaySide::Egress,
+        component: Component::Rtp,
+    },
+    Port {
+        side: RelaySide::Egress,
+        component: Component::Rtcp,
+    },
 ];

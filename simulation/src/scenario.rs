@@ -89,10 +89,19 @@ impl Run {
             .build()
             .expect("a runtime without input and output needs nothing of the system");
         let mut run = runtime.block_on(play(plan, lines));
-        let first = panics.lock().unwrap_or_else(PoisonError::into_inner).first().cloned();
+        let first = panics
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .first()
+            .cloned();
         if let Some(found) = first {
             let at = Instant::ZERO + Duration::from_millis(run.figures.lasted_ms);
-            run.violations.push(Violation { at, step: run.figures.steps, clause: "nothing panics", found });
+            run.violations.push(Violation {
+                at,
+                step: run.figures.steps,
+                clause: "nothing panics",
+                found,
+            });
         }
         for violation in std::mem::take(&mut run.violations) {
             match known_failures::find(&violation, &run.figures.effects) {
@@ -117,7 +126,9 @@ fn collect_panics() -> Arc<Mutex<Vec<String>>> {
         let said = panic.to_string();
         // openraft's own, where a task of a process that was killed asks for one that is gone.
         if !said.contains("RaftCore should have already quit") {
-            kept.lock().unwrap_or_else(PoisonError::into_inner).push(said);
+            kept.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(said);
             before(panic);
         }
     }));
@@ -127,13 +138,25 @@ fn collect_panics() -> Arc<Mutex<Vec<String>>> {
 /// The configuration of a node of the plan that serves SIP at this address.
 pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
     let links = |id: u64| std::net::SocketAddr::new(plan::node(id), 7000);
-    let peers = (1..=plan.nodes).map(|node| env::Peer { node, at: links(node) }).collect();
-    let listen = plan.transports().into_iter().map(|(over, port)| (over, (at, port).into())).collect();
+    let peers = (1..=plan.nodes)
+        .map(|node| env::Peer {
+            node,
+            at: links(node),
+        })
+        .collect();
+    let listen = plan
+        .transports()
+        .into_iter()
+        .map(|(over, port)| (over, (at, port).into()))
+        .collect();
     let home = |place: u8| FloatingHome {
         name: Name::new(&format!("h{place}")).expect("a letter and a digit"),
         address: plan::home(place),
         sip: plan.transports(),
-        media_ports: PortRange { first: 20_000, last: 20_999 },
+        media_ports: PortRange {
+            first: 20_000,
+            last: 20_999,
+        },
         nodes: Vec::new(),
         region: None,
     };
@@ -153,10 +176,18 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
             password_key: Secret::new(plan::SECRET),
             secondary_password_key: None,
         }),
-        supports: if plan.old { plan.old_version } else { APPLY_VERSION },
+        supports: if plan.old {
+            plan.old_version
+        } else {
+            APPLY_VERSION
+        },
         // Making and reading files of the usual length would be a quarter of a world's work.
         segment_len: Some(4 << 20),
-        trace_bytes: if plan.neighbours.is_some() { 1 << 20 } else { 0 },
+        trace_bytes: if plan.neighbours.is_some() {
+            1 << 20
+        } else {
+            0
+        },
         ..NodeConfig::new(NodeId(id), &format!("n{id}"), listen)
     };
     plan.deployment.configure(&mut config);
@@ -165,29 +196,40 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
 
 fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> {
     let mut invariants = all(plan, DETECT, world);
-    invariants.extend(settled.into_iter().flat_map(|settled| of_accounts(plan, settled, world)));
+    invariants.extend(
+        settled
+            .into_iter()
+            .flat_map(|settled| of_accounts(plan, settled, world)),
+    );
     let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
-    let (watch, ways) = (oracle.clone(), Mutex::new(PeerBehaviour::new(world.effects.clone())));
-    let eavesdropper = plan.account().map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
+    let (watch, ways) = (
+        oracle.clone(),
+        Mutex::new(PeerBehaviour::new(world.effects.clone())),
+    );
+    let eavesdropper = plan
+        .account()
+        .map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
     world.wire.watch(Arc::new(move |at, life, way, bytes| {
         // Invariants know each node and home by one address.
         let way = way.with_primary_addresses();
         let message = SipText::read(bytes);
         if let Some((eavesdropper, message)) = eavesdropper.as_ref().zip(message.as_ref()) {
-            let found = eavesdropper.lock().unwrap_or_else(PoisonError::into_inner).sees(
-                at,
-                life.node(),
-                way,
-                (message, bytes),
-            );
-            found.into_iter().for_each(|found| watch.found(at, eavesdropper::CLAUSE, found));
+            let found = eavesdropper
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .sees(at, life.node(), way, (message, bytes));
+            found
+                .into_iter()
+                .for_each(|found| watch.found(at, eavesdropper::CLAUSE, found));
         }
         if Eavesdropper::is_party(way) {
             return;
         }
         watch.sent(at, life, way, bytes);
         if let Some(message) = message.filter(|_| !crate::conversations::is_party(way)) {
-            ways.lock().unwrap_or_else(PoisonError::into_inner).sees(&message, life.node() == 0);
+            ways.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .sees(&message, life.node() == 0);
         }
     }));
     oracle
@@ -196,8 +238,19 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
 fn peer_state(plan: &Plan, world: &mut World) -> Vec<Peer> {
     let mut rng = || world.rng();
     let callers = plan.callers.iter().enumerate().map(|(place, mix)| {
-        let calls = plan.calls.iter().filter(|call| call.caller == place).copied().collect();
-        (plan::caller(place), plan.variety.is_caller_over_tcp(place), mix, calls, None)
+        let calls = plan
+            .calls
+            .iter()
+            .filter(|call| call.caller == place)
+            .copied()
+            .collect();
+        (
+            plan::caller(place),
+            plan.variety.is_caller_over_tcp(place),
+            mix,
+            calls,
+            None,
+        )
     });
     let callees = plan.callees.iter().enumerate().map(|(place, mix)| {
         let tcp = plan.variety.is_callee_over_tcp(place) && plan.desk() != Some(place);
@@ -207,10 +260,23 @@ fn peer_state(plan: &Plan, world: &mut World) -> Vec<Peer> {
         (plan::callee(place), tcp, mix, Vec::new(), guard)
     });
     let peers = callers.chain(callees).map(|(at, tcp, mix, calls, guard)| {
-        let transport = if tcp { peer::Transport::Tcp } else { peer::Transport::Udp };
+        let transport = if tcp {
+            peer::Transport::Tcp
+        } else {
+            peer::Transport::Udp
+        };
         let shows_inside = plan.variety.insides;
         let account = plan.account().filter(|_| plan::is_caller(at.ip()));
-        Peer { at, transport, mix: mix.clone(), rng: rng(), calls, shows_inside, guard, account }
+        Peer {
+            at,
+            transport,
+            mix: mix.clone(),
+            rng: rng(),
+            calls,
+            shows_inside,
+            guard,
+            account,
+        }
     });
     peers.collect()
 }
@@ -231,21 +297,50 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let mut world = world(plan, lines);
     let settled = accounts::settle(plan, &world);
     let oracle = oracle(plan, &world, settled.as_ref());
-    let drift = |id: u64| plan.faults.iter().filter(move |it| it.who == crate::fault::Who::Node(id));
-    let ppm = |id: u64| drift(id).find(|it| it.kind == Kind::ClockDrift).map_or(0, |it| it.amount);
+    let drift = |id: u64| {
+        plan.faults
+            .iter()
+            .filter(move |it| it.who == crate::fault::Who::Node(id))
+    };
+    let ppm = |id: u64| {
+        drift(id)
+            .find(|it| it.kind == Kind::ClockDrift)
+            .map_or(0, |it| it.amount)
+    };
     let links = |id: u64| std::net::SocketAddr::new(plan::node(id), 7000);
-    let configs = (1..=plan.nodes).map(|id| (links(id), ppm(id), config(plan, id, plan::node(id)))).collect();
-    let mut members = Members::found(&mut world, configs).await.expect("nodes start on empty disks");
+    let configs = (1..=plan.nodes)
+        .map(|id| (links(id), ppm(id), config(plan, id, plan::node(id))))
+        .collect();
+    let mut members = Members::found(&mut world, configs)
+        .await
+        .expect("nodes start on empty disks");
     let first = members.alive().into_iter().next().expect("all are up");
-    while plan.prepaid().is_some() && !first.cluster().read(|state| state.version().bills_forwards()) {
+    while plan.prepaid().is_some()
+        && !first
+            .cluster()
+            .read(|state| state.version().bills_forwards())
+    {
         tokio::time::sleep(STEP).await;
     }
-    first.cluster().put(plan.resources(None)).await.expect("it was not fenced off").expect("good resources");
+    first
+        .cluster()
+        .put(plan.resources(None))
+        .await
+        .expect("it was not fenced off")
+        .expect("good resources");
     let peer_state = PeerState::new(plan.variety.media.then(|| world.air()));
     let peers = self::peer_state(plan, &mut world);
     let seams = world.peers();
-    let lives = futures::future::join_all(peers.into_iter().map(|peer| live(&seams, peer, &peer_state)));
-    let (clock, trace, effects) = (world.clock.clone(), world.trace.clone(), world.effects.clone());
+    let lives = futures::future::join_all(
+        peers
+            .into_iter()
+            .map(|peer| live(&seams, peer, &peer_state)),
+    );
+    let (clock, trace, effects) = (
+        world.clock.clone(),
+        world.trace.clone(),
+        world.effects.clone(),
+    );
     let mut figures = Figures::default();
     let mut site = Site::new(&mut world, &mut members, &oracle, plan);
     let story = tell(&mut site, &peer_state, &mut figures);
@@ -260,41 +355,70 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     judge(&oracle, clock.now(), &stories, &effects, plan);
     left::judge(&oracle, clock.now(), &stories, &effects, plan);
     let (at, up, waiting, links) = (clock.now(), members.up(), members.waiting(), &*world.links);
-    let violations =
-        oracle.end(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });
+    let violations = oracle.end(&View {
+        at,
+        nodes: &nodes,
+        moved: &nodes,
+        up: &up,
+        waiting: &waiting,
+        links,
+    });
     figures.placed = stories.calls.len() + figures.conversations.len();
     let conversations = figures.conversations.iter().map(|played| played.number);
     figures.judged_conversations = JudgedCalls::count(&effects, conversations.clone());
-    figures.judged = JudgedCalls::count(&effects, stories.calls.keys().copied().chain(conversations));
-    let answered = |story: &&crate::peers::Story| story.callees.iter().any(|end| end.answered.is_some());
+    figures.judged =
+        JudgedCalls::count(&effects, stories.calls.keys().copied().chain(conversations));
+    let answered =
+        |story: &&crate::peers::Story| story.callees.iter().any(|end| end.answered.is_some());
     figures.answered = stories.calls.values().filter(answered).count();
-    let made = nodes.iter().map(|node| node.cluster().read(cluster::State::cdrs_made));
+    let made = nodes
+        .iter()
+        .map(|node| node.cluster().read(cluster::State::cdrs_made));
     figures.cdrs = made.max().unwrap_or_default();
     figures.effects = effects.counts().into_iter().collect();
     figures.steps = trace.steps();
     figures.lasted_ms = clock.now().as_nanos() / 1_000_000;
-    Run { hash: trace.hash(), trace: trace.text(), violations, known: Vec::new(), figures }
+    Run {
+        hash: trace.hash(),
+        trace: trace.text(),
+        violations,
+        known: Vec::new(),
+        figures,
+    }
 }
 
 /// Applies the longest log once more: the log alone must make the state. Gives the branches that were taken.
 fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u64)> {
     let alive = members.alive();
     // A node without a vote applies entries before it writes them.
-    let written = alive.iter().filter(|node| node.cluster().durable() > node.cluster().applied());
+    let written = alive
+        .iter()
+        .filter(|node| node.cluster().durable() > node.cluster().applied());
     let Some(node) = written.max_by_key(|node| node.cluster().applied()) else {
         return Vec::new();
     };
     let (id, applied) = (node.cluster().node(), node.cluster().applied());
-    let Some(branches) = members.disk(id.0).and_then(|disk| Branches::of(disk, applied)) else {
+    let Some(branches) = members
+        .disk(id.0)
+        .and_then(|disk| Branches::of(disk, applied))
+    else {
         return Vec::new();
     };
-    let (made, held) = (branches.state.digest(), node.cluster().read(cluster::State::digest));
+    let (made, held) = (
+        branches.state.digest(),
+        node.cluster().read(cluster::State::digest),
+    );
     if made != held {
-        let found = format!("node {id} holds {held:016x} at {applied}, and its log makes {made:016x}");
+        let found =
+            format!("node {id} holds {held:016x} at {applied}, and its log makes {made:016x}");
         oracle.found(at, "I-31 the log alone makes the state", found);
     }
     if let Some(early) = branches.refused_early {
-        oracle.found(at, "I-2 lent room is recalled before a call is refused", early);
+        oracle.found(
+            at,
+            "I-2 lent room is recalled before a call is refused",
+            early,
+        );
     }
     if let Some(twice) = branches.twice {
         oracle.found(at, "I-31 a batch is applied once", twice);
@@ -314,7 +438,9 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
     let healed = heal(site, HEAL_MAX, true).await;
     figures.healed_ms = clock.now().since(calm).as_millis() as u64;
     let alive = site.members.alive();
-    let live = alive.iter().map(|node| node.cluster().read(|state| state.call_counts().all()));
+    let live = alive
+        .iter()
+        .map(|node| node.cluster().read(|state| state.call_counts().all()));
     figures.survived = live.max().unwrap_or_default();
     if let Err(ails) = healed {
         site.oracle.found(clock.now(), HEALS, ails);
@@ -323,15 +449,25 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         site.pass(site.plan.calm + SETTLE).await;
     }
     if let Some(accounts) = &site.plan.variety.accounts {
-        site.pass(accounts::settled(site.plan, accounts) + REGISTERED).await;
+        site.pass(accounts::settled(site.plan, accounts) + REGISTERED)
+            .await;
     }
     if let Some(air) = &peer_state.air {
         site.pass(clock.now() + TALK).await;
-        talk::all_hear(site.oracle, clock.now(), air, peer_state, &site.world.effects, site.plan);
+        talk::all_hear(
+            site.oracle,
+            clock.now(),
+            air,
+            peer_state,
+            &site.world.effects,
+            site.plan,
+        );
     }
-    for (wish, wait) in
-        [(Wish::CallersProbe, PROBE), (Wish::CalleesProbe, PROBE), (Wish::CallersHangUp, PROBE)]
-    {
+    for (wish, wait) in [
+        (Wish::CallersProbe, PROBE),
+        (Wish::CalleesProbe, PROBE),
+        (Wish::CallersHangUp, PROBE),
+    ] {
         if figures.survived > 0 || wish == Wish::CallersHangUp {
             peer_state.wish.set(wish);
             site.pass(clock.now() + wait).await;
@@ -344,21 +480,41 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         site.pass(clock.now() + STEP).await;
     }
     if let Err(ails) = heal(site, LINGER_MAX, false).await {
-        site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {ails}"));
+        site.oracle.found(
+            clock.now(),
+            HEALS,
+            format!("when all calls had ended: {ails}"),
+        );
     }
     if !is_empty(site) {
-        let left = left(site).map_or_else(|| "a call".to_owned(), |number| format!("call #{number}"));
-        site.oracle.found(clock.now(), HEALS, format!("{left} lives on, and no end of it does"));
+        let left =
+            left(site).map_or_else(|| "a call".to_owned(), |number| format!("call #{number}"));
+        site.oracle.found(
+            clock.now(),
+            HEALS,
+            format!("{left} lives on, and no end of it does"),
+        );
     }
     if let Some(lent) = loans_left(site).await {
         site.oracle.found(clock.now(), HEALS, lent);
     }
     if let Some(left) = leftovers(site, &before).await {
-        site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {left}"));
+        site.oracle.found(
+            clock.now(),
+            HEALS,
+            format!("when all calls had ended: {left}"),
+        );
     }
     finish_uploads(site).await;
-    figures.conversations = site.conversations.judge(site.world, site.members, site.oracle);
-    let planned: usize = site.plan.tenants.iter().map(|tenant| tenant.conversations.len()).sum();
+    figures.conversations = site
+        .conversations
+        .judge(site.world, site.members, site.oracle);
+    let planned: usize = site
+        .plan
+        .tenants
+        .iter()
+        .map(|tenant| tenant.conversations.len())
+        .sum();
     figures.not_played = planned - figures.conversations.len();
     crate::export::judge(site).await;
     backup::judge(site).await;
@@ -376,12 +532,24 @@ async fn finish_conversations(site: &mut Site<'_>) {
 
 /// Reports a shard that keeps quota although no call has needed it for longer than its lease.
 async fn loans_left(site: &mut Site<'_>) -> Option<String> {
-    let borrower = |state: &State| state.shards().iter().find(|(_, it)| !it.is_empty()).map(|(id, _)| id);
+    let borrower = |state: &State| {
+        state
+            .shards()
+            .iter()
+            .find(|(_, it)| !it.is_empty())
+            .map(|(id, _)| id)
+    };
     let deadline = site.world.clock.now() + HEAL_MAX;
     loop {
-        let shard = site.members.alive().iter().find_map(|node| node.cluster().read(borrower))?;
+        let shard = site
+            .members
+            .alive()
+            .iter()
+            .find_map(|node| node.cluster().read(borrower))?;
         if site.world.clock.now() >= deadline {
-            return Some(format!("shard {shard} does not give back what it has borrowed"));
+            return Some(format!(
+                "shard {shard} does not give back what it has borrowed"
+            ));
         }
         site.pass(site.world.clock.now() + STEP).await;
     }
@@ -390,14 +558,21 @@ async fn loans_left(site: &mut Site<'_>) -> Option<String> {
 /// The number of tasks of each node.
 fn tasks(site: &Site<'_>) -> Vec<usize> {
     let ids = site.members.ids().into_iter();
-    ids.filter_map(|id| site.members.life(id)).map(|life| life.tasks()).collect()
+    ids.filter_map(|id| site.members.life(id))
+        .map(|life| life.tasks())
+        .collect()
 }
 
 /// Reports call state that nodes keep after the last call, once ports have rested and old deadlines have passed. Tasks
 /// of homes, links and connections vary with those, and are unchanged only in a run without faults.
 async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
     let deadline = site.world.clock.now() + LINGER_MAX;
-    let rests = |site: &Site<'_>| site.members.alive().iter().all(|node| node.leftovers() == [0; 3]);
+    let rests = |site: &Site<'_>| {
+        site.members
+            .alive()
+            .iter()
+            .all(|node| node.leftovers() == [0; 3])
+    };
     while !rests(site) && site.world.clock.now() < deadline {
         site.pass(site.world.clock.now() + STEP * 10).await;
     }
@@ -423,10 +598,14 @@ async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
 /// Waits until the audio in the spools is in its files. What is missing then is judged as lost.
 async fn finish_uploads(site: &mut Site<'_>) {
     let is_uploading = |site: &Site<'_>| {
-        site.members.alive().iter().filter_map(|node| node.config().recordings.as_ref()).any(|recordings| {
-            let status = recordings.status();
-            status.spool_bytes > 0 || status.copy_bytes > 0 || status.backlog > 0
-        })
+        site.members
+            .alive()
+            .iter()
+            .filter_map(|node| node.config().recordings.as_ref())
+            .any(|recordings| {
+                let status = recordings.status();
+                status.spool_bytes > 0 || status.copy_bytes > 0 || status.backlog > 0
+            })
     };
     let deadline = site.world.clock.now() + LINGER_MAX;
     while is_uploading(site) && site.world.clock.now() < deadline {
@@ -442,7 +621,12 @@ async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result
         if lingering && before.is_none() && clock.now() + CATCH_UP >= deadline {
             before = Progress::of(&site.members.alive());
         }
-        let Some(ails) = ails(&site.members.alive(), &site.members.ids(), lingering, before) else {
+        let Some(ails) = ails(
+            &site.members.alive(),
+            &site.members.ids(),
+            lingering,
+            before,
+        ) else {
             return Ok(());
         };
         if clock.now() >= deadline {
@@ -450,18 +634,31 @@ async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result
         }
         site.resume_drained();
         // Beside shards the main group is seldom without an entry that some copy lacks.
-        site.pass(clock.now() + if site.plan.shard_size > 0 { STEP } else { STEP * 10 }).await;
+        site.pass(
+            clock.now()
+                + if site.plan.shard_size > 0 {
+                    STEP
+                } else {
+                    STEP * 10
+                },
+        )
+        .await;
     }
 }
 
 fn is_empty(site: &Site<'_>) -> bool {
-    site.members.alive().iter().all(|node| node.cluster().read(|state| state.call_counts().all()) == 0)
+    site.members
+        .alive()
+        .iter()
+        .all(|node| node.cluster().read(|state| state.call_counts().all()) == 0)
 }
 
 /// A call that some node still has.
 fn left(site: &Site<'_>) -> Option<u32> {
-    let first =
-        |node: &node::NodeHandle| node.cluster().read(|state| state.live().iter().find_map(live_number));
+    let first = |node: &node::NodeHandle| {
+        node.cluster()
+            .read(|state| state.live().iter().find_map(live_number))
+    };
     site.members.alive().iter().find_map(first)
 }
 

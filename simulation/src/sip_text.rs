@@ -36,7 +36,9 @@ const DIGITS: usize = 7;
 /// Which call a message belongs to: its callee's number is in each of them.
 pub fn number_in(bytes: &[u8]) -> Option<u32> {
     let prefix = PREFIX.as_bytes();
-    let at = bytes.windows(prefix.len()).position(|window| window == prefix)?;
+    let at = bytes
+        .windows(prefix.len())
+        .position(|window| window == prefix)?;
     let digits = bytes.get(at + prefix.len()..at + prefix.len() + DIGITS)?;
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
@@ -44,8 +46,10 @@ pub fn number_in(bytes: &[u8]) -> Option<u32> {
 impl SipText<'_> {
     /// Reads a message; `None` if it is none.
     pub fn read(bytes: &[u8]) -> Option<SipText<'_>> {
-        let head =
-            bytes.windows(4).position(|window| window == b"\r\n\r\n").map_or(bytes, |end| &bytes[..end]);
+        let head = bytes
+            .windows(4)
+            .position(|window| window == b"\r\n\r\n")
+            .map_or(bytes, |end| &bytes[..end]);
         let text = std::str::from_utf8(head).ok()?;
         let mut lines = text.split("\r\n");
         let first = lines.next()?;
@@ -53,9 +57,12 @@ impl SipText<'_> {
             Some(rest) => Start::Response(rest.get(..3)?.parse().ok()?),
             None => Start::Request(first.strip_suffix(" SIP/2.0")?.split(' ').next()?),
         };
-        let (mut call_id, mut cseq, mut from_tag, mut to_tag, mut branch) = (None, None, "", "", "");
+        let (mut call_id, mut cseq, mut from_tag, mut to_tag, mut branch) =
+            (None, None, "", "", "");
         for line in lines {
-            let Some((name, value)) = line.split_once(':') else { continue };
+            let Some((name, value)) = line.split_once(':') else {
+                continue;
+            };
             let value = value.trim();
             match name {
                 "Call-ID" => call_id = Some(value),
@@ -68,7 +75,15 @@ impl SipText<'_> {
         }
         let (number, method) = cseq?;
         let cseq = (number.parse().ok()?, method);
-        Some(SipText { start, call_id: call_id?, cseq, from_tag, to_tag, branch, number: number_in(bytes) })
+        Some(SipText {
+            start,
+            call_id: call_id?,
+            cseq,
+            from_tag,
+            to_tag,
+            branch,
+            number: number_in(bytes),
+        })
     }
 
     /// Whether it is a final answer to an INVITE.
@@ -82,14 +97,22 @@ impl SipText<'_> {
 
 /// A message's lines up to its body.
 pub fn head(bytes: &[u8]) -> &str {
-    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n").unwrap_or(bytes.len());
+    let end = bytes
+        .windows(4)
+        .position(|window| window == b"\r\n\r\n")
+        .unwrap_or(bytes.len());
     std::str::from_utf8(bytes.get(..end).unwrap_or_default()).unwrap_or_default()
 }
 
 /// The values of all lines of a name, in order.
 pub fn headers<'a>(bytes: &'a [u8], name: &'a str) -> impl Iterator<Item = &'a str> {
-    let lines = head(bytes).split("\r\n").skip(1).filter_map(|line| line.split_once(':'));
-    lines.filter(move |(it, _)| it.trim_end().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+    let lines = head(bytes)
+        .split("\r\n")
+        .skip(1)
+        .filter_map(|line| line.split_once(':'));
+    lines
+        .filter(move |(it, _)| it.trim_end().eq_ignore_ascii_case(name))
+        .map(|(_, value)| value.trim())
 }
 
 /// The value of the first line of a name.
@@ -100,19 +123,28 @@ pub fn header<'a>(bytes: &'a [u8], name: &'a str) -> Option<&'a str> {
 /// The length of the first message in a stream's bytes, by its Content-Length, if it is complete (RFC 3261 §18.3).
 /// Bytes that precede a message, or are not one, form a separate piece.
 pub fn message_start(bytes: &[u8]) -> Option<usize> {
-    let blank = bytes.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count();
+    let blank = bytes
+        .iter()
+        .take_while(|byte| matches!(byte, b'\r' | b'\n'))
+        .count();
     if blank > 0 {
         return Some(blank);
     }
     let head = bytes.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
     let text = std::str::from_utf8(bytes.get(..head)?).ok()?;
-    let length = text.split("\r\n").find_map(|line| line.strip_prefix("Content-Length:"));
-    let body: usize = length.and_then(|length| length.trim().parse().ok()).unwrap_or(0);
+    let length = text
+        .split("\r\n")
+        .find_map(|line| line.strip_prefix("Content-Length:"));
+    let body: usize = length
+        .and_then(|length| length.trim().parse().ok())
+        .unwrap_or(0);
     (bytes.len() >= head + body).then_some(head + body)
 }
 
 fn parameter<'a>(value: &'a str, name: &str) -> &'a str {
-    let Some((_, rest)) = value.split_once(name) else { return "" };
+    let Some((_, rest)) = value.split_once(name) else {
+        return "";
+    };
     rest.split([';', ',', '>', ' ']).next().unwrap_or_default()
 }
 
@@ -128,7 +160,10 @@ mod tests {
         let message = SipText::read(bytes).expect("it is one");
         assert_eq!(message.start, Start::Request("INVITE"));
         assert_eq!((message.call_id, message.cseq), ("c@x", (7, "INVITE")));
-        assert_eq!((message.from_tag, message.to_tag, message.branch), ("1", "", "z9hG4bKa"));
+        assert_eq!(
+            (message.from_tag, message.to_tag, message.branch),
+            ("1", "", "z9hG4bKa")
+        );
         assert_eq!(message.number, Some(42));
         assert_eq!(SipText::read(b"\x80\0\x12\x34"), None);
         assert_eq!(number_in(b"nothing +3130 here"), None);
@@ -138,8 +173,16 @@ mod tests {
     fn a_stream_is_cut_into_messages() {
         let bytes = b"BYE sip:a SIP/2.0\r\nContent-Length: 3\r\n\r\nabcACK";
         assert_eq!(message_start(bytes), Some(bytes.len() - 3));
-        assert_eq!(message_start(&bytes[..bytes.len() - 4]), None, "a byte of the body is missing");
-        assert_eq!(message_start(b"\r\n\r\nBYE"), Some(4), "a keep-alive (RFC 5626 section 4.4.1)");
+        assert_eq!(
+            message_start(&bytes[..bytes.len() - 4]),
+            None,
+            "a byte of the body is missing"
+        );
+        assert_eq!(
+            message_start(b"\r\n\r\nBYE"),
+            Some(4),
+            "a keep-alive (RFC 5626 section 4.4.1)"
+        );
         assert_eq!(message_start(b"BYE sip:a"), None);
     }
 }

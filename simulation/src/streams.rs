@@ -88,7 +88,11 @@ impl Segment {
     pub(crate) fn note_delay(&self, wire: &Wire) {
         wire.effects.count(Kind::DeadLink);
         lock(&self.line).harm(wire);
-        if let Some(number) = self.bytes.as_ref().and_then(|bytes| SipText::read(bytes)?.number) {
+        if let Some(number) = self
+            .bytes
+            .as_ref()
+            .and_then(|bytes| SipText::read(bytes)?.number)
+        {
             wire.effects.lose(number);
         }
     }
@@ -131,7 +135,8 @@ impl Line {
     /// Marks the calls with requests pending on it as interrupted.
     fn harm(&self, wire: &Wire) {
         let lost = lock(&wire.lines).lost(self.serial);
-        lost.into_iter().for_each(|number| wire.effects.interrupt(number));
+        lost.into_iter()
+            .for_each(|number| wire.effects.interrupt(number));
     }
 
     fn touches(&self, peer: Option<IpAddr>) -> bool {
@@ -154,7 +159,9 @@ impl Wire {
                 return Err(io::ErrorKind::AddrNotAvailable.into());
             }
             let Some((source, destination)) = self.route(from, to) else {
-                self.clock.sleep_until(self.clock.now() + SYN_AGAIN * 31).await;
+                self.clock
+                    .sleep_until(self.clock.now() + SYN_AGAIN * 31)
+                    .await;
                 return Err(io::ErrorKind::TimedOut.into());
             };
             let mut again = SYN_AGAIN;
@@ -223,8 +230,12 @@ impl Wire {
     pub(crate) fn reset_streams(self: &Arc<Wire>, life: &Life, connections: &[LostConnection]) {
         let lines = lock(&self.lines).living();
         for line in lines {
-            let State::Orphaned(lost) = lock(&line).state else { continue };
-            if connections.contains(&lost) && !life.is_over() && self.guards.has(life.node(), lost.local.ip())
+            let State::Orphaned(lost) = lock(&line).state else {
+                continue;
+            };
+            if connections.contains(&lost)
+                && !life.is_over()
+                && self.guards.has(life.node(), lost.local.ip())
             {
                 self.reset_when_held(self.arrival(), Arc::downgrade(&line));
             }
@@ -235,9 +246,13 @@ impl Wire {
     fn reset_when_held(self: &Arc<Wire>, at: Instant, line: Weak<Mutex<Line>>) {
         let wire = Arc::downgrade(self);
         let retransmit = move || {
-            let (Some(wire), Some(shared)) = (wire.upgrade(), line.upgrade()) else { return };
+            let (Some(wire), Some(shared)) = (wire.upgrade(), line.upgrade()) else {
+                return;
+            };
             let mut orphan = lock(&shared);
-            let State::Orphaned(lost) = orphan.state else { return };
+            let State::Orphaned(lost) = orphan.state else {
+                return;
+            };
             if wire.guards.receiver_of(lost.local.ip()) == Some(None) {
                 wire.reset_when_held(at + RETRANSMISSION, line);
             } else {
@@ -251,7 +266,8 @@ impl Wire {
     fn piece(&self, line: &Mutex<Line>, side: usize, bytes: &[u8]) {
         let mut line = lock(line);
         // What a node had sent before it lost its address still arrives.
-        let is_for_peer = matches!(line.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
+        let is_for_peer =
+            matches!(line.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
         if line.state != State::Intact && !is_for_peer {
             if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
                 self.effects.lose(number);
@@ -283,7 +299,14 @@ impl Lines {
         self.made += 1;
         let pipes = <[Pipe; 2]>::default();
         let (state, broken) = (State::Intact, [false; 2]);
-        let line = Line { serial: self.made, node, ends: [from, to], pipes, state, broken };
+        let line = Line {
+            serial: self.made,
+            node,
+            ends: [from, to],
+            pipes,
+            state,
+            broken,
+        };
         let line = Arc::new(Mutex::new(line));
         self.all.push(Arc::downgrade(&line));
         line
@@ -309,7 +332,12 @@ impl Lines {
 
     /// The calls with requests pending on a lost connection.
     fn lost(&mut self, serial: u64) -> Vec<u32> {
-        let lost = self.asked.values().filter(|(_, on)| *on == serial).map(|(number, _)| *number).collect();
+        let lost = self
+            .asked
+            .values()
+            .filter(|(_, on)| *on == serial)
+            .map(|(number, _)| *number)
+            .collect();
         self.asked.retain(|_, (_, on)| *on != serial);
         lost
     }
@@ -330,7 +358,11 @@ struct MemoryStream {
 
 impl MemoryStream {
     fn launch(&self, line: &mut Line, bytes: Option<Bytes>) {
-        let cargo = InTransit::Segment(Segment { line: self.line.clone(), side: 1 - self.side, bytes });
+        let cargo = InTransit::Segment(Segment {
+            line: self.line.clone(),
+            side: 1 - self.side,
+            bytes,
+        });
         let pipe = &mut line.pipes[1 - self.side];
         pipe.last = self.wire.launch(pipe.last + Duration::from_nanos(1), cargo);
     }
@@ -352,7 +384,8 @@ impl MemoryStream {
                 wire.effects.shut(remote);
             }
         };
-        self.wire.schedule(self.wire.clock.now() + GIVES_UP, Box::new(judge));
+        self.wire
+            .schedule(self.wire.clock.now() + GIVES_UP, Box::new(judge));
     }
 
     /// Whether this end knows that it is over.
@@ -366,18 +399,24 @@ impl MemoryStream {
         let number = message.as_ref().and_then(|message| message.number);
         if let Some(number) = number {
             self.wire.effects.lose(number);
-            if self.life.node() == 0 && message.is_some_and(|message| message.start == Start::Request("BYE"))
+            if self.life.node() == 0
+                && message.is_some_and(|message| message.start == Start::Request("BYE"))
             {
                 self.wire.effects.lose_bye(number);
             }
         }
         if matches!(line.state, State::Orphaned(_)) {
-            self.wire.reset_when_held(self.wire.arrival(), Arc::downgrade(&self.line));
+            self.wire
+                .reset_when_held(self.wire.arrival(), Arc::downgrade(&self.line));
             return;
         }
         self.wire.effects.count(Kind::TcpHalfOpen);
         let now = self.wire.clock.now();
-        let silent_since = if let State::Silent(Some(since)) = line.state { since } else { now };
+        let silent_since = if let State::Silent(Some(since)) = line.state {
+            since
+        } else {
+            now
+        };
         if let Some(number) = number
             && self.life.node() != 0
         {
@@ -435,7 +474,12 @@ impl Stream for MemoryStream {
         self.remote
     }
 
-    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut Vec<u8>, max: usize) -> Poll<io::Result<usize>> {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        max: usize,
+    ) -> Poll<io::Result<usize>> {
         let line = self.line.clone();
         let mut line = lock(&line);
         if self.is_over(&line) {
@@ -467,7 +511,11 @@ impl Stream for MemoryStream {
         while let Some(length) = tls_record(&written).or_else(|| message_start(&written)) {
             let piece = written.split_to(length);
             let serial = line.serial;
-            let way = Hop { from: self.local, to: self.remote, line: Some(serial) };
+            let way = Hop {
+                from: self.local,
+                to: self.remote,
+                line: Some(serial),
+            };
             self.wire.says(&self.life, way, &piece);
             if line.state == State::Intact {
                 self.launch(&mut line, Some(piece));
@@ -482,8 +530,14 @@ impl Stream for MemoryStream {
 
 /// The length of the TLS record at the start of these bytes (RFC 8446 §5.1). TLS writes whole records.
 fn tls_record(bytes: &[u8]) -> Option<usize> {
-    let [20..=23, 3, _, high, low, ..] = *bytes else { return None };
-    Some(bytes.len().min(5 + usize::from(u16::from_be_bytes([high, low]))))
+    let [20..=23, 3, _, high, low, ..] = *bytes else {
+        return None;
+    };
+    Some(
+        bytes
+            .len()
+            .min(5 + usize::from(u16::from_be_bytes([high, low]))),
+    )
 }
 
 /// A listening socket in memory.
@@ -551,7 +605,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_syn_to_a_floating_address_is_repeated_until_somebody_listens() {
         let (world, to) = (World::new(1), plan::sip_of(plan::home(0)));
-        let dialled = tokio::spawn(world.wire.clone().dial_stream(Life::of_peers(), plan::caller(0), to));
+        let dialled = tokio::spawn(world.wire.clone().dial_stream(
+            Life::of_peers(),
+            plan::caller(0),
+            to,
+        ));
         tokio::time::sleep(Duration::from_secs(2)).await;
         let _listener = world.peers().network.listen(to).expect("a free address");
         assert!(dialled.await.expect("no panic").is_ok());

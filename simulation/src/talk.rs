@@ -55,7 +55,14 @@ impl RtpReception {
     /// An empty record for a sender with this packet interval.
     pub(crate) fn every(every: Duration) -> RtpReception {
         let (gaps, spans, times) = (Vec::new(), Vec::new(), Vec::new());
-        RtpReception { every, since: None, last: None, gaps, spans, times }
+        RtpReception {
+            every,
+            since: None,
+            last: None,
+            gaps,
+            spans,
+            times,
+        }
     }
 
     fn expects(&mut self, now: Instant, does: bool) {
@@ -70,8 +77,10 @@ impl RtpReception {
     }
 
     fn receive(&mut self, now: Instant) {
-        if let Some(since) =
-            self.last.max(self.since).filter(|since| now.since(*since) > self.every * GAP_PACKETS)
+        if let Some(since) = self
+            .last
+            .max(self.since)
+            .filter(|since| now.since(*since) > self.every * GAP_PACKETS)
         {
             self.gaps.push((since, now));
         }
@@ -91,7 +100,12 @@ impl RtpReception {
 impl Air {
     /// Creates the RTP transport over a wire, owned by the peers' life.
     pub(crate) fn new(wire: Arc<Wire>, clock: Arc<VirtualClock>, life: Arc<Life>) -> Air {
-        Air { wire, clock, life, heard: Arc::default() }
+        Air {
+            wire,
+            clock,
+            life,
+            heard: Arc::default(),
+        }
     }
 
     /// The RTP received by all ends so far.
@@ -104,13 +118,22 @@ impl Air {
         let (air, now) = (self.clone(), self.clock.now());
         let hearing = RtpReception::every(every(number));
         self.heard().ends.insert((number, local), hearing);
-        let handler = move |from: SocketAddr, bytes: &[u8]| air.receive((number, side), local, from, bytes);
+        let handler =
+            move |from: SocketAddr, bytes: &[u8]| air.receive((number, side), local, from, bytes);
         if let Err(error) = self.wire.attach(&self.life, local, Arc::new(handler)) {
-            self.heard().strange.push((now, number, format!("{local} is taken: {error}")));
+            self.heard()
+                .strange
+                .push((now, number, format!("{local} is taken: {error}")));
         }
     }
 
-    fn receive(&self, (number, side): (u32, Side), local: SocketAddr, from: SocketAddr, bytes: &[u8]) {
+    fn receive(
+        &self,
+        (number, side): (u32, Side),
+        local: SocketAddr,
+        from: SocketAddr,
+        bytes: &[u8],
+    ) {
         let (now, label) = (self.clock.now(), Label::read(bytes));
         let mut heard = self.heard();
         match label {
@@ -123,7 +146,10 @@ impl Air {
             None => {}
             Some(label) => {
                 let ms = now.as_nanos() / 1_000_000;
-                let said = format!("at {ms} ms call #{number} hears {:?} at {local} from {from}", label.call);
+                let said = format!(
+                    "at {ms} ms call #{number} hears {:?} at {local} from {from}",
+                    label.call
+                );
                 heard.strange.push((now, label.call.number, said));
             }
         }
@@ -170,17 +196,35 @@ impl RtpSenders {
     /// The media of a peer at this address, and its ports.
     pub fn new(air: Air, at: IpAddr) -> (RtpSenders, Ports) {
         let given = Arc::new(Mutex::new(BTreeMap::new()));
-        (RtpSenders { air, ports: given.clone(), rtp_senders: BTreeMap::new() }, Ports { at, given })
+        (
+            RtpSenders {
+                air,
+                ports: given.clone(),
+                rtp_senders: BTreeMap::new(),
+            },
+            Ports { at, given },
+        )
     }
 
     /// Starts sending RTP of the call with this number to `remote`. With `both_ways` the end also expects RTP.
     pub fn start(&mut self, call: CallRef, number: u32, remote: (SocketAddr, u8), both_ways: bool) {
-        let local = self.ports.lock().unwrap_or_else(PoisonError::into_inner).get(&call).copied();
+        let local = self
+            .ports
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&call)
+            .copied();
         let Some(local) = local else { return };
         let (air, now) = (&self.air, self.air.clock.now());
         let rtp_sender = self.rtp_senders.entry(call).or_insert_with(|| {
             air.listen(number, call.side, local);
-            RtpSender { number, local, remote: None, next: now, sequence: 0 }
+            RtpSender {
+                number,
+                local,
+                remote: None,
+                next: now,
+                sequence: 0,
+            }
         });
         rtp_sender.remote = Some(remote);
         air.expects(number, local, both_ways);
@@ -188,7 +232,9 @@ impl RtpSenders {
 
     /// Stops an end's RTP, for good or temporarily.
     pub fn stop(&mut self, call: CallRef, ended: bool) {
-        let Some(rtp_sender) = self.rtp_senders.get_mut(&call) else { return };
+        let Some(rtp_sender) = self.rtp_senders.get_mut(&call) else {
+            return;
+        };
         rtp_sender.remote = None;
         self.air.expects(rtp_sender.number, rtp_sender.local, false);
         if ended {
@@ -209,22 +255,37 @@ impl RtpSenders {
     /// Sends the packets that are due.
     pub fn speak(&mut self, now: Instant) {
         for (call, rtp_sender) in &mut self.rtp_senders {
-            let Some((remote, payload)) = rtp_sender.remote.filter(|_| rtp_sender.next <= now) else {
+            let Some((remote, payload)) = rtp_sender.remote.filter(|_| rtp_sender.next <= now)
+            else {
                 continue;
             };
-            let call = CallRef { number: rtp_sender.number, ..*call };
-            let label = Label { run: RUN, call, heard: None, sequence: rtp_sender.sequence };
+            let call = CallRef {
+                number: rtp_sender.number,
+                ..*call
+            };
+            let label = Label {
+                run: RUN,
+                call,
+                heard: None,
+                sequence: rtp_sender.sequence,
+            };
             rtp_sender.sequence += 1;
             rtp_sender.next = now + every(rtp_sender.number);
             let bytes = Bytes::copy_from_slice(&label.write(payload));
-            self.air.wire.send(&self.air.life, rtp_sender.local, remote, bytes);
+            self.air
+                .wire
+                .send(&self.air.life, rtp_sender.local, remote, bytes);
         }
     }
 }
 
 /// The packet interval of a call.
 const fn every(number: u32) -> Duration {
-    if number % 100 == FULL_RATE { Duration::from_millis(20) } else { Duration::from_secs(1) }
+    if number % 100 == FULL_RATE {
+        Duration::from_millis(20)
+    } else {
+        Duration::from_secs(1)
+    }
 }
 
 const RUN: u32 = 1;
@@ -255,12 +316,19 @@ mod tests {
         assert_eq!(hearing.silent(at(1_200)), Duration::from_millis(30));
         hearing.expects(at(1_200), false);
         assert_eq!(hearing.spans, [(at(100), at(1_200))]);
-        assert_eq!(hearing.silent(at(9_000)), Duration::ZERO, "nothing is expected");
+        assert_eq!(
+            hearing.silent(at(9_000)),
+            Duration::ZERO,
+            "nothing is expected"
+        );
     }
 
     #[test]
     fn no_two_calls_of_a_peer_hear_at_one_port() {
-        let mut ports = Ports { at: [10, 0, 1, 1].into(), given: Arc::default() };
+        let mut ports = Ports {
+            at: [10, 0, 1, 1].into(),
+            given: Arc::default(),
+        };
         let first = ports.open(CallRef::caller(0));
         assert_eq!(ports.open(CallRef::caller(0)), first);
         assert_ne!(ports.open(CallRef::caller(1)), first);

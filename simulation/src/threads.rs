@@ -23,17 +23,26 @@ const LATE_MS_MAX: u64 = 12;
 impl LateThread {
     /// A thread of the same life as `spawn`.
     pub(crate) fn new(spawn: VirtualSpawn, rng: Rng) -> LateThread {
-        LateThread { spawn, rng: Mutex::new(rng) }
+        LateThread {
+            spawn,
+            rng: Mutex::new(rng),
+        }
     }
 }
 
 impl Spawn for LateThread {
     fn spawn(&self, name: &'static str, mut task: BoxFuture<'static, ()>) -> Box<dyn Task> {
-        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner).fork();
+        let mut rng = self
+            .rng
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .fork();
         let mut waits = None;
         let late = poll_fn(move |cx| {
             if waits.is_none() && rng.below(4) == 0 {
-                waits = Some(Box::pin(tokio::time::sleep(Duration::from_millis(rng.below(LATE_MS_MAX)))));
+                waits = Some(Box::pin(tokio::time::sleep(Duration::from_millis(
+                    rng.below(LATE_MS_MAX),
+                ))));
             }
             if let Some(sleep) = &mut waits {
                 ready!(sleep.as_mut().poll(cx));

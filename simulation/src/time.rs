@@ -25,7 +25,9 @@ const EPOCH: WallTime = WallTime(1_767_225_600_000);
 impl VirtualClock {
     /// A clock that reads zero now. Only inside a runtime that started paused.
     pub fn start() -> VirtualClock {
-        let clock = VirtualClock { start: tokio::time::Instant::now() };
+        let clock = VirtualClock {
+            start: tokio::time::Instant::now(),
+        };
         RUNS.set(Some((clock, 0)));
         clock
     }
@@ -68,7 +70,11 @@ pub struct NodeClock {
 impl NodeClock {
     /// A clock that runs as the world's does.
     pub fn right(world: Arc<VirtualClock>) -> NodeClock {
-        NodeClock { world, drift_ppm: 0, wall_ms: Arc::default() }
+        NodeClock {
+            world,
+            drift_ppm: 0,
+            wall_ms: Arc::default(),
+        }
     }
 
     /// A clock that runs so many parts in a million too fast.
@@ -92,7 +98,10 @@ impl NodeClock {
 
     /// The first moment of the world's clock at which this one shows `at` or more.
     pub(crate) fn true_time(&self, at: Instant) -> Instant {
-        let (nanos, rate) = (i128::from(at.as_nanos()), MILLION + i128::from(self.drift_ppm));
+        let (nanos, rate) = (
+            i128::from(at.as_nanos()),
+            MILLION + i128::from(self.drift_ppm),
+        );
         let exact = (nanos * MILLION + rate - 1) / rate;
         // Division rounds twice; a nanosecond more is never too early.
         Instant::from_nanos(u64::try_from(exact + 1).unwrap_or(u64::MAX))
@@ -150,7 +159,11 @@ impl Future for Halting {
 
 impl Spawn for VirtualSpawn {
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task> {
-        let handle = tokio::spawn(Halting { life: self.life.clone(), task }).abort_handle();
+        let handle = tokio::spawn(Halting {
+            life: self.life.clone(),
+            task,
+        })
+        .abort_handle();
         self.life.keep(handle.clone());
         Box::new(VirtualTask(handle))
     }
@@ -174,7 +187,10 @@ mod tests {
             for at in [1, 999, 1_000_000, 60_000_000_001].map(Instant::from_nanos) {
                 let truly = clock.true_time(at);
                 assert!(clock.shown(truly) >= at, "{ppm} ppm, {at:?}");
-                assert!(clock.shown(truly) <= at + Duration::from_nanos(3), "{ppm} ppm, {at:?}");
+                assert!(
+                    clock.shown(truly) <= at + Duration::from_nanos(3),
+                    "{ppm} ppm, {at:?}"
+                );
             }
         }
     }
@@ -183,25 +199,37 @@ mod tests {
     async fn civil_time_jumps_and_the_monotonic_clock_does_not() {
         let clock = NodeClock::right(Arc::new(VirtualClock::start()));
         clock.jump(3_600_000);
-        assert_eq!((clock.now(), clock.wall()), (Instant::ZERO, WallTime(EPOCH.0 + 3_600_000)));
+        assert_eq!(
+            (clock.now(), clock.wall()),
+            (Instant::ZERO, WallTime(EPOCH.0 + 3_600_000))
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_halted_life_does_nothing_and_goes_on_where_it_stood() {
         let life = Life::new(1, 1);
         let clock = Arc::new(NodeClock::right(Arc::new(VirtualClock::start())));
-        let spawn = VirtualSpawn { clock: clock.clone(), life: life.clone() };
+        let spawn = VirtualSpawn {
+            clock: clock.clone(),
+            life: life.clone(),
+        };
         let done = Arc::new(AtomicI64::new(0));
         let (noted, sleeper) = (done.clone(), spawn.clone());
         let task = async move {
-            sleeper.sleep_until(Instant::from_nanos(1_000_000_000)).await;
+            sleeper
+                .sleep_until(Instant::from_nanos(1_000_000_000))
+                .await;
             noted.store(1, Ordering::Relaxed);
         };
         spawn.spawn("sleeper", Box::pin(task));
         tokio::time::sleep(Duration::from_millis(500)).await;
         life.halt();
         tokio::time::sleep(Duration::from_secs(5)).await;
-        assert_eq!(done.load(Ordering::Relaxed), 0, "its time came while it stood still");
+        assert_eq!(
+            done.load(Ordering::Relaxed),
+            0,
+            "its time came while it stood still"
+        );
         life.go_on();
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert_eq!(done.load(Ordering::Relaxed), 1);

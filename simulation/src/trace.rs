@@ -32,11 +32,25 @@ impl Default for Trace {
 impl Trace {
     /// An empty record that keeps its lines, or their digest only.
     pub fn new(keeps: bool) -> Trace {
-        Trace { keeps, book: Mutex::new(Book { lines: String::new(), hash: BASIS, steps: 0 }) }
+        Trace {
+            keeps,
+            book: Mutex::new(Book {
+                lines: String::new(),
+                hash: BASIS,
+                steps: 0,
+            }),
+        }
     }
 
     /// Notes a message on the wire: when, from where to where, how long, its digest, its call, its first words.
-    pub fn message(&self, now: Instant, what: &str, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
+    pub fn message(
+        &self,
+        now: Instant,
+        what: &str,
+        from: SocketAddr,
+        to: SocketAddr,
+        bytes: &[u8],
+    ) {
         self.datagram(now, (what, 0), from, to, bytes);
     }
 
@@ -63,7 +77,13 @@ impl Trace {
             .iter()
             .take_while(|byte| !matches!(byte, b'\r' | b'\n'))
             .take(60)
-            .map(|byte| if byte.is_ascii_graphic() || *byte == b' ' { char::from(*byte) } else { '.' })
+            .map(|byte| {
+                if byte.is_ascii_graphic() || *byte == b' ' {
+                    char::from(*byte)
+                } else {
+                    '.'
+                }
+            })
             .collect();
         let call = match number_in(bytes) {
             Some(number) => format!("#{number}"),
@@ -81,7 +101,10 @@ impl Trace {
     pub fn note(&self, now: Instant, what: &str) {
         let mut book = self.book();
         book.steps += 1;
-        book.hash = fold(fold(book.hash, &now.as_nanos().to_le_bytes()), what.as_bytes());
+        book.hash = fold(
+            fold(book.hash, &now.as_nanos().to_le_bytes()),
+            what.as_bytes(),
+        );
         if self.keeps {
             // Writing into a String can't fail.
             let _ = writeln!(book.lines, "{:>14} {what}", now.as_nanos());
@@ -119,11 +142,19 @@ fn end(at: SocketAddr) -> u64 {
 
 /// A cheap digest, eight bytes at a time: for telling runs apart, not for safety.
 fn fold(hash: u64, bytes: &[u8]) -> u64 {
-    let step = |hash: u64, word: u64| (hash ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29);
+    let step = |hash: u64, word: u64| {
+        (hash ^ word)
+            .wrapping_mul(0x9E37_79B9_7F4A_7C15)
+            .rotate_left(29)
+    };
     let mut chunks = bytes.chunks_exact(8);
-    let whole =
-        chunks.by_ref().fold(hash, |hash, chunk| step(hash, chunk.try_into().map_or(0, u64::from_le_bytes)));
-    let rest = chunks.remainder().iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+    let whole = chunks.by_ref().fold(hash, |hash, chunk| {
+        step(hash, chunk.try_into().map_or(0, u64::from_le_bytes))
+    });
+    let rest = chunks
+        .remainder()
+        .iter()
+        .fold(0, |word, byte| word << 8 | u64::from(*byte));
     step(whole, rest ^ (bytes.len() as u64) << 56)
 }
 

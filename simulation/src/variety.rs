@@ -77,7 +77,11 @@ impl Variety {
         let media = rng.below(2) == 0;
         let callees_end = rng.below(3) == 0;
         let holds = rng.below(2) == 0;
-        let tcp = if rng.below(4) == 0 { rng.below(256) as u8 } else { 0 };
+        let tcp = if rng.below(4) == 0 {
+            rng.below(256) as u8
+        } else {
+            0
+        };
         let redirects = Redirects::of(seed);
         let accounts = Accounts::of(seed);
         let insides = Rng::from_u64(seed ^ INSIDES).below(5) == 0;
@@ -146,12 +150,18 @@ impl Variety {
             Homes::Both => rng.below(3) == 0,
             Homes::Fixed => true,
         };
-        if own { plan::node(1 + rng.below(nodes)) } else { plan::home(home) }
+        if own {
+            plan::node(1 + rng.below(nodes))
+        } else {
+            plan::home(home)
+        }
     }
 
     /// Whether a call is for an emergency number.
     pub fn is_emergency(&self, number: u32) -> bool {
-        self.emergencies && number % 4 == 3 && crate::conversations::conversation_of(number).is_none()
+        self.emergencies
+            && number % 4 == 3
+            && crate::conversations::conversation_of(number).is_none()
     }
 
     /// Whether a caller uses TCP.
@@ -183,7 +193,10 @@ impl fmt::Display for Variety {
             Homes::Fixed => "nodes are called",
         };
         f.write_str(homes)?;
-        for (forbids, who) in [(self.trunk_forbids, "callers"), (self.gateways_forbid, "callees")] {
+        for (forbids, who) in [
+            (self.trunk_forbids, "callers"),
+            (self.gateways_forbid, "callees"),
+        ] {
             if forbids {
                 write!(f, ", {who} forbid re-INVITEs")?;
             }
@@ -192,29 +205,58 @@ impl fmt::Display for Variety {
             write!(f, ", TCP {:08b}", self.tcp)?;
         }
         f.write_str(if self.media { ", who talks speaks" } else { "" })?;
-        f.write_str(if self.callees_end { ", callees hang up" } else { "" })?;
+        f.write_str(if self.callees_end {
+            ", callees hang up"
+        } else {
+            ""
+        })?;
         f.write_str(if self.holds { ", callers hold" } else { "" })?;
-        f.write_str(if self.emergencies { ", some call for help" } else { "" })?;
-        f.write_str(if self.decks { ", rate decks are loaded" } else { "" })?;
+        f.write_str(if self.emergencies {
+            ", some call for help"
+        } else {
+            ""
+        })?;
+        f.write_str(if self.decks {
+            ", rate decks are loaded"
+        } else {
+            ""
+        })?;
         match self.prepaid {
             Some(Prepaid::Calls(calls)) => write!(f, ", {calls} calls are paid")?,
             Some(Prepaid::Time) => f.write_str(", calls are paid by the second")?,
             None => {}
         }
-        if let Some(Redirects { beyond, max_hops, share, forwards }) = self.redirects {
-            write!(f, ", {share} % of calls are redirected, {beyond} callees beyond, {max_hops} hops")?;
+        if let Some(Redirects {
+            beyond,
+            max_hops,
+            share,
+            forwards,
+        }) = self.redirects
+        {
+            write!(
+                f,
+                ", {share} % of calls are redirected, {beyond} callees beyond, {max_hops} hops"
+            )?;
             f.write_str(if forwards { ", or forwarded" } else { "" })?;
         }
         for manner in self.manners.iter() {
             write!(f, ", {}", manner.name())?;
         }
-        self.accounts.map_or(Ok(()), |accounts| write!(f, ", {accounts}"))
+        self.accounts
+            .map_or(Ok(()), |accounts| write!(f, ", {accounts}"))
     }
 }
 
 fn media(forbids: bool) -> Media {
-    let reinvite = if forbids { Reinvite::Never } else { Reinvite::Yes };
-    Media { reinvite, ..Media::default() }
+    let reinvite = if forbids {
+        Reinvite::Never
+    } else {
+        Reinvite::Yes
+    };
+    Media {
+        reinvite,
+        ..Media::default()
+    }
 }
 
 /// Separates the variety's random stream from the plan's.

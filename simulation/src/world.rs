@@ -63,12 +63,19 @@ impl Chance {
     /// A generator for a part whose numbers differ with the timing.
     fn fork(&mut self) -> Rng {
         let mut fork = self.rng.fork();
-        if self.timing == 0 { fork } else { Rng::from_u64(fork.next_u64() ^ self.timing) }
+        if self.timing == 0 {
+            fork
+        } else {
+            Rng::from_u64(fork.next_u64() ^ self.timing)
+        }
     }
 }
 
 /// The transit time of a message: a local network with some queueing.
-const LATENCY: Latency = Latency { min: Duration::from_micros(200), max: Duration::from_millis(3) };
+const LATENCY: Latency = Latency {
+    min: Duration::from_micros(200),
+    max: Duration::from_millis(3),
+};
 
 /// The transit time of a guard's notification, its retry interval, and the maximum number of tries.
 const WORD_TAKES: Duration = Duration::from_millis(6);
@@ -86,8 +93,15 @@ impl World {
 
     /// The world of a seed and a timing (see [`crate::Plan::timing`]), in which these addresses float between the
     /// interfaces of machines. Its trace keeps its lines, or only their digest.
-    pub fn with((seed, timing): (u64, u64), lines: bool, floats: impl IntoIterator<Item = IpAddr>) -> World {
-        let mut chance = Chance { rng: Rng::from_u64(seed), timing };
+    pub fn with(
+        (seed, timing): (u64, u64),
+        lines: bool,
+        floats: impl IntoIterator<Item = IpAddr>,
+    ) -> World {
+        let mut chance = Chance {
+            rng: Rng::from_u64(seed),
+            timing,
+        };
         let clock = Arc::new(VirtualClock::start());
         let trace = Arc::new(Trace::new(lines));
         let effects = Arc::new(Effects::default());
@@ -95,7 +109,13 @@ impl World {
         let parts = (LATENCY, effects.clone(), guards.clone());
         let wire = Wire::new(clock.clone(), trace.clone(), parts, chance.fork());
         tokio::spawn(wire.clone().run());
-        let links = Links::new(wire.clone(), clock.clone(), trace.clone(), DETECT, chance.fork());
+        let links = Links::new(
+            wire.clone(),
+            clock.clone(),
+            trace.clone(),
+            DETECT,
+            chance.fork(),
+        );
         guards.follow(&links);
         let names = Arc::new(Names::new(effects.clone(), chance.fork()));
         let resolve = Arc::new(Asking(names.clone()));
@@ -137,7 +157,10 @@ impl World {
         at: Option<SocketAddr>,
         config: &NodeConfig,
     ) -> node::World {
-        let spawn = VirtualSpawn { clock: clock.clone(), life: life.clone() };
+        let spawn = VirtualSpawn {
+            clock: clock.clone(),
+            life: life.clone(),
+        };
         let bells = [Arc::new(Notify::new()), Arc::new(Notify::new())];
         for (lane, bell) in [Lane::Log, Lane::Bulk].into_iter().zip(&bells) {
             self.turn(&spawn, disk, lane, bell.clone());
@@ -146,19 +169,32 @@ impl World {
             Lane::Log => bells[0].notify_one(),
             Lane::Bulk => bells[1].notify_one(),
         }));
-        let frames = at.map(|at| self.links.open(Peer { node: life.node(), at }) as Arc<dyn Frames>);
+        let frames = at.map(|at| {
+            self.links.open(Peer {
+                node: life.node(),
+                at,
+            }) as Arc<dyn Frames>
+        });
         let services = NodeServices::new(self.services.clone(), spawn.clone(), config);
         let relay = Arc::new(MemoryRelay::start(self, services.clone(), &spawn, config));
-        let thread = |_| Arc::new(LateThread::new(spawn.clone(), self.chance.fork())) as Arc<dyn Spawn>;
+        let thread =
+            |_| Arc::new(LateThread::new(spawn.clone(), self.chance.fork())) as Arc<dyn Spawn>;
         let threads = (1..self.threads).map(thread).collect();
         let spawn = Arc::new(spawn);
         node::World {
             threads,
-            resolver: node::world::Resolver::new(self.resolve.clone(), clock.clone(), spawn.clone()),
+            resolver: node::world::Resolver::new(
+                self.resolve.clone(),
+                clock.clone(),
+                spawn.clone(),
+            ),
             clock: clock.clone(),
             entropy: Arc::new(SeededEntropy::new(self.chance.fork())),
             spawn,
-            network: Arc::new(MemoryNetwork { wire: self.wire.clone(), life: life.clone() }),
+            network: Arc::new(MemoryNetwork {
+                wire: self.wire.clone(),
+                life: life.clone(),
+            }),
             disk: Arc::new(disk.clone()),
             relay,
             documents: Some(Arc::new(services)),
@@ -170,15 +206,24 @@ impl World {
     /// The handle that puts a node's floating addresses on its machine, if the world has guards.
     fn addresses(&self, clock: Arc<NodeClock>, life: &Arc<Life>) -> Option<Arc<dyn Addresses>> {
         let guards = self.guards.clone();
-        let keeper = MemoryAddresses { guards, clock, life: life.clone(), wanted: Arc::default() };
-        self.guards.are_there().then(|| Arc::new(keeper) as Arc<dyn Addresses>)
+        let keeper = MemoryAddresses {
+            guards,
+            clock,
+            life: life.clone(),
+            wanted: Arc::default(),
+        };
+        self.guards
+            .are_there()
+            .then(|| Arc::new(keeper) as Arc<dyn Addresses>)
     }
 
     /// Kills a node abruptly: its tasks and handles go dead, and writes that are not yet durable are lost or torn.
     /// Returns the disk as its next life finds it.
     pub fn kill(&mut self, life: &Life, disk: &MemDisk) -> MemDisk {
-        self.trace
-            .note(self.clock.now(), &format!("node {} dies in its life {}", life.node(), life.number()));
+        self.trace.note(
+            self.clock.now(),
+            &format!("node {} dies in its life {}", life.node(), life.number()),
+        );
         life.end();
         self.links.kill(life.node());
         disk.crash(&mut self.chance.rng)
@@ -208,7 +253,10 @@ impl World {
                 clock: Arc::new(NodeClock::right(self.clock.clone())),
                 life: self.peers.clone(),
             }),
-            network: Arc::new(MemoryNetwork { wire: self.wire.clone(), life: self.peers.clone() }),
+            network: Arc::new(MemoryNetwork {
+                wire: self.wire.clone(),
+                life: self.peers.clone(),
+            }),
         }
     }
 

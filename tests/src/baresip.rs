@@ -27,7 +27,14 @@ impl Telephone {
     ///
     /// # Panics
     /// When the directory can't be written.
-    pub fn new(dir: &Path, user: &str, port: u16, rtp: u16, transport: Transport, hertz: f64) -> Self {
+    pub fn new(
+        dir: &Path,
+        user: &str,
+        port: u16,
+        rtp: u16,
+        transport: Transport,
+        hertz: f64,
+    ) -> Self {
         let dir = dir.join(user);
         let heard = dir.join("heard");
         fs::create_dir_all(&heard).expect("the telephone's directory");
@@ -49,10 +56,21 @@ impl Telephone {
             played.display(),
             heard.display()
         );
-        for (name, text) in [("config", config), ("accounts", account), ("contacts", String::new())] {
+        for (name, text) in [
+            ("config", config),
+            ("accounts", account),
+            ("contacts", String::new()),
+        ] {
             fs::write(dir.join(name), text).expect("the telephone's configuration");
         }
-        Self { user: user.to_owned(), port, transport, dir, hertz, process: None }
+        Self {
+            user: user.to_owned(),
+            port,
+            transport,
+            dir,
+            hertz,
+            process: None,
+        }
     }
 
     /// Replaces G.711 with the one codec of a baresip module: `opus` or `g722`.
@@ -61,8 +79,10 @@ impl Telephone {
     /// When its configuration can't be written.
     pub fn has_only(&self, module: &str) {
         let change = |name: &str, old: &str, new: &str| {
-            let text = fs::read_to_string(self.dir.join(name)).expect("the telephone's configuration");
-            fs::write(self.dir.join(name), text.replace(old, new)).expect("the telephone's configuration");
+            let text =
+                fs::read_to_string(self.dir.join(name)).expect("the telephone's configuration");
+            fs::write(self.dir.join(name), text.replace(old, new))
+                .expect("the telephone's configuration");
         };
         change("accounts", ";audio_codecs=PCMA,PCMU", "");
         change(
@@ -98,7 +118,8 @@ impl Telephone {
         self.configure("module srtp.so");
         let path = self.dir.join("accounts");
         let known = fs::read_to_string(&path).expect("the telephone's account");
-        fs::write(path, format!("{};mediaenc={how}\n", known.trim_end())).expect("the telephone's account");
+        fs::write(path, format!("{};mediaenc={how}\n", known.trim_end()))
+            .expect("the telephone's account");
     }
 
     /// Trusts the CA in this file.
@@ -126,7 +147,11 @@ impl Telephone {
     /// Its own address, as a delivery target. It listens for TLS at the next port.
     pub fn uri(&self) -> String {
         let port = self.port + u16::from(self.transport == Transport::Tls);
-        format!("sip:{}@127.0.0.1:{port}{}", self.user, transport_parameter(self.transport))
+        format!(
+            "sip:{}@127.0.0.1:{port}{}",
+            self.user,
+            transport_parameter(self.transport)
+        )
     }
 
     /// Waits for calls.
@@ -136,7 +161,9 @@ impl Telephone {
     pub fn start(&mut self) {
         self.run(&[]);
         let user = self.user.clone();
-        wait::until(&format!("telephone {user} is ready"), || self.output().contains("baresip is ready"));
+        wait::until(&format!("telephone {user} is ready"), || {
+            self.output().contains("baresip is ready")
+        });
     }
 
     /// Calls `number` at the node that listens at `target`, and stays in the call until [`Telephone::stop`].
@@ -144,7 +171,10 @@ impl Telephone {
     /// # Panics
     /// When baresip is not installed.
     pub fn call(&mut self, number: &str, target: &str) {
-        let uri = format!("/dial sip:{number}@{target}{}", transport_parameter(self.transport));
+        let uri = format!(
+            "/dial sip:{number}@{target}{}",
+            transport_parameter(self.transport)
+        );
         self.run(&["-e", &uri]);
     }
 
@@ -176,7 +206,9 @@ impl Telephone {
     /// Waits until the other side has ended or refused its call.
     #[track_caller]
     pub fn await_hangup(&self) {
-        wait::until("the call has ended", || self.output().contains("session closed"));
+        wait::until("the call has ended", || {
+            self.output().contains("session closed")
+        });
     }
 
     /// Hangs up, and ends the program.
@@ -195,35 +227,56 @@ impl Telephone {
     }
 
     fn recordings(&self) -> impl Iterator<Item = Vec<i16>> {
-        let entries = fs::read_dir(self.dir.join("heard")).into_iter().flatten().flatten();
-        let recordings =
-            entries.map(|entry| entry.path()).filter(|path| path.to_string_lossy().ends_with("-dec.wav"));
+        let entries = fs::read_dir(self.dir.join("heard"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let recordings = entries
+            .map(|entry| entry.path())
+            .filter(|path| path.to_string_lossy().ends_with("-dec.wav"));
         recordings.filter_map(|path| tone::read(&path).ok())
     }
 
     /// Duration of a received tone in tenths of a second, summed over all recordings: a session change may start a new
     /// recording.
     pub fn tenths_heard(&self, hertz: f64) -> usize {
-        self.recordings().map(|samples| tone::tenths_heard(&samples, hertz)).sum()
+        self.recordings()
+            .map(|samples| tone::tenths_heard(&samples, hertz))
+            .sum()
     }
 
     /// The end of its output, without the bit rate updates.
     pub fn words(&self) -> String {
         let output = self.output();
-        let lines: Vec<_> = output.lines().filter(|line| !line.contains("(bit/s)")).collect();
-        lines.get(lines.len().saturating_sub(40)..).unwrap_or_default().join("\n")
+        let lines: Vec<_> = output
+            .lines()
+            .filter(|line| !line.contains("(bit/s)"))
+            .collect();
+        lines
+            .get(lines.len().saturating_sub(40)..)
+            .unwrap_or_default()
+            .join("\n")
     }
 
     fn run(&mut self, arguments: &[&str]) {
         let log = self.dir.join("output");
         let mut command = Command::new("baresip");
-        command.arg("-v").arg("-f").arg(&self.dir).args(arguments).current_dir(&self.dir);
+        command
+            .arg("-v")
+            .arg("-f")
+            .arg(&self.dir)
+            .args(arguments)
+            .current_dir(&self.dir);
         let process = Process::start(&mut command, &log);
-        self.process = Some(process.expect("baresip starts; install it with `apt-get install baresip-core`"));
+        self.process =
+            Some(process.expect("baresip starts; install it with `apt-get install baresip-core`"));
     }
 
     fn output(&self) -> String {
-        self.process.as_ref().map(Process::output).unwrap_or_default()
+        self.process
+            .as_ref()
+            .map(Process::output)
+            .unwrap_or_default()
     }
 }
 

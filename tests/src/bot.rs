@@ -23,7 +23,10 @@ impl EchoBot {
     /// # Panics
     /// When the address is in use.
     pub fn start(at: SocketAddr) -> EchoBot {
-        let (listener, bot) = (TcpListener::bind(at).expect("the bot's address"), EchoBot::default());
+        let (listener, bot) = (
+            TcpListener::bind(at).expect("the bot's address"),
+            EchoBot::default(),
+        );
         let accepting = bot.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -47,7 +50,9 @@ impl EchoBot {
     fn serve(&self, stream: TcpStream) -> Option<()> {
         let mut socket = tungstenite::accept(stream).ok()?;
         while !self.is_done.load(Ordering::Relaxed) {
-            let Message::Text(text) = socket.read().ok()? else { continue };
+            let Message::Text(text) = socket.read().ok()? else {
+                continue;
+            };
             let message: Value = serde_json::from_str(&text).ok()?;
             if let Some(start) = message.get("start") {
                 self.starts.lock().ok()?.push(start.clone());
@@ -86,7 +91,9 @@ impl StreamServer {
     /// When none comes.
     pub fn connection(&self) -> TcpStream {
         let (stream, _) = wait::for_some(|| self.0.accept().ok()).expect("a node connects");
-        stream.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
+        stream
+            .set_read_timeout(Some(wait::DEADLINE))
+            .expect("it is open");
         stream
     }
 
@@ -110,7 +117,10 @@ impl StreamServer {
             let head = String::from_utf8_lossy(buffer.get(..length)?).into_owned();
             head.ends_with("\r\n\r\n").then_some(head)
         });
-        (Stream::accept(connection), head.expect("an upgrade request"))
+        (
+            Stream::accept(connection),
+            head.expect("an upgrade request"),
+        )
     }
 }
 
@@ -145,7 +155,9 @@ impl Stream {
     /// # Panics
     /// When it is not among the next 20 s of audio.
     pub fn receive_event(&mut self, event: &str) -> (Value, usize) {
-        let found = (0..1_000).map(|before| (self.receive(), before)).find(|(it, _)| it["event"] == event);
+        let found = (0..1_000)
+            .map(|before| (self.receive(), before))
+            .find(|(it, _)| it["event"] == event);
         assert!(found.is_some(), "no {event}");
         found.unwrap_or_default()
     }

@@ -43,7 +43,11 @@ impl Carrier {
             .replace("@PSTN@", &pstn.ip().to_string())
             .replace("@FAR@", &far.to_string());
         fs::write(dir.path().join("carrier.cfg"), config).expect("the configuration is written");
-        let mut carrier = Self { at, dir, process: None };
+        let mut carrier = Self {
+            at,
+            dir,
+            process: None,
+        };
         carrier.up();
         carrier
     }
@@ -54,10 +58,13 @@ impl Carrier {
     /// When it does not answer.
     pub fn up(&mut self) {
         let mut command = Command::new("kamailio");
-        command.args(["-DD", "-m", "64", "-M", "8", "-f", "carrier.cfg", "-Y"]).arg(self.dir.path());
+        command
+            .args(["-DD", "-m", "64", "-M", "8", "-f", "carrier.cfg", "-Y"])
+            .arg(self.dir.path());
         command.current_dir(self.dir.path());
         let process = Process::start(&mut command, &self.dir.path().join("log"));
-        self.process = Some(process.expect("kamailio starts; install it with `apt-get install kamailio`"));
+        self.process =
+            Some(process.expect("kamailio starts; install it with `apt-get install kamailio`"));
         wait::until("the carrier has its port", || wait::is_bound(self.at));
     }
 
@@ -82,7 +89,11 @@ impl Carrier {
         let read = |line: String| {
             let mut words = line.split_whitespace().map(str::to_owned);
             let (account, from) = (words.next()?, words.next()?);
-            Some(Bound { account, from, count: words.next()?.parse().ok()? })
+            Some(Bound {
+                account,
+                from,
+                count: words.next()?.parse().ok()?,
+            })
         };
         self.lines("BOUND ").into_iter().filter_map(read).collect()
     }
@@ -94,7 +105,9 @@ impl Carrier {
 
     fn lines(&self, word: &str) -> Vec<String> {
         let log = self.log();
-        log.lines().filter_map(|line| Some(line.split_once(word)?.1.to_owned())).collect()
+        log.lines()
+            .filter_map(|line| Some(line.split_once(word)?.1.to_owned()))
+            .collect()
     }
 
     fn log(&self) -> String {

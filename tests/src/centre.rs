@@ -41,7 +41,12 @@ pub struct Layout {
 impl Layout {
     /// The resources of the centre.
     pub fn resources(&self) -> String {
-        let Layout { carrier, pbx, agents, .. } = self;
+        let Layout {
+            carrier,
+            pbx,
+            agents,
+            ..
+        } = self;
         let recording = if self.is_recorded { "wav" } else { "off" };
         format!(
             "[[tenant]]\nname = 'centre'\n\
@@ -111,7 +116,10 @@ impl Centre {
         let mut parties = lock(&self.0);
         for call in 0..calls {
             parties.planned += 1;
-            let timer = Timer::Place { number: parties.planned, patience };
+            let timer = Timer::Place {
+                number: parties.planned,
+                patience,
+            };
             parties.set_timer(now + Duration::from_secs_f64(f64::from(call) / rate), timer);
         }
     }
@@ -171,8 +179,14 @@ struct Dialog {
 }
 
 enum Timer {
-    Place { number: u64, patience: Option<Duration> },
-    Repeat { call_id: String, cseq: u32 },
+    Place {
+        number: u64,
+        patience: Option<Duration>,
+    },
+    Repeat {
+        call_id: String,
+        cseq: u32,
+    },
     HangUp(String),
     Transfer(String),
 }
@@ -190,7 +204,11 @@ impl Parties {
                 }
             }
         }
-        while let Some(due) = self.timers.first_entry().filter(|entry| entry.key().0 <= now) {
+        while let Some(due) = self
+            .timers
+            .first_entry()
+            .filter(|entry| entry.key().0 <= now)
+        {
             let timer = due.remove();
             self.expire(now, timer);
         }
@@ -205,7 +223,10 @@ impl Parties {
         match timer {
             Timer::Place { number, patience } => self.place(now, number, patience),
             Timer::Repeat { call_id, cseq } => {
-                if let Some(dialog) = self.dialogs.get(&call_id).filter(|dialog| dialog.cseq == cseq)
+                if let Some(dialog) = self
+                    .dialogs
+                    .get(&call_id)
+                    .filter(|dialog| dialog.cseq == cseq)
                     && let Some(request) = &dialog.pending
                 {
                     self.send(dialog.side, request, dialog.home);
@@ -215,16 +236,23 @@ impl Parties {
             Timer::HangUp(ref call_id) | Timer::Transfer(ref call_id) if self.is_held(call_id) => {
                 self.set_timer(now + self.layout.talk, timer);
             }
-            Timer::HangUp(call_id) => self.request(now, &call_id, "BYE", "Content-Length: 0\r\n\r\n"),
+            Timer::HangUp(call_id) => {
+                self.request(now, &call_id, "BYE", "Content-Length: 0\r\n\r\n")
+            }
             Timer::Transfer(call_id) => {
-                let rest = format!("Refer-To: <sip:{COLLEAGUE}@banyan.test>\r\nContent-Length: 0\r\n\r\n");
+                let rest =
+                    format!("Refer-To: <sip:{COLLEAGUE}@banyan.test>\r\nContent-Length: 0\r\n\r\n");
                 self.request(now, &call_id, "REFER", &rest);
             }
         }
     }
 
     fn is_held(&self, call_id: &str) -> bool {
-        self.are_agents_held && self.dialogs.get(call_id).is_some_and(|dialog| dialog.side == Side::Pbx)
+        self.are_agents_held
+            && self
+                .dialogs
+                .get(call_id)
+                .is_some_and(|dialog| dialog.side == Side::Pbx)
     }
 
     fn place(&mut self, now: Instant, number: u64, patience: Option<Duration>) {
@@ -248,9 +276,16 @@ impl Parties {
 
     fn receive_response(&mut self, now: Instant, response: &str) {
         let call_id = after(response, "\nCall-ID: ");
-        let status: u16 = response.get(8..11).and_then(|status| status.parse().ok()).unwrap_or_default();
-        let (cseq, method) = after(response, "\nCSeq: ").split_once(' ').unwrap_or_default();
-        let Some(dialog) = self.dialogs.get_mut(call_id).filter(|_| status >= 200) else { return };
+        let status: u16 = response
+            .get(8..11)
+            .and_then(|status| status.parse().ok())
+            .unwrap_or_default();
+        let (cseq, method) = after(response, "\nCSeq: ")
+            .split_once(' ')
+            .unwrap_or_default();
+        let Some(dialog) = self.dialogs.get_mut(call_id).filter(|_| status >= 200) else {
+            return;
+        };
         if cseq.parse() == Ok(dialog.cseq) {
             dialog.pending = None;
         }
@@ -290,13 +325,22 @@ impl Parties {
         let call_id = after(request, "\nCall-ID: ");
         let to = after(request, "\nTo: ");
         let is_new = !to.contains(";tag=");
-        let to = if is_new { format!("{to};tag=agent") } else { to.to_owned() };
+        let to = if is_new {
+            format!("{to};tag=agent")
+        } else {
+            to.to_owned()
+        };
         let copy = |name: &str| format!("{name}: {}\r\n", after(request, &format!("\n{name}: ")));
         let copied = ["Via", "From", "Call-ID", "CSeq"].map(copy).concat();
-        let rest = if method == "INVITE" { self.sdp(side) } else { "Content-Length: 0\r\n\r\n".to_owned() };
+        let rest = if method == "INVITE" {
+            self.sdp(side)
+        } else {
+            "Content-Length: 0\r\n\r\n".to_owned()
+        };
         let address = self.address(side);
-        let response =
-            format!("SIP/2.0 200 OK\r\n{copied}To: {to}\r\nContact: <sip:peer@{address}>\r\n{rest}");
+        let response = format!(
+            "SIP/2.0 200 OK\r\n{copied}To: {to}\r\nContact: <sip:peer@{address}>\r\n{rest}"
+        );
         self.send(side, &response, source);
 
         match method {
@@ -332,7 +376,11 @@ impl Parties {
             self.counts.transferred += 1;
         } else {
             self.counts.connected += 1;
-            if self.counts.connected.is_multiple_of(self.layout.transfer_every) {
+            if self
+                .counts
+                .connected
+                .is_multiple_of(self.layout.transfer_every)
+            {
                 timer = Timer::Transfer(call_id);
             }
         }
@@ -340,25 +388,39 @@ impl Parties {
     }
 
     fn end(&mut self, call_id: &str) {
-        if self.dialogs.remove(call_id).is_some_and(|dialog| dialog.side == Side::Carrier) {
+        if self
+            .dialogs
+            .remove(call_id)
+            .is_some_and(|dialog| dialog.side == Side::Carrier)
+        {
             self.counts.ended += 1;
         }
     }
 
     /// Sends a request until it has a final response. `rest` has its last header fields and its body.
     fn request(&mut self, now: Instant, call_id: &str, method: &str, rest: &str) {
-        let Some(dialog) = self.dialogs.get(call_id) else { return };
+        let Some(dialog) = self.dialogs.get(call_id) else {
+            return;
+        };
         let cseq = dialog.cseq + 1;
         let request = self.head(call_id, dialog, method, cseq) + rest;
         self.send(dialog.side, &request, dialog.home);
         let dialog = self.dialogs.get_mut(call_id).expect("it was just found");
         dialog.cseq = cseq;
         dialog.pending = Some(request);
-        self.set_timer(now + T1, Timer::Repeat { call_id: call_id.to_owned(), cseq });
+        self.set_timer(
+            now + T1,
+            Timer::Repeat {
+                call_id: call_id.to_owned(),
+                cseq,
+            },
+        );
     }
 
     fn head(&self, call_id: &str, dialog: &Dialog, method: &str, cseq: u32) -> String {
-        let Dialog { uri, local, remote, .. } = dialog;
+        let Dialog {
+            uri, local, remote, ..
+        } = dialog;
         let address = self.address(dialog.side);
         format!(
             "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/UDP {address};branch=z9hG4bK{call_id}-{cseq}{method}\r\n\
@@ -377,20 +439,32 @@ impl Parties {
     }
 
     fn address(&self, side: Side) -> SocketAddr {
-        if side == Side::Carrier { self.layout.carrier } else { self.layout.pbx }
+        if side == Side::Carrier {
+            self.layout.carrier
+        } else {
+            self.layout.pbx
+        }
     }
 
     fn send(&self, side: Side, message: &str, to: SocketAddr) {
-        self.sockets[side as usize].send_to(message.as_bytes(), to).expect("there is a route");
+        self.sockets[side as usize]
+            .send_to(message.as_bytes(), to)
+            .expect("there is a route");
     }
 }
 
 fn body(content_type: &str, text: &str) -> String {
-    format!("Content-Type: {content_type}\r\nContent-Length: {}\r\n\r\n{text}", text.len())
+    format!(
+        "Content-Type: {content_type}\r\nContent-Length: {}\r\n\r\n{text}",
+        text.len()
+    )
 }
 
 fn contact(message: &str) -> &str {
-    after(after(message, "\nContact: "), "<").split('>').next().unwrap_or_default()
+    after(after(message, "\nContact: "), "<")
+        .split('>')
+        .next()
+        .unwrap_or_default()
 }
 
 fn lock(parties: &Mutex<Parties>) -> MutexGuard<'_, Parties> {

@@ -30,8 +30,14 @@ impl Collector {
         console.expect_output("ready ");
         console.expect_output("\n");
         let words = console.words();
-        let port = words.lines().find_map(|line| line.strip_prefix("ready ")?.parse().ok());
-        Self { console, port: port.expect("it says its port"), _dir: dir }
+        let port = words
+            .lines()
+            .find_map(|line| line.strip_prefix("ready ")?.parse().ok());
+        Self {
+            console,
+            port: port.expect("it says its port"),
+            _dir: dir,
+        }
     }
 
     /// The node file section that exports traces to this collector.
@@ -58,10 +64,17 @@ impl Collector {
         let enough = wait::for_some(|| {
             let words = self.words();
             assert!(!words.contains("wrong: "), "{words}");
-            spans = words.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+            spans = words
+                .lines()
+                .filter_map(|line| serde_json::from_str(line).ok())
+                .collect();
             (spans.iter().filter(|span| span["name"] == "call").count() >= calls).then_some(())
         });
-        assert!(enough.is_some(), "the collector has heard:\n{}", self.words());
+        assert!(
+            enough.is_some(),
+            "the collector has heard:\n{}",
+            self.words()
+        );
         spans
     }
 }

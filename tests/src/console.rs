@@ -25,9 +25,19 @@ impl Console {
     pub fn start(command: &mut Command, words: PathBuf, remedy: &str) -> Self {
         let file = File::create(&words).expect("a file for what it says");
         let errors = file.try_clone().expect("a second handle");
-        let mut child = command.stdin(Stdio::piped()).stdout(file).stderr(errors).spawn().expect(remedy);
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(file)
+            .stderr(errors)
+            .spawn()
+            .expect(remedy);
         let orders = child.stdin.take().expect("it is piped");
-        Self { child, orders, words, consumed: 0 }
+        Self {
+            child,
+            orders,
+            words,
+            consumed: 0,
+        }
     }
 
     /// Sends a command.
@@ -35,7 +45,11 @@ impl Console {
     /// # Panics
     /// When it has ended.
     pub fn order(&mut self, what: &str) {
-        assert!(writeln!(self.orders, "{what}").is_ok(), "it has ended, and said:\n{}", self.words());
+        assert!(
+            writeln!(self.orders, "{what}").is_ok(),
+            "it has ended, and said:\n{}",
+            self.words()
+        );
     }
 
     /// Waits for `what` in the unconsumed output, and consumes the output up to there.

@@ -34,7 +34,8 @@ impl Crowd {
                  prefixes = [\"{prefix}\"]\nconcurrent = 100000\n[gateway.media]\nmode = \"direct\"\n\n"
             )
         });
-        let networks = (1..=self.homes).map(|home| format!("\"{}/32\"", trio.peer(CALLERS + home).ip()));
+        let networks =
+            (1..=self.homes).map(|home| format!("\"{}/32\"", trio.peer(CALLERS + home).ip()));
         let networks = networks.collect::<Vec<_>>().join(", ");
         gateways.collect::<String>()
             + &format!(
@@ -60,7 +61,10 @@ impl Crowd {
             };
             HeldCalls::start(args)
         };
-        let calls = Calls { crowd: self, loads: (1..=self.homes).map(load).collect() };
+        let calls = Calls {
+            crowd: self,
+            loads: (1..=self.homes).map(load).collect(),
+        };
         for load in &calls.loads {
             load.await_answered(self.each as u64);
         }
@@ -84,12 +88,21 @@ impl Calls {
         for load in self.loads {
             let report = load.hang_up();
             println!("{report:?}");
-            assert_eq!((report.answered, report.completed), (each, each), "{:?}", report.failed);
+            assert_eq!(
+                (report.answered, report.completed),
+                (each, each),
+                "{:?}",
+                report.failed
+            );
             assert!(report.failed.is_empty(), "{:?}", report.failed);
         }
         let records = trio.settle(self.crowd.size());
         assert_eq!(records.len(), self.crowd.size(), "one record a call");
-        assert!(records.iter().all(|record| record.status() == 200 && record.answered()));
+        assert!(
+            records
+                .iter()
+                .all(|record| record.status() == 200 && record.answered())
+        );
     }
 }
 

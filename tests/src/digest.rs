@@ -23,8 +23,15 @@ impl Device {
     /// When the address is not free.
     pub fn new(at: SocketAddr, username: &str, password: &str) -> Self {
         let socket = UdpSocket::bind(at).expect("the device's address is free");
-        socket.set_nonblocking(true).expect("a socket need not block");
-        Self { socket, at, username: username.to_owned(), password: password.to_owned() }
+        socket
+            .set_nonblocking(true)
+            .expect("a socket need not block");
+        Self {
+            socket,
+            at,
+            username: username.to_owned(),
+            password: password.to_owned(),
+        }
     }
 
     /// Its address.
@@ -36,9 +43,21 @@ impl Device {
     ///
     /// # Panics
     /// When it can't be sent.
-    pub fn send(&self, to: SocketAddr, method: &str, user: &str, name: &str, cseq: u32, lines: &str) {
+    pub fn send(
+        &self,
+        to: SocketAddr,
+        method: &str,
+        user: &str,
+        name: &str,
+        cseq: u32,
+        lines: &str,
+    ) {
         let (at, caller) = (self.at, &self.username);
-        let uri = if method == "REGISTER" { REALM.to_owned() } else { format!("{user}@{REALM}") };
+        let uri = if method == "REGISTER" {
+            REALM.to_owned()
+        } else {
+            format!("{user}@{REALM}")
+        };
         let message = format!(
             "{method} sip:{uri} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK-{name}-{cseq}\r\nMax-Forwards: 70\r\n\
              From: <sip:{caller}@{REALM}>;tag=t-{name}\r\nTo: <sip:{user}@{REALM}>\r\nCall-ID: {name}@{at}\r\n\
@@ -52,10 +71,11 @@ impl Device {
     /// # Panics
     /// When none comes.
     pub fn expect(&self, start: &str) -> String {
-        self.receive(start, wait::DEADLINE).unwrap_or_else(|others| {
-            assert!(start.is_empty(), "no {start:?}, only {others:#?}");
-            String::new()
-        })
+        self.receive(start, wait::DEADLINE)
+            .unwrap_or_else(|others| {
+                assert!(start.is_empty(), "no {start:?}, only {others:#?}");
+                String::new()
+            })
     }
 
     /// The next message that begins with `start`, if it arrives in time.
@@ -66,7 +86,8 @@ impl Device {
         let (mut others, mut buffer) = (Vec::new(), vec![0; 65_536]);
         let heard = wait::within(within, || {
             let (length, _) = self.socket.recv_from(&mut buffer).ok()?;
-            let text = String::from_utf8_lossy(buffer.get(..length).unwrap_or_default()).into_owned();
+            let text =
+                String::from_utf8_lossy(buffer.get(..length).unwrap_or_default()).into_owned();
             if text.starts_with(start) {
                 return Some(text);
             }
@@ -85,9 +106,20 @@ impl Device {
             "REGISTER" => ("WWW-Authenticate: ", "Authorization"),
             _ => ("Proxy-Authenticate: ", "Proxy-Authorization"),
         };
-        let line = challenge.lines().find_map(|line| line.strip_prefix(asks)).expect("a challenge");
+        let line = challenge
+            .lines()
+            .find_map(|line| line.strip_prefix(asks))
+            .expect("a challenge");
         let uri = format!("sip:{REALM}");
-        format!("{says}: {}\r\n", credentials(line, (&self.username, &self.password), (method, &uri), count))
+        format!(
+            "{says}: {}\r\n",
+            credentials(
+                line,
+                (&self.username, &self.password),
+                (method, &uri),
+                count
+            )
+        )
     }
 }
 

@@ -42,7 +42,12 @@ impl NameServer {
         command.arg("-c").arg(dir.path().join("knot.conf"));
         let process = Process::start(&mut command, &dir.path().join("log"));
         let process = process.expect("knotd starts; install it with `apt-get install knot`");
-        let server = Self { dir, zone, serial: 1, process };
+        let server = Self {
+            dir,
+            zone,
+            serial: 1,
+            process,
+        };
         wait::until("the name server has its port", || wait::is_bound(at));
         server.until_loaded();
         server
@@ -84,7 +89,8 @@ impl NameServer {
         let is_there = || {
             let log = fs::read(self.dir.path().join("log")).unwrap_or_default();
             let log = String::from_utf8_lossy(&log).into_owned();
-            log.lines().any(|line| line.contains(&word) && line.split([' ', ',']).any(|it| it == wanted))
+            log.lines()
+                .any(|line| line.contains(&word) && line.split([' ', ',']).any(|it| it == wanted))
         };
         wait::until("the name server has its zone", is_there);
     }

@@ -44,7 +44,9 @@ impl HeldCalls {
         args.mix.hold = UNTIL_RELEASED;
         let progress = Arc::new(Progress::default());
         let shared = progress.clone();
-        let thread = spawn(Box::new(move || run_with(&args, &shared).expect("the peer's ports are free")));
+        let thread = spawn(Box::new(move || {
+            run_with(&args, &shared).expect("the peer's ports are free")
+        }));
         wait::until("the peer listens", || {
             progress.is_listening.load(Ordering::Relaxed) || thread.is_finished()
         });
@@ -63,7 +65,8 @@ impl HeldCalls {
     #[track_caller]
     pub fn await_final_responses(&self, count: u64) {
         wait::until(&format!("{count} calls are answered or refused"), || {
-            self.progress.answered.load(Ordering::Relaxed) + self.progress.ended.load(Ordering::Relaxed)
+            self.progress.answered.load(Ordering::Relaxed)
+                + self.progress.ended.load(Ordering::Relaxed)
                 >= count
         });
     }
@@ -77,15 +80,21 @@ impl HeldCalls {
         let received = || {
             let (reply, counts) = mpsc::channel();
             self.progress.send(Command::CountPackets(reply));
-            counts.recv_timeout(wait::DEADLINE).expect("the calls are still up")
+            counts
+                .recv_timeout(wait::DEADLINE)
+                .expect("the calls are still up")
         };
         let before = received();
-        wait::until(&format!("{ends} ends have each received {packets} RTP packets"), || {
-            let now = received();
-            let with_audio =
-                now.iter().filter(|(end, count)| **count > before.get(end).unwrap_or(&0) + packets);
-            with_audio.count() >= ends
-        });
+        wait::until(
+            &format!("{ends} ends have each received {packets} RTP packets"),
+            || {
+                let now = received();
+                let with_audio = now
+                    .iter()
+                    .filter(|(end, count)| **count > before.get(end).unwrap_or(&0) + packets);
+                with_audio.count() >= ends
+            },
+        );
     }
 
     /// Makes each ringing callee send its final response.

@@ -24,7 +24,11 @@ impl<'a> Machine<'a> {
     /// # Panics
     /// When files can't be written.
     pub fn new(net: &'a Net, host: &'a str, settings: &str) -> Self {
-        let machine = Self { net, host, dir: tempfile::tempdir().expect("a directory") };
+        let machine = Self {
+            net,
+            host,
+            dir: tempfile::tempdir().expect("a directory"),
+        };
         machine.write("hooks.conf", settings);
         machine
     }
@@ -47,8 +51,12 @@ impl<'a> Machine<'a> {
     /// # Panics
     /// When it can't be written.
     pub fn client(&self, name: &str, script: &str) {
-        self.write(name, &format!("#!/bin/sh\ncd \"$HOME\"\necho \"{name} $*\" >> calls\n{script}\n"));
-        fs::set_permissions(self.dir().join(name), fs::Permissions::from_mode(0o755)).expect("it may run");
+        self.write(
+            name,
+            &format!("#!/bin/sh\ncd \"$HOME\"\necho \"{name} $*\" >> calls\n{script}\n"),
+        );
+        fs::set_permissions(self.dir().join(name), fs::Permissions::from_mode(0o755))
+            .expect("it may run");
     }
 
     /// The calls of clients since this was last asked.
@@ -61,8 +69,14 @@ impl<'a> Machine<'a> {
     /// A command on the host, without any variable of the test's environment.
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = self.net.command(self.host, program);
-        command.env_clear().current_dir(self.dir()).env("HOME", self.dir());
-        command.env("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", self.dir().display()));
+        command
+            .env_clear()
+            .current_dir(self.dir())
+            .env("HOME", self.dir());
+        command.env(
+            "PATH",
+            format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", self.dir().display()),
+        );
         command.env("BANYAN_HOOKS_CONF", self.dir().join("hooks.conf"));
         command.env("AWS_EC2_METADATA_DISABLED", "true");
         command
@@ -74,8 +88,16 @@ impl<'a> Machine<'a> {
     /// When it fails.
     #[track_caller]
     pub fn sh(&self, line: &str) -> String {
-        let output = self.command("sh").args(["-ec", line]).output().expect("a shell runs");
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = self
+            .command("sh")
+            .args(["-ec", line])
+            .output()
+            .expect("a shell runs");
+        assert!(
+            output.status.success(),
+            "{line}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
@@ -87,15 +109,25 @@ impl<'a> Machine<'a> {
     /// # Panics
     /// When it can't be started.
     pub fn hook(&self, name: &str, action: &str, address: &str) -> Result<(), String> {
-        let output = self.command(shipped(name)).args([action, address]).output().expect("it starts");
+        let output = self
+            .command(shipped(name))
+            .args([action, address])
+            .output()
+            .expect("it starts");
         let errors = String::from_utf8_lossy(&output.stderr);
         let last = errors.trim().lines().last().unwrap_or_default().to_owned();
-        if output.status.success() { Ok(()) } else { Err(last) }
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(last)
+        }
     }
 
     /// Whether the address is on one of its interfaces.
     pub fn has(&self, address: &str) -> bool {
-        !self.sh(&format!("ip -oneline address show to {address}")).is_empty()
+        !self
+            .sh(&format!("ip -oneline address show to {address}"))
+            .is_empty()
     }
 }
 

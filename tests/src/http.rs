@@ -98,7 +98,10 @@ fn transfer(
 
 fn parse(bytes: &[u8]) -> Option<Answer> {
     let (status, body) = parse_bytes(bytes)?;
-    Some(Answer { status, body: String::from_utf8_lossy(&body).into_owned() })
+    Some(Answer {
+        status,
+        body: String::from_utf8_lossy(&body).into_owned(),
+    })
 }
 
 fn parse_bytes(bytes: &[u8]) -> Option<(u16, Vec<u8>)> {
@@ -106,7 +109,11 @@ fn parse_bytes(bytes: &[u8]) -> Option<(u16, Vec<u8>)> {
     let head = String::from_utf8_lossy(bytes.get(..end)?).to_ascii_lowercase();
     let status = head.split(' ').nth(1)?.parse().ok()?;
     let body = bytes.get(end + 4..)?;
-    let body = if head.contains("transfer-encoding: chunked") { unchunk(body)? } else { body.to_vec() };
+    let body = if head.contains("transfer-encoding: chunked") {
+        unchunk(body)?
+    } else {
+        body.to_vec()
+    };
     Some((status, body))
 }
 
@@ -131,7 +138,13 @@ mod tests {
     #[test]
     fn a_plain_answer_is_read() {
         let answer = parse(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").expect("an answer");
-        assert_eq!(answer, Answer { status: 200, body: "ok".to_owned() });
+        assert_eq!(
+            answer,
+            Answer {
+                status: 200,
+                body: "ok".to_owned()
+            }
+        );
     }
 
     #[test]
@@ -139,6 +152,12 @@ mod tests {
         let bytes =
             b"HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1;x=y\r\nc\r\n0\r\n\r\n";
         let answer = parse(bytes).expect("an answer");
-        assert_eq!(answer, Answer { status: 503, body: "abc".to_owned() });
+        assert_eq!(
+            answer,
+            Answer {
+                status: 503,
+                body: "abc".to_owned()
+            }
+        );
     }
 }

@@ -25,15 +25,30 @@ impl Brokers {
         let dir = TempDir::with_prefix("banyan-kafka-").expect("a temporary directory");
         // The address is not used: these brokers take its place.
         let mut command = Command::new("kcat");
-        command.args(["-C", "-q", "-b", "127.0.0.1:9", "-t", "none", "-X", "test.mock.num.brokers=2"]);
+        command.args([
+            "-C",
+            "-q",
+            "-b",
+            "127.0.0.1:9",
+            "-t",
+            "none",
+            "-X",
+            "test.mock.num.brokers=2",
+        ]);
         let process = Process::start(&mut command, &dir.path().join("log"));
         let process = process.expect("install it with `apt-get install kcat`");
         let address = wait::for_some(|| {
             let said = process.output();
             let (_, addresses) = said.split_once("replaced with ")?;
-            addresses.contains('\n').then(|| addresses.split([',', '\n']).next().map(str::to_owned))?
+            addresses
+                .contains('\n')
+                .then(|| addresses.split([',', '\n']).next().map(str::to_owned))?
         });
-        Self { address: address.expect("it says where they are"), _process: process, _dir: dir }
+        Self {
+            address: address.expect("it says where they are"),
+            _process: process,
+            _dir: dir,
+        }
     }
 
     /// The address of one broker.
@@ -46,9 +61,26 @@ impl Brokers {
     /// # Panics
     /// When it can't be read.
     pub fn messages(&self, topic: &str) -> Vec<(u32, String)> {
-        let words = ["-C", "-e", "-q", "-t", topic, "-b", &self.address, "-f", "%p %s\\n"];
-        let output = Command::new("kcat").args(words).output().expect("kcat starts");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let words = [
+            "-C",
+            "-e",
+            "-q",
+            "-t",
+            topic,
+            "-b",
+            &self.address,
+            "-f",
+            "%p %s\\n",
+        ];
+        let output = Command::new("kcat")
+            .args(words)
+            .output()
+            .expect("kcat starts");
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let message = |line: &str| {
             let (partition, value) = line.split_once(' ').expect("a partition and a message");

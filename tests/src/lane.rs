@@ -35,7 +35,11 @@ impl Lane {
     }
 
     fn of(test: &str) -> Lane {
-        if test.contains("::timed::") { Lane::Timed } else { Lane::Shared }
+        if test.contains("::timed::") {
+            Lane::Timed
+        } else {
+            Lane::Shared
+        }
     }
 }
 
@@ -67,7 +71,8 @@ pub fn check_detect(detect: Duration) {
 pub fn node_dir() -> TempDir {
     // Tests put hooks and peers there, so programs must be able to run.
     let is_usable = statvfs(TMPFS).is_ok_and(|mount| {
-        mount.f_bavail * mount.f_frsize >= TMPFS_FREE_MIN && !mount.f_flag.contains(StatVfsMountFlags::NOEXEC)
+        mount.f_bavail * mount.f_frsize >= TMPFS_FREE_MIN
+            && !mount.f_flag.contains(StatVfsMountFlags::NOEXEC)
     });
     let measures_disk = match Lane::current() {
         Lane::Shared => false,
@@ -99,7 +104,13 @@ mod tests {
     #[test]
     fn the_name_of_a_test_selects_its_lane() {
         assert_eq!(Lane::of("scenarios::t20_nat::a_timed_call"), Lane::Shared);
-        assert_eq!(Lane::of("scenarios::t20_nat::timed::audio_returns"), Lane::Timed);
-        assert_eq!(Lane::of("scenarios::timed::t10_load::over_udp"), Lane::Timed);
+        assert_eq!(
+            Lane::of("scenarios::t20_nat::timed::audio_returns"),
+            Lane::Timed
+        );
+        assert_eq!(
+            Lane::of("scenarios::timed::t10_load::over_udp"),
+            Lane::Timed
+        );
     }
 }

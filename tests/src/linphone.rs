@@ -29,14 +29,23 @@ impl Linphone {
         );
         fs::write(dir.join("config"), config).expect("the telephone's configuration");
         let mut command = Command::new("linphonec");
-        command.args(["-a", "-d", "0", "-c", "config"]).env("HOME", &dir).current_dir(&dir);
+        command
+            .args(["-a", "-d", "0", "-c", "config"])
+            .env("HOME", &dir)
+            .current_dir(&dir);
         let remedy = "linphonec starts; install it with `apt-get install linphone-cli`";
         let console = Console::start(&mut command, dir.join("words"), remedy);
         let mut telephone = Self { dir, console };
         telephone.order("soundcard use files");
         telephone.expect_output("Using wav files");
-        telephone.order(&format!("play {}", telephone.dir.join("played.wav").display()));
-        telephone.order(&format!("record {}", telephone.dir.join("heard.wav").display()));
+        telephone.order(&format!(
+            "play {}",
+            telephone.dir.join("played.wav").display()
+        ));
+        telephone.order(&format!(
+            "record {}",
+            telephone.dir.join("heard.wav").display()
+        ));
         telephone
     }
 
@@ -50,7 +59,9 @@ impl Linphone {
 
     /// Registers an account.
     pub fn register(&mut self, user: &str, registrar: SocketAddr, password: &str) {
-        self.order(&format!("register sip:{user}@{registrar} sip:{registrar} {password}"));
+        self.order(&format!(
+            "register sip:{user}@{registrar} sip:{registrar} {password}"
+        ));
     }
 
     /// Waits for `what` in its output.
@@ -69,9 +80,10 @@ impl Linphone {
     /// Waits until it has received a tone for this many tenths of a second in all.
     #[track_caller]
     pub fn await_tone(&self, hertz: f64, tenths: usize) {
-        wait::until(&format!("{tenths} tenths of {hertz} Hz are received"), || {
-            tone::tenths_heard(&self.heard(), hertz) >= tenths
-        });
+        wait::until(
+            &format!("{tenths} tenths of {hertz} Hz are received"),
+            || tone::tenths_heard(&self.heard(), hertz) >= tenths,
+        );
     }
 
     /// The audio that it has received.

@@ -31,14 +31,23 @@ pub fn members() -> Vec<Manifest> {
     let list = list.split_once(']').map_or("", |(list, _)| list);
     // Every second piece between quotes is a folder.
     let folders = list.split('"').skip(1).step_by(2);
-    folders.map(|folder| parse(folder, &read(&format!("{folder}/Cargo.toml")))).collect()
+    folders
+        .map(|folder| parse(folder, &read(&format!("{folder}/Cargo.toml"))))
+        .collect()
 }
 
 /// Reads one manifest as far as this page needs it: tables and the keys at their line starts.
 fn parse(folder: &str, text: &str) -> Manifest {
-    let mut manifest = Manifest { folder: folder.to_owned(), ..Manifest::default() };
+    let mut manifest = Manifest {
+        folder: folder.to_owned(),
+        ..Manifest::default()
+    };
     let mut table = "";
-    for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
         if let Some(header) = line.strip_prefix('[') {
             table = header.trim_end_matches(']');
             // `[dependencies.NAME]` is a dependency too.
@@ -47,7 +56,9 @@ fn parse(folder: &str, text: &str) -> Manifest {
             }
             continue;
         }
-        let Some((key, value)) = line.split_once('=') else { continue };
+        let Some((key, value)) = line.split_once('=') else {
+            continue;
+        };
         let (key, value) = (key.trim(), value.trim());
         match (table, key) {
             ("package", "name") => manifest.name = value.trim_matches('"').to_owned(),
@@ -98,6 +109,10 @@ mod tests {
 
     #[test]
     fn the_members_include_this_crate() {
-        assert!(members().iter().any(|member| member.name == "tests" && member.folder == "tests"));
+        assert!(
+            members()
+                .iter()
+                .any(|member| member.name == "tests" && member.folder == "tests")
+        );
     }
 }

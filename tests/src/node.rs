@@ -65,7 +65,14 @@ impl Node {
     }
 
     fn at(place: Arc<Place>, id: u8, sip_address: Ipv4Addr, dir: TempDir) -> Self {
-        let node = Self { place, id, dir, media_ports: "20000-29999".to_owned(), sip_address, process: None };
+        let node = Self {
+            place,
+            id,
+            dir,
+            media_ports: "20000-29999".to_owned(),
+            sip_address,
+            process: None,
+        };
         node.write_node_file(&node.default_node_file());
         node
     }
@@ -89,7 +96,11 @@ impl Node {
     pub fn default_node_file(&self) -> String {
         let (sip, http) = (self.sip(), self.http());
         let (data, ports, address) = (self.data_dir(), &self.media_ports, self.sip_address);
-        let kernel = if crate::place::is_kernel_forced() { "kernel = \"on\"\n" } else { "" };
+        let kernel = if crate::place::is_kernel_forced() {
+            "kernel = \"on\"\n"
+        } else {
+            ""
+        };
         let overload = lane::overload_table();
         let (id, name) = (self.id, char::from(b'a' + self.id.saturating_sub(1) % 26));
         format!(
@@ -149,7 +160,8 @@ impl Node {
     /// When it can't be started.
     pub fn spawn_command(&mut self, command: &mut Command) {
         let process = Process::start(command.current_dir(self.dir.path()), &self.log_file());
-        self.process = Some(process.expect("`banyan server` starts; build it with `cargo build -p banyan`"));
+        self.process =
+            Some(process.expect("`banyan server` starts; build it with `cargo build -p banyan`"));
     }
 
     /// Waits until `/readyz` returns 200, and the node has caught up with its cluster.
@@ -158,13 +170,22 @@ impl Node {
     /// On timeout, with the end of the node's log.
     pub fn wait_ready(&mut self) {
         let ready = wait::for_some(|| {
-            if self.process.as_mut().is_none_or(|process| process.ended().is_some()) {
+            if self
+                .process
+                .as_mut()
+                .is_none_or(|process| process.ended().is_some())
+            {
                 return Some(false);
             }
             self.ready().then_some(true)
         });
-        assert!(ready == Some(true), "the node is not ready; its log ends:\n{}", self.log_tail());
-        let is_member = fs::read_to_string(self.node_file()).is_ok_and(|file| file.contains("[cluster]"));
+        assert!(
+            ready == Some(true),
+            "the node is not ready; its log ends:\n{}",
+            self.log_tail()
+        );
+        let is_member =
+            fs::read_to_string(self.node_file()).is_ok_and(|file| file.contains("[cluster]"));
         if is_member {
             self.await_replication();
         } else {
@@ -223,15 +244,24 @@ impl Node {
     pub fn resident_kib(&self) -> u64 {
         let id = self.process.as_ref().map_or(0, Process::id);
         let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or_default();
-        line.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or_default()
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .unwrap_or_default();
+        line.split_whitespace()
+            .next()
+            .and_then(|number| number.parse().ok())
+            .unwrap_or_default()
     }
 
     /// Runs a subcommand of the binary against this node. After a success, all reachable nodes have its changes.
     ///
     /// # Panics
     /// When the binary can't be started.
-    pub fn banyan<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Output {
+    pub fn banyan<S: AsRef<std::ffi::OsStr>>(
+        &self,
+        arguments: impl IntoIterator<Item = S>,
+    ) -> Output {
         let output = self.run(arguments);
         if output.status.success() {
             self.await_replication();
@@ -258,7 +288,11 @@ impl Node {
         let path = path.to_string_lossy().into_owned();
         let output = self.banyan(["apply", "-f", &path]);
         let words = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "apply: {}\n{words}", String::from_utf8_lossy(&output.stdout));
+        assert!(
+            output.status.success(),
+            "apply: {}\n{words}",
+            String::from_utf8_lossy(&output.stdout)
+        );
     }
 
     /// The items of `banyan get KIND -o json`.
@@ -266,7 +300,9 @@ impl Node {
     /// # Panics
     /// When the answer is no JSON array.
     pub fn get(&self, kind: &str, more: &[&str]) -> Vec<Value> {
-        let arguments = ["get", kind, "-o", "json"].into_iter().chain(more.iter().copied());
+        let arguments = ["get", kind, "-o", "json"]
+            .into_iter()
+            .chain(more.iter().copied());
         let output = self.run(arguments);
         let words = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success(), "get {kind}: {words}");
@@ -275,7 +311,10 @@ impl Node {
 
     /// Every call detail record.
     pub fn cdrs(&self) -> Vec<Record> {
-        self.get("cdrs", &["--limit", "10000000"]).into_iter().map(Record).collect()
+        self.get("cdrs", &["--limit", "10000000"])
+            .into_iter()
+            .map(Record)
+            .collect()
     }
 
     /// The live calls, over HTTP; `None` when the node does not answer.
@@ -291,10 +330,16 @@ impl Node {
     /// When calls remain or records are missing.
     #[track_caller]
     pub fn settle(&self, at_least: usize) -> Vec<Record> {
-        wait::until("no call is up", || self.calls().is_some_and(|calls| calls.is_empty()));
-        let overview = http::get(self.http(), "/v1/overview").expect("the node responds").body;
+        wait::until("no call is up", || {
+            self.calls().is_some_and(|calls| calls.is_empty())
+        });
+        let overview = http::get(self.http(), "/v1/overview")
+            .expect("the node responds")
+            .body;
         let overview: Value = serde_json::from_str(&overview).expect("JSON");
-        let made = overview["calls"]["placed"].as_u64().expect("the number of calls so far");
+        let made = overview["calls"]["placed"]
+            .as_u64()
+            .expect("the number of calls so far");
         let mut records = Vec::new();
         let complete = wait::for_some(|| {
             records = self.cdrs();
@@ -317,7 +362,9 @@ impl Node {
         });
         // No counter shows an ACK that is on its way between two threads.
         wait::pass(Duration::from_millis(500));
-        wait::until("the ACKs are committed", || self.metric("banyan_proposals_waiting") == Some(0.0));
+        wait::until("the ACKs are committed", || {
+            self.metric("banyan_proposals_waiting") == Some(0.0)
+        });
     }
 
     /// The sum of a metric over its labels; `None` when it is not exported.
@@ -391,7 +438,11 @@ impl Drop for Node {
         if std::thread::panicking() {
             println!(
                 "{}",
-                metrics::failure_report(self.id, http::try_get(self.http(), "/metrics"), &self.log())
+                metrics::failure_report(
+                    self.id,
+                    http::try_get(self.http(), "/metrics"),
+                    &self.log()
+                )
             );
         }
     }
@@ -408,12 +459,16 @@ pub fn binary() -> PathBuf {
     }
     // target/PROFILE/deps/test-hash: the binary is two folders up.
     let test = std::env::current_exe().unwrap_or_default();
-    test.ancestors().nth(2).map_or_else(|| "banyan".into(), |dir| dir.join("banyan"))
+    test.ancestors()
+        .nth(2)
+        .map_or_else(|| "banyan".into(), |dir| dir.join("banyan"))
 }
 
 /// A command prefix that runs `program` instead of the node's binary.
 pub fn instead(program: &str) -> Vec<String> {
-    ["sh", "-c", "shift; exec \"$0\" \"$@\"", program].map(str::to_owned).to_vec()
+    ["sh", "-c", "shift; exec \"$0\" \"$@\"", program]
+        .map(str::to_owned)
+        .to_vec()
 }
 
 /// A node file with this `node.threads`. The default, 0, is left out, so that older programs read the file too.

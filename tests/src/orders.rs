@@ -20,7 +20,10 @@ impl Trio {
     pub fn order(&self, of: u8, arguments: &[&str]) -> (i32, String) {
         let output = self.node(of).banyan([&["node"], arguments].concat());
         let words = [output.stdout, output.stderr].concat();
-        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&words).into_owned())
+        (
+            output.status.code().unwrap_or(-1),
+            String::from_utf8_lossy(&words).into_owned(),
+        )
     }
 
     /// Runs `banyan node …` and expects success.
@@ -37,13 +40,18 @@ impl Trio {
     /// The status of node `id` according to node `of`; null if `of` does not know it or does not respond.
     pub fn row(&self, of: u8, id: u8) -> Value {
         let rows = items(self.node(of), "nodes");
-        let found = rows.into_iter().find(|row| row.get("id").and_then(Value::as_u64) == Some(id.into()));
+        let found = rows
+            .into_iter()
+            .find(|row| row.get("id").and_then(Value::as_u64) == Some(id.into()));
         found.unwrap_or_default()
     }
 
     /// The number of floating homes of node `id` according to node `of`.
     pub fn floating(&self, of: u8, id: u8) -> u64 {
-        self.row(of, id).get("floating_homes").and_then(Value::as_u64).unwrap_or(0)
+        self.row(of, id)
+            .get("floating_homes")
+            .and_then(Value::as_u64)
+            .unwrap_or(0)
     }
 
     /// The address of the PBX in [`office`].
@@ -87,7 +95,8 @@ pub fn invite(pbx: &UdpSocket, to: SocketAddr, number: &str) -> String {
          CSeq: 1 INVITE\r\nContact: <sip:{from}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{sdp}",
         sdp.len()
     );
-    pbx.send_to(invite.as_bytes(), to).expect("loopback takes it");
+    pbx.send_to(invite.as_bytes(), to)
+        .expect("loopback takes it");
     invite
 }
 
@@ -97,12 +106,14 @@ pub fn invite(pbx: &UdpSocket, to: SocketAddr, number: &str) -> String {
 /// When its socket can't be used.
 pub fn answer_to_an_invite(pbx: &UdpSocket, to: SocketAddr) -> String {
     let invite = invite(pbx, to, NUMBER);
-    pbx.set_read_timeout(Some(Duration::from_millis(500))).expect("a timeout");
+    pbx.set_read_timeout(Some(Duration::from_millis(500)))
+        .expect("a timeout");
     let mut buffer = [0; 4096];
     let heard = wait::for_some(|| {
         let heard = pbx.recv_from(&mut buffer).ok();
         if heard.is_none() {
-            pbx.send_to(invite.as_bytes(), to).expect("loopback takes it");
+            pbx.send_to(invite.as_bytes(), to)
+                .expect("loopback takes it");
         }
         let (len, _) = heard?;
         Some(String::from_utf8_lossy(&buffer[..len]).into_owned())
@@ -149,19 +160,37 @@ impl Load {
         hold_s: f64,
     ) -> Self {
         let child = Command::new(node::binary())
-            .args(["load", "--target", &target.to_string(), "--listen", &pbx.to_string()])
-            .args(["--calls", &calls.to_string(), "--rate", &rate.to_string(), "--hold", &hold_s.to_string()])
+            .args([
+                "load",
+                "--target",
+                &target.to_string(),
+                "--listen",
+                &pbx.to_string(),
+            ])
+            .args([
+                "--calls",
+                &calls.to_string(),
+                "--rate",
+                &rate.to_string(),
+                "--hold",
+                &hold_s.to_string(),
+            ])
             .args(["--to", number, "--from", number, "-o", "json"])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn();
-        Load { child: Some(child.expect("the binary starts; build it with `cargo build -p banyan`")) }
+        Load {
+            child: Some(child.expect("the binary starts; build it with `cargo build -p banyan`")),
+        }
     }
 
     /// Places no more calls; those that are up end as planned (SIGINT).
     pub fn no_more(&self) {
-        let id = self.child.as_ref().and_then(|child| Pid::from_raw(i32::try_from(child.id()).ok()?));
+        let id = self
+            .child
+            .as_ref()
+            .and_then(|child| Pid::from_raw(i32::try_from(child.id()).ok()?));
         if let Some(id) = id {
             // It may have ended.
             let _ = kill_process(id, Signal::INT);

@@ -39,12 +39,20 @@ impl Pages {
                 thread::spawn(move || stream.and_then(|stream| serve(stream, &*page, &into)));
             }
         });
-        Self { at, asked, stop, thread: Some(thread) }
+        Self {
+            at,
+            asked,
+            stop,
+            thread: Some(thread),
+        }
     }
 
     /// The paths that were asked for so far, in their order.
     pub fn asked(&self) -> Vec<String> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.asked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -59,7 +67,11 @@ impl Drop for Pages {
     }
 }
 
-fn serve(stream: TcpStream, page: &dyn Fn(&str) -> Page, into: &Mutex<Vec<String>>) -> io::Result<()> {
+fn serve(
+    stream: TcpStream,
+    page: &dyn Fn(&str) -> Page,
+    into: &Mutex<Vec<String>>,
+) -> io::Result<()> {
     stream.set_read_timeout(Some(wait::DEADLINE))?;
     let mut reader = BufReader::new(stream);
     let mut head = String::new();
@@ -69,12 +81,15 @@ fn serve(stream: TcpStream, page: &dyn Fn(&str) -> Page, into: &Mutex<Vec<String
         }
     }
     let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
-    into.lock().unwrap_or_else(PoisonError::into_inner).push(path.clone());
+    into.lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .push(path.clone());
     let Some((status, body)) = page(&path) else {
         // Until the client gives up.
         return reader.read(&mut [0]).map(drop);
     };
     let length = body.len();
-    let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}");
+    let answer =
+        format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}");
     reader.get_mut().write_all(answer.as_bytes())
 }

@@ -56,12 +56,19 @@ impl Pebble {
         let file = dir.join("pebble.json");
         fs::write(&file, config.to_string()).expect("the configuration is written");
         let mut command = Command::new("pebble");
-        command.arg("-config").arg(file).args(["-dnsserver", &names.to_string()]);
+        command
+            .arg("-config")
+            .arg(file)
+            .args(["-dnsserver", &names.to_string()]);
         // By default it sleeps for up to 15 s before validating a challenge.
         command.env("PEBBLE_VA_NOSLEEP", "1");
         let process = Process::start(&mut command, &dir.join("pebble.log"));
         let process = process.expect("pebble starts; install it with `apt-get install pebble`");
-        let pebble = Self { at, ca: authority.file(), process };
+        let pebble = Self {
+            at,
+            ca: authority.file(),
+            process,
+        };
         wait::until("pebble listens", || TcpStream::connect((at, PORT)).is_ok());
         pebble
     }
@@ -78,10 +85,19 @@ impl Pebble {
     pub fn root(&self, dir: &Path) -> PathBuf {
         let at = format!("{}:{MANAGEMENT}", self.at);
         let mut command = Command::new("openssl");
-        command.args(["s_client", "-quiet", "-connect", &at, "-CAfile"]).arg(&self.ca);
-        let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+        command
+            .args(["s_client", "-quiet", "-connect", &at, "-CAfile"])
+            .arg(&self.ca);
+        let process = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn();
         let mut process = process.expect("openssl runs");
-        let asked = write!(process.stdin.as_mut().expect("a pipe"), "GET /roots/0 HTTP/1.0\r\n\r\n");
+        let asked = write!(
+            process.stdin.as_mut().expect("a pipe"),
+            "GET /roots/0 HTTP/1.0\r\n\r\n"
+        );
         asked.expect("it reads");
         let said = process.wait_with_output().expect("it ends").stdout;
         let said = String::from_utf8_lossy(&said);

@@ -28,7 +28,11 @@ impl Place {
             let first = u8::try_from(32 + block / 256).unwrap_or(32);
             let second = u8::try_from(block % 256).unwrap_or(0);
             if let Ok(lock) = UdpSocket::bind((Ipv4Addr::new(127, first, second, 254), LOCK_PORT)) {
-                return Ok(Self { first, second, _lock: lock });
+                return Ok(Self {
+                    first,
+                    second,
+                    _lock: lock,
+                });
             }
         }
         Err(io::ErrorKind::AddrInUse.into())
@@ -67,7 +71,10 @@ mod tests {
 
     #[test]
     fn two_places_never_share_a_block() {
-        let (one, two) = (Place::take().expect("a block"), Place::take().expect("another block"));
+        let (one, two) = (
+            Place::take().expect("a block"),
+            Place::take().expect("another block"),
+        );
         assert_ne!(one.network(), two.network());
     }
 }

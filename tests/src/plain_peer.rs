@@ -47,13 +47,21 @@ impl PlainPeer {
     /// # Panics
     /// When the port is taken.
     pub fn bind(at: SocketAddr) -> PlainPeer {
-        PlainPeer { sip: bind(at), at, ends: Vec::new(), report: Report::default() }
+        PlainPeer {
+            sip: bind(at),
+            at,
+            ends: Vec::new(),
+            report: Report::default(),
+        }
     }
 
     /// Places a call, which [`PlainPeer::run`] continues.
     pub fn call(&mut self, target: SocketAddr, from: &str, to: &str) {
         let call_id = format!("plain-{}", self.ends.len());
-        let parties = (format!("<sip:{from}@{}>;tag={call_id}", self.at), format!("<sip:{to}@{target}>"));
+        let parties = (
+            format!("<sip:{from}@{}>;tag={call_id}", self.at),
+            format!("<sip:{to}@{target}>"),
+        );
         let end = self.end(call_id, parties, target);
         self.request(&end, "INVITE", &format!("{to}@"));
         self.ends.push(end);
@@ -72,7 +80,11 @@ impl PlainPeer {
                 end.exchange_audio(now, &mut self.report);
             }
             for at in 0..self.ends.len() {
-                if self.ends[at].hangs_up_at.take_if(|time| *time <= now).is_some() {
+                if self.ends[at]
+                    .hangs_up_at
+                    .take_if(|time| *time <= now)
+                    .is_some()
+                {
                     self.request(&self.ends[at], "BYE", "");
                 }
             }
@@ -97,19 +109,35 @@ impl PlainPeer {
     }
 
     fn receive(&mut self, message: &str, source: SocketAddr, hold: Duration) {
-        let (call_id, is_ok) = (after(message, "\nCall-ID: "), message.starts_with("SIP/2.0 200"));
+        let (call_id, is_ok) = (
+            after(message, "\nCall-ID: "),
+            message.starts_with("SIP/2.0 200"),
+        );
         let is_invite = after(message, "\nCSeq: ").ends_with("INVITE");
         let mut end = match self.ends.iter().position(|it| it.call_id == call_id) {
             Some(at) => self.ends.swap_remove(at),
-            None if message.starts_with("INVITE") => self.end(call_id.to_owned(), Default::default(), source),
+            None if message.starts_with("INVITE") => {
+                self.end(call_id.to_owned(), Default::default(), source)
+            }
             None => return,
         };
-        let media = after(message, "\nc=IN IP").get(2..).and_then(|it| it.parse::<std::net::IpAddr>().ok());
-        let port = after(message, "\nm=audio ").split(' ').next().and_then(|it| it.parse::<u16>().ok());
+        let media = after(message, "\nc=IN IP")
+            .get(2..)
+            .and_then(|it| it.parse::<std::net::IpAddr>().ok());
+        let port = after(message, "\nm=audio ")
+            .split(' ')
+            .next()
+            .and_then(|it| it.parse::<u16>().ok());
         if let Some(media) = media.zip(port) {
-            let contact = after(message, "\nContact: <sip:").split(['>', ';']).next().unwrap_or_default();
+            let contact = after(message, "\nContact: <sip:")
+                .split(['>', ';'])
+                .next()
+                .unwrap_or_default();
             let contact = contact.rsplit('@').next().unwrap_or_default();
-            end.target = contact.parse().or_else(|_| format!("{contact}:5060").parse()).expect("an address");
+            end.target = contact
+                .parse()
+                .or_else(|_| format!("{contact}:5060").parse())
+                .expect("an address");
             end.remote_media = Some(media.into());
         }
         if is_ok && is_invite {
@@ -118,10 +146,20 @@ impl PlainPeer {
             self.request(&end, "ACK", "");
         } else if !message.starts_with("SIP/") && !message.starts_with("ACK") {
             let to = after(message, "\nTo: ");
-            let tag = if to.contains(";tag=") { "" } else { ";tag=callee" };
-            let copy = |name: &str| format!("{name}: {}\r\n", after(message, &format!("\n{name}: ")));
+            let tag = if to.contains(";tag=") {
+                ""
+            } else {
+                ";tag=callee"
+            };
+            let copy =
+                |name: &str| format!("{name}: {}\r\n", after(message, &format!("\n{name}: ")));
             let copied = ["Via", "From", "Call-ID", "CSeq"].map(copy).concat();
-            self.send(&end, &format!("SIP/2.0 200 OK\r\n{copied}To: {to}{tag}\r\n"), is_invite, source);
+            self.send(
+                &end,
+                &format!("SIP/2.0 200 OK\r\n{copied}To: {to}{tag}\r\n"),
+                is_invite,
+                source,
+            );
         }
         if after(message, "\nCSeq: ").ends_with("BYE") {
             end.close_gap(wait::now(), &mut self.report);
@@ -132,7 +170,12 @@ impl PlainPeer {
     }
 
     fn request(&self, end: &End, method: &str, user: &str) {
-        let End { call_id, parties: (from, to), target, .. } = end;
+        let End {
+            call_id,
+            parties: (from, to),
+            target,
+            ..
+        } = end;
         let (at, cseq) = (self.at, if method == "BYE" { 2 } else { 1 });
         let head = format!(
             "{method} sip:{user}{target} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{call_id}{method}\r\n\
@@ -147,11 +190,18 @@ impl PlainPeer {
         let sdp = format!(
             "v=0\r\no=- 1 1 {address}\r\ns=-\r\nc={address}\r\nt=0 0\r\nm=audio {port} RTP/AVP 8\r\n"
         );
-        let (kind, body) =
-            if has_sdp { ("Content-Type: application/sdp\r\n", sdp.as_str()) } else { ("", "") };
-        let message =
-            format!("{head}Contact: <sip:plain@{at}>\r\n{kind}Content-Length: {}\r\n\r\n{body}", body.len());
-        self.sip.send_to(message.as_bytes(), to).expect("there is a route");
+        let (kind, body) = if has_sdp {
+            ("Content-Type: application/sdp\r\n", sdp.as_str())
+        } else {
+            ("", "")
+        };
+        let message = format!(
+            "{head}Contact: <sip:plain@{at}>\r\n{kind}Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        self.sip
+            .send_to(message.as_bytes(), to)
+            .expect("there is a route");
     }
 }
 
@@ -167,11 +217,22 @@ impl End {
             report.received += 1;
             self.close_gap(now, report);
         }
-        let Some(remote) = self.remote_media else { return };
+        let Some(remote) = self.remote_media else {
+            return;
+        };
         self.sequence += 1;
-        let (sequence, timestamp) =
-            (self.sequence.to_be_bytes(), (u32::from(self.sequence) * 160).to_be_bytes());
-        let packet = [&[0x80, 8], &sequence[..], &timestamp, &[0, 0, 0, 1], &[0xd5; 160]].concat();
+        let (sequence, timestamp) = (
+            self.sequence.to_be_bytes(),
+            (u32::from(self.sequence) * 160).to_be_bytes(),
+        );
+        let packet = [
+            &[0x80, 8],
+            &sequence[..],
+            &timestamp,
+            &[0, 0, 0, 1],
+            &[0xd5; 160],
+        ]
+        .concat();
         self.rtp.send_to(&packet, remote).expect("there is a route");
     }
 }
@@ -188,5 +249,8 @@ pub fn bind(at: SocketAddr) -> UdpSocket {
 
 /// The rest of the first line that has this text.
 pub fn after<'a>(message: &'a str, start: &str) -> &'a str {
-    message.split_once(start).and_then(|(_, rest)| rest.lines().next()).unwrap_or_default()
+    message
+        .split_once(start)
+        .and_then(|(_, rest)| rest.lines().next())
+        .unwrap_or_default()
 }

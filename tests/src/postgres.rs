@@ -42,14 +42,28 @@ impl Database {
     fn start_with(at: SocketAddr, certificate: Option<&Path>) -> Self {
         let dir = TempDir::with_prefix("banyan-postgres-").expect("a temporary directory");
         fs::write(dir.path().join("password"), PASSWORD).expect("the password is written");
-        let tls = certificate.map(|file| secured(dir.path(), file)).unwrap_or_default();
+        let tls = certificate
+            .map(|file| secured(dir.path(), file))
+            .unwrap_or_default();
         if rustix::process::geteuid().is_root() {
             // It refuses to run as root.
-            let owned = Command::new("chown").args(["-R", "postgres:postgres"]).arg(dir.path()).status();
-            assert!(owned.is_ok_and(|it| it.success()), "Debian's package makes the user postgres");
+            let owned = Command::new("chown")
+                .args(["-R", "postgres:postgres"])
+                .arg(dir.path())
+                .status();
+            assert!(
+                owned.is_ok_and(|it| it.success()),
+                "Debian's package makes the user postgres"
+            );
         }
         let made = program("initdb")
-            .args(["--auth=scram-sha-256", "--username=banyan", "--encoding=UTF8", "--locale=C", "--no-sync"])
+            .args([
+                "--auth=scram-sha-256",
+                "--username=banyan",
+                "--encoding=UTF8",
+                "--locale=C",
+                "--no-sync",
+            ])
             .arg("--pwfile")
             .arg(dir.path().join("password"))
             .arg("--pgdata")
@@ -57,9 +71,18 @@ impl Database {
             .current_dir(dir.path())
             .output()
             .expect("initdb starts; install it with `apt-get install postgresql`");
-        assert!(made.status.success(), "initdb: {}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "initdb: {}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         let process = run(dir.path(), at, &tls);
-        let database = Self { dir, at, tls, process };
+        let database = Self {
+            dir,
+            at,
+            tls,
+            process,
+        };
         database.wait_ready();
         database
     }
@@ -97,7 +120,11 @@ impl Database {
     /// When it does not start.
     pub fn reconfigure(&mut self, parameters: &[&str], hba: &str) {
         fs::write(self.dir.path().join("data/pg_hba.conf"), hba).expect("the rules are written");
-        self.tls.extend(parameters.iter().flat_map(|it| ["-c".to_owned(), (*it).to_owned()]));
+        self.tls.extend(
+            parameters
+                .iter()
+                .flat_map(|it| ["-c".to_owned(), (*it).to_owned()]),
+        );
         self.process.signal(Signal::INT);
         assert!(self.process.wait().is_some(), "the database ends");
         self.start_again();
@@ -109,10 +136,20 @@ impl Database {
     /// When psql does not start.
     pub fn libpq_uses_tls(&self, connection: &str) -> Option<bool> {
         let mut psql = Command::new(directory().join("psql"));
-        psql.args(["--no-psqlrc", "--tuples-only", "--no-align", connection, "--command"]);
-        psql.arg("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()").env("HOME", self.dir.path());
+        psql.args([
+            "--no-psqlrc",
+            "--tuples-only",
+            "--no-align",
+            connection,
+            "--command",
+        ]);
+        psql.arg("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")
+            .env("HOME", self.dir.path());
         let output = psql.output().expect("psql starts");
-        output.status.success().then(|| lines(&output.stdout) == ["t"])
+        output
+            .status
+            .success()
+            .then(|| lines(&output.stdout) == ["t"])
     }
 
     /// The result of a statement, one line per row.
@@ -121,7 +158,11 @@ impl Database {
     /// When it is refused.
     pub fn ask(&self, sql: &str) -> Vec<String> {
         let output = self.psql("postgres", sql).output().expect("psql starts");
-        assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{sql}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         lines(&output.stdout)
     }
 
@@ -137,8 +178,20 @@ impl Database {
     fn psql(&self, database: &str, sql: &str) -> Command {
         let mut command = Command::new(directory().join("psql"));
         command
-            .args(["--no-psqlrc", "--tuples-only", "--no-align", "--username=banyan", "--dbname", database])
-            .args(["--host", &self.at.ip().to_string(), "--port", &self.at.port().to_string()])
+            .args([
+                "--no-psqlrc",
+                "--tuples-only",
+                "--no-align",
+                "--username=banyan",
+                "--dbname",
+                database,
+            ])
+            .args([
+                "--host",
+                &self.at.ip().to_string(),
+                "--port",
+                &self.at.port().to_string(),
+            ])
             .args(["--command", sql])
             .env("PGPASSWORD", PASSWORD)
             .env("PGCONNECT_TIMEOUT", "5");
@@ -147,7 +200,9 @@ impl Database {
 
     fn wait_ready(&self) {
         wait::until("the database answers", || {
-            self.psql("postgres", "SELECT 1").output().is_ok_and(|output| output.status.success())
+            self.psql("postgres", "SELECT 1")
+                .output()
+                .is_ok_and(|output| output.status.success())
         });
     }
 }
@@ -161,7 +216,10 @@ impl Drop for Database {
 }
 
 fn lines(output: &[u8]) -> Vec<String> {
-    String::from_utf8_lossy(output).lines().map(str::to_owned).collect()
+    String::from_utf8_lossy(output)
+        .lines()
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Copies a certificate into the server's directory; returns the arguments that select it.
@@ -170,8 +228,15 @@ fn secured(dir: &Path, certificate: &Path) -> Vec<String> {
     fs::copy(certificate, &own).expect("the certificate is copied");
     fs::set_permissions(&own, fs::Permissions::from_mode(0o600)).expect("its key is nobody else's");
     let own = own.display();
-    let words = ["ssl=on".to_owned(), format!("ssl_cert_file={own}"), format!("ssl_key_file={own}")];
-    words.into_iter().flat_map(|word| ["-c".to_owned(), word]).collect()
+    let words = [
+        "ssl=on".to_owned(),
+        format!("ssl_cert_file={own}"),
+        format!("ssl_key_file={own}"),
+    ];
+    words
+        .into_iter()
+        .flat_map(|word| ["-c".to_owned(), word])
+        .collect()
 }
 
 fn run(dir: &Path, at: SocketAddr, tls: &[String]) -> Process {
@@ -179,7 +244,14 @@ fn run(dir: &Path, at: SocketAddr, tls: &[String]) -> Process {
     command
         .arg("-D")
         .arg(dir.join("data"))
-        .args(["-h", &at.ip().to_string(), "-p", &at.port().to_string(), "-c", "fsync=off"])
+        .args([
+            "-h",
+            &at.ip().to_string(),
+            "-p",
+            &at.port().to_string(),
+            "-c",
+            "fsync=off",
+        ])
         .args(["-c", "unix_socket_directories="])
         .args(tls)
         .current_dir(dir);
@@ -193,19 +265,26 @@ fn program(name: &str) -> Command {
         return Command::new(path);
     }
     let mut command = Command::new("setpriv");
-    command.args(["--reuid=postgres", "--regid=postgres", "--init-groups"]).arg(path);
+    command
+        .args(["--reuid=postgres", "--regid=postgres", "--init-groups"])
+        .arg(path);
     command
 }
 
 /// The directory of the server's programs: Debian keeps them out of PATH, one directory per version.
 fn directory() -> PathBuf {
-    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let versions = fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .flatten();
     let found = versions.map(|version| version.path().join("bin"));
     let is_there = |path: &PathBuf| {
         fs::metadata(path.join("initdb")).is_ok_and(|it| it.permissions().mode() & 0o111 != 0)
     };
     let told = Command::new("pg_config").arg("--bindir").output();
-    let told = told.map(|it| PathBuf::from(String::from_utf8_lossy(&it.stdout).trim())).ok();
+    let told = told
+        .map(|it| PathBuf::from(String::from_utf8_lossy(&it.stdout).trim()))
+        .ok();
     found.chain(told).filter(is_there).max().unwrap_or_default()
 }
 

@@ -25,8 +25,15 @@ impl Process {
     pub fn start(command: &mut Command, log: &Path) -> io::Result<Self> {
         let output = File::options().create(true).append(true).open(log)?;
         let errors = output.try_clone()?;
-        let child = command.stdin(Stdio::null()).stdout(output).stderr(errors).spawn()?;
-        Ok(Self { child, log: log.to_owned() })
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(output)
+            .stderr(errors)
+            .spawn()?;
+        Ok(Self {
+            child,
+            log: log.to_owned(),
+        })
     }
 
     /// Its process id.
@@ -47,10 +54,13 @@ impl Process {
     pub fn pause(&self) {
         self.signal(Signal::STOP);
         wait::until("the process is stopped", || {
-            let mut threads =
-                fs::read_dir(format!("/proc/{}/task", self.id())).into_iter().flatten().flatten();
+            let mut threads = fs::read_dir(format!("/proc/{}/task", self.id()))
+                .into_iter()
+                .flatten()
+                .flatten();
             threads.all(|thread| {
-                fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") T "))
+                fs::read_to_string(thread.path().join("stat"))
+                    .is_ok_and(|stat| stat.contains(") T "))
             })
         });
     }
@@ -78,7 +88,9 @@ impl Process {
 
     /// Its output so far.
     pub fn output(&self) -> String {
-        fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        fs::read(&self.log)
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+            .unwrap_or_default()
     }
 
     /// The last lines of what it has written.
@@ -96,5 +108,7 @@ impl Drop for Process {
 /// The last lines of a text.
 pub fn tail(text: &str, lines: usize) -> String {
     let all: Vec<_> = text.lines().collect();
-    all.get(all.len().saturating_sub(lines)..).unwrap_or_default().join("\n")
+    all.get(all.len().saturating_sub(lines)..)
+        .unwrap_or_default()
+        .join("\n")
 }

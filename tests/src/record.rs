@@ -9,12 +9,20 @@ pub struct Record(pub Value);
 impl Record {
     /// Its events.
     pub fn events(&self) -> Vec<&str> {
-        self.0["events"].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+        self.0["events"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect()
     }
 
     /// A text field; empty when absent.
     pub fn text(&self, field: &str) -> &str {
-        self.0.get(field).and_then(Value::as_str).unwrap_or_default()
+        self.0
+            .get(field)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
     }
 
     /// Its position among all records, in the order of the log.
@@ -24,7 +32,10 @@ impl Record {
 
     /// The final SIP status.
     pub fn status(&self) -> u64 {
-        self.0.get("sip_status").and_then(Value::as_u64).unwrap_or_default()
+        self.0
+            .get("sip_status")
+            .and_then(Value::as_u64)
+            .unwrap_or_default()
     }
 
     /// A time field, in milliseconds since 1970.
@@ -66,8 +77,13 @@ pub fn time_ms(text: &str) -> Option<i64> {
         return None;
     }
     // Days since 1970 by counting from 1 March, so that the leap day is a year's last.
-    let (year, month) = if month < 3 { (year - 1, month + 9) } else { (year, month - 3) };
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
+    let (year, month) = if month < 3 {
+        (year - 1, month + 9)
+    } else {
+        (year, month - 3)
+    };
+    let days =
+        year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
     Some((((days * 24 + hour) * 60 + minute) * 60 + second) * 1_000 + milli)
 }
 
@@ -83,15 +99,24 @@ mod tests {
     fn times_count_from_1970() {
         assert_eq!(time_ms("1970-01-01T00:00:00.000Z"), Some(0));
         // RFC 3339 §5.8 gives 2,000-era examples without milliseconds; this one is 2000-03-01 = day 11,017.
-        assert_eq!(time_ms("2000-03-01T00:00:00.007Z"), Some(11_017 * 86_400_000 + 7));
-        assert_eq!(time_ms("2000-02-29T23:59:59.999Z"), Some(11_017 * 86_400_000 - 1));
+        assert_eq!(
+            time_ms("2000-03-01T00:00:00.007Z"),
+            Some(11_017 * 86_400_000 + 7)
+        );
+        assert_eq!(
+            time_ms("2000-02-29T23:59:59.999Z"),
+            Some(11_017 * 86_400_000 - 1)
+        );
         assert_eq!(time_ms("2000-03-01T00:00:00Z"), None);
     }
 
     #[test]
     fn overlap_counts_calls_that_are_up_together() {
-        let (t0, t1, t2) =
-            ("2026-01-01T00:00:00.000Z", "2026-01-01T00:00:01.000Z", "2026-01-01T00:00:02.000Z");
+        let (t0, t1, t2) = (
+            "2026-01-01T00:00:00.000Z",
+            "2026-01-01T00:00:01.000Z",
+            "2026-01-01T00:00:02.000Z",
+        );
         assert_eq!(overlap_max([call(t0, t1), call(t1, t2)].iter()), 1);
         assert_eq!(overlap_max([call(t0, t2), call(t1, t2)].iter()), 2);
         assert_eq!(overlap_max([].iter()), 0);

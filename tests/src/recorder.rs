@@ -26,39 +26,80 @@ impl Recorder {
         let dir = dir.join("recorder");
         fs::create_dir_all(&dir).expect("the recorder's directory");
         let mut command = Command::new("rtpengine");
-        command.args(["--config-file=none", "--foreground", "--log-stderr", "--table=-1", "--num-threads=1"]);
-        command.args([format!("--interface={ip}"), format!("--listen-ng={ip}:2223")]);
-        command.args(["--delete-delay=0", "--recording-method=pcap", "--recording-dir"]).arg(&dir);
-        let rtpengine = Process::start(&mut command, &dir.join("rtpengine.log")).expect("rtpengine starts");
-        wait::until("rtpengine has its port", || wait::is_bound((ip, 2223).into()));
+        command.args([
+            "--config-file=none",
+            "--foreground",
+            "--log-stderr",
+            "--table=-1",
+            "--num-threads=1",
+        ]);
+        command.args([
+            format!("--interface={ip}"),
+            format!("--listen-ng={ip}:2223"),
+        ]);
+        command
+            .args([
+                "--delete-delay=0",
+                "--recording-method=pcap",
+                "--recording-dir",
+            ])
+            .arg(&dir);
+        let rtpengine =
+            Process::start(&mut command, &dir.join("rtpengine.log")).expect("rtpengine starts");
+        wait::until("rtpengine has its port", || {
+            wait::is_bound((ip, 2223).into())
+        });
 
-        let template =
-            fs::read_to_string(source::root().join("tests/scenarios/recorder.cfg")).expect("a file");
+        let template = fs::read_to_string(source::root().join("tests/scenarios/recorder.cfg"))
+            .expect("a file");
         let config = template
             .replace("@IP@", &ip.to_string())
             .replace("@CERTIFICATE@", &certificate.to_string_lossy());
         fs::write(dir.join("recorder.cfg"), config).expect("a file");
         let mut command = Command::new("kamailio");
         command
-            .args(["-DD", "--atexit=no", "-m", "64", "-M", "8", "-f", "recorder.cfg", "-Y"])
+            .args([
+                "-DD",
+                "--atexit=no",
+                "-m",
+                "64",
+                "-M",
+                "8",
+                "-f",
+                "recorder.cfg",
+                "-Y",
+            ])
             .arg(&dir)
             .current_dir(&dir);
-        let kamailio = Process::start(&mut command, &dir.join("kamailio.log")).expect("Kamailio starts");
-        wait::until("Kamailio has its port", || wait::is_bound((ip, 5060).into()));
-        Recorder { kamailio, rtpengine, dir }
+        let kamailio =
+            Process::start(&mut command, &dir.join("kamailio.log")).expect("Kamailio starts");
+        wait::until("Kamailio has its port", || {
+            wait::is_bound((ip, 5060).into())
+        });
+        Recorder {
+            kamailio,
+            rtpengine,
+            dir,
+        }
     }
 
     /// A line for each accepted request but OPTIONS: its method and Call-ID, and for an INVITE what its metadata says.
     pub fn requests(&self) -> Vec<String> {
         let output = self.kamailio.output();
-        let requests = output.lines().filter_map(|line| Some(line.split_once("RECEIVED ")?.1.to_owned()));
+        let requests = output
+            .lines()
+            .filter_map(|line| Some(line.split_once("RECEIVED ")?.1.to_owned()));
         requests.filter(|it| !it.starts_with("OPTIONS")).collect()
     }
 
     /// The PCMA that rtpengine has decrypted and written so far, for each of its ports.
     pub fn streams(&self) -> Vec<Vec<i16>> {
         let mut streams = BTreeMap::<_, Vec<i16>>::new();
-        for file in fs::read_dir(self.dir.join("pcaps")).into_iter().flatten().flatten() {
+        for file in fs::read_dir(self.dir.join("pcaps"))
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
             let capture = fs::read(file.path()).unwrap_or_default();
             // The capture has a header of 24 bytes, and each packet one of 16, before those of IPv4, UDP and RTP.
             let mut rest = capture.get(24..).unwrap_or_default();

@@ -35,9 +35,15 @@ impl SeaweedFs {
         fs::write(dir.path().join("s3.json"), identities.to_string()).expect("a file");
         fs::write(dir.path().join("s3.key"), "banyan\ntest\n").expect("a file");
         // It names sockets in /tmp after its ports, so two servers need different ones.
-        let ports = [0, 1, 2, 3].map(|offset| 10_000 + (std::process::id() % 500) as u16 * 4 + offset);
+        let ports =
+            [0, 1, 2, 3].map(|offset| 10_000 + (std::process::id() % 500) as u16 * 4 + offset);
         let place = Place::take().expect("a block of loopback addresses is free");
-        let mut server = SeaweedFs { process: None, ports, dir, place };
+        let mut server = SeaweedFs {
+            process: None,
+            ports,
+            dir,
+            place,
+        };
         server.restart();
         server
     }
@@ -48,19 +54,44 @@ impl SeaweedFs {
     /// As [`SeaweedFs::start`].
     pub fn restart(&mut self) {
         let installed = source::tools("seaweedfs").join("bin/weed");
-        let mut command = Command::new(if installed.is_file() { installed } else { "weed".into() });
+        let mut command = Command::new(if installed.is_file() {
+            installed
+        } else {
+            "weed".into()
+        });
         let ip = self.address().ip();
-        command.current_dir(&self.dir).args(["server", "-dir=.", "-master.telemetry=false"]);
+        command
+            .current_dir(&self.dir)
+            .args(["server", "-dir=.", "-master.telemetry=false"]);
         command.args([format!("-ip={ip}"), format!("-ip.bind={ip}")]);
-        command.args(["-master.volumeSizeLimitMB=256", "-volume.max=30", "-filer.localSocket=filer.sock"]);
-        command.args(["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"]);
-        command.args(PARTS.iter().zip(self.ports).map(|(part, port)| format!("-{part}.port={port}")));
-        let mut process =
-            Process::start(&mut command, &self.dir.path().join("log")).expect("SeaweedFS is installed");
+        command.args([
+            "-master.volumeSizeLimitMB=256",
+            "-volume.max=30",
+            "-filer.localSocket=filer.sock",
+        ]);
+        command.args([
+            "-s3",
+            "-s3.config=s3.json",
+            "-s3.port.iceberg=0",
+            "-s3.localSocket=s3.sock",
+        ]);
+        command.args(
+            PARTS
+                .iter()
+                .zip(self.ports)
+                .map(|(part, port)| format!("-{part}.port={port}")),
+        );
+        let mut process = Process::start(&mut command, &self.dir.path().join("log"))
+            .expect("SeaweedFS is installed");
         wait::until("SeaweedFS takes objects", || {
-            assert!(process.ended().is_none(), "SeaweedFS has ended:\n{}", process.tail(20));
-            let put =
-                |path, body| http::request(self.address(), "PUT", path, body).map(|answer| answer.status);
+            assert!(
+                process.ended().is_none(),
+                "SeaweedFS has ended:\n{}",
+                process.tail(20)
+            );
+            let put = |path, body| {
+                http::request(self.address(), "PUT", path, body).map(|answer| answer.status)
+            };
             // The bucket exists already after a restart.
             matches!(put("/calls", ""), Ok(200 | 409))
                 && matches!(put("/calls/.banyan/test", "ready"), Ok(200))
@@ -90,8 +121,14 @@ impl SeaweedFs {
     /// # Panics
     /// When the server does not respond.
     pub fn keys(&self) -> Vec<String> {
-        let listing = http::get(self.address(), "/calls?list-type=2").expect("SeaweedFS responds").body;
-        listing.split("<Key>").skip(1).filter_map(|rest| Some(rest.split_once('<')?.0.to_owned())).collect()
+        let listing = http::get(self.address(), "/calls?list-type=2")
+            .expect("SeaweedFS responds")
+            .body;
+        listing
+            .split("<Key>")
+            .skip(1)
+            .filter_map(|rest| Some(rest.split_once('<')?.0.to_owned()))
+            .collect()
     }
 
     /// The content of an object.

@@ -22,8 +22,19 @@ impl Limited {
         let process = i32::try_from(id(node)).ok().and_then(Pid::from_raw);
         // Only root may raise the ceiling again.
         let maximum = getrlimit(resource).maximum;
-        let before = prlimit(process, resource, Rlimit { current: Some(to), maximum });
-        Self { process, resource, before: before.expect("the node is ours") }
+        let before = prlimit(
+            process,
+            resource,
+            Rlimit {
+                current: Some(to),
+                maximum,
+            },
+        );
+        Self {
+            process,
+            resource,
+            before: before.expect("the node is ours"),
+        }
     }
 }
 
@@ -49,8 +60,15 @@ pub fn files(node: &Node, more: u64) -> Limited {
 /// As [`files`].
 pub fn memory(node: &Node, more: u64) -> Limited {
     let status = fs::read_to_string(format!("/proc/{}/status", id(node))).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmSize:")).unwrap_or_default();
-    let kib: u64 = line.split_whitespace().next().and_then(|it| it.parse().ok()).unwrap_or_default();
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmSize:"))
+        .unwrap_or_default();
+    let kib: u64 = line
+        .split_whitespace()
+        .next()
+        .and_then(|it| it.parse().ok())
+        .unwrap_or_default();
     Limited::set(node, Resource::As, kib * 1_024 + more)
 }
 
@@ -66,7 +84,9 @@ impl Clock {
     /// # Panics
     /// When its offset file can't be written.
     pub fn new(dir: &Path) -> Self {
-        let clock = Self { file: dir.join("clock") };
+        let clock = Self {
+            file: dir.join("clock"),
+        };
         clock.turn(0);
         clock
     }
@@ -77,7 +97,9 @@ impl Clock {
     /// Without faketime: `cargo xtask test --only packages` installs it.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let folders = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
-        let library = folders.map(|it| it.path().join("faketime/libfaketime.so.1")).find(|it| it.is_file());
+        let library = folders
+            .map(|it| it.path().join("faketime/libfaketime.so.1"))
+            .find(|it| it.is_file());
         let library = library.expect("Debian's faketime is installed");
         vec![
             ("LD_PRELOAD", library.display().to_string()),

@@ -37,7 +37,10 @@ pub enum Transport {
 impl Sipp {
     /// A callee at `local`; `scenario` is `uas` (built in) or a file of `tests/scenarios`.
     pub fn callee(dir: &Path, scenario: &str, local: SocketAddr, transport: Transport) -> Self {
-        Self { listens: Some(transport), ..Self::new(dir, scenario, local, transport) }
+        Self {
+            listens: Some(transport),
+            ..Self::new(dir, scenario, local, transport)
+        }
     }
 
     /// A caller at `local` whose calls go to `target`; `scenario` is `uac` (built in) or a file of `tests/scenarios`.
@@ -61,32 +64,64 @@ impl Sipp {
         } else if scenario == HELD_CALLER {
             let caller = include_str!("../scenarios/caller.xml");
             let file = dir.join("held_caller.xml");
-            fs::write(&file, caller.replace("<pause />", "<recv request=\"MESSAGE\" />"))
-                .expect("the scenario is written");
+            fs::write(
+                &file,
+                caller.replace("<pause />", "<recv request=\"MESSAGE\" />"),
+            )
+            .expect("the scenario is written");
             command.arg("-sf").arg(file);
         } else {
-            command.arg("-sf").arg(source::root().join(format!("tests/scenarios/{scenario}.xml")));
+            command
+                .arg("-sf")
+                .arg(source::root().join(format!("tests/scenarios/{scenario}.xml")));
         }
-        command.args(["-i", &local.ip().to_string(), "-p", &local.port().to_string()]);
+        command.args([
+            "-i",
+            &local.ip().to_string(),
+            "-p",
+            &local.port().to_string(),
+        ]);
         let word = match transport {
             Transport::Udp => "u1",
             Transport::Tcp => "t1",
             Transport::Tls => "l1",
         };
         command.args(["-t", word]);
-        command.args(["-nostdin", "-buff_size", "4000000", "-l", "1000000", "-max_recv_loops", "10000"]);
-        command.args(["-trace_stat", "-fd", "1", "-stf"]).arg(dir.join(format!("{name}.csv")));
-        command.args(["-trace_err", "-error_file"]).arg(dir.join(format!("{name}.err")));
-        command.args(["-trace_logs", "-log_file"]).arg(dir.join(format!("{name}.log")));
+        command.args([
+            "-nostdin",
+            "-buff_size",
+            "4000000",
+            "-l",
+            "1000000",
+            "-max_recv_loops",
+            "10000",
+        ]);
+        command
+            .args(["-trace_stat", "-fd", "1", "-stf"])
+            .arg(dir.join(format!("{name}.csv")));
+        command
+            .args(["-trace_err", "-error_file"])
+            .arg(dir.join(format!("{name}.err")));
+        command
+            .args(["-trace_logs", "-log_file"])
+            .arg(dir.join(format!("{name}.log")));
         command.current_dir(dir);
-        Self { name, command, dir: dir.to_owned(), local, listens: None }
+        Self {
+            name,
+            command,
+            dir: dir.to_owned(),
+            local,
+            listens: None,
+        }
     }
 
     /// Places `calls` calls to `to` at `rate` a second, each held for `hold`.
     #[must_use]
     pub fn load(mut self, rate: u32, calls: u32, hold: Duration, to: &str) -> Self {
-        self.command.args(["-r", &rate.to_string(), "-m", &calls.to_string()]);
-        self.command.args(["-d", &hold.as_millis().to_string(), "-s", to]);
+        self.command
+            .args(["-r", &rate.to_string(), "-m", &calls.to_string()]);
+        self.command
+            .args(["-d", &hold.as_millis().to_string(), "-s", to]);
         self
     }
 
@@ -111,7 +146,8 @@ impl Sipp {
     pub fn start(mut self) -> Running {
         let log = self.dir.join(format!("{}.out", self.name));
         let process = Process::start(&mut self.command, &log);
-        let mut process = process.expect("sipp starts; install it with `apt-get install sip-tester`");
+        let mut process =
+            process.expect("sipp starts; install it with `apt-get install sip-tester`");
         wait::until("SIPp listens", || match self.listens {
             None => true,
             // Its counts and errors will show why.
@@ -119,7 +155,12 @@ impl Sipp {
             Some(Transport::Udp) => wait::is_bound(self.local),
             Some(Transport::Tcp | Transport::Tls) => wait::is_listening(self.local),
         });
-        Running { name: self.name, dir: self.dir, local: self.local, process }
+        Running {
+            name: self.name,
+            dir: self.dir,
+            local: self.local,
+            process,
+        }
     }
 }
 
@@ -139,7 +180,12 @@ impl Running {
     /// With its errors when it does not end.
     #[track_caller]
     pub fn finish(&mut self) -> Counts {
-        assert!(self.process.wait().is_some(), "{} did not end:\n{}", self.name, self.errors());
+        assert!(
+            self.process.wait().is_some(),
+            "{} did not end:\n{}",
+            self.name,
+            self.errors()
+        );
         self.counts()
     }
 
@@ -154,7 +200,9 @@ impl Running {
                 let message = format!(
                     "MESSAGE sip:caller SIP/2.0\r\nTo: <sip:caller>\r\nCall-ID: {call_id}\r\nCSeq: 1 MESSAGE\r\n\r\n"
                 );
-                socket.send_to(message.as_bytes(), self.local).expect("loopback takes a datagram");
+                socket
+                    .send_to(message.as_bytes(), self.local)
+                    .expect("loopback takes a datagram");
             }
         }
     }
@@ -192,7 +240,9 @@ impl Running {
 
     fn read(&self, kind: &str) -> String {
         let path = self.dir.join(format!("{}.{kind}", self.name));
-        fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        fs::read(path)
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+            .unwrap_or_default()
     }
 }
 
@@ -238,7 +288,13 @@ mod tests {
     fn the_last_line_counts() {
         let csv = "TotalCallCreated;CurrentCall;SuccessfulCall(C);FailedCall(C);Retransmissions(C);\n\
                    5;5;0;0;0;\n10;0;9;1;2;\n";
-        let expected = Counts { created: 10, successful: 9, failed: 1, retransmissions: 2, current: 0 };
+        let expected = Counts {
+            created: 10,
+            successful: 9,
+            failed: 1,
+            retransmissions: 2,
+            current: 0,
+        };
         assert_eq!(Counts::parse(csv), Some(expected));
         assert_eq!(Counts::parse(""), None);
     }

@@ -48,8 +48,13 @@ pub fn freeze(node: &Node, frozen: bool) {
     let id = node.process().map_or(0, Process::id).to_string();
     let word = if frozen { "--freeze" } else { "--unfreeze" };
     let mut command = Command::new("nsenter");
-    command.args(["--mount", "--target", &id, "fsfreeze", word]).arg(node.data_dir());
-    assert!(command.status().is_ok_and(|status| status.success()), "fsfreeze {word}");
+    command
+        .args(["--mount", "--target", &id, "fsfreeze", word])
+        .arg(node.data_dir());
+    assert!(
+        command.status().is_ok_and(|status| status.success()),
+        "fsfreeze {word}"
+    );
 }
 
 /// An error on a [`fragile`] disk: it is read-only from now on.
@@ -62,9 +67,13 @@ pub fn damage(node: &Node) {
     let data = node.data_dir().display().to_string();
     let device = mounts.lines().find_map(|line| {
         let (device, rest) = line.split_once(' ')?;
-        rest.starts_with(&data).then(|| device.trim_start_matches("/dev/").to_owned())
+        rest.starts_with(&data)
+            .then(|| device.trim_start_matches("/dev/").to_owned())
     });
-    let switch = format!("/sys/fs/ext4/{}/trigger_fs_error", device.expect("it is mounted"));
+    let switch = format!(
+        "/sys/fs/ext4/{}/trigger_fs_error",
+        device.expect("it is mounted")
+    );
     fs::write(switch, "a test").expect("ext4 has a switch for this");
 }
 
@@ -85,7 +94,11 @@ pub fn start_with(node: &mut Node, size: &str, environment: &[(&str, String)]) {
     let (program, words) = words.split_first().expect("the launcher has a name");
     let mut command = Command::new(program);
     let config = node.dir().join("node.toml");
-    command.args(words).arg(binary()).args(["server", "--config"]).arg(config);
+    command
+        .args(words)
+        .arg(binary())
+        .args(["server", "--config"])
+        .arg(config);
     command.envs(environment.iter().map(|(key, value)| (key, value)));
     node.spawn_command(&mut command);
 }
@@ -111,7 +124,8 @@ pub fn fill_but(node: &Node, left: u64) {
 /// # Panics
 /// As [`fill`].
 pub fn fill_folder(node: &Node, folder: &str, left: u64) {
-    let mut filler = File::create(filler(node, folder)).expect("the node's file system can be seen");
+    let mut filler =
+        File::create(filler(node, folder)).expect("the node's file system can be seen");
     let block = [1_u8; 65_536];
     let has_room = |file: &File| {
         let it = rustix::fs::fstatvfs(file).expect("the node's file system can be seen");

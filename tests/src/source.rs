@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 pub fn tools(name: &str) -> PathBuf {
     // target/PROFILE/deps/test-hash: the tools are three folders up.
     let test = std::env::current_exe().unwrap_or_default();
-    test.ancestors().nth(3).map(|target| target.join("tools").join(name)).unwrap_or_default()
+    test.ancestors()
+        .nth(3)
+        .map(|target| target.join("tools").join(name))
+        .unwrap_or_default()
 }
 
 /// One file of Rust source.
@@ -28,7 +31,11 @@ impl Source {
     pub fn new(path: impl Into<String>, text: impl Into<String>) -> Self {
         let text = text.into();
         let code = blank_words(&text);
-        Self { path: path.into(), text, code }
+        Self {
+            path: path.into(),
+            text,
+            code,
+        }
     }
 
     /// The code without its `#[cfg(test)]` items: what the crate's users get.
@@ -44,13 +51,17 @@ impl Source {
     /// Whether the file defines a type of this name.
     pub fn defines(&self, name: &str) -> bool {
         let words: Vec<_> = words(&self.code).map(|(_, word)| word).collect();
-        words.windows(2).any(|pair| matches!(pair, ["struct" | "enum" | "union", it] if *it == name))
+        words
+            .windows(2)
+            .any(|pair| matches!(pair, ["struct" | "enum" | "union", it] if *it == name))
     }
 }
 
 /// The root of the repository.
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().map_or_else(PathBuf::new, Path::to_path_buf)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .parent()
+        .map_or_else(PathBuf::new, Path::to_path_buf)
 }
 
 /// Every Rust file below `folder` of the repository, in order of path.
@@ -67,12 +78,16 @@ pub fn below(folder: &str) -> Vec<Source> {
 /// The words (identifiers) of a piece of code, with the line of each, counted from 1.
 pub fn words(code: &str) -> impl Iterator<Item = (usize, &str)> {
     code.lines().enumerate().flat_map(|(index, line)| {
-        line.split(|c: char| !is_word(c)).filter(|word| !word.is_empty()).map(move |word| (index + 1, word))
+        line.split(|c: char| !is_word(c))
+            .filter(|word| !word.is_empty())
+            .map(move |word| (index + 1, word))
     })
 }
 
 fn walk(folder: &Path, found: &mut Vec<Source>) {
-    let Ok(entries) = fs::read_dir(folder) else { return };
+    let Ok(entries) = fs::read_dir(folder) else {
+        return;
+    };
     for entry in entries.flatten() {
         let path = entry.path();
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -86,8 +101,13 @@ fn walk(folder: &Path, found: &mut Vec<Source>) {
                 walk(&path, found);
             }
         } else if name.ends_with(".rs") {
-            let text = fs::read_to_string(&path).expect("a source file of the repository is readable UTF-8");
-            let relative = path.strip_prefix(root()).unwrap_or(&path).to_string_lossy().replace('\\', "/");
+            let text = fs::read_to_string(&path)
+                .expect("a source file of the repository is readable UTF-8");
+            let relative = path
+                .strip_prefix(root())
+                .unwrap_or(&path)
+                .to_string_lossy()
+                .replace('\\', "/");
             found.push(Source::new(relative, text));
         }
     }
@@ -109,7 +129,11 @@ fn blank_words(text: &str) -> String {
             at += 1;
         } else {
             out.extend(
-                chars.get(at..end).unwrap_or_default().iter().map(|&c| if c == '\n' { c } else { ' ' }),
+                chars
+                    .get(at..end)
+                    .unwrap_or_default()
+                    .iter()
+                    .map(|&c| if c == '\n' { c } else { ' ' }),
             );
             at = end;
         }
@@ -122,13 +146,17 @@ fn literal_end(chars: &[char], at: usize) -> usize {
     let get = |index: usize| chars.get(index).copied().unwrap_or('\0');
     let after_word = at > 0 && is_word(get(at - 1));
     match (get(at), get(at + 1)) {
-        ('/', '/') => (at..chars.len()).find(|&i| get(i) == '\n').unwrap_or(chars.len()),
+        ('/', '/') => (at..chars.len())
+            .find(|&i| get(i) == '\n')
+            .unwrap_or(chars.len()),
         ('/', '*') => block_comment_end(chars, at),
         ('"', _) => string_end(chars, at + 1),
         ('b' | 'c', '"') if !after_word => string_end(chars, at + 2),
         ('r', '"' | '#') if !after_word => raw_string_end(chars, at + 1).unwrap_or(at),
         ('b' | 'c', 'r') if !after_word => raw_string_end(chars, at + 2).unwrap_or(at),
-        ('\'', '\\') => (at + 3..chars.len()).find(|&i| get(i) == '\'').map_or(chars.len(), |i| i + 1),
+        ('\'', '\\') => (at + 3..chars.len())
+            .find(|&i| get(i) == '\'')
+            .map_or(chars.len(), |i| i + 1),
         // A lifetime has no closing quote two characters on.
         ('\'', _) if get(at + 2) == '\'' => at + 3,
         _ => at,
@@ -223,10 +251,17 @@ fn item_end(code: &str, begin: usize) -> usize {
 }
 
 fn inherent_impls(code: &str) -> Vec<String> {
-    let heads = code.split("\nimpl").skip(1).filter_map(|rest| rest.split('{').next());
+    let heads = code
+        .split("\nimpl")
+        .skip(1)
+        .filter_map(|rest| rest.split('{').next());
     let types = heads.filter_map(|head| {
         // Skip the parameters of a generic `impl<T>`.
-        let head = if head.starts_with('<') { after_angles(head)? } else { head };
+        let head = if head.starts_with('<') {
+            after_angles(head)?
+        } else {
+            head
+        };
         let whole = head.split(" where ").next()?.trim();
         let is_of_trait = words(whole).any(|(_, word)| word == "for");
         let path = whole.split('<').next()?;
@@ -270,8 +305,7 @@ mod tests {
 
     #[test]
     fn items_under_cfg_test_are_not_product() {
-        let text =
-            "fn a() {}\n#[cfg(test)]\nmod tests { fn b() { c(); } }\nfn d() {}\n#[cfg(test)] use x::y;\n";
+        let text = "fn a() {}\n#[cfg(test)]\nmod tests { fn b() { c(); } }\nfn d() {}\n#[cfg(test)] use x::y;\n";
         let product = Source::new("a.rs", text).product();
         let words: Vec<_> = words(&product).map(|(_, word)| word).collect();
         assert_eq!(words, ["fn", "a", "fn", "d"]);

@@ -11,7 +11,11 @@ use crate::tone;
 /// When espeak-ng is not installed (`cargo xtask test` installs it).
 pub fn say(dir: &Path, sentence: &str) -> Vec<i16> {
     let file = dir.join("speech.wav");
-    let status = Command::new("espeak-ng").arg("-w").arg(&file).arg(sentence).status();
+    let status = Command::new("espeak-ng")
+        .arg("-w")
+        .arg(&file)
+        .arg(sentence)
+        .status();
     assert!(status.is_ok_and(|it| it.success()), "espeak-ng runs");
     resample(&tone::read(&file).expect("its file"), 22_050)
 }
@@ -29,17 +33,22 @@ pub fn resample(samples: &[i16], rate: usize) -> Vec<i16> {
 /// of the waveforms at the best delay, and of those the median. So a pause that a busy peer inserts does not count.
 pub fn likeness(original: &[i16], received: &[i16]) -> f64 {
     let received: Vec<f64> = received.iter().map(|it| f64::from(*it)).collect();
-    let (original, loudness): (Vec<f64>, _) =
-        (original.iter().map(|it| f64::from(*it)).collect(), envelope(&received));
-    let pieces = original.chunks_exact(PIECE).filter(|it| dot(it, it) > PIECE as f64 * 1e6);
+    let (original, loudness): (Vec<f64>, _) = (
+        original.iter().map(|it| f64::from(*it)).collect(),
+        envelope(&received),
+    );
+    let pieces = original
+        .chunks_exact(PIECE)
+        .filter(|it| dot(it, it) > PIECE as f64 * 1e6);
     let mut best: Vec<f64> = pieces
         .map(|piece| {
             // The envelope finds the place, and the waveform is compared around it.
-            let near =
-                correlations(&envelope(piece), &loudness).enumerate().max_by(|a, b| a.1.total_cmp(&b.1));
+            let near = correlations(&envelope(piece), &loudness)
+                .enumerate()
+                .max_by(|a, b| a.1.total_cmp(&b.1));
             let near = near.map_or(0, |(at, _)| at * STEP);
-            let around =
-                &received[near.saturating_sub(2 * STEP)..received.len().min(near + PIECE + 2 * STEP)];
+            let around = &received
+                [near.saturating_sub(2 * STEP)..received.len().min(near + PIECE + 2 * STEP)];
             correlations(piece, around).fold(0.0, f64::max)
         })
         .collect();
@@ -49,11 +58,17 @@ pub fn likeness(original: &[i16], received: &[i16]) -> f64 {
 
 fn correlations<'a>(piece: &'a [f64], within: &'a [f64]) -> impl Iterator<Item = f64> + 'a {
     let energy = dot(piece, piece);
-    within.windows(piece.len()).map(move |it| dot(piece, it) / (energy * dot(it, it)).sqrt().max(1.0))
+    within
+        .windows(piece.len())
+        .map(move |it| dot(piece, it) / (energy * dot(it, it)).sqrt().max(1.0))
 }
 
 fn envelope(samples: &[f64]) -> Vec<f64> {
-    samples.windows(4 * STEP).step_by(STEP).map(|it| dot(it, it).sqrt()).collect()
+    samples
+        .windows(4 * STEP)
+        .step_by(STEP)
+        .map(|it| dot(it, it).sqrt())
+        .collect()
 }
 
 fn dot(a: &[f64], b: &[f64]) -> f64 {

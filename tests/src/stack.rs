@@ -61,14 +61,30 @@ impl Telephone {
             Stack::Pjsip => pjsip(),
             Stack::Sofia => sofia(&dir),
         };
-        command.args([at.ip().to_string(), at.port().to_string(), hertz.to_string()]).arg(number);
-        if let Some(Account { user, password, registrar }) = account {
+        command
+            .args([
+                at.ip().to_string(),
+                at.port().to_string(),
+                hertz.to_string(),
+            ])
+            .arg(number);
+        if let Some(Account {
+            user,
+            password,
+            registrar,
+        }) = account
+        {
             command.args([user, password, &registrar.to_string()]);
         }
         let words = dir.join("words");
         let mut console = Console::start(command.current_dir(&dir), words, "it starts");
         console.expect_output("ready");
-        Self { console, hertz, dir, recordings: 0 }
+        Self {
+            console,
+            hertz,
+            dir,
+            recordings: 0,
+        }
     }
 
     /// Starts a new recording of received audio, replacing the previous one.
@@ -98,8 +114,12 @@ fn pjsip() -> Command {
 pub fn pjsip_on(net: &Net, host: &str, hosts: &Path) -> Command {
     // `ip netns exec` gives the command a mount namespace of its own.
     let mut command = net.command(host, "sh");
-    command.args(["-ec", r#"mount --bind "$0" /etc/hosts; exec python3 "$@""#]).arg(hosts);
-    command.arg(source::root().join("tests/peers/pjsip.py")).env("PYTHONPATH", source::tools("python"));
+    command
+        .args(["-ec", r#"mount --bind "$0" /etc/hosts; exec python3 "$@""#])
+        .arg(hosts);
+    command
+        .arg(source::root().join("tests/peers/pjsip.py"))
+        .env("PYTHONPATH", source::tools("python"));
     command
 }
 
@@ -124,6 +144,10 @@ fn sofia(dir: &Path) -> Command {
         .args(["-lsofia-sip-ua", "-lm"])
         .output()
         .expect("there is a C compiler");
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
     Command::new(program)
 }

@@ -25,7 +25,12 @@ pub fn number(n: usize) -> String {
 /// Numbers, dealt to so many of [`trunks`].
 pub fn numbers(range: std::ops::Range<usize>, trunks: usize) -> String {
     range.fold(String::new(), |mut file, n| {
-        let _ = write!(file, "[[number]]\ne164 = \"{}\"\ntrunk = \"customer-{}\"\n", number(n), n % trunks);
+        let _ = write!(
+            file,
+            "[[number]]\ne164 = \"{}\"\ntrunk = \"customer-{}\"\n",
+            number(n),
+            n % trunks
+        );
         file
     })
 }
@@ -35,7 +40,10 @@ pub fn deck(name: &str, rates: usize) -> String {
     let head = format!("[[tariff]]\nname = \"{name}\"\ncurrency = \"USD\"\n");
     (0..rates).fold(head, |mut file, n| {
         let (prefix, price) = (201_200 + n, 1_000 + n % 9_000);
-        let _ = write!(file, "[[tariff.rates]]\nprefix = \"+1{prefix}\"\nper_minute = \"0.00{price}\"\n");
+        let _ = write!(
+            file,
+            "[[tariff.rates]]\nprefix = \"+1{prefix}\"\nper_minute = \"0.00{price}\"\n"
+        );
         file
     })
 }

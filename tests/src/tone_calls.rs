@@ -51,7 +51,10 @@ impl ToneCalls {
     pub fn start(addresses: Addresses, schedule: &[Range<Duration>]) -> ToneCalls {
         let now = wait::now();
         let calls = schedule.iter().enumerate().map(|(index, times)| Call {
-            outcome: Outcome { index, ..Outcome::default() },
+            outcome: Outcome {
+                index,
+                ..Outcome::default()
+            },
             starts_at: now + times.start,
             length: times.end - times.start,
             state: State::Planned,
@@ -59,10 +62,16 @@ impl ToneCalls {
             to: format!("<sip:{}@{}>", number(index), addresses.target),
             uri: format!("sip:{}@{}", number(index), addresses.target),
         });
-        let packet =
-            |tone| tone::sine(hertz(tone), 160).map(|sample| codec::encode(Law::A, sample)).collect();
+        let packet = |tone| {
+            tone::sine(hertz(tone), 160)
+                .map(|sample| codec::encode(Law::A, sample))
+                .collect()
+        };
         let parties = Arc::new(Mutex::new(Parties {
-            sip: Sip { addresses, sockets: [addresses.caller, addresses.callee].map(bind) },
+            sip: Sip {
+                addresses,
+                sockets: [addresses.caller, addresses.callee].map(bind),
+            },
             payloads: (0..TONES).map(packet).collect(),
             calls: calls.collect(),
         }));
@@ -78,7 +87,11 @@ impl ToneCalls {
 
     /// The number of calls that are answered and have not ended.
     pub fn talking(&self) -> usize {
-        lock(&self.0).calls.iter().filter(|call| matches!(call.state, State::Talking { .. })).count()
+        lock(&self.0)
+            .calls
+            .iter()
+            .filter(|call| matches!(call.state, State::Talking { .. }))
+            .count()
     }
 
     /// Ends these calls before their time.
@@ -94,9 +107,15 @@ impl ToneCalls {
     /// When they do not end.
     pub fn await_end(&self, indices: Range<usize>) -> Vec<Outcome> {
         wait::until("the calls have ended", || {
-            lock(&self.0).calls[indices.clone()].iter().all(|call| matches!(call.state, State::Ended))
+            lock(&self.0).calls[indices.clone()]
+                .iter()
+                .all(|call| matches!(call.state, State::Ended))
         });
-        lock(&self.0).calls.iter().map(|call| call.outcome.clone()).collect()
+        lock(&self.0)
+            .calls
+            .iter()
+            .map(|call| call.outcome.clone())
+            .collect()
     }
 }
 
@@ -118,7 +137,9 @@ impl Addresses {
 impl Outcome {
     /// The call's record.
     pub fn record_in<'a>(&self, records: &'a [Record]) -> Option<&'a Record> {
-        records.iter().find(|record| record.text("to") == number(self.index))
+        records
+            .iter()
+            .find(|record| record.text("to") == number(self.index))
     }
 
     /// How much of a party's audio is not in `samples`, or is more than a second from its place. Party 0 is the caller.
@@ -127,11 +148,15 @@ impl Outcome {
         let mut missing = 0;
         for (second, sent) in self.sent.iter().enumerate() {
             let hertz = hertz(tone_of(self.index, party, second));
-            let nearby =
-                samples.chunks_exact(160).take((second + 2) * 50).skip(second.saturating_sub(1) * 50);
+            let nearby = samples
+                .chunks_exact(160)
+                .take((second + 2) * 50)
+                .skip(second.saturating_sub(1) * 50);
             let is_loud = |frame: &[i16]| frame.iter().any(|sample| sample.unsigned_abs() > 1_000);
             // A frame in which the tone begins or ends has only a part of it.
-            let found = nearby.filter(|frame| is_loud(frame) && tone::share(frame, hertz) > 0.15).count();
+            let found = nearby
+                .filter(|frame| is_loud(frame) && tone::share(frame, hertz) > 0.15)
+                .count();
             missing += sent.saturating_sub(found);
         }
         PACKET_TIME * missing as u32
@@ -139,7 +164,12 @@ impl Outcome {
 
     /// How much of a party's audio has not reached the other party, as during a takeover.
     pub fn not_relayed(&self, party: usize) -> Duration {
-        PACKET_TIME * self.sent.iter().sum::<usize>().saturating_sub(self.relayed[party]) as u32
+        PACKET_TIME
+            * self
+                .sent
+                .iter()
+                .sum::<usize>()
+                .saturating_sub(self.relayed[party]) as u32
     }
 }
 
@@ -165,9 +195,17 @@ struct Call {
 #[derive(Clone, Copy)]
 enum State {
     Planned,
-    Inviting { repeats_at: Instant },
-    Talking { since: Instant, frame: u32, sequence: u16 },
-    HangingUp { repeats_at: Instant },
+    Inviting {
+        repeats_at: Instant,
+    },
+    Talking {
+        since: Instant,
+        frame: u32,
+        sequence: u16,
+    },
+    HangingUp {
+        repeats_at: Instant,
+    },
     Ended,
 }
 
@@ -188,12 +226,18 @@ impl Parties {
         for party in [CALLER, CALLEE] {
             while let Ok((length, source)) = self.sip.sockets[party].recv_from(&mut buffer) {
                 let message = String::from_utf8_lossy(&buffer[..length]);
-                let mut call = index_in(party, &message).and_then(|index| self.calls.get_mut(index));
+                let mut call =
+                    index_in(party, &message).and_then(|index| self.calls.get_mut(index));
                 if let Some(call) = &mut call {
                     call.receive(now, &self.sip, party, &message);
                 }
                 if !message.starts_with("SIP/") && !message.starts_with("ACK") {
-                    self.sip.accept(party, &message, call.and_then(|call| call.media.get(party)), source);
+                    self.sip.accept(
+                        party,
+                        &message,
+                        call.and_then(|call| call.media.get(party)),
+                        source,
+                    );
                 }
             }
         }
@@ -207,7 +251,10 @@ impl Call {
     fn advance(&mut self, now: Instant, sip: &Sip, payloads: &[Vec<u8>]) {
         match self.state {
             State::Planned if now >= self.starts_at => {
-                let open = |at: SocketAddr| Media { socket: bind((at.ip(), 0).into()), remote: None };
+                let open = |at: SocketAddr| Media {
+                    socket: bind((at.ip(), 0).into()),
+                    remote: None,
+                };
                 self.media = vec![open(sip.addresses.caller), open(sip.addresses.callee)];
                 self.starts_at = now;
                 self.state = State::Inviting { repeats_at: now };
@@ -215,22 +262,34 @@ impl Call {
             }
             State::Inviting { repeats_at } if now >= repeats_at => {
                 sip.request(self, "INVITE");
-                self.state = State::Inviting { repeats_at: now + T1 };
+                self.state = State::Inviting {
+                    repeats_at: now + T1,
+                };
             }
             State::Talking { since, .. } if now - since >= self.length => {
                 self.outcome.duration = now - since;
                 self.state = State::HangingUp { repeats_at: now };
             }
-            State::Talking { since, frame, sequence } if now >= since + PACKET_TIME * frame => {
+            State::Talking {
+                since,
+                frame,
+                sequence,
+            } if now >= since + PACKET_TIME * frame => {
                 // After a stall of this thread, the audio that is long overdue is skipped and does not count as sent.
                 let present = ((now - since).as_millis() / PACKET_TIME.as_millis()) as u32;
                 let frame = frame.max(present.saturating_sub(4));
                 self.send_audio(frame, sequence, payloads);
-                self.state = State::Talking { since, frame: frame + 1, sequence: sequence.wrapping_add(1) };
+                self.state = State::Talking {
+                    since,
+                    frame: frame + 1,
+                    sequence: sequence.wrapping_add(1),
+                };
             }
             State::HangingUp { repeats_at } if now >= repeats_at => {
                 sip.request(self, "BYE");
-                self.state = State::HangingUp { repeats_at: now + T1 };
+                self.state = State::HangingUp {
+                    repeats_at: now + T1,
+                };
             }
             _ => {} // Nothing is due.
         }
@@ -243,11 +302,19 @@ impl Call {
         for (party, media) in self.media.iter().enumerate() {
             let payload = &payloads[tone_of(self.outcome.index, party, second)];
             let ssrc = [0, 0, 1, party as u8];
-            let packet =
-                [&[0x80, 8], &sequence.to_be_bytes()[..], &(frame * 160).to_be_bytes(), &ssrc, payload]
-                    .concat();
+            let packet = [
+                &[0x80, 8],
+                &sequence.to_be_bytes()[..],
+                &(frame * 160).to_be_bytes(),
+                &ssrc,
+                payload,
+            ]
+            .concat();
             if let Some(remote) = media.remote {
-                media.socket.send_to(&packet, remote).expect("there is a route");
+                media
+                    .socket
+                    .send_to(&packet, remote)
+                    .expect("there is a route");
             }
         }
         if sequence.is_multiple_of(10) {
@@ -264,8 +331,13 @@ impl Call {
     }
 
     fn receive(&mut self, now: Instant, sip: &Sip, party: usize, message: &str) {
-        let address = after(message, "\nc=IN IP4 ").parse::<std::net::IpAddr>().ok();
-        let port = after(message, "\nm=audio ").split(' ').next().and_then(|port| port.parse::<u16>().ok());
+        let address = after(message, "\nc=IN IP4 ")
+            .parse::<std::net::IpAddr>()
+            .ok();
+        let port = after(message, "\nm=audio ")
+            .split(' ')
+            .next()
+            .and_then(|port| port.parse::<u16>().ok());
         if let (Some(media), Some(remote)) = (self.media.get_mut(party), address.zip(port)) {
             media.remote = Some(remote.into());
         }
@@ -282,13 +354,23 @@ impl Call {
                     .unwrap_or_default()
                     .clone_into(&mut self.uri);
                 self.outcome.setup = Some(now - self.starts_at);
-                self.state = State::Talking { since: now, frame: 0, sequence: 0 };
+                self.state = State::Talking {
+                    since: now,
+                    frame: 0,
+                    sequence: 0,
+                };
             }
             State::Inviting { .. } if is_final => self.end(Some(first_line)),
             State::Talking { since, .. } if first_line.starts_with("BYE") => {
-                self.end(Some(&format!("BYE after {:?}: {}", now - since, after(message, "\nReason: "))));
+                self.end(Some(&format!(
+                    "BYE after {:?}: {}",
+                    now - since,
+                    after(message, "\nReason: ")
+                )));
             }
-            State::HangingUp { .. } if is_final && !is_of_invite => self.end((!is_ok).then_some(first_line)),
+            State::HangingUp { .. } if is_final && !is_of_invite => {
+                self.end((!is_ok).then_some(first_line))
+            }
             _ => {} // A provisional response, a repetition, or a request that is simply accepted.
         }
         if is_ok && is_of_invite {
@@ -306,32 +388,57 @@ impl Call {
 
 impl Sip {
     fn request(&self, call: &Call, method: &str) {
-        let Call { to, uri, outcome: Outcome { index, .. }, .. } = call;
+        let Call {
+            to,
+            uri,
+            outcome: Outcome { index, .. },
+            ..
+        } = call;
         let at = self.addresses.caller;
         let cseq = if method == "BYE" { 2 } else { 1 };
         let head = format!(
             "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{index}{method}\r\nMax-Forwards: 70\r\n\
              From: <sip:{CALLER_ID}@{at}>;tag=caller\r\nTo: {to}\r\nCall-ID: tone-{index}\r\nCSeq: {cseq} {method}\r\n"
         );
-        let media = if method == "INVITE" { call.media.first() } else { None };
+        let media = if method == "INVITE" {
+            call.media.first()
+        } else {
+            None
+        };
         self.send(CALLER, &head, media, self.addresses.target);
     }
 
     /// Answers any request with 200.
     fn accept(&self, party: usize, request: &str, media: Option<&Media>, source: SocketAddr) {
         let to = after(request, "\nTo: ");
-        let tag = if to.contains(";tag=") { "" } else { ";tag=callee" };
+        let tag = if to.contains(";tag=") {
+            ""
+        } else {
+            ";tag=callee"
+        };
         let copy = |name: &str| format!("{name}: {}\r\n", after(request, &format!("\n{name}: ")));
         let copied = ["Via", "From", "Call-ID", "CSeq"].map(copy).concat();
-        let media = if request.starts_with("INVITE") { media } else { None };
-        self.send(party, &format!("SIP/2.0 200 OK\r\n{copied}To: {to}{tag}\r\n"), media, source);
+        let media = if request.starts_with("INVITE") {
+            media
+        } else {
+            None
+        };
+        self.send(
+            party,
+            &format!("SIP/2.0 200 OK\r\n{copied}To: {to}{tag}\r\n"),
+            media,
+            source,
+        );
     }
 
     fn send(&self, party: usize, head: &str, media: Option<&Media>, to: SocketAddr) {
         let at = [self.addresses.caller, self.addresses.callee][party];
         let (content_type, body) = match media {
             Some(media) => {
-                let (ip, port) = (at.ip(), media.socket.local_addr().expect("it is bound").port());
+                let (ip, port) = (
+                    at.ip(),
+                    media.socket.local_addr().expect("it is bound").port(),
+                );
                 let sdp = format!(
                     "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {port} RTP/AVP 8\r\n"
                 );
@@ -343,7 +450,9 @@ impl Sip {
             "{head}Contact: <sip:tone@{at}>\r\n{content_type}Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        self.sockets[party].send_to(message.as_bytes(), to).expect("there is a route");
+        self.sockets[party]
+            .send_to(message.as_bytes(), to)
+            .expect("there is a route");
     }
 }
 
@@ -389,14 +498,22 @@ mod tests {
 
     #[test]
     fn audio_that_is_silent_misplaced_or_of_another_party_is_missing() {
-        let outcome = Outcome { index: 3, sent: vec![50; 10], ..Outcome::default() };
-        let whole: Vec<i16> =
-            (0..10).flat_map(|second| tone::sine(hertz(tone_of(3, CALLER, second)), 8_000)).collect();
+        let outcome = Outcome {
+            index: 3,
+            sent: vec![50; 10],
+            ..Outcome::default()
+        };
+        let whole: Vec<i16> = (0..10)
+            .flat_map(|second| tone::sine(hertz(tone_of(3, CALLER, second)), 8_000))
+            .collect();
         let missing_ms = |samples: &[i16]| outcome.missing_in(CALLER, samples).as_millis();
         assert_eq!(missing_ms(&whole), 0);
         assert_eq!(missing_ms(&[&[0; 80], &whole[..], &[0; 80]].concat()), 0);
         assert_eq!(missing_ms(&whole[..60_000]), 2_500);
-        assert_eq!(missing_ms(&[&whole[..20_000], &[0; 24_000], &whole[44_000..]].concat()), 3_000);
+        assert_eq!(
+            missing_ms(&[&whole[..20_000], &[0; 24_000], &whole[44_000..]].concat()),
+            3_000
+        );
         assert_eq!(missing_ms(&whole[24_000..]), 10_000);
         assert_eq!(outcome.missing_in(CALLEE, &whole).as_millis(), 10_000);
     }

@@ -37,9 +37,13 @@ pub fn folder() -> PathBuf {
 /// # Errors
 /// The folder can't be read.
 pub fn files(folder: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
-    let paths: io::Result<Vec<_>> =
-        fs::read_dir(folder)?.map(|entry| entry.map(|entry| entry.path())).collect();
-    Ok(paths?.into_iter().filter(|path| path.extension().is_some_and(|found| found == extension)).collect())
+    let paths: io::Result<Vec<_>> = fs::read_dir(folder)?
+        .map(|entry| entry.map(|entry| entry.path()))
+        .collect();
+    Ok(paths?
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|found| found == extension))
+        .collect())
 }
 
 /// Checks the verdicts on `files`; returns a line for each row that is not met and each file without a row.
@@ -52,11 +56,16 @@ pub fn differences(rows: &[Row], files: &[PathBuf]) -> Vec<String> {
         };
         let (line, _) = explain(file);
         if !row.is_met_by(line.strip_prefix("verdict: ").unwrap_or(&line)) {
-            wrong.push(format!("{}: {line}, but {} wants {}", row.name, row.clause, row.verdict));
+            wrong.push(format!(
+                "{}: {line}, but {} wants {}",
+                row.name, row.clause, row.verdict
+            ));
         }
     }
-    let unknown =
-        files.iter().map(|path| stem(path)).filter(|name| !rows.iter().any(|row| row.name == *name));
+    let unknown = files
+        .iter()
+        .map(|path| stem(path))
+        .filter(|name| !rows.iter().any(|row| row.name == *name));
     wrong.extend(unknown.map(|name| format!("{name}: no row for this file")));
     wrong
 }
@@ -66,35 +75,57 @@ pub fn differences(rows: &[Row], files: &[PathBuf]) -> Vec<String> {
 /// # Panics
 /// When the binary does not start.
 pub fn explain(file: &Path) -> (String, Option<i32>) {
-    let output = Command::new(node::binary()).arg("explain").arg(file).output().expect("the binary starts");
+    let output = Command::new(node::binary())
+        .arg("explain")
+        .arg(file)
+        .output()
+        .expect("the binary starts");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    (text.lines().next().unwrap_or_default().to_owned(), output.status.code())
+    (
+        text.lines().next().unwrap_or_default().to_owned(),
+        output.status.code(),
+    )
 }
 
 impl Row {
     /// Whether a verdict begins as wanted, by whole words.
     pub fn is_met_by(&self, actual: &str) -> bool {
-        actual.strip_prefix(&self.verdict).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+        actual
+            .strip_prefix(&self.verdict)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
     }
 }
 
 fn rows(text: &str) -> Vec<Row> {
-    let lines = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
+    let lines = text
+        .lines()
+        .filter(|line| !line.starts_with('#') && !line.is_empty());
     lines
         .map(|line| {
             let columns: Vec<&str> = line.split(" | ").collect();
             let [name, verdict, clause, _why] = columns.as_slice() else {
                 unreachable!("name | verdict | clause | why: {line}")
             };
-            Row { name: (*name).into(), verdict: (*verdict).into(), clause: (*clause).into() }
+            Row {
+                name: (*name).into(),
+                verdict: (*verdict).into(),
+                clause: (*clause).into(),
+            }
         })
         .collect()
 }
 
 /// The message's name: some copies of the corpora mark in the file's name whether they hold it for valid.
 fn stem(path: &Path) -> String {
-    let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    stem.strip_suffix("_v").or(stem.strip_suffix("_i")).unwrap_or(&stem).to_owned()
+    let stem = path
+        .file_stem()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned();
+    stem.strip_suffix("_v")
+        .or(stem.strip_suffix("_i"))
+        .unwrap_or(&stem)
+        .to_owned()
 }
 
 #[cfg(test)]
@@ -104,7 +135,11 @@ mod tests {
     #[test]
     fn a_row_is_met_by_whole_words() {
         let rows = rows("# comment\n\ncut | reject 400 | §7.3 | no end\n");
-        let expected = Row { name: "cut".into(), verdict: "reject 400".into(), clause: "§7.3".into() };
+        let expected = Row {
+            name: "cut".into(),
+            verdict: "reject 400".into(),
+            clause: "§7.3".into(),
+        };
         assert_eq!(rows, std::slice::from_ref(&expected));
         assert!(expected.is_met_by("reject 400"));
         assert!(expected.is_met_by("reject 400 Bad Request"));
@@ -114,7 +149,11 @@ mod tests {
 
     #[test]
     fn files_and_rows_without_each_other_are_told() {
-        let row = Row { name: "cut".into(), verdict: "reject".into(), clause: "§7.3".into() };
+        let row = Row {
+            name: "cut".into(),
+            verdict: "reject".into(),
+            clause: "§7.3".into(),
+        };
         let told = differences(&[row], &[PathBuf::from("/nowhere/other_v.dat")]);
         assert_eq!(told, ["cut: no such file", "other: no row for this file"]);
     }

@@ -84,13 +84,19 @@ impl Trio {
     ) -> Self {
         lane::check_detect(setup.detect);
         let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
-        let mut trio = Self { place, setup: setup.clone(), nodes: Vec::new() };
+        let mut trio = Self {
+            place,
+            setup: setup.clone(),
+            nodes: Vec::new(),
+        };
         for id in 1..=setup.founders {
             trio.add(id, true);
             let node = trio.node(id);
             node.write_node_file(&alter(&trio, trio.node_file(node, true)));
         }
-        trio.nodes.iter_mut().for_each(|node| node.spawn_by(&setup.launcher));
+        trio.nodes
+            .iter_mut()
+            .for_each(|node| node.spawn_by(&setup.launcher));
         trio.nodes.iter_mut().for_each(Node::wait_ready);
         if !setup.is_release {
             trio.node(1).await_version(cluster::APPLY_VERSION);
@@ -114,8 +120,15 @@ impl Trio {
     pub fn await_shards(&self) -> Vec<Value> {
         let settled = || {
             let status = crate::http::get(self.running().next()?.http(), "/v1/status").ok()?;
-            let shards = serde_json::from_str::<Value>(&status.body).ok()?.get("shards")?.as_array()?.clone();
-            let users: usize = shards.iter().filter_map(|it| Some(it["users"].as_array()?.len())).sum();
+            let shards = serde_json::from_str::<Value>(&status.body)
+                .ok()?
+                .get("shards")?
+                .as_array()?
+                .clone();
+            let users: usize = shards
+                .iter()
+                .filter_map(|it| Some(it["users"].as_array()?.len()))
+                .sum();
             (users == self.running().count() && shards.iter().all(|it| it["state"] == "open"))
                 .then_some(shards)
         };
@@ -172,7 +185,10 @@ impl Trio {
     /// # Panics
     /// When there is none.
     pub fn node(&self, id: u8) -> &Node {
-        self.nodes.iter().find(|node| node.id() == id).expect("the node was made")
+        self.nodes
+            .iter()
+            .find(|node| node.id() == id)
+            .expect("the node was made")
     }
 
     /// A node by its id.
@@ -180,7 +196,10 @@ impl Trio {
     /// # Panics
     /// When there is none.
     pub fn node_mut(&mut self, id: u8) -> &mut Node {
-        self.nodes.iter_mut().find(|node| node.id() == id).expect("the node was made")
+        self.nodes
+            .iter_mut()
+            .find(|node| node.id() == id)
+            .expect("the node was made")
     }
 
     /// The nodes whose processes run.
@@ -211,7 +230,9 @@ impl Trio {
             leader["id"].as_u64()
         });
         let first = leaders.next()??;
-        leaders.all(|leader| leader == Some(first)).then(|| u8::try_from(first).ok())?
+        leaders
+            .all(|leader| leader == Some(first))
+            .then(|| u8::try_from(first).ok())?
     }
 
     /// The holder of a floating home according to node `asked`.
@@ -238,13 +259,17 @@ impl Trio {
         let count = self.running().count();
         // A home with calls goes only to a node that has been up for half a minute.
         wait::until("the homes are shared out", || {
-            let Some(node) = self.running().next() else { return false };
-            let holders: Vec<u8> =
-                (1..=self.setup.homes).filter_map(|home| self.holder(node, home)).collect();
+            let Some(node) = self.running().next() else {
+                return false;
+            };
+            let holders: Vec<u8> = (1..=self.setup.homes)
+                .filter_map(|home| self.holder(node, home))
+                .collect();
             let share = |id: u8| holders.iter().filter(|holder| **holder == id).count();
             let shares = self.running().map(|node| share(node.id()));
-            let (least, most) =
-                shares.fold((usize::MAX, 0), |(least, most), it| (least.min(it), most.max(it)));
+            let (least, most) = shares.fold((usize::MAX, 0), |(least, most), it| {
+                (least.min(it), most.max(it))
+            });
             holders.len() == usize::from(self.setup.homes) && (count < 2 || most <= least + 1)
         });
         self.await_replication();
@@ -255,7 +280,10 @@ impl Trio {
     /// # Panics
     /// When no node runs.
     pub fn await_replication(&self) {
-        self.running().next().expect("a node runs").await_replication();
+        self.running()
+            .next()
+            .expect("a node runs")
+            .await_replication();
     }
 
     /// Waits until no call is up on any node, then until all running nodes have the same records, at least `at_least`.
@@ -265,17 +293,25 @@ impl Trio {
     /// When calls remain, records are missing, or two nodes have different ones.
     pub fn settle(&self, at_least: usize) -> Vec<Record> {
         let ids = |records: &[Record]| {
-            let mut ids: Vec<String> = records.iter().map(|record| record.text("id").to_owned()).collect();
+            let mut ids: Vec<String> = records
+                .iter()
+                .map(|record| record.text("id").to_owned())
+                .collect();
             ids.sort_unstable();
             ids
         };
         let mut all: Vec<Vec<Record>> = Vec::new();
         let agreed = wait::for_some(|| {
             all = self.running().map(|node| node.settle(at_least)).collect();
-            all.windows(2).all(|pair| ids(&pair[0]) == ids(&pair[1])).then_some(())
+            all.windows(2)
+                .all(|pair| ids(&pair[0]) == ids(&pair[1]))
+                .then_some(())
         });
         let counts: Vec<usize> = all.iter().map(Vec::len).collect();
-        assert!(agreed.is_some(), "the nodes have different records: {counts:?}");
+        assert!(
+            agreed.is_some(),
+            "the nodes have different records: {counts:?}"
+        );
         all.into_iter().next().expect("a node runs")
     }
 
@@ -285,7 +321,12 @@ impl Trio {
     /// With its last words.
     pub fn assert_no_panic(&self) {
         for node in &self.nodes {
-            assert!(!node.log().contains("panicked"), "node {}: {}", node.id(), node.log_tail());
+            assert!(
+                !node.log().contains("panicked"),
+                "node {}: {}",
+                node.id(),
+                node.log_tail()
+            );
         }
     }
 }
@@ -293,8 +334,11 @@ impl Trio {
 /// The items of `GET /v1/KIND`; empty if the node does not respond.
 pub fn items(node: &Node, kind: &str) -> Vec<Value> {
     let answer = crate::http::get(node.http(), &format!("/v1/{kind}"));
-    let body = answer.ok().and_then(|answer| serde_json::from_str::<Value>(&answer.body).ok());
-    body.and_then(|body| body.get("items")?.as_array().cloned()).unwrap_or_default()
+    let body = answer
+        .ok()
+        .and_then(|answer| serde_json::from_str::<Value>(&answer.body).ok());
+    body.and_then(|body| body.get("items")?.as_array().cloned())
+        .unwrap_or_default()
 }
 
 /// Only the test's own processes ever see it.

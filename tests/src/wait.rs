@@ -42,7 +42,10 @@ pub fn within<T>(limit: Duration, mut probe: impl FnMut() -> Option<T>) -> Optio
 #[track_caller]
 pub fn until(what: &str, mut probe: impl FnMut() -> bool) {
     let met = for_some(|| probe().then_some(()));
-    assert!(met.is_some(), "timed out after {DEADLINE:?} waiting until: {what}");
+    assert!(
+        met.is_some(),
+        "timed out after {DEADLINE:?} waiting until: {what}"
+    );
 }
 
 /// Lets at least `duration` pass: the length of a load, an outage or a quiet period. Never use it to wait for a result.
@@ -61,10 +64,13 @@ pub fn is_listening(at: SocketAddr) -> bool {
 }
 
 fn has_socket(protocol: &str, at: SocketAddr) -> bool {
-    let IpAddr::V4(ip) = at.ip() else { return false };
-    let forms =
-        [u32::from_ne_bytes(ip.octets()), 0].map(|ip| format!(": {ip:08X}:{:04X} 00000000:0000", at.port()));
-    let sockets = std::fs::read_to_string(format!("/proc/thread-self/net/{protocol}")).unwrap_or_default();
+    let IpAddr::V4(ip) = at.ip() else {
+        return false;
+    };
+    let forms = [u32::from_ne_bytes(ip.octets()), 0]
+        .map(|ip| format!(": {ip:08X}:{:04X} 00000000:0000", at.port()));
+    let sockets =
+        std::fs::read_to_string(format!("/proc/thread-self/net/{protocol}")).unwrap_or_default();
     forms.iter().any(|form| sockets.contains(form))
 }
 

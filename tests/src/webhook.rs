@@ -68,12 +68,18 @@ impl Webhook {
 
     /// The requests accepted so far, in order.
     pub fn taken(&self) -> Vec<Posted> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.taken
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Begins anew: what was taken is gone.
     pub fn forget(&self) {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.taken
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
     }
 }
 
@@ -85,7 +91,11 @@ impl Drop for Webhook {
     }
 }
 
-fn serve(stream: TcpStream, manner: impl FnOnce() -> Manner, into: &Mutex<Vec<Posted>>) -> io::Result<()> {
+fn serve(
+    stream: TcpStream,
+    manner: impl FnOnce() -> Manner,
+    into: &Mutex<Vec<Posted>>,
+) -> io::Result<()> {
     stream.set_read_timeout(Some(wait::DEADLINE))?;
     let mut reader = BufReader::new(stream);
     let mut head = String::new();
@@ -100,7 +110,10 @@ fn serve(stream: TcpStream, manner: impl FnOnce() -> Manner, into: &Mutex<Vec<Po
         return answer(reader.get_mut(), "405 Method Not Allowed");
     }
     let manner = manner();
-    let length = head.split("content-length: ").nth(1).and_then(|rest| rest.lines().next()?.parse().ok());
+    let length = head
+        .split("content-length: ")
+        .nth(1)
+        .and_then(|rest| rest.lines().next()?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     if manner == Manner::Break {
         let half = body.len() / 2;
@@ -109,7 +122,9 @@ fn serve(stream: TcpStream, manner: impl FnOnce() -> Manner, into: &Mutex<Vec<Po
     reader.read_exact(&mut body)?;
     if ![Manner::Refuse, Manner::Throttle].contains(&manner) {
         let body = String::from_utf8_lossy(&body).into_owned();
-        into.lock().unwrap_or_else(PoisonError::into_inner).push(Posted { head, body });
+        into.lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(Posted { head, body });
     }
     let status = match manner {
         Manner::Take => "200 OK",

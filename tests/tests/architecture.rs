@@ -14,7 +14,18 @@ const LAYERS: &[(u8, &[&str])] = &[
     (1, &["auth", "codec", "passport", "sip", "sdp"]),
     (2, &["transaction", "dialog", "media", "trunk", "peer"]),
     (3, &["record", "call"]),
-    (4, &["attachments", "cluster", "ebpf", "transport", "config", "import", "trace"]),
+    (
+        4,
+        &[
+            "attachments",
+            "cluster",
+            "ebpf",
+            "transport",
+            "config",
+            "import",
+            "trace",
+        ],
+    ),
     (5, &["node"]),
     (6, &["acme", "api", "sinks"]),
     (7, &["simulation"]),
@@ -88,8 +99,14 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("dialog", &["ingress", "egress", "Leg", "leg"]),
     ("transaction", &["Dialog", "dialog"]),
     ("trunk", &["leader", "Leader", "raft"]),
-    ("record", &["replica", "replicated", "raft", "quorum", "cluster"]),
-    ("call", &["replica", "replicated", "raft", "quorum", "cluster"]),
+    (
+        "record",
+        &["replica", "replicated", "raft", "quorum", "cluster"],
+    ),
+    (
+        "call",
+        &["replica", "replicated", "raft", "quorum", "cluster"],
+    ),
 ];
 
 /// Crates that one place alone may name: the crate, the folders or files, and how many files at most.
@@ -136,7 +153,11 @@ const CALL_PARTS: &[&str] = &[
 /// A type that has more is a hub: compose it from parts that own their state.
 const IMPL_FILES_MAX: usize = 3;
 /// The types that have more, with their number of files.
-const HUBS: &[(&str, usize)] = &[("cluster::State", 10), ("dialog::Dialog", 4), ("trunk::Resources", 7)];
+const HUBS: &[(&str, usize)] = &[
+    ("cluster::State", 10),
+    ("dialog::Dialog", 4),
+    ("trunk::Resources", 7),
+];
 
 #[test]
 fn every_crate_names_only_crates_of_lower_layers() {
@@ -144,7 +165,11 @@ fn every_crate_names_only_crates_of_lower_layers() {
     let mut wrong = Vec::new();
     for member in &members {
         let layer = layer(&member.name);
-        for used in member.dependencies.iter().filter(|used| is_member(&members, used)) {
+        for used in member
+            .dependencies
+            .iter()
+            .filter(|used| is_member(&members, used))
+        {
             let same = SAME_LAYER.contains(&(member.name.as_str(), used.as_str()));
             if layer <= self::layer(used) && !same {
                 wrong.push(format!(
@@ -160,9 +185,14 @@ fn every_crate_names_only_crates_of_lower_layers() {
 
 #[test]
 fn every_member_has_a_layer_and_every_layer_its_members() {
-    let mut members: Vec<_> = manifest::members().into_iter().map(|member| member.name).collect();
-    let mut layered: Vec<_> =
-        LAYERS.iter().flat_map(|(_, names)| names.iter().map(|name| (*name).to_owned())).collect();
+    let mut members: Vec<_> = manifest::members()
+        .into_iter()
+        .map(|member| member.name)
+        .collect();
+    let mut layered: Vec<_> = LAYERS
+        .iter()
+        .flat_map(|(_, names)| names.iter().map(|name| (*name).to_owned()))
+        .collect();
     members.sort();
     layered.sort();
     assert_eq!(members, layered);
@@ -179,13 +209,23 @@ fn the_product_is_what_a_plain_build_builds() {
 fn no_feature_of_a_test_crate_reaches_the_product() {
     let tree = |package: &str| {
         let cargo = Command::new(env!("CARGO"))
-            .args(["tree", "--offline", "--edges", "features,normal,build", "--package", package])
+            .args([
+                "tree",
+                "--offline",
+                "--edges",
+                "features,normal,build",
+                "--package",
+                package,
+            ])
             .current_dir(source::root())
             .output();
         String::from_utf8(cargo.expect("cargo runs").stdout).expect("names of crates are text")
     };
     let tests_time = "tokio feature \"test-util\"";
-    assert!(tree("simulation").contains(tests_time), "the sign that this looks for");
+    assert!(
+        tree("simulation").contains(tests_time),
+        "the sign that this looks for"
+    );
     assert!(!tree("banyan").contains(tests_time));
 }
 
@@ -194,7 +234,13 @@ fn only_tests_and_xtask_use_the_simulation() {
     let wrong: Vec<_> = manifest::members()
         .into_iter()
         .filter(|member| !["tests", "xtask", "simulation"].contains(&member.name.as_str()))
-        .filter(|member| member.dependencies.iter().chain(&member.for_tests).any(|used| used == "simulation"))
+        .filter(|member| {
+            member
+                .dependencies
+                .iter()
+                .chain(&member.for_tests)
+                .any(|used| used == "simulation")
+        })
         .map(|member| format!("{} names simulation", member.name))
         .collect();
     assert_none(&wrong);
@@ -205,10 +251,16 @@ fn versions_and_lints_come_from_the_root() {
     let mut wrong = Vec::new();
     for member in manifest::members() {
         wrong.extend(
-            member.own_versions.iter().map(|used| format!("{}: {used} has its own version", member.name)),
+            member
+                .own_versions
+                .iter()
+                .map(|used| format!("{}: {used} has its own version", member.name)),
         );
         if !member.lints {
-            wrong.push(format!("{} does not take the workspace's lints", member.name));
+            wrong.push(format!(
+                "{} does not take the workspace's lints",
+                member.name
+            ));
         }
     }
     assert_none(&wrong);
@@ -217,7 +269,10 @@ fn versions_and_lints_come_from_the_root() {
 #[test]
 fn pure_crates_touch_no_system() {
     let mut wrong = Vec::new();
-    for member in manifest::members().iter().filter(|member| PURE.contains(&member.name.as_str())) {
+    for member in manifest::members()
+        .iter()
+        .filter(|member| PURE.contains(&member.name.as_str()))
+    {
         let allowed = |word: &str| PURE_EXCEPTIONS.contains(&(member.name.as_str(), word));
         for file in product(member) {
             let code = file.product();
@@ -228,7 +283,8 @@ fn pure_crates_touch_no_system() {
             }
             for pattern in ["Instant::now", "rand::rng(", "rand::random"] {
                 wrong.extend(
-                    lines_with(&code, pattern).map(|line| format!("{}:{line}: {pattern}", file.path)),
+                    lines_with(&code, pattern)
+                        .map(|line| format!("{}:{line}: {pattern}", file.path)),
                 );
             }
         }
@@ -245,7 +301,16 @@ fn peers_touch_the_system_in_their_shell_alone() {
             continue;
         }
         for (line, word) in source::words(&file.product()) {
-            if ["UdpSocket", "TcpStream", "TcpListener", "fs", "thread", "SystemTime"].contains(&word) {
+            if [
+                "UdpSocket",
+                "TcpStream",
+                "TcpListener",
+                "fs",
+                "thread",
+                "SystemTime",
+            ]
+            .contains(&word)
+            {
                 wrong.push(format!("{}:{line}: {word}", file.path));
             }
         }
@@ -257,7 +322,9 @@ fn peers_touch_the_system_in_their_shell_alone() {
 fn crates_do_not_know_what_they_must_not() {
     let mut wrong = Vec::new();
     for member in manifest::members() {
-        let Some((_, absent)) = ABSENT.iter().find(|(name, _)| *name == member.name) else { continue };
+        let Some((_, absent)) = ABSENT.iter().find(|(name, _)| *name == member.name) else {
+            continue;
+        };
         for file in product(&member) {
             for (line, word) in source::words(&file.product()) {
                 if absent.contains(&word) {
@@ -272,7 +339,10 @@ fn crates_do_not_know_what_they_must_not() {
 #[test]
 fn cluster_never_parses_sip() {
     let members = manifest::members();
-    let cluster = members.iter().find(|member| member.name == "cluster").expect("cluster is a member");
+    let cluster = members
+        .iter()
+        .find(|member| member.name == "cluster")
+        .expect("cluster is a member");
     assert!(!cluster.dependencies.iter().any(|used| used == "sip"));
 }
 
@@ -280,8 +350,17 @@ fn cluster_never_parses_sip() {
 #[test]
 fn cluster_does_not_depend_on_call() {
     let members = manifest::members();
-    let cluster = members.iter().find(|member| member.name == "cluster").expect("cluster is a member");
-    assert!(!cluster.dependencies.iter().chain(&cluster.for_tests).any(|used| used == "call"));
+    let cluster = members
+        .iter()
+        .find(|member| member.name == "cluster")
+        .expect("cluster is a member");
+    assert!(
+        !cluster
+            .dependencies
+            .iter()
+            .chain(&cluster.for_tests)
+            .any(|used| used == "call")
+    );
 }
 
 #[test]
@@ -299,10 +378,16 @@ fn a_crate_named_outside_its_place_is_found() {
     let files = [
         Source::new("cluster/src/link/streams.rs", "use quinn::Connection;"),
         Source::new("cluster/src/links.rs", "fn f(c: quinn::Connection) {}"),
-        Source::new("crates/node/src/node.rs", "// quinn\nconst WORD: &str = \"quinn\";"),
+        Source::new(
+            "crates/node/src/node.rs",
+            "// quinn\nconst WORD: &str = \"quinn\";",
+        ),
     ];
     let link = ["cluster/src/link/"];
-    assert_eq!(outside(&files, "quinn", &link, usize::MAX), ["cluster/src/links.rs names quinn"]);
+    assert_eq!(
+        outside(&files, "quinn", &link, usize::MAX),
+        ["cluster/src/links.rs names quinn"]
+    );
     assert_eq!(
         outside(&files, "quinn", &["cluster/src"], 1),
         ["quinn is named in 2 files: cluster/src/link/streams.rs, cluster/src/links.rs"]
@@ -313,7 +398,9 @@ fn a_crate_named_outside_its_place_is_found() {
 fn folders_form_no_import_cycle() {
     let cycles = |member| {
         let src = format!("{member}/src");
-        folder_cycles(&src, &source::below(&src)).into_iter().map(move |cycle| format!("{src}: {cycle}"))
+        folder_cycles(&src, &source::below(&src))
+            .into_iter()
+            .map(move |cycle| format!("{src}: {cycle}"))
     };
     assert_none(&ACYCLIC.iter().flat_map(cycles).collect::<Vec<_>>());
 }
@@ -322,19 +409,28 @@ fn folders_form_no_import_cycle() {
 fn an_import_cycle_is_found_through_groups_re_exports_root_files_and_super() {
     let cycles = |back: &str| {
         let files = [
-            Source::new("src/lib.rs", "mod a;\nmod b;\nmod hub;\npub use a::one::{First, Second};"),
+            Source::new(
+                "src/lib.rs",
+                "mod a;\nmod b;\nmod hub;\npub use a::one::{First, Second};",
+            ),
             Source::new("src/hub.rs", "use crate::a::one::First;"),
             Source::new("src/a/one.rs", "use crate::b::Other;"),
             Source::new("src/b/mod.rs", back),
         ];
         folder_cycles("src", &files)
     };
-    for back in
-        ["use crate::a::one;", "use crate::{lock, a::{one, two}};", "use crate::Second;", "use super::a;"]
-    {
+    for back in [
+        "use crate::a::one;",
+        "use crate::{lock, a::{one, two}};",
+        "use crate::Second;",
+        "use super::a;",
+    ] {
         assert_eq!(cycles(back), ["a -> b -> a", "b -> a -> b"], "{back}");
     }
-    assert_eq!(cycles("use crate::hub::Hub;"), ["a -> b -> hub -> a", "b -> hub -> a -> b"]);
+    assert_eq!(
+        cycles("use crate::hub::Hub;"),
+        ["a -> b -> hub -> a", "b -> hub -> a -> b"]
+    );
     assert!(cycles("use crate::lock; // crate::a\n#[cfg(test)]\nuse crate::a::one;").is_empty());
 }
 
@@ -345,8 +441,15 @@ fn only_cluster_depends_on_the_transport_between_nodes() {
         .into_iter()
         .filter(|member| member.name != "cluster")
         .flat_map(|member| {
-            let named: Vec<_> = member.dependencies.iter().chain(&member.for_tests).cloned().collect();
-            named.into_iter().map(move |used| (member.name.clone(), used))
+            let named: Vec<_> = member
+                .dependencies
+                .iter()
+                .chain(&member.for_tests)
+                .cloned()
+                .collect();
+            named
+                .into_iter()
+                .map(move |used| (member.name.clone(), used))
         })
         .filter(|(_, used)| used.starts_with("quinn"))
         .map(|(member, used)| format!("{member} depends on {used}"))
@@ -371,8 +474,11 @@ fn unsafe_code_stays_in_the_listed_places() {
 
 #[test]
 fn every_file_says_what_it_is() {
-    let wrong: Vec<_> =
-        all().iter().filter(|file| !file.text.starts_with("//!")).map(|file| file.path.clone()).collect();
+    let wrong: Vec<_> = all()
+        .iter()
+        .filter(|file| !file.text.starts_with("//!"))
+        .map(|file| file.path.clone())
+        .collect();
     assert_none(&wrong);
 }
 
@@ -382,7 +488,8 @@ fn no_test_is_ignored_and_no_work_is_left_in_a_macro() {
     for file in all() {
         for pattern in ["#[ignore", "todo!(", "unimplemented!(", "dbg!("] {
             wrong.extend(
-                lines_with(&file.code, pattern).map(|line| format!("{}:{line}: {pattern}", file.path)),
+                lines_with(&file.code, pattern)
+                    .map(|line| format!("{}:{line}: {pattern}", file.path)),
             );
         }
     }
@@ -399,7 +506,10 @@ fn planted_bugs_are_those_of_the_museum() {
     }
     planted.sort();
     planted.dedup();
-    let mut listed: Vec<_> = machine::museum::PLANTS.iter().map(|plant| plant.name).collect();
+    let mut listed: Vec<_> = machine::museum::PLANTS
+        .iter()
+        .map(|plant| plant.name)
+        .collect();
     listed.sort_unstable();
     assert_eq!(planted, listed);
 }
@@ -408,7 +518,9 @@ fn planted_bugs_are_those_of_the_museum() {
 #[test]
 fn a_mutant_is_a_statement_of_its_own() {
     let is_own = |line: &str| {
-        let Some((before, after)) = line.trim().split_once("planted(\"") else { return true };
+        let Some((before, after)) = line.trim().split_once("planted(\"") else {
+            return true;
+        };
         let is_arm = before.ends_with(" if ") && !before.contains('=') && after.contains("=>");
         (before == "if " || is_arm) && !after.contains("\") ||") && !after.contains(" else ")
     };
@@ -416,7 +528,11 @@ fn a_mutant_is_a_statement_of_its_own() {
         .into_iter()
         .filter(|file| !file.path.contains("/museum/") && !file.path.starts_with("simulation/"));
     let wrong = |file: Source| -> Vec<String> {
-        file.text.lines().filter(|line| !is_own(line)).map(|line| format!("{}: {line}", file.path)).collect()
+        file.text
+            .lines()
+            .filter(|line| !is_own(line))
+            .map(|line| format!("{}: {line}", file.path))
+            .collect()
     };
     assert_none(&files.flat_map(wrong).collect::<Vec<_>>());
 }
@@ -442,42 +558,67 @@ fn no_part_of_a_call_holds_the_whole_call() {
 
 #[test]
 fn the_parts_of_a_call_have_private_fields() {
-    let files: Vec<_> = all().into_iter().filter(|file| file.path.starts_with("crates/call/src")).collect();
+    let files: Vec<_> = all()
+        .into_iter()
+        .filter(|file| file.path.starts_with("crates/call/src"))
+        .collect();
     for part in CALL_PARTS {
         let head = format!(" struct {part} {{");
-        let fields =
-            files.iter().filter_map(|file| Some(file.text.split_once(&head)?.1.split_once("\n}")?.0));
+        let fields = files
+            .iter()
+            .filter_map(|file| Some(file.text.split_once(&head)?.1.split_once("\n}")?.0));
         let fields: String = fields.collect();
         assert!(!fields.is_empty(), "there is no struct {part}");
-        assert!(!fields.contains("    pub ") && !fields.contains("pub(crate)"), "{part} has a public field");
+        assert!(
+            !fields.contains("    pub ") && !fields.contains("pub(crate)"),
+            "{part} has a public field"
+        );
     }
 }
 
 #[test]
 fn only_the_listed_types_are_implemented_in_many_files() {
     let mut found = BTreeMap::new();
-    for member in manifest::members().into_iter().filter(|member| member.name != "call") {
+    for member in manifest::members()
+        .into_iter()
+        .filter(|member| member.name != "call")
+    {
         for (name, files) in impl_files(&product(&member)) {
             if files > IMPL_FILES_MAX {
                 found.insert(format!("{}::{name}", member.name), files);
             }
         }
     }
-    let listed: BTreeMap<_, _> = HUBS.iter().map(|(name, files)| ((*name).to_owned(), *files)).collect();
+    let listed: BTreeMap<_, _> = HUBS
+        .iter()
+        .map(|(name, files)| ((*name).to_owned(), *files))
+        .collect();
     assert_eq!(found, listed);
 }
 
 #[test]
 fn a_type_is_counted_in_each_file_that_has_an_impl_of_it() {
     let files = [
-        Source::new("hub.rs", "\npub struct Hub;\nimpl Hub {}\nimpl Clone for Hub {}\n"),
-        Source::new("more.rs", "\nimpl Hub {}\nimpl Hub {}\n#[cfg(test)]\nimpl Own {}\n"),
-        Source::new("own.rs", "\nstruct Own<T>(T);\nimpl<T: Into<u8>> Own<T> {}\n"),
+        Source::new(
+            "hub.rs",
+            "\npub struct Hub;\nimpl Hub {}\nimpl Clone for Hub {}\n",
+        ),
+        Source::new(
+            "more.rs",
+            "\nimpl Hub {}\nimpl Hub {}\n#[cfg(test)]\nimpl Own {}\n",
+        ),
+        Source::new(
+            "own.rs",
+            "\nstruct Own<T>(T);\nimpl<T: Into<u8>> Own<T> {}\n",
+        ),
         // Another of the same name.
         Source::new("other.rs", "\nenum Own {}\nimpl Own {}\n"),
     ];
     let counted = impl_files(&files);
-    assert_eq!((counted.get("Hub"), counted.get("Own")), (Some(&2), Some(&1)));
+    assert_eq!(
+        (counted.get("Hub"), counted.get("Own")),
+        (Some(&2), Some(&1))
+    );
 }
 
 /// In how many files the inherent `impl`s of each type stand. Types of one name are told apart by the file that defines them:
@@ -490,39 +631,78 @@ fn impl_files(files: &[Source]) -> BTreeMap<String, usize> {
         names.dedup();
         for name in names {
             let (home, away) = found.entry(name.clone()).or_default();
-            if file.defines(&name) { *home = 1 } else { *away += 1 }
+            if file.defines(&name) {
+                *home = 1
+            } else {
+                *away += 1
+            }
         }
     }
-    found.into_iter().map(|(name, (home, away))| (name, home + away)).collect()
+    found
+        .into_iter()
+        .map(|(name, (home, away))| (name, home + away))
+        .collect()
 }
 
 /// For each top-level folder of `src` that imports itself by way of other modules, the shortest such cycle.
 fn folder_cycles(src: &str, files: &[Source]) -> Vec<String> {
     let below = |file: &Source| file.path[src.len() + 1..].to_owned();
-    let root = files.iter().find(|file| below(file) == "lib.rs").map(Source::product).unwrap_or_default();
+    let root = files
+        .iter()
+        .find(|file| below(file) == "lib.rs")
+        .map(Source::product)
+        .unwrap_or_default();
     // A name that the root re-exports stands for the module that defines it.
     let mut exported = BTreeMap::new();
-    for item in root.split("use ").skip(1).filter_map(|rest| rest.split(';').next()) {
-        let mut names = source::words(item).map(|(_, word)| word).filter(|word| *word != "crate");
+    for item in root
+        .split("use ")
+        .skip(1)
+        .filter_map(|rest| rest.split(';').next())
+    {
+        let mut names = source::words(item)
+            .map(|(_, word)| word)
+            .filter(|word| *word != "crate");
         let module = names.next().unwrap_or_default();
         exported.extend(names.map(|name| (name, module)));
     }
     let module_of = |path: &str| path.split(['/', '.']).next().unwrap_or_default().to_owned();
-    let mut imports: BTreeMap<_, BTreeSet<String>> =
-        files.iter().map(|file| (module_of(&below(file)), BTreeSet::new())).collect();
+    let mut imports: BTreeMap<_, BTreeSet<String>> = files
+        .iter()
+        .map(|file| (module_of(&below(file)), BTreeSet::new()))
+        .collect();
     for file in files {
         let (path, code) = (below(file), file.product());
         let depth = path.trim_end_matches("/mod.rs").split('/').count();
-        for name in [names_after(&code, "crate::"), names_after(&code, &"super::".repeat(depth))].concat() {
-            let used = if imports.contains_key(name) { Some(name) } else { exported.get(name).copied() };
-            let used =
-                used.filter(|used| *used != module_of(&path) && !PUBLIC_PATHS.contains(&(&file.path, used)));
-            imports.entry(module_of(&path)).or_default().extend(used.map(str::to_owned));
+        for name in [
+            names_after(&code, "crate::"),
+            names_after(&code, &"super::".repeat(depth)),
+        ]
+        .concat()
+        {
+            let used = if imports.contains_key(name) {
+                Some(name)
+            } else {
+                exported.get(name).copied()
+            };
+            let used = used.filter(|used| {
+                *used != module_of(&path) && !PUBLIC_PATHS.contains(&(&file.path, used))
+            });
+            imports
+                .entry(module_of(&path))
+                .or_default()
+                .extend(used.map(str::to_owned));
         }
     }
-    let folders: BTreeSet<_> =
-        files.iter().map(below).filter(|it| it.contains('/')).map(|it| module_of(&it)).collect();
-    folders.iter().filter_map(|folder| shortest_cycle(&imports, folder)).collect()
+    let folders: BTreeSet<_> = files
+        .iter()
+        .map(below)
+        .filter(|it| it.contains('/'))
+        .map(|it| module_of(&it))
+        .collect();
+    folders
+        .iter()
+        .filter_map(|folder| shortest_cycle(&imports, folder))
+        .collect()
 }
 
 /// The first segment of each path that follows `prefix`, including those in a `{…}` group.
@@ -552,7 +732,12 @@ fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
 fn shortest_cycle(imports: &BTreeMap<String, BTreeSet<String>>, start: &str) -> Option<String> {
     let (mut paths, mut seen) = (VecDeque::from([(start, start.to_owned())]), BTreeSet::new());
     while let Some((last, path)) = paths.pop_front() {
-        for next in imports.get(last).into_iter().flatten().filter(|next| seen.insert(*next)) {
+        for next in imports
+            .get(last)
+            .into_iter()
+            .flatten()
+            .filter(|next| seen.insert(*next))
+        {
             let path = format!("{path} -> {next}");
             if next == start {
                 return Some(path);
@@ -564,7 +749,10 @@ fn shortest_cycle(imports: &BTreeMap<String, BTreeSet<String>>, start: &str) -> 
 }
 
 fn layer(name: &str) -> u8 {
-    LAYERS.iter().find(|(_, names)| names.contains(&name)).map_or(u8::MAX, |(layer, _)| *layer)
+    LAYERS
+        .iter()
+        .find(|(_, names)| names.contains(&name))
+        .map_or(u8::MAX, |(layer, _)| *layer)
 }
 
 fn is_member(members: &[Manifest], name: &str) -> bool {
@@ -578,28 +766,49 @@ fn product(member: &Manifest) -> Vec<Source> {
 
 /// Every Rust file that somebody wrote.
 fn all() -> Vec<Source> {
-    ["crates", "cluster", "simulation", "tests"].iter().flat_map(|folder| source::below(folder)).collect()
+    ["crates", "cluster", "simulation", "tests"]
+        .iter()
+        .flat_map(|folder| source::below(folder))
+        .collect()
 }
 
 /// Where a crate is named that belongs to `places` alone, and whether it is named in too many files.
 fn outside(files: &[Source], name: &str, places: &[&str], files_max: usize) -> Vec<String> {
     let names = |file: &&Source| source::words(&file.code).any(|(_, word)| word == name);
-    let named: Vec<_> = files.iter().filter(names).map(|file| file.path.as_str()).collect();
-    let strays = named.iter().filter(|path| !places.iter().any(|place| path.starts_with(place)));
+    let named: Vec<_> = files
+        .iter()
+        .filter(names)
+        .map(|file| file.path.as_str())
+        .collect();
+    let strays = named
+        .iter()
+        .filter(|path| !places.iter().any(|place| path.starts_with(place)));
     let mut wrong: Vec<_> = strays.map(|path| format!("{path} names {name}")).collect();
     if named.len() > files_max {
-        wrong.push(format!("{name} is named in {} files: {}", named.len(), named.join(", ")));
+        wrong.push(format!(
+            "{name} is named in {} files: {}",
+            named.len(),
+            named.join(", ")
+        ));
     }
     wrong
 }
 
 fn lines_with<'a>(code: &'a str, pattern: &'a str) -> impl Iterator<Item = usize> + 'a {
-    code.lines().enumerate().filter(move |(_, line)| line.contains(pattern)).map(|(index, _)| index + 1)
+    code.lines()
+        .enumerate()
+        .filter(move |(_, line)| line.contains(pattern))
+        .map(|(index, _)| index + 1)
 }
 
 /// Fails with every finding, grouped by nothing: a list is what one works through.
 fn assert_none(findings: &[String]) {
     let distinct: BTreeMap<_, ()> = findings.iter().map(|finding| (finding, ())).collect();
     let text: Vec<_> = distinct.keys().map(|finding| finding.as_str()).collect();
-    assert!(text.is_empty(), "{} finding(s):\n{}", text.len(), text.join("\n"));
+    assert!(
+        text.is_empty(),
+        "{} finding(s):\n{}",
+        text.len(),
+        text.join("\n")
+    );
 }

@@ -3,8 +3,14 @@
 use tests::source;
 
 /// Code that puts an upper bound on real time.
-const TIME_BOUNDS: [&str; 6] =
-    ["PATIENCE", "elapsed() <", "gap_ms <", "took <", "wait::now() <", "wait_within("];
+const TIME_BOUNDS: [&str; 6] = [
+    "PATIENCE",
+    "elapsed() <",
+    "gap_ms <",
+    "took <",
+    "wait::now() <",
+    "wait_within(",
+];
 
 /// The lines before the file's module `timed` that have a bound other than the common deadline.
 fn time_bounds(code: &str) -> Vec<&str> {
@@ -22,7 +28,11 @@ fn only_timed_scenarios_have_their_own_bounds_on_time() {
     assert!(files.len() > 50, "{} files", files.len());
     for file in files.iter().filter(|file| !file.path.contains("/timed/")) {
         let bounds = time_bounds(&file.code);
-        assert!(bounds.is_empty(), "{}: use a ladder or a module `timed` for {bounds:?}", file.path);
+        assert!(
+            bounds.is_empty(),
+            "{}: use a ladder or a module `timed` for {bounds:?}",
+            file.path
+        );
     }
 }
 

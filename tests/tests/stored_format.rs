@@ -22,15 +22,21 @@ const FOLDERS: &[&str] = &[
 ];
 
 /// The positional forms, which have golden bytes, and the JSON of CDRs and PASSporTs.
-const EXCLUDED: &[&str] =
-    &["cluster/src/v2/", "cluster/src/projection/line.rs", "crates/passport/src/signer.rs"];
+const EXCLUDED: &[&str] = &[
+    "cluster/src/v2/",
+    "cluster/src/projection/line.rs",
+    "crates/passport/src/signer.rs",
+];
 
 /// Aliases that a stored type of another file names.
 const IMPORTED_ALIASES: &[&str] = &["Led"];
 
 #[test]
 fn the_released_format_is_frozen() {
-    let mut files: Vec<_> = FOLDERS.iter().flat_map(|folder| source::below(folder)).collect();
+    let mut files: Vec<_> = FOLDERS
+        .iter()
+        .flat_map(|folder| source::below(folder))
+        .collect();
     files.retain(|file| !EXCLUDED.iter().any(|path| file.path.starts_with(path)));
     let current: BTreeSet<_> = files.iter().flat_map(declarations).collect();
     let list = format!("tests/data/format-{RELEASED}.txt");
@@ -63,12 +69,24 @@ fn additions_need_a_new_version_and_changes_are_refused() {
     for (from, to, expected) in [
         (" p: u8", " /// Text.\n pub p: u8", [true, true]),
         ("Any", "Within(1, 9)", [true, true]),
-        ("S {\n 1 s: u8 = LOW, Any;", "S with R {\n 1 s: u8 = LOW, Any, rare true;", [true, true]),
+        (
+            "S {\n 1 s: u8 = LOW, Any;",
+            "S with R {\n 1 s: u8 = LOW, Any, rare true;",
+            [true, true],
+        ),
         ("B,", "B,\n C,", [false, true]),
-        ("n: u8,", "n: u8,\n #[serde(index = 2, skip_serializing_if = \"f\")]\n m: u8,", [false, true]),
+        (
+            "n: u8,",
+            "n: u8,\n #[serde(index = 2, skip_serializing_if = \"f\")]\n m: u8,",
+            [false, true],
+        ),
         ("Any;", "Any;\n 2 t: u8 = 0, Any, since 999;", [false, true]),
         ("Any;", "Any;\n 2 t: u8 = 0, Any, since 15;", [false, false]),
-        ("n: u8,", "n: u8,\n #[serde(index = 2)]\n m: u8,", [false, false]),
+        (
+            "n: u8,",
+            "n: u8,\n #[serde(index = 2)]\n m: u8,",
+            [false, false],
+        ),
         ("A,\n B,", "B,\n A,", [false, false]),
         ("p: u8,", "p: u8,\n q: u8,", [false, false]),
         ("index = 1", "index = 2", [false, false]),
@@ -83,13 +101,22 @@ fn additions_need_a_new_version_and_changes_are_refused() {
 }
 
 /// The removed (`-`) and added (`+`) lines that a program of this `apply_version` may not have.
-fn violations(released: &BTreeSet<String>, current: &BTreeSet<String>, version: u32) -> Vec<String> {
-    let mut found: Vec<_> = released.difference(current).map(|line| format!("- {line}")).collect();
+fn violations(
+    released: &BTreeSet<String>,
+    current: &BTreeSet<String>,
+    version: u32,
+) -> Vec<String> {
+    let mut found: Vec<_> = released
+        .difference(current)
+        .map(|line| format!("- {line}"))
+        .collect();
     for line in current.difference(released) {
         let owner = line.split(" | ").next();
         let is_new_type = !released.iter().any(|old| old.split(" | ").next() == owner);
         let is_compatible = if line.starts_with("settings ") {
-            line.rsplit_once(", since ").and_then(|(_, since)| since.parse().ok()) > Some(RELEASED)
+            line.rsplit_once(", since ")
+                .and_then(|(_, since)| since.parse().ok())
+                > Some(RELEASED)
         } else {
             !line.starts_with("numbered ") || line.contains("skip_serializing_if")
         };
@@ -111,8 +138,11 @@ fn declarations(file: &Source) -> BTreeSet<String> {
             let (title, body) = body.split_once(" { ").expect("a name and a body");
             let title = title.rsplit(")] ").next().expect("a title");
             // `Name with RareName` is stored as `Name` is.
-            let name =
-                title.split(" with ").next().and_then(|title| title.rsplit(' ').next()).expect("a name");
+            let name = title
+                .split(" with ")
+                .next()
+                .and_then(|title| title.rsplit(' ').next())
+                .expect("a name");
             if head == "words!" {
                 lines.extend(variants(name, body));
                 continue;
@@ -126,7 +156,11 @@ fn declarations(file: &Source) -> BTreeSet<String> {
                 lines.insert(format!("settings {name} | {field} = {}", parts.join(", ")));
             }
         } else if attributes.contains("SerializeIndexed") {
-            lines.extend(split(body, ',').iter().map(|field| format!("numbered {title} | {field}")));
+            lines.extend(
+                split(body, ',')
+                    .iter()
+                    .map(|field| format!("numbered {title} | {field}")),
+            );
         } else if attributes.contains("Serialize") || head == "figures!" {
             if let Some((_, options)) = attributes.split_once("#[serde(") {
                 lines.insert(format!("{title} | serde({options})"));
@@ -140,9 +174,15 @@ fn declarations(file: &Source) -> BTreeSet<String> {
             }
         }
     }
-    let named: BTreeSet<_> =
-        lines.iter().flat_map(|line| source::words(line)).map(|(_, word)| word.to_owned()).collect();
-    for item in items.iter().filter(|item| item.starts_with("const ") || item.starts_with("type ")) {
+    let named: BTreeSet<_> = lines
+        .iter()
+        .flat_map(|line| source::words(line))
+        .map(|(_, word)| word.to_owned())
+        .collect();
+    for item in items
+        .iter()
+        .filter(|item| item.starts_with("const ") || item.starts_with("type "))
+    {
         let (_, name) = source::words(item).nth(1).expect("a name");
         if named.contains(name) || IMPORTED_ALIASES.contains(&name) {
             lines.insert(item.clone());
@@ -165,7 +205,10 @@ fn items(file: &Source) -> Vec<String> {
     let mut words = Vec::new();
     let mut depth = 0;
     for (line, code) in file.text.lines().zip(file.code.lines()) {
-        for word in line.split_whitespace().take_while(|word| !word.starts_with("//")) {
+        for word in line
+            .split_whitespace()
+            .take_while(|word| !word.starts_with("//"))
+        {
             words.push(without_modules(word));
         }
         depth += code.matches('{').count();
@@ -185,10 +228,17 @@ fn items(file: &Source) -> Vec<String> {
 fn without_modules(word: &str) -> String {
     let mut short = String::new();
     for part in word.split_inclusive("::") {
-        let before = part.trim_end_matches("::").trim_end_matches(|c: char| c.is_alphanumeric() || c == '_');
-        let is_module = part.ends_with("::") && part[before.len()..].starts_with(char::is_lowercase);
+        let before = part
+            .trim_end_matches("::")
+            .trim_end_matches(|c: char| c.is_alphanumeric() || c == '_');
+        let is_module =
+            part.ends_with("::") && part[before.len()..].starts_with(char::is_lowercase);
         // `v2::Cdr` and `Cdr` are different forms.
-        short.push_str(if is_module && !part.ends_with("v2::") { before } else { part });
+        short.push_str(if is_module && !part.ends_with("v2::") {
+            before
+        } else {
+            part
+        });
     }
     short
 }
@@ -204,5 +254,8 @@ fn split(body: &str, separator: char) -> Vec<&str> {
         }
         depth < 0 || (depth == 0 && c == separator)
     });
-    parts.map(str::trim).filter(|part| !part.is_empty()).collect()
+    parts
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .collect()
 }

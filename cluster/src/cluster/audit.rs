@@ -25,13 +25,26 @@ impl Shared {
         let files = self.replica.audit_files().clone();
         // After an upgrade the files may not have reached the entries that the state has kept.
         let dropped = self.replica.read(State::audit_dropped);
-        let after = after.map(|after| if after >= files.durable() { after.max(dropped) } else { after });
-        let filter = CdrFilter { tenant: owner.cloned(), after, limit: Some(limit), ..CdrFilter::default() };
+        let after = after.map(|after| {
+            if after >= files.durable() {
+                after.max(dropped)
+            } else {
+                after
+            }
+        });
+        let filter = CdrFilter {
+            tenant: owner.cloned(),
+            after,
+            limit: Some(limit),
+            ..CdrFilter::default()
+        };
         let replica = self.replica.clone();
         let waiting = move |from| {
             replica.read(|state| {
                 let entries = state.audit_from(from).take(WAITING_MAX);
-                entries.map(|(number, entry)| (number, entry.clone() as Arc<dyn Entry>)).collect()
+                entries
+                    .map(|(number, entry)| (number, entry.clone() as Arc<dyn Entry>))
+                    .collect()
             })
         };
         let mut search = CdrSearch::new(files, &filter, Box::new(waiting));
@@ -46,10 +59,15 @@ impl Shared {
     /// Removes expired files and builds one missing index. Returns whether more work may be pending.
     pub(super) fn tend_audit_files(&self, now: WallTime, retention: Retention) -> bool {
         let files = self.replica.audit_files();
-        let safe = self.replica.read(|state| state.audit_safe().max(state.audit_dropped()));
+        let safe = self
+            .replica
+            .read(|state| state.audit_safe().max(state.audit_dropped()));
         // Only entries that two nodes have reported can expire, and few entries cause no report by themselves.
         let durable = files.durable();
-        if retention.age.is_some() && self.replica.read(|state| state.lacks_audit_report(self.node, durable))
+        if retention.age.is_some()
+            && self
+                .replica
+                .read(|state| state.lacks_audit_report(self.node, durable))
         {
             self.report_audit_files(durable);
         }
@@ -69,19 +87,27 @@ impl Shared {
             self.raft.ask_audit(NodeId(node), span);
         }
         let durable = files.durable();
-        if self.replica.read(|state| state.wants_audit_report(self.node, durable)) {
+        if self
+            .replica
+            .read(|state| state.wants_audit_report(self.node, durable))
+        {
             self.report_audit_files(durable);
         }
     }
 
     fn report_audit_files(&self, durable: u64) {
         if self.proposer.backlog().commands < super::REPORT_MAX {
-            self.proposer.tell(Command::Access(Box::new(AccessOrder::AuditDurable(durable))), Urgency::Lazy);
+            self.proposer.tell(
+                Command::Access(Box::new(AccessOrder::AuditDurable(durable))),
+                Urgency::Lazy,
+            );
         }
     }
 
     fn mark_optional_audit_gaps(&self) {
-        self.replica.audit_files().set_optional(self.replica.read(State::audit_dropped));
+        self.replica
+            .audit_files()
+            .set_optional(self.replica.read(State::audit_dropped));
     }
 }
 

@@ -23,7 +23,10 @@ pub(crate) struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     pub(crate) fn new(cluster: &'a Cluster) -> Loader<'a> {
-        Loader { cluster, open: None }
+        Loader {
+            cluster,
+            open: None,
+        }
     }
 
     /// Puts resources in place, all or nothing; with `seen`, only if they are still at that version.
@@ -37,9 +40,13 @@ impl<'a> Loader<'a> {
             return self.put_staged(&set, seen).await;
         }
         if bytes > UNSTAGED_BYTES_MAX {
-            return Some(Ok(Err(ApplyError::TooLargeForOlder { bytes, limit: UNSTAGED_BYTES_MAX })));
+            return Some(Ok(Err(ApplyError::TooLargeForOlder {
+                bytes,
+                limit: UNSTAGED_BYTES_MAX,
+            })));
         }
-        let command = match seen.filter(|_| self.cluster.read(|state| state.version().has_tokens())) {
+        let command = match seen.filter(|_| self.cluster.read(|state| state.version().has_tokens()))
+        {
             Some(seen) => Command::Edit(Box::new(Edit::Put(seen, set))),
             None => Command::PutResources(set),
         };
@@ -71,13 +78,19 @@ impl<'a> Loader<'a> {
         let id = self.begin().await?;
         // Prompts are added only through the stage, which is this upload's, so the room can't shrink.
         let allowed = self.cluster.read(|state| match &key.tenant {
-            Some(tenant) if !key.has_owner(state.resources()) => Err(Refused::UnknownTenant(tenant.clone())),
-            _ => state.prompts().has_room(&key, mu_law.len(), state.resources().has_shares()),
+            Some(tenant) if !key.has_owner(state.resources()) => {
+                Err(Refused::UnknownTenant(tenant.clone()))
+            }
+            _ => state
+                .prompts()
+                .has_room(&key, mu_law.len(), state.resources().has_shares()),
         });
         if allowed.is_err() {
             return Some(allowed);
         }
-        let items = Piece::cut(key, at, mu_law).map(Kept::Prompt).map(Item::Kept);
+        let items = Piece::cut(key, at, mu_law)
+            .map(Kept::Prompt)
+            .map(Item::Kept);
         let items: Box<dyn Iterator<Item = Item> + Send> = Box::new(items);
         match self.send(id, items, Activation::Always).await? {
             Outcome::Done => Some(Ok(())),
@@ -96,7 +109,10 @@ impl<'a> Loader<'a> {
             change: resources.change_by(it),
         });
         let applied: Vec<Applied> = applied.collect();
-        let changed = set.iter().zip(&applied).filter(|(_, it)| it.change != Change::Unchanged);
+        let changed = set
+            .iter()
+            .zip(&applied)
+            .filter(|(_, it)| it.change != Change::Unchanged);
         let changed: Vec<&Resource> = changed.map(|(resource, _)| resource).collect();
         if seen.is_some_and(|seen| seen != resources.version) {
             return Some(Err(Refused::Stale));
@@ -104,9 +120,17 @@ impl<'a> Loader<'a> {
         if changed.is_empty() {
             return Some(Ok(Ok(applied)));
         }
-        let items = changed.into_iter().cloned().flat_map(Row::of).map(Item::Row);
+        let items = changed
+            .into_iter()
+            .cloned()
+            .flat_map(Row::of)
+            .map(Item::Row);
         let items: Box<dyn Iterator<Item = Item> + Send> = Box::new(items);
-        put(self.send(id, items, seen.map_or(Activation::Always, Activation::At)).await?, applied)
+        put(
+            self.send(id, items, seen.map_or(Activation::Always, Activation::At))
+                .await?,
+            applied,
+        )
     }
 
     /// Opens the stage, as soon as it is free.
@@ -137,8 +161,11 @@ impl<'a> Loader<'a> {
                 codec::append(&item, &mut chunk);
             }
             let is_last = chunk.is_empty();
-            let order =
-                if is_last { StageOrder::Activate(id, condition) } else { StageOrder::Chunk(id, chunk) };
+            let order = if is_last {
+                StageOrder::Activate(id, condition)
+            } else {
+                StageOrder::Chunk(id, chunk)
+            };
             let outcome = self.ask(order).await?;
             if is_last || outcome != Outcome::Done {
                 self.open = None;
@@ -170,7 +197,9 @@ impl<'a> Loader<'a> {
 impl Drop for Loader<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.open {
-            self.cluster.proposer().tell(Command::Stage(StageOrder::Abandon(id)), Urgency::Urgent);
+            self.cluster
+                .proposer()
+                .tell(Command::Stage(StageOrder::Abandon(id)), Urgency::Urgent);
         }
     }
 }
@@ -178,12 +207,18 @@ impl Drop for Loader<'_> {
 /// Refuses new resources that some node can't read, or that are above a limit.
 pub(crate) fn check(cluster: &Cluster, set: &[Resource]) -> Result<(), ApplyError> {
     // The lock on the state is held for a few at a time.
-    set.chunks(1_000).try_for_each(|some| cluster.read(|state| state.version().can_read(some)))?;
+    set.chunks(1_000)
+        .try_for_each(|some| cluster.read(|state| state.version().can_read(some)))?;
     for resource in set.iter().filter(|it| !matches!(it, Resource::Tariff(_))) {
         let bytes = codec::size(resource);
         if bytes > RESOURCE_BYTES_MAX {
             let (kind, name) = (resource.kind(), resource.name().to_owned());
-            return Err(ApplyError::TooLarge { kind, name, bytes, limit: RESOURCE_BYTES_MAX });
+            return Err(ApplyError::TooLarge {
+                kind,
+                name,
+                bytes,
+                limit: RESOURCE_BYTES_MAX,
+            });
         }
     }
     trunk::check_capacity(&cluster.read(|state| state.resources().clone()), set)

@@ -7,8 +7,8 @@ use trunk::TenantId;
 
 use super::Cluster;
 use crate::projection::{
-    AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, RollupFile, Rollups, Unwritten,
-    UsageError, UsageQuery, UsageReport,
+    AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, RollupFile, Rollups,
+    Unwritten, UsageError, UsageQuery, UsageReport,
 };
 use crate::replica::Replica;
 
@@ -39,7 +39,9 @@ impl Cluster {
         let (mut search, mut found) = (self.search_cdrs(filter), Vec::new());
         while let Some(lines) = search.step()? {
             let lines = lines.split_inclusive(|byte| *byte == b'\n');
-            found.extend(lines.filter_map(|line| serde_json::from_slice::<serde_json::Value>(line).ok()));
+            found.extend(
+                lines.filter_map(|line| serde_json::from_slice::<serde_json::Value>(line).ok()),
+            );
         }
         Ok(found)
     }
@@ -86,7 +88,8 @@ impl Cluster {
         let is_summing = self.tend_rollups();
         let (now, safe) = (
             self.shared.seams.clock.wall(),
-            self.read(crate::State::cdrs_released).min(Rollups::from(projection).summed_on_disk()),
+            self.read(crate::State::cdrs_released)
+                .min(Rollups::from(projection).summed_on_disk()),
         );
         let is_removing = projection.remove_old(now, safe, retention);
         let has_audit_work = self.shared.tend_audit_files(now, retention);
@@ -99,7 +102,11 @@ impl Cluster {
     /// # Errors
     /// The node can't give an exact answer.
     pub fn usage(&self, query: &UsageQuery, made: u64) -> Result<UsageReport, UsageError> {
-        query.run(&Rollups::from(&self.shared.projection), made, &self.unwritten())
+        query.run(
+            &Rollups::from(&self.shared.projection),
+            made,
+            &self.unwritten(),
+        )
     }
 
     /// The next usage rollup that counts CDRs after this number, as its file has it. Blocks while it reads.
@@ -128,11 +135,19 @@ impl Cluster {
             false
         });
         let peers: Vec<u64> = raft.peers().iter().map(|peer| peer.node).collect();
-        let linked: Vec<u64> = peers.iter().copied().filter(|peer| self.is_linked(NodeId(*peer))).collect();
+        let linked: Vec<u64> = peers
+            .iter()
+            .copied()
+            .filter(|peer| self.is_linked(NodeId(*peer)))
+            .collect();
         rollups.give_up_missing(!peers.is_empty(), &linked);
         let (made, may_ask) = self.read(|state| (state.cdrs_made(), state.version().has_billing()));
-        let Some(wanted) = rollups.rollups_wanted(made).filter(|_| may_ask) else { return is_busy };
-        linked.iter().for_each(|peer| raft.ask_rollups(NodeId(*peer), wanted.clone()));
+        let Some(wanted) = rollups.rollups_wanted(made).filter(|_| may_ask) else {
+            return is_busy;
+        };
+        linked
+            .iter()
+            .for_each(|peer| raft.ask_rollups(NodeId(*peer), wanted.clone()));
         is_busy || !wanted.is_given_up(&rollups)
     }
 }

@@ -40,7 +40,10 @@ impl ClusterKey {
             Some(rest) => Some(read_call_key(rest).ok_or(IdentityError::DamagedSecret)?),
             None => None,
         };
-        Ok(ClusterKey { secret: secret.into(), inherited_call_key })
+        Ok(ClusterKey {
+            secret: secret.into(),
+            inherited_call_key,
+        })
     }
 
     /// The file of a new secret that has the same call key.
@@ -60,7 +63,10 @@ impl ClusterKey {
 
     /// The key under which stored passwords are encrypted. Its label is that of the first release.
     pub fn passwords(&self) -> [u8; 16] {
-        *self.derive(b"tags and branches").first_chunk().expect("32 bytes hold 16")
+        *self
+            .derive(b"tags and branches")
+            .first_chunk()
+            .expect("32 bytes hold 16")
     }
 
     /// The key with which guards seal death notices.
@@ -99,7 +105,10 @@ impl ClusterKeys {
 
 impl From<ClusterKey> for ClusterKeys {
     fn from(primary: ClusterKey) -> ClusterKeys {
-        ClusterKeys { primary, secondary: None }
+        ClusterKeys {
+            primary,
+            secondary: None,
+        }
     }
 }
 
@@ -115,17 +124,22 @@ pub(super) fn derive(secret: &[u8], usage: &[u8]) -> [u8; 32] {
 }
 
 fn fingerprint(secret: &[u8]) -> String {
-    hex(derive(secret, b"fingerprint").first_chunk::<4>().expect("32 bytes hold 4"))
+    hex(derive(secret, b"fingerprint")
+        .first_chunk::<4>()
+        .expect("32 bytes hold 4"))
 }
 
 fn read_call_key(text: &[u8]) -> Option<[u8; 16]> {
     let (random, call_key) = std::str::from_utf8(text).ok()?.split_once(' ')?;
-    let is_hex =
-        |text: &str, digits| text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_hex = |text: &str, digits| {
+        text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
     if !is_hex(random, 64) || !is_hex(call_key, 32) {
         return None;
     }
-    u128::from_str_radix(call_key, 16).ok().map(u128::to_be_bytes)
+    u128::from_str_radix(call_key, 16)
+        .ok()
+        .map(u128::to_be_bytes)
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -145,12 +159,18 @@ mod tests {
         assert_eq!(&*key.secret, b"secret of ours");
         assert!(key.is_short());
         assert!(!ClusterKey::parse(&[b'x'; 32]).unwrap().is_short());
-        assert!(matches!(ClusterKey::parse(b" \r\n"), Err(IdentityError::EmptySecret)));
+        assert!(matches!(
+            ClusterKey::parse(b" \r\n"),
+            Err(IdentityError::EmptySecret)
+        ));
     }
 
     #[test]
     fn each_use_and_each_secret_derives_something_else() {
-        let (a, b) = (ClusterKey::parse(b"a").unwrap(), ClusterKey::parse(b"b").unwrap());
+        let (a, b) = (
+            ClusterKey::parse(b"a").unwrap(),
+            ClusterKey::parse(b"b").unwrap(),
+        );
         assert_eq!(a.derive(b"x"), a.clone().derive(b"x"));
         assert_ne!(a.derive(b"x"), a.derive(b"y"));
         assert_ne!(a.derive(b"x"), b.derive(b"x"));
@@ -183,7 +203,10 @@ mod tests {
         let file = ClusterKey::parse(b"a").unwrap().successor(&[1; 32]);
         for length in SUCCESSOR.len() + 1..file.trim_end().len() {
             let parsed = ClusterKey::parse(&file.as_bytes()[..length]);
-            assert!(matches!(parsed, Err(IdentityError::DamagedSecret)), "{length}");
+            assert!(
+                matches!(parsed, Err(IdentityError::DamagedSecret)),
+                "{length}"
+            );
         }
     }
 }

@@ -46,7 +46,11 @@ pub(super) async fn accept(table: Arc<Table>, endpoint: Endpoint) {
 }
 
 /// Completes the handshake and identifies the peer.
-async fn meet(table: &Table, incoming: Incoming, strangers: &AtomicU64) -> Option<(u64, Connection)> {
+async fn meet(
+    table: &Table,
+    incoming: Incoming,
+    strangers: &AtomicU64,
+) -> Option<(u64, Connection)> {
     let from = incoming.remote_address();
     let connection = match incoming.accept() {
         Ok(connecting) => connecting.await,
@@ -68,7 +72,10 @@ async fn meet(table: &Table, incoming: Incoming, strangers: &AtomicU64) -> Optio
             return None;
         }
     };
-    let identity = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
+    let identity = connection
+        .peer_identity()?
+        .downcast::<Vec<CertificateDer<'static>>>()
+        .ok()?;
     let own = identity.first()?;
     let named = named(own).filter(|node| is_named(own, *node));
     match named.filter(|node| table.is_peer(*node, from)) {
@@ -92,7 +99,11 @@ pub(super) async fn serve(
     first: Option<RecvStream>,
 ) -> Refusal {
     let Some(link) = table.up(node, connection.clone(), dialled_by) else {
-        let refusal = if table.is_up(node) { Refusal::Linked } else { Refusal::NotPeer };
+        let refusal = if table.is_up(node) {
+            Refusal::Linked
+        } else {
+            Refusal::NotPeer
+        };
         connection.close(refusal.code(), b"");
         return refusal;
     };
@@ -129,7 +140,11 @@ pub(super) async fn serve(
 async fn write(connection: Connection, purpose: Purpose, lanes: Arc<Lanes>) -> Option<Refusal> {
     let lane = lane_of(&lanes, purpose);
     // Releases up to 0.4 don't know this purpose. They are sent none of its frames, and so never see its stream.
-    let first = if purpose == Purpose::Spool { Some(lane.next().await) } else { None };
+    let first = if purpose == Purpose::Spool {
+        Some(lane.next().await)
+    } else {
+        None
+    };
     let mut stream = connection.open_uni().await.ok()?;
     stream.set_priority(priority(purpose)).ok()?;
     stream.write_all(&[tag(purpose)]).await.ok()?;
@@ -145,7 +160,10 @@ async fn write(connection: Connection, purpose: Purpose, lanes: Arc<Lanes>) -> O
 /// Reads a stream: its purpose, then its frames. Gives a reason where the peer breaks the protocol.
 async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Option<Refusal> {
     let first = stream.read_chunk(1, true).await.ok()?;
-    let Some(purpose) = first.and_then(|chunk| chunk.bytes.first().copied()).and_then(purpose) else {
+    let Some(purpose) = first
+        .and_then(|chunk| chunk.bytes.first().copied())
+        .and_then(purpose)
+    else {
         return Some(Refusal::Protocol);
     };
     let mut splitter = Splitter::default();

@@ -39,23 +39,44 @@ impl DeathNotice {
 
     /// The notices for the latest process of a node, in the order in which its guard tries them.
     pub fn forms(state: &State, node: NodeId) -> Vec<DeathNotice> {
-        let Some(own) = state.node(node) else { return Vec::new() };
-        let notice = DeathNotice { node, incarnation: own.incarnation, nonce: Some(own.boot_nonce()) };
-        if state.nodes().all(|(_, member)| member.supported_version().has_notice_nonces()) {
+        let Some(own) = state.node(node) else {
+            return Vec::new();
+        };
+        let notice = DeathNotice {
+            node,
+            incarnation: own.incarnation,
+            nonce: Some(own.boot_nonce()),
+        };
+        if state
+            .nodes()
+            .all(|(_, member)| member.supported_version().has_notice_nonces())
+        {
             return vec![notice];
         }
-        vec![DeathNotice { nonce: None, ..notice }, notice]
+        vec![
+            DeathNotice {
+                nonce: None,
+                ..notice
+            },
+            notice,
+        ]
     }
 
     /// Its bytes, which only holders of the key can make.
     pub fn seal(&self, key: &[u8; 32]) -> [u8; DeathNotice::LEN] {
-        let mut bytes = [&self.node.0.to_be_bytes()[..], &self.incarnation.0.to_be_bytes()].concat();
+        let mut bytes = [
+            &self.node.0.to_be_bytes()[..],
+            &self.incarnation.0.to_be_bytes(),
+        ]
+        .concat();
         if let Some(nonce) = self.nonce {
             bytes.extend(nonce.to_be_bytes());
         }
         let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), &bytes);
         bytes.extend(mac.as_ref());
-        *bytes.first_chunk().expect("the shorter form fills a notice")
+        *bytes
+            .first_chunk()
+            .expect("the shorter form fills a notice")
     }
 
     /// Verifies and decodes a sealed notice. `None` if it was not sealed with this key.
@@ -69,7 +90,11 @@ impl DeathNotice {
         let comparison = hmac::Key::new(hmac::HMAC_SHA256, key);
         let received = hmac::sign(&comparison, sealed);
         nonces
-            .map(|nonce| DeathNotice { node, incarnation, nonce })
+            .map(|nonce| DeathNotice {
+                node,
+                incarnation,
+                nonce,
+            })
             .into_iter()
             .find(|notice| hmac::verify(&comparison, &notice.seal(key), received.as_ref()).is_ok())
     }
@@ -77,7 +102,11 @@ impl DeathNotice {
     /// Which process it is about.
     pub fn subject(&self, state: &State) -> NoticeSubject {
         let Some(node) = state.node(self.node) else {
-            return if state.has_lived(self.node) { NoticeSubject::Other } else { NoticeSubject::Unknown };
+            return if state.has_lived(self.node) {
+                NoticeSubject::Other
+            } else {
+                NoticeSubject::Unknown
+            };
         };
         if self.incarnation < node.incarnation {
             return NoticeSubject::Other;
@@ -114,21 +143,38 @@ mod tests {
                 seq: 0,
                 shard: 0,
                 encoding: Encoding::Positional,
-                commands: vec![Command::Boot(Boot { nonce, supports, ..Boot::default() })],
+                commands: vec![Command::Boot(Boot {
+                    nonce,
+                    supports,
+                    ..Boot::default()
+                })],
             };
-            state.apply(&Stamped { time: ClusterTime(1), batch }, &mut Vec::new());
+            state.apply(
+                &Stamped {
+                    time: ClusterTime(1),
+                    batch,
+                },
+                &mut Vec::new(),
+            );
         }
         state
     }
 
     fn subjects(sender: &State, node: u64, receiver: &State) -> Vec<NoticeSubject> {
-        DeathNotice::forms(sender, NodeId(node)).iter().map(|notice| notice.subject(receiver)).collect()
+        DeathNotice::forms(sender, NodeId(node))
+            .iter()
+            .map(|notice| notice.subject(receiver))
+            .collect()
     }
 
     #[test]
     fn a_death_notice_is_believed_only_as_it_was_sealed() {
         for nonce in [None, Some(5)] {
-            let notice = DeathNotice { node: NodeId(2), incarnation: Incarnation(7), nonce };
+            let notice = DeathNotice {
+                node: NodeId(2),
+                incarnation: Incarnation(7),
+                nonce,
+            };
             let sealed = notice.seal(&[1; 32]);
             assert_eq!(DeathNotice::open(&[1; 32], &sealed), Some(notice));
             assert_eq!(DeathNotice::open(&[2; 32], &sealed), None);
@@ -142,21 +188,47 @@ mod tests {
 
     #[test]
     fn a_notice_without_a_nonce_has_the_bytes_of_release_0_4() {
-        let notice = DeathNotice { node: NodeId(2), incarnation: Incarnation(7), nonce: None };
+        let notice = DeathNotice {
+            node: NodeId(2),
+            incarnation: Incarnation(7),
+            nonce: None,
+        };
         let body = b"\0\0\0\0\0\0\0\x02\0\0\0\x07";
         let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &[1; 32]), body);
-        assert_eq!(notice.seal(&[1; 32]).to_vec(), [body, mac.as_ref()].concat());
+        assert_eq!(
+            notice.seal(&[1; 32]).to_vec(),
+            [body, mac.as_ref()].concat()
+        );
     }
 
     #[test]
     fn a_notice_counts_only_in_its_own_cluster() {
-        let old = after(&[(1, 10, APPLY_VERSION), (2, 20, APPLY_VERSION), (2, 21, APPLY_VERSION)]);
+        let old = after(&[
+            (1, 10, APPLY_VERSION),
+            (2, 20, APPLY_VERSION),
+            (2, 21, APPLY_VERSION),
+        ]);
         let new = after(&[(1, 30, APPLY_VERSION), (2, 40, APPLY_VERSION)]);
         assert_eq!(subjects(&old, 1, &old), [NoticeSubject::Current]);
-        assert_eq!(subjects(&old, 1, &new), [NoticeSubject::Other], "the same incarnation");
-        assert_eq!(subjects(&old, 2, &new), [NoticeSubject::Unknown], "a later incarnation");
-        assert_eq!(subjects(&new, 2, &old), [NoticeSubject::Other], "an earlier incarnation");
-        assert_eq!(subjects(&old, 1, &State::default()), [NoticeSubject::Unknown]);
+        assert_eq!(
+            subjects(&old, 1, &new),
+            [NoticeSubject::Other],
+            "the same incarnation"
+        );
+        assert_eq!(
+            subjects(&old, 2, &new),
+            [NoticeSubject::Unknown],
+            "a later incarnation"
+        );
+        assert_eq!(
+            subjects(&new, 2, &old),
+            [NoticeSubject::Other],
+            "an earlier incarnation"
+        );
+        assert_eq!(
+            subjects(&old, 1, &State::default()),
+            [NoticeSubject::Unknown]
+        );
     }
 
     #[test]
@@ -164,6 +236,9 @@ mod tests {
         let mixed = after(&[(1, 10, RELEASE_0_4), (2, 20, APPLY_VERSION)]);
         assert_eq!(DeathNotice::forms(&mixed, NodeId(2))[0].nonce, None);
         assert_eq!(subjects(&mixed, 1, &mixed)[0], NoticeSubject::Current);
-        assert_eq!(subjects(&mixed, 2, &mixed), [NoticeSubject::Unknown, NoticeSubject::Current]);
+        assert_eq!(
+            subjects(&mixed, 2, &mixed),
+            [NoticeSubject::Unknown, NoticeSubject::Current]
+        );
     }
 }

@@ -36,7 +36,10 @@ impl Dialer {
             peer,
             patience: (self.detect * 2).max(PATIENCE_MIN),
         };
-        let rest = Rest { rng: self.rng.fork(), next: REST_MIN };
+        let rest = Rest {
+            rng: self.rng.fork(),
+            next: REST_MIN,
+        };
         self.runtime.spawn(attempt.run(rest)).abort_handle()
     }
 }
@@ -83,7 +86,10 @@ impl Attempt {
             .connect_with(self.client.clone(), self.peer.at, &name)
             .map_err(|_| Refusal::Silent)?;
         let connection = connecting.await.map_err(|error| Refusal::from(&error))?;
-        let first = connection.accept_uni().await.map_err(|error| Refusal::from(&error))?;
+        let first = connection
+            .accept_uni()
+            .await
+            .map_err(|error| Refusal::from(&error))?;
         Ok((connection, first))
     }
 }
@@ -119,21 +125,36 @@ mod tests {
 
     #[test]
     fn rests_double_to_a_limit_and_are_spread() {
-        let mut rest = Rest { rng: Rng::from_u64(1), next: REST_MIN };
+        let mut rest = Rest {
+            rng: Rng::from_u64(1),
+            next: REST_MIN,
+        };
         for longest_ms in [20, 40, 80, 160, 320, 640, 640, 640] {
             let drawn = rest.after(Refusal::Silent);
             let longest = Duration::from_millis(longest_ms);
-            assert!((longest / 2..=longest).contains(&drawn), "{drawn:?} of {longest:?}");
+            assert!(
+                (longest / 2..=longest).contains(&drawn),
+                "{drawn:?} of {longest:?}"
+            );
         }
         let two: Vec<Duration> = [2, 3]
-            .map(|seed| Rest { rng: Rng::from_u64(seed), next: REST_MAX }.after(Refusal::Silent))
+            .map(|seed| {
+                Rest {
+                    rng: Rng::from_u64(seed),
+                    next: REST_MAX,
+                }
+                .after(Refusal::Silent)
+            })
             .into();
         assert_ne!(two[0], two[1]);
     }
 
     #[test]
     fn a_twin_gives_way_for_long() {
-        let mut rest = Rest { rng: Rng::from_u64(1), next: REST_MIN };
+        let mut rest = Rest {
+            rng: Rng::from_u64(1),
+            next: REST_MIN,
+        };
         assert_eq!(rest.after(Refusal::Twin), TWIN_REST);
         assert!(rest.after(Refusal::Silent) <= REST_MIN);
     }

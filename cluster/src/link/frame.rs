@@ -21,7 +21,8 @@ impl Joined {
     /// Adds a frame.
     pub(super) fn push(&mut self, frame: Vec<u8>) {
         // Longer ones never pass `Lane::push`.
-        self.small.put_u32_le(u32::try_from(frame.len()).unwrap_or(u32::MAX));
+        self.small
+            .put_u32_le(u32::try_from(frame.len()).unwrap_or(u32::MAX));
         if frame.len() <= COPIED_MAX {
             self.small.put_slice(&frame);
         } else {
@@ -50,7 +51,11 @@ pub(super) struct Splitter {
 
 impl Splitter {
     /// Takes a piece; gives each frame that it completes.
-    pub(super) fn take(&mut self, mut piece: &[u8], mut each: impl FnMut(Vec<u8>)) -> Result<(), TooLong> {
+    pub(super) fn take(
+        &mut self,
+        mut piece: &[u8],
+        mut each: impl FnMut(Vec<u8>),
+    ) -> Result<(), TooLong> {
         loop {
             let len = match self.len {
                 Some(len) => len,
@@ -101,7 +106,9 @@ pub(super) const fn tag(purpose: Purpose) -> u8 {
 
 /// The purpose that a stream's first byte denotes.
 pub(super) fn purpose(byte: u8) -> Option<Purpose> {
-    Purpose::ALL.into_iter().find(|purpose| tag(*purpose) == byte)
+    Purpose::ALL
+        .into_iter()
+        .find(|purpose| tag(*purpose) == byte)
 }
 
 /// Stream priority under congestion: heartbeats come first, snapshots and audio last.
@@ -133,13 +140,21 @@ mod tests {
 
     #[test]
     fn the_bytes_of_a_frame_are_its_length_and_itself() {
-        assert_eq!(wire(&[b"ab".to_vec(), Vec::new()]), [2, 0, 0, 0, b'a', b'b', 0, 0, 0, 0]);
+        assert_eq!(
+            wire(&[b"ab".to_vec(), Vec::new()]),
+            [2, 0, 0, 0, b'a', b'b', 0, 0, 0, 0]
+        );
     }
 
     #[test]
     fn frames_come_whole_however_they_are_cut() {
-        let frames =
-            [b"one".to_vec(), Vec::new(), vec![7; COPIED_MAX + 1], vec![8; RESERVED_MAX * 2], vec![9]];
+        let frames = [
+            b"one".to_vec(),
+            Vec::new(),
+            vec![7; COPIED_MAX + 1],
+            vec![8; RESERVED_MAX * 2],
+            vec![9],
+        ];
         let bytes = wire(&frames);
         for cut in [1, 2, 3, 5, 1000, bytes.len()] {
             let (mut splitter, mut found) = (Splitter::default(), Vec::new());
@@ -155,7 +170,10 @@ mod tests {
         let head = |len: usize| u32::try_from(len).unwrap().to_le_bytes();
         let nothing = |_| panic!("no frame is whole");
         assert_eq!(Splitter::default().take(&head(FRAME_MAX), nothing), Ok(()));
-        assert_eq!(Splitter::default().take(&head(FRAME_MAX + 1), nothing), Err(TooLong(FRAME_MAX + 1)));
+        assert_eq!(
+            Splitter::default().take(&head(FRAME_MAX + 1), nothing),
+            Err(TooLong(FRAME_MAX + 1))
+        );
     }
 
     #[test]

@@ -8,7 +8,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
+};
 use ring::hmac;
 use rustls::RootCertStore;
 use rustls::client::Resumption;
@@ -121,7 +123,11 @@ impl Identity {
         let root = hmac::Key::new(hmac::HMAC_SHA256, &self.root(&key));
         let reset = hmac::sign(&root, &node.to_be_bytes());
         let (server, client) = tls(chain, key, Arc::new(roots))?;
-        Ok(Credentials { server, client, reset: hmac::Key::new(hmac::HMAC_SHA256, reset.as_ref()) })
+        Ok(Credentials {
+            server,
+            client,
+            reset: hmac::Key::new(hmac::HMAC_SHA256, reset.as_ref()),
+        })
     }
 
     fn root(&self, key: &PrivateKeyDer<'_>) -> [u8; 32] {
@@ -132,8 +138,11 @@ impl Identity {
     }
 }
 
-pub(super) type Material =
-    (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>, Vec<CertificateDer<'static>>);
+pub(super) type Material = (
+    Vec<CertificateDer<'static>>,
+    PrivateKeyDer<'static>,
+    Vec<CertificateDer<'static>>,
+);
 
 /// Issues a certificate for this process from the CA derived from the secret.
 pub(super) fn issue(secret: &ClusterKey, node: u64) -> Result<Material, IdentityError> {
@@ -141,13 +150,19 @@ pub(super) fn issue(secret: &ClusterKey, node: u64) -> Result<Material, Identity
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, "banyan cluster");
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "banyan cluster");
     let ca = params.self_signed(&authority)?.der().clone();
     let key = KeyPair::generate_for(&rcgen::PKCS_ED25519)?;
     let mut own = CertificateParams::new(vec![NodeName(node).to_string()])?;
     own.distinguished_name = DistinguishedName::new();
-    own.distinguished_name.push(DnType::CommonName, NodeName(node).to_string());
-    let own = own.signed_by(&key, &Issuer::new(params, authority))?.der().clone();
+    own.distinguished_name
+        .push(DnType::CommonName, NodeName(node).to_string());
+    let own = own
+        .signed_by(&key, &Issuer::new(params, authority))?
+        .der()
+        .clone();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
     Ok((vec![own], key, vec![ca]))
 }
@@ -157,13 +172,20 @@ fn authority_key(secret: &ClusterKey) -> Result<KeyPair, IdentityError> {
     let mut der = ED25519_PKCS8_HEAD.to_vec();
     der.extend_from_slice(&secret.derive(b"authority ed25519"));
     let der = PrivatePkcs8KeyDer::from(der);
-    Ok(KeyPair::from_pkcs8_der_and_sign_algo(&der, &rcgen::PKCS_ED25519)?)
+    Ok(KeyPair::from_pkcs8_der_and_sign_algo(
+        &der,
+        &rcgen::PKCS_ED25519,
+    )?)
 }
 
 fn read(files: &Certificates) -> Result<Material, IdentityError> {
     let all = |pem: &[u8]| -> Result<Vec<CertificateDer<'static>>, rustls::pki_types::pem::Error> {
         let found = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
-        if found.is_empty() { Err(rustls::pki_types::pem::Error::NoItemsFound) } else { Ok(found) }
+        if found.is_empty() {
+            Err(rustls::pki_types::pem::Error::NoItemsFound)
+        } else {
+            Ok(found)
+        }
     };
     let chain = all(&files.certificate).map_err(IdentityError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(&files.key).map_err(IdentityError::Key)?;
@@ -177,7 +199,8 @@ fn tls(
     roots: Arc<RootCertStore>,
 ) -> Result<(QuicServerConfig, QuicClientConfig), IdentityError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
     let mut server = rustls::ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(verifier)
@@ -199,15 +222,21 @@ fn tls(
 
 /// Whether a certificate, which the authority vouches for, names this node.
 pub(super) fn is_named(certificate: &CertificateDer<'_>, node: u64) -> bool {
-    let Ok(parsed) = ParsedCertificate::try_from(certificate) else { return false };
-    let Ok(name) = ServerName::try_from(NodeName(node).to_string()) else { return false };
+    let Ok(parsed) = ParsedCertificate::try_from(certificate) else {
+        return false;
+    };
+    let Ok(name) = ServerName::try_from(NodeName(node).to_string()) else {
+        return false;
+    };
     rustls::client::verify_server_name(&parsed, &name).is_ok()
 }
 
 /// The node that a certificate, which the authority vouches for, names; one only.
 pub(super) fn named(certificate: &CertificateDer<'_>) -> Option<u64> {
     let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
-    let mut names = parsed.valid_dns_names().filter_map(|name| name.strip_prefix("node-")?.parse().ok());
+    let mut names = parsed
+        .valid_dns_names()
+        .filter_map(|name| name.strip_prefix("node-")?.parse().ok());
     let first = names.next()?;
     names.next().is_none().then_some(first)
 }
@@ -215,8 +244,9 @@ pub(super) fn named(certificate: &CertificateDer<'_>) -> Option<u64> {
 /// The ALPN protocol and version (RFC 7301). The handshake fails between nodes that have none in common.
 const ALPN: &[u8] = b"banyan/1";
 /// RFC 8410 §7: everything before the 32 bytes of the seed.
-const ED25519_PKCS8_HEAD: [u8; 16] =
-    [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
+const ED25519_PKCS8_HEAD: [u8; 16] = [
+    0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
+];
 
 #[cfg(test)]
 mod tests {
@@ -225,9 +255,16 @@ mod tests {
     #[test]
     fn i39_no_secret_is_in_what_is_printed_of_it() {
         let key = ClusterKey::parse(b"canary").unwrap();
-        let files = Certificates { certificate: Vec::new(), key: b"canary".to_vec(), ca: Vec::new() };
+        let files = Certificates {
+            certificate: Vec::new(),
+            key: b"canary".to_vec(),
+            ca: Vec::new(),
+        };
         let printed = format!("{key:?} {:?} {files:?}", Identity::Key(key.clone().into()));
-        assert!(!printed.contains("canary") && !printed.contains("99, 97"), "{printed}");
+        assert!(
+            !printed.contains("canary") && !printed.contains("99, 97"),
+            "{printed}"
+        );
     }
 
     #[test]
@@ -253,22 +290,33 @@ mod tests {
             key: pem("PRIVATE KEY", private.secret_der()),
             ca: pem("CERTIFICATE", &ca[0]),
         };
-        let try_as = |files: &Certificates, node| Identity::Certificates(files.clone()).credentials(node);
+        let try_as =
+            |files: &Certificates, node| Identity::Certificates(files.clone()).credentials(node);
         assert!(try_as(&files, 12).is_ok());
         let error = try_as(&files, 13).err().unwrap();
         assert_eq!(
             error.to_string(),
             "[cluster] certificate does not name this node: its subjectAltName needs DNS:node-13"
         );
-        let without = Certificates { key: b"nothing".to_vec(), ..files.clone() };
+        let without = Certificates {
+            key: b"nothing".to_vec(),
+            ..files.clone()
+        };
         assert!(matches!(try_as(&without, 12), Err(IdentityError::Key(_))));
-        let without = Certificates { ca: Vec::new(), ..files };
-        assert!(matches!(try_as(&without, 12), Err(IdentityError::Authority(_))));
+        let without = Certificates {
+            ca: Vec::new(),
+            ..files
+        };
+        assert!(matches!(
+            try_as(&without, 12),
+            Err(IdentityError::Authority(_))
+        ));
     }
 
     /// RFC 4648 §4.
     fn base64(bytes: &[u8]) -> String {
-        const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+        const ALPHABET: &[u8; 64] =
+            b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
         let mut text = String::new();
         for chunk in bytes.chunks(3) {
             let mut word = [0u8; 4];
@@ -276,7 +324,11 @@ mod tests {
             let word = u32::from_be_bytes(word);
             for place in 0..4 {
                 let sextet = (word >> (18 - 6 * place)) & 63;
-                text.push(if place <= chunk.len() { char::from(ALPHABET[sextet as usize]) } else { '=' });
+                text.push(if place <= chunk.len() {
+                    char::from(ALPHABET[sextet as usize])
+                } else {
+                    '='
+                });
             }
         }
         text

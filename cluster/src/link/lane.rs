@@ -57,7 +57,9 @@ impl Lane {
         queue.taken = 0;
         let mut joined = Joined::default();
         while queue.taken < WRITE_BYTES {
-            let Some(frame) = queue.frames.pop_front() else { break };
+            let Some(frame) = queue.frames.pop_front() else {
+                break;
+            };
             let cost = frame.len() + OVERHEAD;
             queue.bytes -= cost;
             queue.taken += cost;
@@ -93,7 +95,10 @@ mod tests {
         assert!(lane.push(vec![0; FRAME_MAX]));
         let written = lane.take().map(|joined| joined.pieces.concat().len());
         assert_eq!(written, Some(FRAME_MAX + 4));
-        assert!(!lane.push(vec![0; FRAME_MAX]), "its bytes are still in memory");
+        assert!(
+            !lane.push(vec![0; FRAME_MAX]),
+            "its bytes are still in memory"
+        );
         assert!(lane.take().is_none());
         assert!(lane.push(vec![0; FRAME_MAX]));
     }

@@ -27,8 +27,8 @@ use std::time::Duration;
 use env::{Frames, LinkEvent, Peer, Purpose};
 use machine::Rng;
 use quinn::{
-    ClientConfig, ConnectionId, ConnectionIdGenerator, Endpoint, EndpointConfig, IdleTimeout, ServerConfig,
-    TokioRuntime, TransportConfig, VarInt,
+    ClientConfig, ConnectionId, ConnectionIdGenerator, Endpoint, EndpointConfig, IdleTimeout,
+    ServerConfig, TokioRuntime, TransportConfig, VarInt,
 };
 use socket2::{Domain, Protocol, Socket, Type};
 use thiserror::Error;
@@ -92,27 +92,48 @@ impl Quic {
     /// # Errors
     /// The address can't be bound, or the identity can't be used.
     pub fn start(config: LinkConfig, mut rng: Rng) -> Result<Arc<Quic>, LinkError> {
-        let LinkConfig { node, listen, identity, detect, waits } = config;
+        let LinkConfig {
+            node,
+            listen,
+            identity,
+            detect,
+            waits,
+        } = config;
         let credentials = identity.credentials(node)?;
         let transport = Arc::new(transport(detect));
         let mut server = ServerConfig::with_crypto(Arc::new(credentials.server));
         server.transport_config(transport.clone()).migration(false);
-        server.max_incoming(INCOMING_MAX).incoming_buffer_size_total(INCOMING_BYTES_MAX);
+        server
+            .max_incoming(INCOMING_MAX)
+            .incoming_buffer_size_total(INCOMING_BYTES_MAX);
         let mut client = ClientConfig::new(Arc::new(credentials.client));
         client.transport_config(transport);
         let mut endpoint = EndpointConfig::new(Arc::new(credentials.reset));
         let ids = Mutex::new(rng.fork());
         endpoint.cid_generator(move || Box::new(ConnectionIds(lock(&ids).fork())));
         let endpoint = socket(listen)
-            .and_then(|socket| Endpoint::new(endpoint, Some(server), socket, Arc::new(TokioRuntime)))
+            .and_then(|socket| {
+                Endpoint::new(endpoint, Some(server), socket, Arc::new(TokioRuntime))
+            })
             .map_err(|source| LinkError::Bind { at: listen, source })?;
         let table = Arc::new(Table::new(node, waits));
         let accept = connection::accept(table.clone(), endpoint.clone());
         let runtime = Handle::current();
         let acceptor = runtime.spawn(accept).abort_handle();
-        let dialer =
-            Dialer { table: table.clone(), endpoint: endpoint.clone(), client, detect, rng, runtime };
-        Ok(Arc::new(Quic { table, endpoint, dialer: Mutex::new(dialer), acceptor }))
+        let dialer = Dialer {
+            table: table.clone(),
+            endpoint: endpoint.clone(),
+            client,
+            detect,
+            rng,
+            runtime,
+        };
+        Ok(Arc::new(Quic {
+            table,
+            endpoint,
+            dialer: Mutex::new(dialer),
+            acceptor,
+        }))
     }
 
     /// The address that it is bound to, port filled in.
@@ -218,7 +239,11 @@ fn transport(detect: Duration) -> TransportConfig {
 }
 
 fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
-    let socket = Socket::new(Domain::for_address(listen), Type::DGRAM, Some(Protocol::UDP))?;
+    let socket = Socket::new(
+        Domain::for_address(listen),
+        Type::DGRAM,
+        Some(Protocol::UDP),
+    )?;
     // A system that gives less works all the same.
     let _ = socket.set_recv_buffer_size(SOCKET_BYTES);
     let _ = socket.set_send_buffer_size(SOCKET_BYTES);

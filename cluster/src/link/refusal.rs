@@ -64,7 +64,10 @@ impl Refusal {
 
     /// Whether the dialling node is foreign to the cluster. One that stopped or timed out may well be a member.
     pub(super) const fn is_of_stranger(self) -> bool {
-        matches!(self, Refusal::Stranger | Refusal::Expired | Refusal::Version | Refusal::Protocol)
+        matches!(
+            self,
+            Refusal::Stranger | Refusal::Expired | Refusal::Version | Refusal::Protocol
+        )
     }
 
     /// The reason phrase that is sent with the close code.
@@ -92,7 +95,9 @@ impl From<&ConnectionError> for Refusal {
     fn from(error: &ConnectionError) -> Refusal {
         match error {
             ConnectionError::ApplicationClosed(closed) => {
-                let known = Refusal::ALL.into_iter().find(|it| it.code() == closed.error_code);
+                let known = Refusal::ALL
+                    .into_iter()
+                    .find(|it| it.code() == closed.error_code);
                 match (known.unwrap_or(Refusal::Protocol), next_id(&closed.reason)) {
                     (Refusal::NotPeer, Some(next)) => Refusal::Removed { next },
                     (known, _) => known,
@@ -111,7 +116,11 @@ impl From<&ConnectionError> for Refusal {
 
 /// Parses the next unused node id from the close reason that a removed node receives.
 fn next_id(reason: &[u8]) -> Option<u64> {
-    std::str::from_utf8(reason).ok()?.strip_prefix(REMOVED)?.parse().ok()
+    std::str::from_utf8(reason)
+        .ok()?
+        .strip_prefix(REMOVED)?
+        .parse()
+        .ok()
 }
 
 /// RFC 9001 §4.8: alerts of TLS are codes from 0x100; RFC 9000 §20.1 has the others.

@@ -87,7 +87,13 @@ impl State {
     }
 
     fn part(&mut self, node: u64, refusal: Refusal) {
-        let Some(link) = self.peers.get_mut(&node).and_then(|member| member.link.take()) else { return };
+        let Some(link) = self
+            .peers
+            .get_mut(&node)
+            .and_then(|member| member.link.take())
+        else {
+            return;
+        };
         link.connection.close(refusal.code(), &refusal.reason());
         self.tell(LinkEvent::Down(node));
     }
@@ -95,25 +101,45 @@ impl State {
     /// The refusal for a node that is not a peer.
     fn farewell(&self, node: u64) -> Refusal {
         let (removed, next) = &self.removed;
-        if removed.contains(&node) { Refusal::Removed { next: *next } } else { Refusal::NotPeer }
+        if removed.contains(&node) {
+            Refusal::Removed { next: *next }
+        } else {
+            Refusal::NotPeer
+        }
     }
 }
 
 impl Table {
     pub(super) fn new(node: u64, waits: bool) -> Table {
-        let state = Mutex::new(State { waits, ..State::default() });
-        Table { node, state, room: Notify::new() }
+        let state = Mutex::new(State {
+            waits,
+            ..State::default()
+        });
+        Table {
+            node,
+            state,
+            room: Notify::new(),
+        }
     }
 
     /// Sets the peers. `dial` starts dialling one.
-    pub(super) fn set_peers(&self, peers: &[env::Peer], mut dial: impl FnMut(env::Peer) -> AbortHandle) {
+    pub(super) fn set_peers(
+        &self,
+        peers: &[env::Peer],
+        mut dial: impl FnMut(env::Peer) -> AbortHandle,
+    ) {
         let mut state = lock(&self.state);
         state.waits &= peers.is_empty();
         let open = state.open;
-        let is_same = |node: u64, at: SocketAddr| peers.iter().any(|it| it.node == node && it.at == at);
+        let is_same =
+            |node: u64, at: SocketAddr| peers.iter().any(|it| it.node == node && it.at == at);
         let is_new_place = |node: u64| peers.iter().any(|it| it.node == node);
-        let gone: Vec<u64> =
-            state.peers.iter().filter(|(node, it)| !is_same(**node, it.at)).map(|(node, _)| *node).collect();
+        let gone: Vec<u64> = state
+            .peers
+            .iter()
+            .filter(|(node, it)| !is_same(**node, it.at))
+            .map(|(node, _)| *node)
+            .collect();
         for node in gone {
             if let Some(guest) = state.peers.get_mut(&node)
                 && open
@@ -132,7 +158,12 @@ impl Table {
         }
         for peer in peers.iter().filter(|peer| peer.node != self.node) {
             let member = state.peers.entry(peer.node);
-            let member = member.or_insert(Member { at: peer.at, link: None, dialer: None, refusal: None });
+            let member = member.or_insert(Member {
+                at: peer.at,
+                link: None,
+                dialer: None,
+                refusal: None,
+            });
             member.dialer.get_or_insert_with(|| dial(*peer));
         }
     }
@@ -162,7 +193,12 @@ impl Table {
         let mut state = lock(&self.state);
         if (state.waits || state.open) && node != self.node {
             // A guest: it knows of us before we know of it.
-            let guest = Member { at, link: None, dialer: None, refusal: None };
+            let guest = Member {
+                at,
+                link: None,
+                dialer: None,
+                refusal: None,
+            };
             state.peers.entry(node).or_insert(guest);
         }
         state.peers.contains_key(&node)
@@ -175,14 +211,29 @@ impl Table {
         let mut state = lock(&self.state);
         let serial = state.serial + 1;
         let is_second = dialled_by > node.min(self.node);
-        let before = state.peers.get(&node).and_then(|member| Some(member.link.as_ref()?.is_second));
+        let before = state
+            .peers
+            .get(&node)
+            .and_then(|member| Some(member.link.as_ref()?.is_second));
         if is_second && before.is_some() {
             return None;
         }
         // Simultaneous dials give two connections from one process. A duplicate node id is detected at its next dial.
-        state.part(node, if before == Some(true) { Refusal::Linked } else { Refusal::Twin });
+        state.part(
+            node,
+            if before == Some(true) {
+                Refusal::Linked
+            } else {
+                Refusal::Twin
+            },
+        );
         let member = state.peers.get_mut(&node)?;
-        let link = Link { serial, lanes: Arc::default(), connection, is_second };
+        let link = Link {
+            serial,
+            lanes: Arc::default(),
+            connection,
+            is_second,
+        };
         member.link = Some(link.clone());
         member.refusal = None;
         info!(node, at = %link.connection.remote_address(), "linked");
@@ -194,19 +245,30 @@ impl Table {
     /// A connection has ended, or none came about.
     pub(super) fn down(&self, node: u64, serial: Option<u64>, refusal: Refusal) {
         let mut state = lock(&self.state);
-        let Some(member) = state.peers.get_mut(&node) else { return };
+        let Some(member) = state.peers.get_mut(&node) else {
+            return;
+        };
         if member.link.as_ref().map(|link| link.serial) != serial {
             return;
         }
         let before = member.refusal;
         // A timeout from a peer that is known to have stopped is not logged again.
-        let is_stopped = refusal == Refusal::Silent && before.is_some_and(|(it, _)| it == Refusal::Stopped);
-        let why = if is_stopped { Refusal::Stopped } else { refusal };
-        let times = before.filter(|(it, _)| *it == why).map_or(1, |(_, times)| times.saturating_add(1));
+        let is_stopped =
+            refusal == Refusal::Silent && before.is_some_and(|(it, _)| it == Refusal::Stopped);
+        let why = if is_stopped {
+            Refusal::Stopped
+        } else {
+            refusal
+        };
+        let times = before
+            .filter(|(it, _)| *it == why)
+            .map_or(1, |(_, times)| times.saturating_add(1));
         member.refusal = Some((why, times));
         if times == worth_a_word(why) {
             match why {
-                Refusal::Stopped | Refusal::Linked => info!(node, at = %member.at, "no link: {why}"),
+                Refusal::Stopped | Refusal::Linked => {
+                    info!(node, at = %member.at, "no link: {why}")
+                }
                 _ => warn!(node, at = %member.at, "no link: {why}"),
             }
         }
@@ -218,16 +280,24 @@ impl Table {
 
     /// Why a peer can't be reached.
     pub(super) fn refusal(&self, node: u64) -> Option<Refusal> {
-        lock(&self.state).peers.get(&node).and_then(|member| Some(member.refusal?.0))
+        lock(&self.state)
+            .peers
+            .get(&node)
+            .and_then(|member| Some(member.refusal?.0))
     }
 
     pub(super) fn is_up(&self, node: u64) -> bool {
-        lock(&self.state).peers.get(&node).is_some_and(|member| member.link.is_some())
+        lock(&self.state)
+            .peers
+            .get(&node)
+            .is_some_and(|member| member.link.is_some())
     }
 
     pub(super) fn send(&self, to: u64, purpose: Purpose, frame: Vec<u8>) -> bool {
         let state = lock(&self.state);
-        let Some(link) = state.peers.get(&to).and_then(|member| member.link.as_ref()) else { return false };
+        let Some(link) = state.peers.get(&to).and_then(|member| member.link.as_ref()) else {
+            return false;
+        };
         lane_of(&link.lanes, purpose).push(frame)
     }
 
@@ -240,11 +310,20 @@ impl Table {
         piece: &[u8],
     ) -> Result<bool, TooLong> {
         let mut state = lock(&self.state);
-        let link = state.peers.get(&from).and_then(|member| member.link.as_ref());
+        let link = state
+            .peers
+            .get(&from)
+            .and_then(|member| member.link.as_ref());
         if link.is_none_or(|link| link.serial != serial) {
             return Ok(false);
         }
-        splitter.take(piece, |bytes| state.tell(LinkEvent::Frame { from, purpose, bytes }))?;
+        splitter.take(piece, |bytes| {
+            state.tell(LinkEvent::Frame {
+                from,
+                purpose,
+                bytes,
+            })
+        })?;
         Ok(true)
     }
 
@@ -261,10 +340,18 @@ impl Table {
         }
     }
 
-    pub(super) fn poll_events(&self, cx: &mut Context<'_>, events: &mut Vec<LinkEvent>) -> Poll<()> {
+    pub(super) fn poll_events(
+        &self,
+        cx: &mut Context<'_>,
+        events: &mut Vec<LinkEvent>,
+    ) -> Poll<()> {
         let mut state = lock(&self.state);
         if state.inbox.is_empty() {
-            if state.waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
+            if state
+                .waker
+                .as_ref()
+                .is_none_or(|waker| !waker.will_wake(cx.waker()))
+            {
                 state.waker = Some(cx.waker().clone());
             }
             return Poll::Pending;
@@ -290,7 +377,11 @@ impl Table {
 
 /// The number of consecutive refusals after which one is logged: a node learns its peers shortly after it starts.
 const fn worth_a_word(refusal: Refusal) -> u32 {
-    if matches!(refusal, Refusal::NotPeer) { 6 } else { 1 }
+    if matches!(refusal, Refusal::NotPeer) {
+        6
+    } else {
+        1
+    }
 }
 
 /// Above this many unread bytes, streams are not read until the inbox is drained.

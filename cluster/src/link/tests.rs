@@ -28,7 +28,13 @@ struct Node {
 
 fn config(id: u64, secret: &[u8]) -> LinkConfig {
     let identity = Identity::Key(ClusterKey::parse(secret).unwrap().into());
-    LinkConfig { node: id, listen: "127.0.0.1:0".parse().unwrap(), identity, detect: DETECT, waits: false }
+    LinkConfig {
+        node: id,
+        listen: "127.0.0.1:0".parse().unwrap(),
+        identity,
+        detect: DETECT,
+        waits: false,
+    }
 }
 
 fn loopback() -> SocketAddr {
@@ -43,18 +49,27 @@ impl Node {
     fn with(config: LinkConfig) -> Node {
         let id = config.node;
         let quic = Quic::start(config, Rng::from_u64(id)).unwrap();
-        Node { id, quic, seen: VecDeque::new() }
+        Node {
+            id,
+            quic,
+            seen: VecDeque::new(),
+        }
     }
 
     fn peer(&self) -> Peer {
-        Peer { node: self.id, at: self.quic.local().unwrap() }
+        Peer {
+            node: self.id,
+            at: self.quic.local().unwrap(),
+        }
     }
 
     async fn event(&mut self) -> LinkEvent {
         if self.seen.is_empty() {
             let mut events = Vec::new();
             let come = poll_fn(|cx| self.quic.poll_events(cx, &mut events));
-            tokio::time::timeout(LONG, come).await.expect("nothing has come");
+            tokio::time::timeout(LONG, come)
+                .await
+                .expect("nothing has come");
             self.seen.extend(events);
         }
         self.seen.pop_front().unwrap()
@@ -62,7 +77,10 @@ impl Node {
 
     #[track_caller]
     fn sends(&self, to: u64, purpose: Purpose, bytes: &[u8]) {
-        assert!(self.quic.send(to, purpose, bytes.to_vec()), "the frame was taken");
+        assert!(
+            self.quic.send(to, purpose, bytes.to_vec()),
+            "the frame was taken"
+        );
     }
 
     /// Waits for this event; what comes before it must not be there.
@@ -85,7 +103,11 @@ impl Node {
 }
 
 fn frame(from: u64, purpose: Purpose, bytes: &[u8]) -> LinkEvent {
-    LinkEvent::Frame { from, purpose, bytes: bytes.to_vec() }
+    LinkEvent::Frame {
+        from,
+        purpose,
+        bytes: bytes.to_vec(),
+    }
 }
 
 fn acquaint(nodes: &[&Node]) {
@@ -112,7 +134,14 @@ async fn two_nodes_link_and_each_purpose_keeps_its_order() {
     }
     let mut next = std::collections::BTreeMap::<Purpose, u8>::new();
     for _ in 0..500 {
-        let LinkEvent::Frame { from: 1, purpose, bytes } = two.event().await else { panic!("no frame of 1") };
+        let LinkEvent::Frame {
+            from: 1,
+            purpose,
+            bytes,
+        } = two.event().await
+        else {
+            panic!("no frame of 1")
+        };
         let expected = next.entry(purpose).or_default();
         assert_eq!(bytes, [*expected], "{purpose:?}");
         *expected += 1;
@@ -157,7 +186,11 @@ async fn the_longest_frame_arrives_whole_and_holds_up_no_heartbeat() {
     two.sees(frame(1, Purpose::Raft, b"heartbeat")).await;
     // Not `assert_eq`, which would print it.
     match two.event().await {
-        LinkEvent::Frame { from: 1, purpose: Purpose::Snapshot, bytes } => assert!(bytes == long, "damaged"),
+        LinkEvent::Frame {
+            from: 1,
+            purpose: Purpose::Snapshot,
+            bytes,
+        } => assert!(bytes == long, "damaged"),
         other => panic!("{other:?}, {:?}", two.quic.refusal(1)),
     }
 }
@@ -174,7 +207,11 @@ async fn nobody_is_reached_who_is_no_peer() {
 /// with the same secret, is `three_nodes_have_three_links`.
 #[tokio::test]
 async fn another_secret_is_refused_in_both_directions() {
-    let (one, two, mut three) = (Node::start(1, OURS), Node::start(2, THEIRS), Node::start(3, OURS));
+    let (one, two, mut three) = (
+        Node::start(1, OURS),
+        Node::start(2, THEIRS),
+        Node::start(3, OURS),
+    );
     acquaint(&[&one, &two, &three]);
     assert_eq!(one.refuses(2).await, Refusal::Stranger);
     assert_eq!(two.refuses(3).await, Refusal::Stranger);
@@ -186,10 +223,21 @@ async fn another_secret_is_refused_in_both_directions() {
 async fn during_a_replacement_nodes_link_with_those_one_round_ahead_or_behind() {
     let start = |id, primary: &[u8], secondary: Option<&[u8]>| {
         let key = |secret: &[u8]| ClusterKey::parse(secret).unwrap();
-        let identity = Identity::Key(ClusterKeys { primary: key(primary), secondary: secondary.map(key) });
-        Node::with(LinkConfig { identity, ..config(id, primary) })
+        let identity = Identity::Key(ClusterKeys {
+            primary: key(primary),
+            secondary: secondary.map(key),
+        });
+        Node::with(LinkConfig {
+            identity,
+            ..config(id, primary)
+        })
     };
-    let rounds = [(OURS, None), (OURS, Some(THEIRS)), (THEIRS, Some(OURS)), (THEIRS, None)];
+    let rounds = [
+        (OURS, None),
+        (OURS, Some(THEIRS)),
+        (THEIRS, Some(OURS)),
+        (THEIRS, None),
+    ];
     for (behind, ahead) in [(0, 1), (1, 2), (2, 3), (0, 2), (1, 3)] {
         for (first, second) in [(behind, ahead), (ahead, behind)] {
             let mut one = start(1, rounds[first].0, rounds[first].1);
@@ -244,7 +292,11 @@ impl ServerCertVerifier for Gullible {
 }
 
 /// Dials a node as a forger does: with the certificate of node 1 of another cluster, or with none.
-async fn forge(to: &Node, secret: Option<&[u8]>, alpn: &[u8]) -> (Endpoint, Result<(), ConnectionError>) {
+async fn forge(
+    to: &Node,
+    secret: Option<&[u8]>,
+    alpn: &[u8],
+) -> (Endpoint, Result<(), ConnectionError>) {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let tls = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -259,13 +311,20 @@ async fn forge(to: &Node, secret: Option<&[u8]>, alpn: &[u8]) -> (Endpoint, Resu
         None => tls.with_no_client_auth(),
     };
     tls.alpn_protocols = vec![alpn.to_vec()];
-    let client = ClientConfig::new(Arc::new(quinn::crypto::rustls::QuicClientConfig::try_from(tls).unwrap()));
+    let client = ClientConfig::new(Arc::new(
+        quinn::crypto::rustls::QuicClientConfig::try_from(tls).unwrap(),
+    ));
     let endpoint = Endpoint::client(loopback()).unwrap();
     let connected = async {
-        let connection = endpoint.connect_with(client, to.peer().at, "node-2").unwrap().await?;
+        let connection = endpoint
+            .connect_with(client, to.peer().at, "node-2")
+            .unwrap()
+            .await?;
         connection.accept_uni().await.map(|_| ())
     };
-    let connected = tokio::time::timeout(LONG, connected).await.expect("an answer");
+    let connected = tokio::time::timeout(LONG, connected)
+        .await
+        .expect("an answer");
     (endpoint, connected)
 }
 
@@ -273,7 +332,10 @@ async fn forge(to: &Node, secret: Option<&[u8]>, alpn: &[u8]) -> (Endpoint, Resu
 #[tokio::test]
 async fn a_stranger_is_refused_whatever_it_believes() {
     let mut node = Node::start(2, OURS);
-    node.quic.set_peers(&[Peer { node: 1, at: loopback() }]);
+    node.quic.set_peers(&[Peer {
+        node: 1,
+        at: loopback(),
+    }]);
     for (secret, alpn, expected) in [
         (Some(THEIRS), &b"banyan/1"[..], Some(Refusal::Stranger)),
         (None, b"banyan/1", Some(Refusal::Stranger)),
@@ -303,7 +365,10 @@ async fn a_node_of_the_cluster_waits_until_it_is_made_a_member() {
 async fn a_node_that_waits_to_be_let_in_is_dialled_by_members_of_any_id() {
     for (member, coming) in [(1, 2), (2, 1)] {
         let mut member = Node::start(member, OURS);
-        let mut waiting = Node::with(LinkConfig { waits: true, ..config(coming, OURS) });
+        let mut waiting = Node::with(LinkConfig {
+            waits: true,
+            ..config(coming, OURS)
+        });
         waiting.quic.set_peers(&[]);
         member.quic.set_peers(&[waiting.peer()]);
         member.sees(LinkEvent::Up(waiting.id)).await;
@@ -327,7 +392,10 @@ async fn a_node_that_waits_to_be_let_in_is_dialled_by_members_of_any_id() {
 async fn a_node_that_knows_no_leader_takes_whoever_counts_it_among_its_peers() {
     for (lagging, leader) in [(1, 2), (2, 1)] {
         let (mut lagging, mut leader) = (Node::start(lagging, OURS), Node::start(leader, OURS));
-        let third = Peer { node: 3, at: loopback() };
+        let third = Peer {
+            node: 3,
+            at: loopback(),
+        };
         lagging.quic.set_open(true);
         lagging.quic.set_peers(&[third]);
         leader.quic.set_peers(&[lagging.peer()]);
@@ -347,7 +415,10 @@ async fn a_node_that_knows_no_leader_takes_whoever_counts_it_among_its_peers() {
 #[tokio::test]
 async fn a_member_that_answers_at_anothers_address_is_refused() {
     let (one, three) = (Node::start(1, OURS), Node::start(3, OURS));
-    one.quic.set_peers(&[Peer { node: 2, at: three.peer().at }]);
+    one.quic.set_peers(&[Peer {
+        node: 2,
+        at: three.peer().at,
+    }]);
     assert_eq!(one.refuses(2).await, Refusal::Stranger);
 }
 
@@ -370,19 +441,28 @@ async fn a_node_that_was_removed_hears_so_and_the_next_free_id() {
     one.sees(LinkEvent::Down(2)).await;
     two.sees(LinkEvent::Down(1)).await;
     let gone = Refusal::Removed { next: 4 };
-    assert_eq!((two.quic.refusal(1), two.quic.removed()), (Some(gone), Some(4)));
+    assert_eq!(
+        (two.quic.refusal(1), two.quic.removed()),
+        (Some(gone), Some(4))
+    );
     let (again, stranger) = (Node::start(2, OURS), Node::start(3, OURS));
     for (node, refusal, told) in [(again, gone, Some(4)), (stranger, Refusal::NotPeer, None)] {
         assert_eq!(node.quic.removed(), None);
         node.quic.set_peers(&[one.peer()]);
-        assert_eq!((node.refuses(1).await, node.quic.removed()), (refusal, told));
+        assert_eq!(
+            (node.refuses(1).await, node.quic.removed()),
+            (refusal, told)
+        );
     }
 }
 
 /// Both ends dial at once after a restart. Here a second process makes the lower id's connection come later.
 #[tokio::test]
 async fn a_connection_that_the_higher_id_dialled_gives_way_without_a_warning_of_a_twin() {
-    let mut one = Node::with(LinkConfig { waits: true, ..config(1, OURS) });
+    let mut one = Node::with(LinkConfig {
+        waits: true,
+        ..config(1, OURS)
+    });
     let mut two = Node::start(2, OURS);
     one.quic.set_peers(&[]);
     two.quic.set_peers(&[one.peer()]);
@@ -417,7 +497,11 @@ async fn a_node_that_is_stopped_and_started_is_linked_again() {
     one.quic.close().await;
     two.sees(LinkEvent::Down(1)).await;
     drop(one);
-    let mut again = start_again(LinkConfig { listen: at, ..config(1, OURS) }).await;
+    let mut again = start_again(LinkConfig {
+        listen: at,
+        ..config(1, OURS)
+    })
+    .await;
     again.quic.set_peers(&peers);
     again.sees(LinkEvent::Up(2)).await;
     two.sees(LinkEvent::Up(1)).await;
@@ -430,13 +514,21 @@ async fn start_again(config: LinkConfig) -> Node {
     let started = async {
         loop {
             match Quic::start(config.clone(), Rng::from_u64(99)) {
-                Ok(quic) => return Node { id: config.node, quic, seen: VecDeque::new() },
+                Ok(quic) => {
+                    return Node {
+                        id: config.node,
+                        quic,
+                        seen: VecDeque::new(),
+                    };
+                }
                 Err(LinkError::Bind { .. }) => tokio::task::yield_now().await,
                 Err(error) => panic!("{error}"),
             }
         }
     };
-    tokio::time::timeout(LONG, started).await.expect("the address is free again")
+    tokio::time::timeout(LONG, started)
+        .await
+        .expect("the address is free again")
 }
 
 /// A node that can crash: its runtime vanishes without closing any connection.
@@ -448,7 +540,10 @@ struct Mortal {
 
 impl Mortal {
     fn start(config: LinkConfig) -> Mortal {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         let entered = runtime.enter();
         let node = Node::with(config);
         drop(entered);
@@ -470,7 +565,10 @@ impl Mortal {
 
 /// No idle timeout is needed: the new process resets any peer that still sends to the old one.
 async fn dies_and_returns(mortal_id: u64, other_id: u64) {
-    let patient = |id| LinkConfig { detect: LONG * 2, ..config(id, OURS) };
+    let patient = |id| LinkConfig {
+        detect: LONG * 2,
+        ..config(id, OURS)
+    };
     let mut other = Node::with(patient(other_id));
     let mortal = Mortal::start(patient(mortal_id));
     let peers = [other.peer(), mortal.node.peer()];
@@ -478,7 +576,11 @@ async fn dies_and_returns(mortal_id: u64, other_id: u64) {
     acquaint(&[&other, &mortal.node]);
     other.sees(LinkEvent::Up(mortal_id)).await;
     mortal.die();
-    let mut again = start_again(LinkConfig { listen, ..patient(mortal_id) }).await;
+    let mut again = start_again(LinkConfig {
+        listen,
+        ..patient(mortal_id)
+    })
+    .await;
     again.quic.set_peers(&peers);
     // The frame may or may not be sent; either way it is lost with the link.
     other.quic.send(mortal_id, Purpose::Raft, b"lost".to_vec());
@@ -501,7 +603,10 @@ async fn an_accepting_node_that_dies_without_a_word_is_linked_again() {
 
 #[tokio::test]
 async fn a_node_that_falls_silent_is_down() {
-    let hasty = |id| LinkConfig { detect: Duration::from_millis(300), ..config(id, OURS) };
+    let hasty = |id| LinkConfig {
+        detect: Duration::from_millis(300),
+        ..config(id, OURS)
+    };
     let mut one = Node::with(hasty(1));
     let mortal = Mortal::start(hasty(2));
     acquaint(&[&one, &mortal.node]);
@@ -541,22 +646,32 @@ async fn what_waits_is_bounded_and_not_lost() {
         assert!(event == frame(1, Purpose::Forward, &body(n)), "frame {n}");
     }
     if raft == 0 {
-        two.sees(frame(1, Purpose::Raft, b"another purpose has room")).await;
+        two.sees(frame(1, Purpose::Raft, b"another purpose has room"))
+            .await;
     }
 }
 
 /// A member that breaks the protocol loses its link. The twin: the same bytes with a length that holds.
 #[tokio::test]
 async fn a_frame_that_is_too_long_or_a_stream_for_nothing_ends_the_link() {
-    for (bytes, holds) in
-        [(&b"r\xff\xff\xff\xff"[..], false), (b"x\x01\0\0\0a", false), (b"r\x01\0\0\0a", true)]
-    {
+    for (bytes, holds) in [
+        (&b"r\xff\xff\xff\xff"[..], false),
+        (b"x\x01\0\0\0a", false),
+        (b"r\x01\0\0\0a", true),
+    ] {
         let mut two = Node::start(2, OURS);
-        two.quic.set_peers(&[Peer { node: 1, at: loopback() }]);
+        two.quic.set_peers(&[Peer {
+            node: 1,
+            at: loopback(),
+        }]);
         let credentials = config(1, OURS).identity.credentials(1).unwrap();
         let endpoint = Endpoint::client(loopback()).unwrap();
         let client = ClientConfig::new(Arc::new(credentials.client));
-        let connection = endpoint.connect_with(client, two.peer().at, "node-2").unwrap().await.unwrap();
+        let connection = endpoint
+            .connect_with(client, two.peer().at, "node-2")
+            .unwrap()
+            .await
+            .unwrap();
         let mut stream = connection.open_uni().await.unwrap();
         stream.write_all(bytes).await.unwrap();
         two.sees(LinkEvent::Up(1)).await;
@@ -574,6 +689,19 @@ async fn a_frame_that_is_too_long_or_a_stream_for_nothing_ends_the_link() {
 async fn an_address_that_is_taken_is_named() {
     let one = Node::start(1, OURS);
     let at = one.peer().at;
-    let error = Quic::start(LinkConfig { listen: at, ..config(2, OURS) }, Rng::from_u64(2)).err().unwrap();
-    assert!(error.to_string().starts_with(&format!("[cluster] listen {at} can't be bound: ")), "{error}");
+    let error = Quic::start(
+        LinkConfig {
+            listen: at,
+            ..config(2, OURS)
+        },
+        Rng::from_u64(2),
+    )
+    .err()
+    .unwrap();
+    assert!(
+        error
+            .to_string()
+            .starts_with(&format!("[cluster] listen {at} can't be bound: ")),
+        "{error}"
+    );
 }

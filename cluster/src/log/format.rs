@@ -104,7 +104,11 @@ pub fn begin_group(buffer: &mut Vec<u8>) {
 }
 
 /// Adds an entry whose payload `fill` writes; gives the payload's place in the buffer.
-pub fn push_entry(buffer: &mut Vec<u8>, at: Position, fill: impl FnOnce(&mut Vec<u8>)) -> Range<usize> {
+pub fn push_entry(
+    buffer: &mut Vec<u8>,
+    at: Position,
+    fill: impl FnOnce(&mut Vec<u8>),
+) -> Range<usize> {
     buffer.push(KIND_ENTRY);
     let len_at = buffer.len();
     buffer.extend_from_slice(&[0; 4]);
@@ -152,7 +156,12 @@ pub fn push_record(buffer: &mut Vec<u8>, record: &Record<'_>) {
 /// Completes a group: header and CRC in front, zeros up to the block boundary behind.
 pub fn seal_group(buffer: &mut Vec<u8>, salt: u64, segment: u64, number: u64) {
     let len = (buffer.len() - GROUP_HEADER) as u32;
-    let crc = group_crc(salt, segment, number, buffer.get(GROUP_HEADER..).unwrap_or_default());
+    let crc = group_crc(
+        salt,
+        segment,
+        number,
+        buffer.get(GROUP_HEADER..).unwrap_or_default(),
+    );
     let mut head = [0; GROUP_HEADER];
     head[..4].copy_from_slice(&GROUP_MAGIC.to_le_bytes());
     head[4..8].copy_from_slice(&len.to_le_bytes());
@@ -172,13 +181,24 @@ pub fn header_block(header: &Header) -> Vec<u8> {
     block.extend_from_slice(&header.salt.to_le_bytes());
     block.extend_from_slice(&header.segment.to_le_bytes());
     block.extend_from_slice(&header.first_group.to_le_bytes());
-    let vote = header.vote.unwrap_or(Vote { term: 0, node: 0, committed: false });
+    let vote = header.vote.unwrap_or(Vote {
+        term: 0,
+        node: 0,
+        committed: false,
+    });
     block.push(u8::from(header.vote.is_some()) | u8::from(vote.committed) << 1);
     block.extend_from_slice(&vote.term.to_le_bytes());
     block.extend_from_slice(&vote.node.to_le_bytes());
     for at in [header.committed, header.purged] {
         block.push(u8::from(at.is_some()));
-        push_position(&mut block, at.unwrap_or(Position { term: 0, node: 0, index: 0 }));
+        push_position(
+            &mut block,
+            at.unwrap_or(Position {
+                term: 0,
+                node: 0,
+                index: 0,
+            }),
+        );
     }
     let crc = crc32c::crc32c(&block);
     block.extend_from_slice(&crc.to_le_bytes());
@@ -197,7 +217,12 @@ pub fn scan(bytes: &[u8], mut see: impl FnMut(Record<'_>, u64)) -> Result<Scan, 
             Some(_) => Err(ScanError::Header),
             None => {
                 let torn = !is_blank(bytes);
-                Ok(Scan { header: None, end: 0, next_group: 0, torn })
+                Ok(Scan {
+                    header: None,
+                    end: 0,
+                    next_group: 0,
+                    torn,
+                })
             }
         };
     };
@@ -216,19 +241,30 @@ pub fn scan(bytes: &[u8], mut see: impl FnMut(Record<'_>, u64)) -> Result<Scan, 
         return Err(ScanError::Middle(end as u64));
     }
     let torn = !is_blank(bytes.get(end..).unwrap_or_default());
-    Ok(Scan { header: Some(header), end: end as u64, next_group, torn })
+    Ok(Scan {
+        header: Some(header),
+        end: end as u64,
+        next_group,
+        torn,
+    })
 }
 
 /// Whether nothing was written there. Mostly these are megabytes, so that blocks are compared and not bytes.
 fn is_blank(bytes: &[u8]) -> bool {
-    bytes.chunks(BLOCK).all(|block| [0; BLOCK].starts_with(block))
+    bytes
+        .chunks(BLOCK)
+        .all(|block| [0; BLOCK].starts_with(block))
 }
 
 /// The header of a segment, if it is whole.
 pub(super) fn read_header(bytes: &[u8]) -> Result<Option<Header>, ScanError> {
-    let Some(block) = bytes.get(..HEADER_LEN) else { return Ok(None) };
+    let Some(block) = bytes.get(..HEADER_LEN) else {
+        return Ok(None);
+    };
     let mut fields = Fields(block);
-    let (Some(magic), Some(version)) = (fields.take(8), fields.u32()) else { return Ok(None) };
+    let (Some(magic), Some(version)) = (fields.take(8), fields.u32()) else {
+        return Ok(None);
+    };
     if magic != SEGMENT_MAGIC {
         return Ok(None);
     }
@@ -259,14 +295,24 @@ fn read_group(bytes: &[u8], at: usize, header: &Header) -> Option<(u64, Range<us
 
 /// Looks for a sound group: with a header, one that this segment may still hold; without, anything that
 /// looks like one.
-fn first_group_at_or_after(bytes: &[u8], from: usize, header: Option<(&Header, u64)>) -> Option<usize> {
+fn first_group_at_or_after(
+    bytes: &[u8],
+    from: usize,
+    header: Option<(&Header, u64)>,
+) -> Option<usize> {
     (from..bytes.len()).step_by(BLOCK).find(|at| match header {
-        Some((header, next)) => read_group(bytes, *at, header).is_some_and(|(number, _)| number >= next),
+        Some((header, next)) => {
+            read_group(bytes, *at, header).is_some_and(|(number, _)| number >= next)
+        }
         None => bytes.get(*at..*at + 4) == Some(&GROUP_MAGIC.to_le_bytes()[..]),
     })
 }
 
-fn show_records(bytes: &[u8], body: Range<usize>, see: &mut impl FnMut(Record<'_>, u64)) -> Option<()> {
+fn show_records(
+    bytes: &[u8],
+    body: Range<usize>,
+    see: &mut impl FnMut(Record<'_>, u64),
+) -> Option<()> {
     let mut at = body.start;
     while at < body.end {
         let mut fields = Fields(bytes.get(at..body.end)?);
@@ -279,7 +325,11 @@ fn show_records(bytes: &[u8], body: Range<usize>, see: &mut impl FnMut(Record<'_
             }
             KIND_VOTE => {
                 let (term, node) = (inner.u64()?, inner.u64()?);
-                Record::Vote(Vote { term, node, committed: inner.u8()? != 0 })
+                Record::Vote(Vote {
+                    term,
+                    node,
+                    committed: inner.u8()? != 0,
+                })
             }
             KIND_COMMITTED => Record::Committed(inner.position()?),
             KIND_TRUNCATED => Record::Truncated(inner.u64()?),
@@ -331,13 +381,21 @@ impl<'a> Fields<'a> {
     }
 
     fn position(&mut self) -> Option<Position> {
-        Some(Position { term: self.u64()?, node: self.u64()?, index: self.u64()? })
+        Some(Position {
+            term: self.u64()?,
+            node: self.u64()?,
+            index: self.u64()?,
+        })
     }
 
     fn header(&mut self) -> Option<Header> {
         let (salt, segment, first_group) = (self.u64()?, self.u64()?, self.u64()?);
         let flags = self.u8()?;
-        let vote = Vote { term: self.u64()?, node: self.u64()?, committed: flags & 2 != 0 };
+        let vote = Vote {
+            term: self.u64()?,
+            node: self.u64()?,
+            committed: flags & 2 != 0,
+        };
         let vote = (flags & 1 != 0).then_some(vote);
         let mut maybe = || {
             let there = self.u8()? != 0;
@@ -345,7 +403,14 @@ impl<'a> Fields<'a> {
             Some(there.then_some(position))
         };
         let (committed, purged) = (maybe()?, maybe()?);
-        Some(Header { salt, segment, first_group, vote, committed, purged })
+        Some(Header {
+            salt,
+            segment,
+            first_group,
+            vote,
+            committed,
+            purged,
+        })
     }
 }
 
@@ -367,13 +432,25 @@ mod tests {
         salt: 0x5A17,
         segment: 3,
         first_group: 7,
-        vote: Some(Vote { term: 5, node: 6, committed: true }),
+        vote: Some(Vote {
+            term: 5,
+            node: 6,
+            committed: true,
+        }),
         committed: None,
-        purged: Some(Position { term: 1, node: 2, index: 3 }),
+        purged: Some(Position {
+            term: 1,
+            node: 2,
+            index: 3,
+        }),
     };
 
     fn position(index: u64) -> Position {
-        Position { term: 1, node: 1, index }
+        Position {
+            term: 1,
+            node: 1,
+            index,
+        }
     }
 
     /// A segment of three groups: an entry each, the second of three blocks.
@@ -382,7 +459,9 @@ mod tests {
         for (n, len) in [(0, 10), (1, 9000), (2, 10)] {
             let mut group = Vec::new();
             begin_group(&mut group);
-            push_entry(&mut group, position(n), |out| out.extend(std::iter::repeat_n(b'x', len)));
+            push_entry(&mut group, position(n), |out| {
+                out.extend(std::iter::repeat_n(b'x', len))
+            });
             seal_group(&mut group, HEADER.salt, HEADER.segment, 7 + n);
             bytes.extend_from_slice(&group);
         }
@@ -403,7 +482,11 @@ mod tests {
     fn every_record_survives_its_bytes() {
         let records = [
             Record::Entry(position(9), b"payload"),
-            Record::Vote(Vote { term: 2, node: 3, committed: true }),
+            Record::Vote(Vote {
+                term: 2,
+                node: 3,
+                committed: true,
+            }),
             Record::Committed(position(8)),
             Record::Truncated(10),
             Record::Purged(position(4)),
@@ -411,7 +494,9 @@ mod tests {
         let mut bytes = header_block(&HEADER);
         let mut group = Vec::new();
         begin_group(&mut group);
-        records.iter().for_each(|record| push_record(&mut group, record));
+        records
+            .iter()
+            .for_each(|record| push_record(&mut group, record));
         seal_group(&mut group, HEADER.salt, HEADER.segment, 7);
         bytes.extend_from_slice(&group);
         let mut n = 0;
@@ -423,7 +508,15 @@ mod tests {
             n += 1;
         });
         assert_eq!(n, records.len());
-        assert_eq!(scan, Ok(Scan { header: Some(HEADER), end: 8192, next_group: 8, torn: false }));
+        assert_eq!(
+            scan,
+            Ok(Scan {
+                header: Some(HEADER),
+                end: 8192,
+                next_group: 8,
+                torn: false
+            })
+        );
     }
 
     #[test]
@@ -451,7 +544,11 @@ mod tests {
             let mut bytes = whole.clone();
             bytes[at] ^= 0x40;
             let (seen, scan) = indexes(&bytes).unwrap();
-            assert_eq!((seen, scan.end, scan.torn), (vec![0, 1], 5 * BLOCK as u64, true), "flip at {at}");
+            assert_eq!(
+                (seen, scan.end, scan.torn),
+                (vec![0, 1], 5 * BLOCK as u64, true),
+                "flip at {at}"
+            );
         }
     }
 
@@ -462,7 +559,11 @@ mod tests {
             let mut bytes = whole.clone();
             bytes[at] ^= 1;
             let broken = if at < 2 * BLOCK { BLOCK } else { 2 * BLOCK };
-            assert_eq!(indexes(&bytes), Err(ScanError::Middle(broken as u64)), "flip at {at}");
+            assert_eq!(
+                indexes(&bytes),
+                Err(ScanError::Middle(broken as u64)),
+                "flip at {at}"
+            );
         }
         let mut bytes = whole;
         bytes[9] ^= 1;
@@ -472,10 +573,17 @@ mod tests {
     #[test]
     fn groups_of_a_former_life_of_the_file_are_not_taken_for_the_log() {
         let mut bytes = segment();
-        let header = Header { segment: 4, first_group: 10, ..HEADER };
+        let header = Header {
+            segment: 4,
+            first_group: 10,
+            ..HEADER
+        };
         bytes[..BLOCK].copy_from_slice(&header_block(&header));
         let (seen, scan) = indexes(&bytes).unwrap();
-        assert_eq!((seen, scan.end, scan.next_group), (vec![], BLOCK as u64, 10));
+        assert_eq!(
+            (seen, scan.end, scan.next_group),
+            (vec![], BLOCK as u64, 10)
+        );
     }
 
     #[test]

@@ -9,12 +9,23 @@ use super::format::{
 /// Scans arbitrary bytes; whatever is accepted must come out the same when it is written again: for fuzzing.
 pub fn fuzz(bytes: &[u8]) {
     let _ = check(bytes);
-    let Some((number, body)) = bytes.split_first_chunk::<8>() else { return };
+    let Some((number, body)) = bytes.split_first_chunk::<8>() else {
+        return;
+    };
     let number = u64::from_le_bytes(*number);
     let (first, second) = body.split_at(body.len() / 2);
-    let at = |index| Position { term: 1, node: 2, index };
-    let header =
-        Header { salt: 3, segment: 4, first_group: number, committed: Some(at(5)), ..Header::default() };
+    let at = |index| Position {
+        term: 1,
+        node: 2,
+        index,
+    };
+    let header = Header {
+        salt: 3,
+        segment: 4,
+        first_group: number,
+        committed: Some(at(5)),
+        ..Header::default()
+    };
     let whole = [header_block(&header), group(&header, number, body)].concat();
     let accepted = check(&whole).is_ok();
     let two = [header_block(&header), group(&header, number, first)];
@@ -23,7 +34,10 @@ pub fn fuzz(bytes: &[u8]) {
     let torn = [&whole, bytes].concat();
     // Sound groups behind the first are ours to refuse or to show; a torn tail never hides what was durable.
     if let (true, Ok((scan, _))) = (accepted, check(&torn)) {
-        assert!(scan.end as usize >= whole.len(), "a tail hides a durable group");
+        assert!(
+            scan.end as usize >= whole.len(),
+            "a tail hides a durable group"
+        );
     }
 }
 
@@ -44,16 +58,30 @@ fn check(bytes: &[u8]) -> Result<(Scan, usize), ScanError> {
         }
         push_record(&mut group, &record);
     })?;
-    assert!(found.end as usize <= bytes.len().next_multiple_of(BLOCK), "the end lies outside");
-    assert_eq!(found.end as usize % BLOCK, 0, "groups begin on block boundaries");
-    let Some(header) = found.header else { return Ok((found, records)) };
+    assert!(
+        found.end as usize <= bytes.len().next_multiple_of(BLOCK),
+        "the end lies outside"
+    );
+    assert_eq!(
+        found.end as usize % BLOCK,
+        0,
+        "groups begin on block boundaries"
+    );
+    let Some(header) = found.header else {
+        return Ok((found, records));
+    };
     let body = group.clone();
     seal_group(&mut group, header.salt, header.segment, header.first_group);
     let mut again = Vec::new();
     begin_group(&mut again);
     let written = [header_block(&header), group].concat();
-    let rescan = scan(&written, |record, _| push_record(&mut again, &record)).map(|scan| scan.header);
-    assert_eq!(rescan, Ok(Some(header)), "the header is written as it was read");
+    let rescan =
+        scan(&written, |record, _| push_record(&mut again, &record)).map(|scan| scan.header);
+    assert_eq!(
+        rescan,
+        Ok(Some(header)),
+        "the header is written as it was read"
+    );
     assert_eq!(again, body, "the records are written as they were read");
     Ok((found, records))
 }
@@ -81,7 +109,17 @@ mod tests {
     fn records_behind_a_group_number_are_read_and_written() {
         fuzz(&[]);
         fuzz(&numbered(7, &Record::Truncated(9)));
-        fuzz(&numbered(7, &Record::Entry(Position { term: 1, node: 2, index: 3 }, b"payload")));
+        fuzz(&numbered(
+            7,
+            &Record::Entry(
+                Position {
+                    term: 1,
+                    node: 2,
+                    index: 3,
+                },
+                b"payload",
+            ),
+        ));
     }
 
     #[test]

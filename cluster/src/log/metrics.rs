@@ -5,8 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Upper bounds of the buckets, in microseconds; above the last there is one more.
-pub const SYNC_BOUNDS_US: [u64; 14] =
-    [50, 100, 150, 200, 300, 400, 600, 1000, 2000, 4000, 8000, 20_000, 100_000, 1_000_000];
+pub const SYNC_BOUNDS_US: [u64; 14] = [
+    50, 100, 150, 200, 300, 400, 600, 1000, 2000, 4000, 8000, 20_000, 100_000, 1_000_000,
+];
 
 /// Counters that the log's thread writes and any thread reads.
 #[derive(Debug, Default)]
@@ -52,7 +53,10 @@ impl SyncMetrics {
 
     /// Reads the counters.
     pub fn sample(&self) -> SyncSample {
-        let mut sample = SyncSample { sum_ns: self.sum_ns.load(Relaxed), ..SyncSample::default() };
+        let mut sample = SyncSample {
+            sum_ns: self.sum_ns.load(Relaxed),
+            ..SyncSample::default()
+        };
         for (out, bucket) in sample.buckets.iter_mut().zip(&self.buckets) {
             *out = bucket.load(Relaxed);
             sample.count += *out;
@@ -73,7 +77,13 @@ mod tests {
         metrics.record(Duration::from_micros(51), 2);
         metrics.record(Duration::from_secs(9), 4);
         let sample = metrics.sample();
-        assert_eq!((sample.buckets[0], sample.buckets[1], sample.buckets[14]), (1, 1, 1));
-        assert_eq!((sample.count, sample.bytes, sample.sum_ns), (3, 7, 9_000_101_000));
+        assert_eq!(
+            (sample.buckets[0], sample.buckets[1], sample.buckets[14]),
+            (1, 1, 1)
+        );
+        assert_eq!(
+            (sample.count, sample.bytes, sample.sum_ns),
+            (3, 7, 9_000_101_000)
+        );
     }
 }

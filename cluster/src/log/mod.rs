@@ -129,7 +129,11 @@ impl Log {
     pub fn health(&self) -> LogHealth {
         let (now, inner) = (self.shared.clock.now(), self.shared.lock());
         let hangs = inner.writing.is_some_and(|since| now.since(since) > HANGS);
-        if hangs && inner.health == LogHealth::Writing { LogHealth::Hangs } else { inner.health.clone() }
+        if hangs && inner.health == LogHealth::Writing {
+            LogHealth::Hangs
+        } else {
+            inner.health.clone()
+        }
     }
 
     /// The last vote that was saved.
@@ -186,8 +190,15 @@ impl Log {
         }
         let mut inner = self.shared.lock();
         fill(&mut Appender(&mut inner));
-        let can_wait = inner.patient || inner.places.back().is_some_and(|it| it.at.index < inner.settled);
-        if can_wait && !matches!(inner.health, LogHealth::Failed(_)) && inner.filling.len() < PATIENT_MAX {
+        let can_wait = inner.patient
+            || inner
+                .places
+                .back()
+                .is_some_and(|it| it.at.index < inner.settled);
+        if can_wait
+            && !matches!(inner.health, LogHealth::Failed(_))
+            && inner.filling.len() < PATIENT_MAX
+        {
             inner.waiting.push(done);
             return;
         }
@@ -244,12 +255,19 @@ impl Log {
             let inner = self.shared.lock();
             let from = inner.places.partition_point(|place| place.at.index < first);
             let inside = inner.places.iter().skip(from);
-            inside.take_while(|it| it.at.index <= last && it.at.index < inner.durable).copied().collect()
+            inside
+                .take_while(|it| it.at.index <= last && it.at.index < inner.durable)
+                .copied()
+                .collect()
         };
         let mut entries = Vec::with_capacity(places.len());
         // Reads block the caller and miss the page cache, so read adjacent entries in one call.
-        for together in places.chunk_by(|one, next| one.segment == next.segment && one.offset < next.offset) {
-            let (Some(first), Some(last)) = (together.first(), together.last()) else { continue };
+        for together in
+            places.chunk_by(|one, next| one.segment == next.segment && one.offset < next.offset)
+        {
+            let (Some(first), Some(last)) = (together.first(), together.last()) else {
+                continue;
+            };
             let within = |place: &Place| {
                 let start = (place.offset - first.offset) as usize;
                 start..start + place.len as usize
@@ -260,8 +278,13 @@ impl Log {
                 within(last).end,
             )?;
             for place in together {
-                entries
-                    .push((place.at, bytes.get(within(place)).ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()));
+                entries.push((
+                    place.at,
+                    bytes
+                        .get(within(place))
+                        .ok_or(io::ErrorKind::UnexpectedEof)?
+                        .to_vec(),
+                ));
             }
         }
         Ok(entries)
@@ -297,7 +320,11 @@ impl Appender<'_> {
 
 impl Inner {
     fn truncate(&mut self, from: u64) {
-        while self.places.back().is_some_and(|place| place.at.index >= from) {
+        while self
+            .places
+            .back()
+            .is_some_and(|place| place.at.index >= from)
+        {
             self.places.pop_back();
             self.unplaced = self.unplaced.saturating_sub(1);
         }
@@ -306,7 +333,11 @@ impl Inner {
 
     fn purge(&mut self, at: Position) {
         self.purged = self.purged.max(Some(at));
-        while self.places.front().is_some_and(|place| place.at.index <= at.index) {
+        while self
+            .places
+            .front()
+            .is_some_and(|place| place.at.index <= at.index)
+        {
             self.places.pop_front();
         }
         self.unplaced = self.unplaced.min(self.places.len());
@@ -321,12 +352,19 @@ impl Inner {
         let needed = bytes.len().next_multiple_of(BLOCK) as u64;
         if self.end + needed > segment_len && self.next == Next::Ready {
             (self.segment, self.end, self.next) = (self.segment + 1, 0, Next::Missing);
-            self.segments.push_back(Segment { number: self.segment, last: None });
+            self.segments.push_back(Segment {
+                number: self.segment,
+                last: None,
+            });
         }
         let file: Arc<str> = recover::segment_name(self.segment).into();
         let header = (self.end == 0).then(|| {
             self.end = BLOCK as u64;
-            DiskOp::Write { file: file.clone(), at: 0, bytes: header_block(&self.header()) }
+            DiskOp::Write {
+                file: file.clone(),
+                at: 0,
+                bytes: header_block(&self.header()),
+            }
         });
         let at = self.end;
         seal_group(&mut bytes, self.salt, self.segment, self.next_group);
@@ -381,7 +419,10 @@ impl Shared {
 
     fn start_write(self: &Arc<Self>, inner: &mut Inner) {
         debug_assert!(inner.writing.is_none(), "one write is in flight at a time");
-        debug_assert!(inner.flushing.is_empty(), "the callbacks of the last write have run");
+        debug_assert!(
+            inner.flushing.is_empty(),
+            "the callbacks of the last write have run"
+        );
         let (header, group) = inner.take_group(self.segment_len);
         inner.flushing = std::mem::take(&mut inner.waiting);
         inner.writing = Some(self.clock.now());
@@ -398,21 +439,38 @@ impl Shared {
             let (shared, len) = (self.clone(), self.segment_len);
             let done = move |result: io::Result<()>, _| {
                 // Without a next segment this one grows; the next write asks again.
-                shared.lock().next = if result.is_ok() { Next::Ready } else { Next::Missing };
+                shared.lock().next = if result.is_ok() {
+                    Next::Ready
+                } else {
+                    Next::Missing
+                };
             };
-            self.disk.submit(Lane::Bulk, DiskOp::Allocate { file, len }, Box::new(done));
+            self.disk
+                .submit(Lane::Bulk, DiskOp::Allocate { file, len }, Box::new(done));
         }
     }
 
     fn submit(self: &Arc<Self>, op: DiskOp) {
-        debug_assert!(matches!(op, DiskOp::Write { .. }), "only writes take the lane of the log");
-        let DiskOp::Write { file, at, bytes } = op else { return };
+        debug_assert!(
+            matches!(op, DiskOp::Write { .. }),
+            "only writes take the lane of the log"
+        );
+        let DiskOp::Write { file, at, bytes } = op else {
+            return;
+        };
         let (shared, name) = (self.clone(), file.clone());
         let done = move |result, bytes| shared.written(&name, at, result, bytes);
-        self.disk.submit(Lane::Log, DiskOp::Write { file, at, bytes }, Box::new(done));
+        self.disk
+            .submit(Lane::Log, DiskOp::Write { file, at, bytes }, Box::new(done));
     }
 
-    fn written(self: &Arc<Self>, file: &Arc<str>, at: u64, result: io::Result<()>, mut bytes: Vec<u8>) {
+    fn written(
+        self: &Arc<Self>,
+        file: &Arc<str>,
+        at: u64,
+        result: io::Result<()>,
+        mut bytes: Vec<u8>,
+    ) {
         let mut inner = self.lock();
         let result = match result {
             Ok(()) if inner.follows.is_some() => {
@@ -422,7 +480,8 @@ impl Shared {
             Ok(()) => {
                 debug_assert!(inner.writing.is_some(), "a write completes once");
                 let began = inner.writing.take().unwrap_or_default();
-                self.syncs.record(self.clock.now().since(began), bytes.len());
+                self.syncs
+                    .record(self.clock.now().since(began), bytes.len());
                 inner.health = LogHealth::Writing;
                 inner.durable = inner.written;
                 bytes.clear();
@@ -432,7 +491,11 @@ impl Shared {
             }
             Err(error) if let Some(health) = passing(error.kind()) => {
                 inner.health = health;
-                inner.stalled = Some(DiskOp::Write { file: file.clone(), at, bytes });
+                inner.stalled = Some(DiskOp::Write {
+                    file: file.clone(),
+                    at,
+                    bytes,
+                });
                 return;
             }
             Err(error) => {
@@ -450,7 +513,12 @@ impl Shared {
         }
         drop(inner);
         for done in told {
-            done(result.as_ref().copied().map_err(|error| io::Error::new(error.kind(), error.to_string())));
+            done(
+                result
+                    .as_ref()
+                    .copied()
+                    .map_err(|error| io::Error::new(error.kind(), error.to_string())),
+            );
         }
     }
 
@@ -458,7 +526,10 @@ impl Shared {
         let mut inner = self.lock();
         let Some(purged) = inner.purged else { return };
         while inner.segments.len() > 1
-            && inner.segments.front().is_some_and(|s| s.last.is_none_or(|last| last <= purged.index))
+            && inner
+                .segments
+                .front()
+                .is_some_and(|s| s.last.is_none_or(|last| last <= purged.index))
         {
             if let Some(segment) = inner.segments.pop_front() {
                 let file = recover::segment_name(segment.number).into();
@@ -467,7 +538,8 @@ impl Shared {
                         tracing::warn!(%error, segment = segment.number, "an old log segment stays");
                     }
                 };
-                self.disk.submit(Lane::Bulk, DiskOp::Remove { file }, Box::new(done));
+                self.disk
+                    .submit(Lane::Bulk, DiskOp::Remove { file }, Box::new(done));
             }
         }
     }

@@ -37,7 +37,10 @@ pub enum LogError {
         error: ScanError,
     },
     /// A segment does not follow the one before it.
-    #[error("the log is damaged: {file} does not follow the segment before it. {}", AS_LOST)]
+    #[error(
+        "the log is damaged: {file} does not follow the segment before it. {}",
+        AS_LOST
+    )]
     Order {
         /// Which file.
         file: String,
@@ -94,17 +97,33 @@ impl Log {
         if let Some((file, at, len)) = torn {
             // Nothing of a torn write may lie behind the groups to come.
             let bytes = vec![0; len];
-            perform(&*disk, Lane::Log, DiskOp::Write { file: file.clone().into(), at, bytes })
-                .await
-                .map_err(|error| LogError::Disk { file, error })?;
+            perform(
+                &*disk,
+                Lane::Log,
+                DiskOp::Write {
+                    file: file.clone().into(),
+                    at,
+                    bytes,
+                },
+            )
+            .await
+            .map_err(|error| LogError::Disk { file, error })?;
         }
         if inner.segments.is_empty() {
-            inner.segments.push_back(Segment { number: inner.segment, last: None });
+            inner.segments.push_back(Segment {
+                number: inner.segment,
+                last: None,
+            });
         }
         if inner.end == 0 && !numbers.contains(&inner.segment) {
             let file = segment_name(inner.segment);
-            let op = DiskOp::Allocate { file: file.as_str().into(), len: segment_len };
-            perform(&*disk, Lane::Bulk, op).await.map_err(|error| LogError::Disk { file, error })?;
+            let op = DiskOp::Allocate {
+                file: file.as_str().into(),
+                len: segment_len,
+            };
+            perform(&*disk, Lane::Bulk, op)
+                .await
+                .map_err(|error| LogError::Disk { file, error })?;
         }
         if numbers.contains(&(inner.segment + 1)) {
             inner.next = Next::Ready;
@@ -113,7 +132,15 @@ impl Log {
         inner.durable = inner.places.back().map_or(0, |place| place.at.index + 1);
         inner.written = inner.durable;
         let syncs = Arc::new(SyncMetrics::default());
-        Ok(Log { shared: Arc::new(Shared { disk, clock, segment_len, syncs, inner: Mutex::new(inner) }) })
+        Ok(Log {
+            shared: Arc::new(Shared {
+                disk,
+                clock,
+                segment_len,
+                syncs,
+                inner: Mutex::new(inner),
+            }),
+        })
     }
 }
 
@@ -122,7 +149,8 @@ pub(crate) async fn perform(disk: &dyn Disk, lane: Lane, op: DiskOp) -> io::Resu
     let (tell, told) = oneshot::channel();
     // The receiver may have been dropped.
     disk.submit(lane, op, Box::new(move |result, _| drop(tell.send(result))));
-    told.await.unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+    told.await
+        .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
 }
 
 /// The whole of a file.
@@ -143,10 +171,19 @@ pub(super) fn segment_name(number: u64) -> String {
 }
 
 fn segment_numbers(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
-    let files = disk.list().map_err(|error| LogError::Disk { file: ".".to_owned(), error })?;
+    let files = disk.list().map_err(|error| LogError::Disk {
+        file: ".".to_owned(),
+        error,
+    })?;
     let mut numbers: Vec<u64> = files
         .iter()
-        .filter_map(|file| file.name.strip_prefix("log-")?.strip_suffix(".seg")?.parse().ok())
+        .filter_map(|file| {
+            file.name
+                .strip_prefix("log-")?
+                .strip_suffix(".seg")?
+                .parse()
+                .ok()
+        })
         .collect();
     numbers.sort_unstable();
     Ok(numbers)
@@ -164,16 +201,30 @@ fn replay(
     }
     for (n, number) in numbers.iter().enumerate() {
         let file = segment_name(*number);
-        let bytes = read_file(disk, &file).map_err(|error| LogError::Disk { file: file.clone(), error })?;
+        let bytes = read_file(disk, &file).map_err(|error| LogError::Disk {
+            file: file.clone(),
+            error,
+        })?;
         if n == 0
             && let Ok(Some(header)) = read_header(&bytes)
         {
             (inner.vote, inner.committed) = (header.vote, header.committed);
             header.purged.iter().for_each(|at| inner.purge(*at));
         }
-        let found = scan(&bytes, |record, at| inner.replay(&record, *number, at))
-            .map_err(|error| LogError::Damaged { file: file.clone(), error })?;
-        let Scan { header: Some(header), end, next_group, .. } = found else {
+        let found =
+            scan(&bytes, |record, at| inner.replay(&record, *number, at)).map_err(|error| {
+                LogError::Damaged {
+                    file: file.clone(),
+                    error,
+                }
+            })?;
+        let Scan {
+            header: Some(header),
+            end,
+            next_group,
+            ..
+        } = found
+        else {
             if found.torn {
                 torn = Some((file, 0, used(&bytes, 0)));
             }
@@ -184,13 +235,19 @@ fn replay(
         let follows = n == 0
             || header.salt == inner.salt
                 && header.first_group == inner.next_group
-                && numbers.get(n - 1).is_some_and(|last| last + 1 == *number && inner.segment == *last);
+                && numbers
+                    .get(n - 1)
+                    .is_some_and(|last| last + 1 == *number && inner.segment == *last);
         if header.segment != *number || !follows || torn.is_some() {
             return Err(LogError::Order { file });
         }
-        (inner.salt, inner.segment, inner.end, inner.next_group) = (header.salt, *number, end, next_group);
+        (inner.salt, inner.segment, inner.end, inner.next_group) =
+            (header.salt, *number, end, next_group);
         let last = inner.places.back().map(|place| place.at.index);
-        inner.segments.push_back(Segment { number: *number, last });
+        inner.segments.push_back(Segment {
+            number: *number,
+            last,
+        });
         if found.torn {
             torn = Some((file, end, used(&bytes, end as usize)));
         }
@@ -201,12 +258,17 @@ fn replay(
 /// The number of bytes in use from `from` on, rounded up to whole blocks.
 fn used(bytes: &[u8], from: usize) -> usize {
     let tail = bytes.get(from..).unwrap_or_default();
-    tail.iter().rposition(|b| *b != 0).map_or(0, |at| (at + 1).next_multiple_of(BLOCK))
+    tail.iter()
+        .rposition(|b| *b != 0)
+        .map_or(0, |at| (at + 1).next_multiple_of(BLOCK))
 }
 
 fn check_gap(inner: &Inner) -> Result<(), LogError> {
     let expected = inner.purged.map_or(0, |purged| purged.index + 1)..;
-    match expected.zip(&inner.places).find(|(index, place)| place.at.index != *index) {
+    match expected
+        .zip(&inner.places)
+        .find(|(index, place)| place.at.index != *index)
+    {
         Some((index, _)) => Err(LogError::Gap { index }),
         None => Ok(()),
     }
@@ -218,7 +280,12 @@ impl Inner {
             Record::Entry(at, payload) => {
                 self.truncate(at.index);
                 if self.purged.is_none_or(|purged| purged.index < at.index) {
-                    self.places.push_back(Place { at, segment, offset, len: payload.len() as u32 });
+                    self.places.push_back(Place {
+                        at,
+                        segment,
+                        offset,
+                        len: payload.len() as u32,
+                    });
                 }
             }
             Record::Vote(vote) => self.vote = Some(vote),

@@ -18,9 +18,13 @@ pub(super) fn jitter_ms(leg: Option<LegQuality>) -> Option<f64> {
 pub(super) fn bad_side(cdr: &Cdr) -> Option<&'static str> {
     let has = |event: CdrEvent| cdr.events.iter().any(|name| name == event.name());
     // A call that ends in a flow has no callee that could send.
-    let ended_in_flow = cdr.attempts.last().is_some_and(|attempt| attempt.target.starts_with("flow:"));
+    let ended_in_flow = cdr
+        .attempts
+        .last()
+        .is_some_and(|attempt| attempt.target.starts_with("flow:"));
     let caller = is_damaged(cdr.ingress_quality) || has(CdrEvent::NoAudioFromCaller);
-    let callee = is_damaged(cdr.egress_quality) || (has(CdrEvent::NoAudioFromCallee) && !ended_in_flow);
+    let callee =
+        is_damaged(cdr.egress_quality) || (has(CdrEvent::NoAudioFromCallee) && !ended_in_flow);
     match (caller, callee) {
         (true, true) => Some("both"),
         (true, false) => Some("caller"),
@@ -52,8 +56,17 @@ mod tests {
             (2, 1, 45_678, (Some(33.3), Some(45.7), false)),
             (0, 0, 0, (None, None, false)),
         ] {
-            let leg = Some(LegQuality { packets, lost, jitter_us, mos_x100: 0 });
-            assert_eq!((loss_percent(leg), jitter_ms(leg), is_damaged(leg)), expected, "{leg:?}");
+            let leg = Some(LegQuality {
+                packets,
+                lost,
+                jitter_us,
+                mos_x100: 0,
+            });
+            assert_eq!(
+                (loss_percent(leg), jitter_ms(leg), is_damaged(leg)),
+                expected,
+                "{leg:?}"
+            );
         }
     }
 }

@@ -54,7 +54,10 @@ impl Entry for NotedDeed {
             name: deed.name.clone(),
             tenant: deed.tenant.clone(),
             keys: deed.keys().map(str::to_owned).collect(),
-            is_by_tenant: self.attribution.as_ref().map(|attribution| attribution.is_by_owner),
+            is_by_tenant: self
+                .attribution
+                .as_ref()
+                .map(|attribution| attribution.is_by_owner),
             tenant_id: owner.map(|id| id.to_string()),
         };
         serde_json::to_writer(out, &entry).expect("texts and numbers have a JSON form");
@@ -70,6 +73,10 @@ pub(super) fn facts(line: &[u8]) -> Option<Facts<'_>> {
         tenant: Option<Cow<'a, str>>,
         tenant_id: Option<Cow<'a, str>>,
     }
-    let Fields { at, tenant, tenant_id } = serde_json::from_slice(line).ok()?;
+    let Fields {
+        at,
+        tenant,
+        tenant_id,
+    } = serde_json::from_slice(line).ok()?;
     Some(Facts::of_time_and_tenant(at, tenant.zip(tenant_id)))
 }

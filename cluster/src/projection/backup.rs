@@ -24,7 +24,10 @@ impl RecordFiles {
 
     /// The name and content of the file which says that the CDRs up to this number were removed.
     pub fn removed_note(up_to: u64) -> (String, String) {
-        (Series::Cdrs.removed_file().to_string(), super::keep::removed_text(up_to))
+        (
+            Series::Cdrs.removed_file().to_string(),
+            super::keep::removed_text(up_to),
+        )
     }
 }
 
@@ -44,6 +47,11 @@ impl RollupFile {
     /// Checks the content of a file. Any bytes may be given.
     pub fn read(bytes: Vec<u8>) -> Option<RollupFile> {
         let (name, up_to, block_end) = rollup_head(&bytes)?;
-        Some(RollupFile { name, up_to, block_end, bytes })
+        Some(RollupFile {
+            name,
+            up_to,
+            block_end,
+            bytes,
+        })
     }
 }

@@ -21,13 +21,19 @@ pub(super) struct Expiry<'a> {
 impl<'a> Expiry<'a> {
     pub(super) fn new(files: &'a Arc<Projection>, now: WallTime, age: Duration) -> Expiry<'a> {
         let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        Expiry { files, now, cutoff: WallTime(now.0.saturating_sub(age)).to_rfc3339() }
+        Expiry {
+            files,
+            now,
+            cutoff: WallTime(now.0.saturating_sub(age)).to_rfc3339(),
+        }
     }
 
     /// Whether the last line of a part has expired, or it has none.
     pub(super) fn covers(&self, part: &Part) -> bool {
         let line = last_line(&*self.files.disk, part).ok().flatten();
-        let facts = line.as_deref().and_then(|line| self.files.series.facts(line));
+        let facts = line
+            .as_deref()
+            .and_then(|line| self.files.series.facts(line));
         part.file.len == 0 || facts.is_some_and(|facts| *facts.ended_at < *self.cutoff)
     }
 
@@ -41,8 +47,12 @@ impl<'a> Expiry<'a> {
     }
 
     fn try_split(&self, safe: u64) -> io::Result<bool> {
-        let Some(part) = self.due_part(safe) else { return Ok(false) };
-        let Some((last_expired, end)) = self.expired_lines(&part)? else { return Ok(false) };
+        let Some(part) = self.due_part(safe) else {
+            return Ok(false);
+        };
+        let Some((last_expired, end)) = self.expired_lines(&part)? else {
+            return Ok(false);
+        };
         if part.last == u64::MAX {
             return Ok(self.end_newest());
         }
@@ -50,12 +60,17 @@ impl<'a> Expiry<'a> {
             return Ok(false);
         }
         let mut rest = Vec::new();
-        reader::each_line(&*self.files.disk, &part.file.name, (end, part.file.len), |line| {
-            if whole_number(line).is_some_and(|number| number <= part.last) {
-                rest.extend_from_slice(line);
-            }
-            ControlFlow::Continue(())
-        })?;
+        reader::each_line(
+            &*self.files.disk,
+            &part.file.name,
+            (end, part.file.len),
+            |line| {
+                if whole_number(line).is_some_and(|number| number <= part.last) {
+                    rest.extend_from_slice(line);
+                }
+                ControlFlow::Continue(())
+            },
+        )?;
         self.files.lock().old.split_at = Some(self.now);
         add_file(self.files, last_expired + 1, rest, false);
         Ok(true)
@@ -67,7 +82,11 @@ impl<'a> Expiry<'a> {
         if inner.files.len() == 1 {
             return inner.files_from(0).pop();
         }
-        if inner.old.split_at.is_some_and(|at| at.0.abs_diff(self.now.0) < SPLIT_EVERY_MS) {
+        if inner
+            .old
+            .split_at
+            .is_some_and(|at| at.0.abs_diff(self.now.0) < SPLIT_EVERY_MS)
+        {
             return None;
         }
         inner.oldest().filter(|part| !inner.old.needs(part, safe))
@@ -78,21 +97,28 @@ impl<'a> Expiry<'a> {
         let now = self.now.to_rfc3339();
         let mut found = None;
         let mut offset = 0;
-        reader::each_line(&*self.files.disk, &part.file.name, (0, part.file.len), |line| {
-            offset += line.len() as u64;
-            let (Some(number), Some(facts)) = (whole_number(line), self.files.series.facts(line)) else {
-                return ControlFlow::Continue(());
-            };
-            let is_expired = *facts.ended_at < *self.cutoff;
-            // A date in the future came from a wrong clock, and does not keep the lines after it.
-            if number > part.last || (!is_expired && *facts.ended_at <= *now) {
-                return ControlFlow::Break(());
-            }
-            if is_expired {
-                found = Some((number, offset));
-            }
-            ControlFlow::Continue(())
-        })?;
+        reader::each_line(
+            &*self.files.disk,
+            &part.file.name,
+            (0, part.file.len),
+            |line| {
+                offset += line.len() as u64;
+                let (Some(number), Some(facts)) =
+                    (whole_number(line), self.files.series.facts(line))
+                else {
+                    return ControlFlow::Continue(());
+                };
+                let is_expired = *facts.ended_at < *self.cutoff;
+                // A date in the future came from a wrong clock, and does not keep the lines after it.
+                if number > part.last || (!is_expired && *facts.ended_at <= *now) {
+                    return ControlFlow::Break(());
+                }
+                if is_expired {
+                    found = Some((number, offset));
+                }
+                ControlFlow::Continue(())
+            },
+        )?;
         Ok(found)
     }
 
@@ -115,7 +141,10 @@ impl<'a> Expiry<'a> {
 fn add_file(files: &Arc<Projection>, first: u64, bytes: Vec<u8>, is_newest: bool) {
     let series = files.series;
     let file = File::new(series.file(first), bytes.len() as u64);
-    let op = DiskOp::WriteWhole { file: file.name.clone(), chunks: Box::new(std::iter::once(bytes)) };
+    let op = DiskOp::WriteWhole {
+        file: file.name.clone(),
+        chunks: Box::new(std::iter::once(bytes)),
+    };
     let projection = files.clone();
     let done = move |result: io::Result<()>, _: Vec<u8>| {
         let mut inner = projection.lock();
@@ -138,14 +167,19 @@ fn add_file(files: &Arc<Projection>, first: u64, bytes: Vec<u8>, is_newest: bool
 fn last_line(disk: &dyn Disk, part: &Part) -> io::Result<Option<Vec<u8>>> {
     let File { name, len, .. } = &part.file;
     let mut last = None;
-    reader::each_line(disk, name, (reader::place(disk, name, *len, part.last)?, *len), |line| {
-        match whole_number(line) {
-            Some(number) if number > part.last => return ControlFlow::Break(()),
-            Some(_) => last = Some(line.to_vec()),
-            None => {}
-        }
-        ControlFlow::Continue(())
-    })?;
+    reader::each_line(
+        disk,
+        name,
+        (reader::place(disk, name, *len, part.last)?, *len),
+        |line| {
+            match whole_number(line) {
+                Some(number) if number > part.last => return ControlFlow::Break(()),
+                Some(_) => last = Some(line.to_vec()),
+                None => {}
+            }
+            ControlFlow::Continue(())
+        },
+    )?;
     Ok(last)
 }
 

@@ -155,24 +155,42 @@ impl<'a> Facts<'a> {
         tenant: Option<(Cow<'a, str>, Cow<'a, str>)>,
     ) -> Facts<'a> {
         let (name, id) = tenant.unzip();
-        Facts { ended_at: at, tenant: name.map(Text), tenant_id: id.map(Text), ..Facts::default() }
+        Facts {
+            ended_at: at,
+            tenant: name.map(Text),
+            tenant_id: id.map(Text),
+            ..Facts::default()
+        }
     }
 
     fn numbers(&self) -> impl Iterator<Item = &str> {
-        let others = [&self.asserted, &self.presented_caller_id].into_iter().flatten();
-        [&*self.from, &*self.to].into_iter().chain(others.map(|text| &*text.0))
+        let others = [&self.asserted, &self.presented_caller_id]
+            .into_iter()
+            .flatten();
+        [&*self.from, &*self.to]
+            .into_iter()
+            .chain(others.map(|text| &*text.0))
     }
 
     fn is_withheld(&self) -> bool {
-        is_withheld(&self.direction, &self.from, self.presented_caller_id.as_ref().map_or("", |it| &it.0))
+        is_withheld(
+            &self.direction,
+            &self.from,
+            self.presented_caller_id.as_ref().map_or("", |it| &it.0),
+        )
     }
 
     fn ids(&self) -> impl Iterator<Item = &str> {
-        [&*self.id, &*self.call_id_a].into_iter().chain(self.call_id_b.iter().map(|text| &*text.0))
+        [&*self.id, &*self.call_id_a]
+            .into_iter()
+            .chain(self.call_id_b.iter().map(|text| &*text.0))
     }
 
     fn gateways(&self) -> impl Iterator<Item = &str> {
-        self.gateway.iter().chain(self.attempts.iter().flat_map(|it| &it.gateway)).map(|text| &*text.0)
+        self.gateway
+            .iter()
+            .chain(self.attempts.iter().flat_map(|it| &it.gateway))
+            .map(|text| &*text.0)
     }
 
     fn called(&self) -> impl Iterator<Item = &Called<'a>> {
@@ -181,18 +199,33 @@ impl<'a> Facts<'a> {
 
     /// Whether it is billed to this tenant. A line of an earlier release has only the name.
     fn is_of(&self, tenant: &TenantId) -> bool {
-        self.tenant.as_ref().is_some_and(|name| name.0 == tenant.name().as_str())
-            && self.tenant_id.as_ref().map_or(tenant.is_first(), |id| id.is(tenant))
+        self.tenant
+            .as_ref()
+            .is_some_and(|name| name.0 == tenant.name().as_str())
+            && self
+                .tenant_id
+                .as_ref()
+                .map_or(tenant.is_first(), |id| id.is(tenant))
     }
 
     /// Whether `callee_trunk` was this tenant's.
     fn has_callee_of(&self, tenant: &TenantId) -> bool {
-        if self.callee_tenant.as_ref().is_none_or(|name| name.0 != tenant.name().as_str()) {
+        if self
+            .callee_tenant
+            .as_ref()
+            .is_none_or(|name| name.0 != tenant.name().as_str())
+        {
             return false;
         }
         match &self.owners {
-            Some(_) => self.is_of(tenant) || self.called().any(|called| called.tenant_id.is(tenant)),
-            None if self.tenant.as_ref().is_some_and(|name| name.0 == tenant.name().as_str()) => {
+            Some(_) => {
+                self.is_of(tenant) || self.called().any(|called| called.tenant_id.is(tenant))
+            }
+            None if self
+                .tenant
+                .as_ref()
+                .is_some_and(|name| name.0 == tenant.name().as_str()) =>
+            {
                 self.is_of(tenant)
             }
             None => tenant.is_first(),
@@ -202,16 +235,24 @@ impl<'a> Facts<'a> {
     /// Everything that an index finds it by.
     pub(super) fn each_key(&self, mut take: impl FnMut(Key<'_>)) {
         self.ids().for_each(|id| take(Key::Id(id)));
-        self.numbers().for_each(|number| take(Key::Number(tail(&spelled(number)))));
-        self.trunk.iter().chain(&self.callee_trunk).for_each(|trunk| take(Key::Trunk(&trunk.0)));
-        self.tenant.iter().chain(&self.callee_tenant).for_each(|tenant| take(Key::Tenant(&tenant.0)));
+        self.numbers()
+            .for_each(|number| take(Key::Number(tail(&spelled(number)))));
+        self.trunk
+            .iter()
+            .chain(&self.callee_trunk)
+            .for_each(|trunk| take(Key::Trunk(&trunk.0)));
+        self.tenant
+            .iter()
+            .chain(&self.callee_tenant)
+            .for_each(|tenant| take(Key::Tenant(&tenant.0)));
         for called in self.called() {
             take(Key::Trunk(&called.trunk.0));
             if let Some(id) = TenantId::parse(&called.tenant_id.0) {
                 take(Key::Tenant(id.name()));
             }
         }
-        self.gateways().for_each(|gateway| take(Key::Gateway(gateway)));
+        self.gateways()
+            .for_each(|gateway| take(Key::Gateway(gateway)));
         take(Key::Status(self.sip_status));
         take(Key::Class(self.sip_status / 100));
         if self.bad_audio.is_some() {
@@ -243,7 +284,16 @@ pub(super) struct Wanted {
 
 impl Wanted {
     pub(super) fn new(filter: &CdrFilter) -> Wanted {
-        let CdrFilter { hides_withheld, trunk, tenant, gateway, status, call_id, id, .. } = filter.clone();
+        let CdrFilter {
+            hides_withheld,
+            trunk,
+            tenant,
+            gateway,
+            status,
+            call_id,
+            id,
+            ..
+        } = filter.clone();
         let [since, until] = [filter.since, filter.until].map(|time| Some(time?.to_rfc3339()));
         let prefix = filter.number.as_deref().and_then(prefix);
         let (is_prefix, includes_received) = (prefix.is_some(), filter.includes_received);
@@ -278,8 +328,21 @@ impl Wanted {
     }
 
     fn takes_any_content(&self) -> bool {
-        let Wanted { since, until, trunk, tenant, gateway, number, status, call_id, id, .. } = self;
-        [since, until, trunk, gateway, number, call_id, id].into_iter().all(Option::is_none)
+        let Wanted {
+            since,
+            until,
+            trunk,
+            tenant,
+            gateway,
+            number,
+            status,
+            call_id,
+            id,
+            ..
+        } = self;
+        [since, until, trunk, gateway, number, call_id, id]
+            .into_iter()
+            .all(Option::is_none)
             && tenant.is_none()
             && status.is_none()
             && !self.only_bad_audio
@@ -287,32 +350,55 @@ impl Wanted {
 
     /// Whether a line is wanted.
     pub(super) fn has(&self, line: &[u8]) -> bool {
-        self.before.is_none_or(|before| super::whole_number(line).is_some_and(|it| it < before))
-            && (self.takes_any_content() || self.series.facts(line).is_some_and(|facts| self.matches(&facts)))
+        self.before
+            .is_none_or(|before| super::whole_number(line).is_some_and(|it| it < before))
+            && (self.takes_any_content()
+                || self
+                    .series
+                    .facts(line)
+                    .is_some_and(|facts| self.matches(&facts)))
     }
 
     pub(super) fn matches(&self, facts: &Facts<'_>) -> bool {
         let is_trunk = |found: Option<&Text<'_>>| {
-            self.trunk.as_ref().is_none_or(|wanted| found.is_some_and(|found| found.0 == *wanted))
+            self.trunk
+                .as_ref()
+                .is_none_or(|wanted| found.is_some_and(|found| found.0 == *wanted))
         };
         let tenant = self.tenant.as_ref();
         let is_own = is_trunk(facts.trunk.as_ref()) && tenant.is_none_or(|id| facts.is_of(id));
-        let is_callee =
-            is_trunk(facts.callee_trunk.as_ref()) && tenant.is_none_or(|id| facts.has_callee_of(id));
+        let is_callee = is_trunk(facts.callee_trunk.as_ref())
+            && tenant.is_none_or(|id| facts.has_callee_of(id));
         let is_called = |called: &Called<'_>| {
             is_trunk(Some(&called.trunk)) && tenant.is_none_or(|id| called.tenant_id.is(id))
         };
         let is_received = self.includes_received && (is_callee || facts.called().any(is_called));
         // Times are written alike, so that they compare as texts do.
-        self.since.as_deref().is_none_or(|since| &*facts.ended_at >= since)
-            && self.until.as_deref().is_none_or(|until| &*facts.ended_at < until)
-            && self.status.is_none_or(|(from, to)| (from..=to).contains(&facts.sip_status))
+        self.since
+            .as_deref()
+            .is_none_or(|since| &*facts.ended_at >= since)
+            && self
+                .until
+                .as_deref()
+                .is_none_or(|until| &*facts.ended_at < until)
+            && self
+                .status
+                .is_none_or(|(from, to)| (from..=to).contains(&facts.sip_status))
             && (!self.only_bad_audio || facts.bad_audio.is_some())
             && (is_own || is_received)
-            && self.gateway.as_ref().is_none_or(|name| facts.gateways().any(|found| found == name))
+            && self
+                .gateway
+                .as_ref()
+                .is_none_or(|name| facts.gateways().any(|found| found == name))
             && self.id.as_ref().is_none_or(|id| facts.id == *id)
-            && self.call_id.as_ref().is_none_or(|id| facts.ids().any(|found| found == id))
-            && self.number.as_ref().is_none_or(|number| self.has_number(facts, number, is_own))
+            && self
+                .call_id
+                .as_ref()
+                .is_none_or(|id| facts.ids().any(|found| found == id))
+            && self
+                .number
+                .as_ref()
+                .is_none_or(|number| self.has_number(facts, number, is_own))
     }
 
     /// Looks only at the numbers that the asking side is shown.
@@ -337,8 +423,15 @@ impl Wanted {
 
     /// The keys to look up in an index, most selective first.
     pub(super) fn keys(&self) -> impl Iterator<Item = Key<'_>> {
-        let ids = [&self.id, &self.call_id].into_iter().flatten().map(|id| Key::Id(id));
-        let numbers = self.number.iter().filter(|_| !self.is_prefix).map(|number| Key::Number(tail(number)));
+        let ids = [&self.id, &self.call_id]
+            .into_iter()
+            .flatten()
+            .map(|id| Key::Id(id));
+        let numbers = self
+            .number
+            .iter()
+            .filter(|_| !self.is_prefix)
+            .map(|number| Key::Number(tail(number)));
         let status = self.status.and_then(|(from, to)| match from / 100 {
             _ if from == to => Some(Key::Status(from)),
             class if to / 100 == class => Some(Key::Class(class)),
@@ -348,7 +441,12 @@ impl Wanted {
         let tenants = self.tenant.iter().map(|tenant| Key::Tenant(tenant.name()));
         let gateways = self.gateway.iter().map(|gateway| Key::Gateway(gateway));
         let bad_audio = self.only_bad_audio.then_some(Key::BadAudio);
-        ids.chain(numbers).chain(bad_audio).chain(trunks).chain(tenants).chain(gateways).chain(status)
+        ids.chain(numbers)
+            .chain(bad_audio)
+            .chain(trunks)
+            .chain(tenants)
+            .chain(gateways)
+            .chain(status)
     }
 }
 
@@ -357,7 +455,8 @@ impl Wanted {
 fn spelled(text: &str) -> Cow<'_, str> {
     let text = text.trim();
     let bare = ["sip:", "sips:", "tel:"].into_iter().find_map(|scheme| {
-        text.get(..scheme.len()).filter(|begin| begin.eq_ignore_ascii_case(scheme))?;
+        text.get(..scheme.len())
+            .filter(|begin| begin.eq_ignore_ascii_case(scheme))?;
         text.get(scheme.len()..)?.split(['@', ';']).next()
     });
     let text = bare.unwrap_or(text);
@@ -365,7 +464,9 @@ fn spelled(text: &str) -> Cow<'_, str> {
     if is_plain {
         return Cow::Borrowed(text);
     }
-    let is_number = text.bytes().all(|b| b.is_ascii_digit() || b" +-.()/".contains(&b))
+    let is_number = text
+        .bytes()
+        .all(|b| b.is_ascii_digit() || b" +-.()/".contains(&b))
         && text.bytes().any(|byte| byte.is_ascii_digit());
     if !is_number {
         return Cow::Owned(text.to_lowercase());
@@ -373,7 +474,11 @@ fn spelled(text: &str) -> Cow<'_, str> {
     let text = text.replace("(0)", "");
     let digits: String = text.chars().filter(char::is_ascii_digit).collect();
     let significant = digits.trim_start_matches('0');
-    Cow::Owned(if significant.is_empty() { digits } else { significant.to_owned() })
+    Cow::Owned(if significant.is_empty() {
+        digits
+    } else {
+        significant.to_owned()
+    })
 }
 
 /// The prefix that a text asks for: digits before a `*`, or fewer behind a `+` than any number has.
@@ -387,8 +492,14 @@ fn prefix(text: &str) -> Option<String> {
 
 /// The digits of a number without `+` or `00`. A national number keeps its zero, so that `0316…` does not begin as `+316…` does.
 fn dialled(text: &str) -> Option<String> {
-    let is_number = text.bytes().all(|b| b.is_ascii_digit() || b" +-.()/".contains(&b));
-    let digits: String = text.replace("(0)", "").chars().filter(char::is_ascii_digit).collect();
+    let is_number = text
+        .bytes()
+        .all(|b| b.is_ascii_digit() || b" +-.()/".contains(&b));
+    let digits: String = text
+        .replace("(0)", "")
+        .chars()
+        .filter(char::is_ascii_digit)
+        .collect();
     let digits = digits.strip_prefix("00").unwrap_or(&digits);
     (is_number && !digits.is_empty()).then(|| digits.to_owned())
 }
@@ -396,7 +507,10 @@ fn dialled(text: &str) -> Option<String> {
 /// Whether the caller of a record with these fields withholds its number from the record's tenant. Older records
 /// indicate it in `from` only.
 pub fn is_withheld(direction: &str, from: &str, presented: &str) -> bool {
-    direction != "out" && [from, presented].iter().any(|it| it.eq_ignore_ascii_case(record::Facts::WITHHELD))
+    direction != "out"
+        && [from, presented]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(record::Facts::WITHHELD))
 }
 
 /// Whether two texts name one number, each in any usual spelling.
@@ -406,15 +520,27 @@ pub fn is_same_number(one: &str, other: &str) -> bool {
 
 /// Whether two spelled numbers are one: one may lack the code of its country or region.
 fn is_same(one: &str, other: &str) -> bool {
-    let (short, long) = if one.len() < other.len() { (one, other) } else { (other, one) };
-    let are_digits = || one.bytes().chain(other.bytes()).all(|byte| byte.is_ascii_digit());
+    let (short, long) = if one.len() < other.len() {
+        (one, other)
+    } else {
+        (other, one)
+    };
+    let are_digits = || {
+        one.bytes()
+            .chain(other.bytes())
+            .all(|byte| byte.is_ascii_digit())
+    };
     short == long || short.len() >= LOCAL && long.ends_with(short) && are_digits()
 }
 
 /// The suffix that all spellings of the same number share.
 fn tail(spelled: &str) -> &str {
     let is_long = spelled.len() > LOCAL && spelled.bytes().all(|byte| byte.is_ascii_digit());
-    if is_long { spelled.get(spelled.len() - LOCAL..).unwrap_or(spelled) } else { spelled }
+    if is_long {
+        spelled.get(spelled.len() - LOCAL..).unwrap_or(spelled)
+    } else {
+        spelled
+    }
 }
 
 /// A shorter number is an extension or a service: it is only itself.
@@ -447,7 +573,10 @@ mod tests {
             }
         }
         // An extension is not the end of a number, and 112 not that of 5112.
-        assert!(is_same(&spelled("112"), &spelled("112")) && !is_same(&spelled("5112"), &spelled("112")));
+        assert!(
+            is_same(&spelled("112"), &spelled("112"))
+                && !is_same(&spelled("5112"), &spelled("112"))
+        );
         assert!(is_same(&spelled("Anonymous"), &spelled("anonymous")));
         assert!(is_same(&spelled("0"), &spelled("0")) && !is_same(&spelled("0"), &spelled("00")));
     }
@@ -457,42 +586,73 @@ mod tests {
             r#"{{"id":"1","call_id_a":"a","tenant":"bakery","trunk":"shop","direction":"out","from":"+49301111111",
             "to":"{to}","ended_at":"2026-11-21T05:00:00.000Z","sip_status":200{more}}}"#
         );
-        let (wanted, facts) = (Wanted::new(filter), Facts::read(line.as_bytes()).expect("a record"));
+        let (wanted, facts) = (
+            Wanted::new(filter),
+            Facts::read(line.as_bytes()).expect("a record"),
+        );
         let mut indexed = Vec::new();
         facts.each_key(|key| indexed.push(format!("{key:?}")));
-        wanted.matches(&facts) && wanted.keys().all(|key| indexed.contains(&format!("{key:?}")))
+        wanted.matches(&facts)
+            && wanted
+                .keys()
+                .all(|key| indexed.contains(&format!("{key:?}")))
     }
 
     #[test]
     fn calls_with_bad_audio_are_found_by_the_index() {
-        let filter = CdrFilter { only_bad_audio: true, ..CdrFilter::default() };
-        let found =
-            [r#","bad_audio":"callee""#, r#","bad_audio":null"#, ""].map(|more| has("1", more, &filter));
+        let filter = CdrFilter {
+            only_bad_audio: true,
+            ..CdrFilter::default()
+        };
+        let found = [r#","bad_audio":"callee""#, r#","bad_audio":null"#, ""]
+            .map(|more| has("1", more, &filter));
         assert_eq!(found, [true, false, false]);
     }
 
     #[test]
     fn a_prefix_finds_the_numbers_that_begin_with_it() {
         let finds = |asked: &str, to| {
-            has(to, "", &CdrFilter { number: Some(asked.to_owned()), ..CdrFilter::default() })
+            has(
+                to,
+                "",
+                &CdrFilter {
+                    number: Some(asked.to_owned()),
+                    ..CdrFilter::default()
+                },
+            )
         };
-        for asked in ["+31612", "+31612*", "0031 612*", "+31 (0)6 1234567*", "+4930"] {
+        for asked in [
+            "+31612",
+            "+31612*",
+            "0031 612*",
+            "+31 (0)6 1234567*",
+            "+4930",
+        ] {
             assert!(finds(asked, "+31612345678"), "{asked}");
         }
         for asked in ["+31613", "31612", "+316123456", "612*", "*", "+"] {
             assert!(!finds(asked, "+31612345678"), "{asked}");
         }
-        assert!(finds("06*", "0612345678") && !finds("+316", "0316123456") && finds("*72*", "*72*"));
+        assert!(
+            finds("06*", "0612345678") && !finds("+316", "0316123456") && finds("*72*", "*72*")
+        );
     }
 
     #[test]
     fn a_called_trunk_finds_its_call_but_not_by_a_withheld_number() {
-        let callee = r#","callee_tenant":"barn","callee_trunk":"yard","callee_caller_id":"anonymous""#;
+        let callee =
+            r#","callee_tenant":"barn","callee_trunk":"yard","callee_caller_id":"anonymous""#;
         let finds = |tenant: &str, trunk: &str, number: &str, includes_received| {
             let [tenant, trunk, number] =
                 [tenant, trunk, number].map(|it| (!it.is_empty()).then(|| it.to_owned()));
             let tenant = tenant.and_then(|name| TenantId::parse(&name));
-            let filter = CdrFilter { tenant, trunk, number, includes_received, ..CdrFilter::default() };
+            let filter = CdrFilter {
+                tenant,
+                trunk,
+                number,
+                includes_received,
+                ..CdrFilter::default()
+            };
             has("+31201234567", callee, &filter)
         };
         assert!(
@@ -525,7 +685,13 @@ mod tests {
             {{"tenant_id":"barn@2","trunk":"yard"}},{{"tenant_id":"mill@1","trunk":"wheel"}}]}}"#
         );
         let ids = ["bakery@1", "bakery@2", "barn@1", "barn@2", "mill@1"];
-        assert_eq!(ids.map(|id| finds(id, without_ids)), [true, false, true, false, false]);
-        assert_eq!(ids.map(|id| finds(id, &with_ids)), [false, true, false, true, true]);
+        assert_eq!(
+            ids.map(|id| finds(id, without_ids)),
+            [true, false, true, false, false]
+        );
+        assert_eq!(
+            ids.map(|id| finds(id, &with_ids)),
+            [false, true, false, true, true]
+        );
     }
 }

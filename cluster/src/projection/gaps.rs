@@ -51,7 +51,12 @@ struct Gap {
 
 impl Gap {
     fn new(span: Span, lacking: BTreeSet<u64>, denied: BTreeSet<u64>) -> Gap {
-        Gap { span, lacking, denied, is_lost: false }
+        Gap {
+            span,
+            lacking,
+            denied,
+            is_lost: false,
+        }
     }
 }
 
@@ -59,7 +64,11 @@ impl Gaps {
     /// These numbers are missing.
     pub(super) fn open(&mut self, from: u64, to: u64) {
         if from <= to {
-            self.open.push_back(Gap::new(Span { from, to }, BTreeSet::new(), BTreeSet::new()));
+            self.open.push_back(Gap::new(
+                Span { from, to },
+                BTreeSet::new(),
+                BTreeSet::new(),
+            ));
         }
     }
 
@@ -70,7 +79,10 @@ impl Gaps {
 
     /// Up to which number nothing after this one is missing that another node may still have.
     pub(super) fn complete_after(&self, number: u64) -> u64 {
-        let open = self.open.iter().filter(|gap| gap.span.to > number.max(self.optional) && !gap.is_lost);
+        let open = self
+            .open
+            .iter()
+            .filter(|gap| gap.span.to > number.max(self.optional) && !gap.is_lost);
         open.map(|gap| gap.span.from - 1).min().unwrap_or(u64::MAX)
     }
 
@@ -78,9 +90,13 @@ impl Gaps {
     pub(super) fn back(&self, newest: u64, count: u64) -> u64 {
         let mut begin = u64::MAX;
         loop {
-            let within = |span: Span| (span.to.min(newest) + 1).saturating_sub(span.from.max(begin));
+            let within =
+                |span: Span| (span.to.min(newest) + 1).saturating_sub(span.from.max(begin));
             let missing: u64 = self.open.iter().map(|gap| within(gap.span)).sum();
-            let earlier = newest.saturating_add(1).saturating_sub(count.saturating_add(missing)).max(1);
+            let earlier = newest
+                .saturating_add(1)
+                .saturating_sub(count.saturating_add(missing))
+                .max(1);
             if earlier >= begin {
                 return begin;
             }
@@ -122,28 +138,54 @@ impl Gaps {
 
     /// Whether a response from this node for this span matches the outstanding request.
     pub(super) fn awaits(&self, from: u64, span: Span) -> bool {
-        self.asked.is_some_and(|(peer, asked, _)| (peer, asked) == (from, span))
+        self.asked
+            .is_some_and(|(peer, asked, _)| (peer, asked) == (from, span))
     }
 
     /// The gap that was asked for is filled with these numbers, which rise.
     pub(super) fn filled(&mut self, numbers: &[u64]) {
-        let Some((peer, span, _)) = self.asked.take() else { return };
-        let Some(gap) = self.open.pop_front_if(|gap| gap.span == span) else { return };
-        let with = |nodes: &BTreeSet<u64>| nodes.iter().copied().chain([peer]).collect::<BTreeSet<u64>>();
+        let Some((peer, span, _)) = self.asked.take() else {
+            return;
+        };
+        let Some(gap) = self.open.pop_front_if(|gap| gap.span == span) else {
+            return;
+        };
+        let with = |nodes: &BTreeSet<u64>| {
+            nodes
+                .iter()
+                .copied()
+                .chain([peer])
+                .collect::<BTreeSet<u64>>()
+        };
         let (lacking, denied) = (with(&gap.lacking), with(&gap.denied));
         let mut next = span.from;
         for number in numbers {
             // The peer does not have the numbers that it skipped.
             if next < *number {
-                let span = Span { from: next, to: number - 1 };
-                self.open.push_back(Gap::new(span, lacking.clone(), denied.clone()));
+                let span = Span {
+                    from: next,
+                    to: number - 1,
+                };
+                self.open
+                    .push_back(Gap::new(span, lacking.clone(), denied.clone()));
             }
             next = number + 1;
         }
         if next <= span.to {
             let none = numbers.is_empty();
-            let (lacking, denied) = if none { (lacking, denied) } else { (gap.lacking, gap.denied) };
-            self.open.push_front(Gap::new(Span { from: next, to: span.to }, lacking, denied));
+            let (lacking, denied) = if none {
+                (lacking, denied)
+            } else {
+                (gap.lacking, gap.denied)
+            };
+            self.open.push_front(Gap::new(
+                Span {
+                    from: next,
+                    to: span.to,
+                },
+                lacking,
+                denied,
+            ));
         }
     }
 
@@ -217,11 +259,22 @@ mod tests {
     #[test]
     fn the_newest_are_counted_without_what_is_missing() {
         let mut gaps = Gaps::default();
-        assert_eq!((gaps.back(10, 3), gaps.back(10, 10), gaps.back(10, 99), gaps.back(0, 3)), (8, 1, 1, 1));
+        assert_eq!(
+            (
+                gaps.back(10, 3),
+                gaps.back(10, 10),
+                gaps.back(10, 99),
+                gaps.back(0, 3)
+            ),
+            (8, 1, 1, 1)
+        );
         gaps.open(5, 8);
         gaps.open(2, 2);
         // There are 1, 3, 4, 9 and 10.
-        assert_eq!([1, 2, 3, 4, 5].map(|count| gaps.back(10, count)), [10, 9, 4, 3, 1]);
+        assert_eq!(
+            [1, 2, 3, 4, 5].map(|count| gaps.back(10, count)),
+            [10, 9, 4, 3, 1]
+        );
     }
 
     #[test]

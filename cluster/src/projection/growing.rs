@@ -32,12 +32,20 @@ impl Growing {
             return Ok(None);
         }
         if self.file != *file || len < self.read {
-            *self = Growing { file: file.clone(), read: 0, found: Vec::new() };
+            *self = Growing {
+                file: file.clone(),
+                read: 0,
+                found: Vec::new(),
+            };
         }
         self.read_on(disk, wanted.series, len)?;
         index::places_of(wanted, |hash| {
-            let mut places: Vec<u32> =
-                self.found.iter().filter(|(key, _)| *key == hash).map(|(_, at)| *at).collect();
+            let mut places: Vec<u32> = self
+                .found
+                .iter()
+                .filter(|(key, _)| *key == hash)
+                .map(|(_, at)| *at)
+                .collect();
             places.dedup();
             Ok(places)
         })

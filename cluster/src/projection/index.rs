@@ -32,8 +32,16 @@ impl Index {
         let number = |at: usize| Some(u64::from_le_bytes(head.get(at..at + 8)?.try_into().ok()?));
         let is_ours = head.starts_with(MAGIC) && number(8) == Some(covers);
         let read = || {
-            let ended = (head.get(32..32 + TIME)?.to_vec(), head.get(32 + TIME..HEAD)?.to_vec());
-            Some(Index { keys: number(16)?, size: number(24)?, ended, file })
+            let ended = (
+                head.get(32..32 + TIME)?.to_vec(),
+                head.get(32 + TIME..HEAD)?.to_vec(),
+            );
+            Some(Index {
+                keys: number(16)?,
+                size: number(24)?,
+                ended,
+                file,
+            })
         };
         Ok(is_ours.then(read).flatten())
     }
@@ -46,8 +54,14 @@ impl Index {
     /// Whether calls that ended within the wanted time may be in the file.
     pub(super) fn may_have(&self, wanted: &Wanted) -> bool {
         let (first, last) = &self.ended;
-        wanted.since.as_ref().is_none_or(|since| last.as_slice() >= since.as_bytes())
-            && wanted.until.as_ref().is_none_or(|until| first.as_slice() < until.as_bytes())
+        wanted
+            .since
+            .as_ref()
+            .is_none_or(|since| last.as_slice() >= since.as_bytes())
+            && wanted
+                .until
+                .as_ref()
+                .is_none_or(|until| first.as_slice() < until.as_bytes())
     }
 
     /// The ascending offsets of candidate lines; `None` if the whole file must be scanned.
@@ -60,7 +74,9 @@ impl Index {
         // Hashes are spread evenly: the first piece that is read nearly always has it.
         let mut guess = (u64::from(hash) * self.keys) >> 32;
         while low < high {
-            let from = guess.saturating_sub(KEYS / 2).clamp(low, high.saturating_sub(KEYS).max(low));
+            let from = guess
+                .saturating_sub(KEYS / 2)
+                .clamp(low, high.saturating_sub(KEYS).max(low));
             let count = KEYS.min(high - from);
             let bytes = disk.read(&self.file, HEAD as u64 + from * 8, (count * 8) as usize)?;
             let keys: Vec<(u32, u32)> = pairs(&bytes).collect();
@@ -114,7 +130,10 @@ pub(super) fn places_of(
     for key in wanted.keys() {
         let places = look_up(hash_of(key))?;
         let both = match found {
-            Some(before) => before.into_iter().filter(|at| places.binary_search(at).is_ok()).collect(),
+            Some(before) => before
+                .into_iter()
+                .filter(|at| places.binary_search(at).is_ok())
+                .collect(),
             None => places,
         };
         if both.len() < FEW {
@@ -199,11 +218,19 @@ fn hash_of(key: Key<'_>) -> u32 {
 }
 
 fn words(bytes: &[u8]) -> impl Iterator<Item = u32> {
-    bytes.as_chunks::<4>().0.iter().map(|word| u32::from_le_bytes(*word))
+    bytes
+        .as_chunks::<4>()
+        .0
+        .iter()
+        .map(|word| u32::from_le_bytes(*word))
 }
 
 fn pairs(bytes: &[u8]) -> impl Iterator<Item = (u32, u32)> {
-    let pairs = bytes.as_chunks::<8>().0.iter().map(|pair| u64::from_le_bytes(*pair));
+    let pairs = bytes
+        .as_chunks::<8>()
+        .0
+        .iter()
+        .map(|pair| u64::from_le_bytes(*pair));
     pairs.map(|pair| (pair as u32, (pair >> 32) as u32))
 }
 

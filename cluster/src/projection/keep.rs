@@ -49,16 +49,31 @@ impl Old {
 
 impl Inner {
     /// Finds what is known of the files that a disk has.
-    pub(super) fn recall(&mut self, disk: &dyn Disk, series: Series, listed: &[FileEntry]) -> io::Result<()> {
-        let is_there = |name: &str| listed.binary_search_by(|entry| entry.name.as_str().cmp(name)).is_ok();
+    pub(super) fn recall(
+        &mut self,
+        disk: &dyn Disk,
+        series: Series,
+        listed: &[FileEntry],
+    ) -> io::Result<()> {
+        let is_there = |name: &str| {
+            listed
+                .binary_search_by(|entry| entry.name.as_str().cmp(name))
+                .is_ok()
+        };
         let removed = series.removed_file();
         if is_there(&removed) {
             let text = disk.read(&removed, 0, 20)?;
-            let number = std::str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
+            let number = std::str::from_utf8(&text)
+                .ok()
+                .and_then(|text| text.parse().ok());
             (self.old.removed, self.old.noted) = (number.unwrap_or(0), number.unwrap_or(0));
         }
         let newest = self.files.last_key_value().map(|(first, _)| *first);
-        for (first, file) in self.files.iter_mut().filter(|(first, _)| Some(**first) != newest) {
+        for (first, file) in self
+            .files
+            .iter_mut()
+            .filter(|(first, _)| Some(**first) != newest)
+        {
             let name = series.index_file(*first);
             if is_there(&name) {
                 file.index = Index::open(disk, name, file.len)?.map(Arc::new);
@@ -69,7 +84,11 @@ impl Inner {
 
     /// The oldest file, if another follows it and no CDR before that one is still looked for.
     pub(super) fn oldest(&self) -> Option<Part> {
-        let part = self.files_from(0).into_iter().next().filter(|part| part.last < u64::MAX)?;
+        let part = self
+            .files_from(0)
+            .into_iter()
+            .next()
+            .filter(|part| part.last < u64::MAX)?;
         (self.gaps.complete_after(self.old.removed) >= part.last).then_some(part)
     }
 
@@ -96,8 +115,12 @@ impl Projection {
         let (first, File { name, len, .. }) = {
             let mut inner = self.lock();
             let newest = inner.files.last_key_value().map(|(first, _)| *first);
-            let mut files = inner.files.iter().filter(|(first, _)| Some(**first) != newest);
-            let lacking = files.find(|(_, file)| file.index.is_none() && file.len <= index::COVERS_MAX);
+            let mut files = inner
+                .files
+                .iter()
+                .filter(|(first, _)| Some(**first) != newest);
+            let lacking =
+                files.find(|(_, file)| file.index.is_none() && file.len <= index::COVERS_MAX);
             let Some((first, file)) = lacking.map(|(first, file)| (*first, file.clone())) else {
                 return false;
             };
@@ -116,7 +139,10 @@ impl Projection {
             }
         };
         let (projection, file) = (self.clone(), self.series.index_file(first));
-        let op = DiskOp::WriteWhole { file: file.clone(), chunks: Box::new(std::iter::once(bytes)) };
+        let op = DiskOp::WriteWhole {
+            file: file.clone(),
+            chunks: Box::new(std::iter::once(bytes)),
+        };
         let done = move |result: io::Result<()>, _: Vec<u8>| {
             let made = result.and_then(|()| Index::open(&*projection.disk, file, len));
             let mut inner = projection.lock();
@@ -140,14 +166,25 @@ impl Projection {
     /// whether work is left. Blocks while it reads.
     pub fn remove_old(self: &Arc<Self>, now: WallTime, safe: u64, retention: Retention) -> bool {
         while let Some(last) = self.remove_oldest(now, safe, retention) {
-            tracing::info!(last, "old {} are removed up to this number", self.series.plural());
+            tracing::info!(
+                last,
+                "old {} are removed up to this number",
+                self.series.plural()
+            );
         }
-        retention.age.is_some_and(|age| Expiry::new(self, now, age).split_oldest(safe))
+        retention
+            .age
+            .is_some_and(|age| Expiry::new(self, now, age).split_oldest(safe))
     }
 
     /// Removes the oldest file if it has expired or the size limit is exceeded, provided that its CDRs were delivered
     /// and are on two nodes' disks (true up to `safe`). Returns the number of the last removed CDR.
-    pub fn remove_oldest(self: &Arc<Self>, now: WallTime, safe: u64, retention: Retention) -> Option<u64> {
+    pub fn remove_oldest(
+        self: &Arc<Self>,
+        now: WallTime,
+        safe: u64,
+        retention: Retention,
+    ) -> Option<u64> {
         let (part, is_due) = {
             let inner = self.lock();
             let part = inner.oldest()?;
@@ -155,7 +192,10 @@ impl Projection {
             let is_large = retention.bytes.is_some_and(|most| inner.bytes() > most);
             // One that was to go when this node ended goes now.
             let was_to_go = part.last <= inner.old.removed;
-            (Some(part).filter(|_| was_to_go || !is_needed)?, was_to_go || is_large)
+            (
+                Some(part).filter(|_| was_to_go || !is_needed)?,
+                was_to_go || is_large,
+            )
         };
         if !is_due && !Expiry::new(self, now, retention.age?).covers(&part) {
             return None;
@@ -175,7 +215,8 @@ impl Projection {
                     tracing::warn!(%error, "an old {} file can't be removed before the next start", projection.series)
                 }
             };
-            self.disk.submit(Lane::Bulk, DiskOp::Remove { file }, Box::new(done));
+            self.disk
+                .submit(Lane::Bulk, DiskOp::Remove { file }, Box::new(done));
         }
         Some(part.last)
     }
@@ -193,7 +234,11 @@ impl Projection {
             }
         };
         let bytes = removed_text(removed).into_bytes();
-        let op = DiskOp::Write { file: self.series.removed_file(), at: 0, bytes };
+        let op = DiskOp::Write {
+            file: self.series.removed_file(),
+            at: 0,
+            bytes,
+        };
         self.disk.submit(Lane::Bulk, op, Box::new(done));
     }
 }

@@ -27,7 +27,11 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     let facts = &cdr.facts;
     let details = facts.details.as_deref();
     let (tag, tag_answer) = (facts.tag.as_deref(), facts.tag_answer.as_deref());
-    let (redirect, price, cost) = (cdr.redirect.as_deref(), cdr.price.as_deref(), cdr.cost.as_deref());
+    let (redirect, price, cost) = (
+        cdr.redirect.as_deref(),
+        cdr.price.as_deref(),
+        cdr.cost.as_deref(),
+    );
     let legs = [cdr.ingress_quality, cdr.egress_quality];
     object! { out,
         seq: number,
@@ -125,7 +129,11 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
 
 /// The worse leg's, where one heard anything.
 fn worst_mos(legs: [Option<LegQuality>; 2]) -> Option<f64> {
-    let scores = legs.iter().flatten().map(|leg| leg.mos_x100).filter(|mos| *mos > 0);
+    let scores = legs
+        .iter()
+        .flatten()
+        .map(|leg| leg.mos_x100)
+        .filter(|mos| *mos > 0);
     scores.min().map(|mos| f64::from(mos) / 100.0)
 }
 
@@ -179,9 +187,20 @@ impl Owners<'_> {
         Owners {
             caller: owners.caller.as_ref().map(Id),
             trunk: owners.trunk.as_ref().map(Id),
-            attempts: owners.attempts.iter().map(|owner| owner.as_ref().map(Id)).collect(),
+            attempts: owners
+                .attempts
+                .iter()
+                .map(|owner| owner.as_ref().map(Id))
+                .collect(),
             called: owners.called.iter().map(Called::of).collect(),
-            events: owners.events.iter().map(|(id, event)| Event { tenant_id: Id(id), event }).collect(),
+            events: owners
+                .events
+                .iter()
+                .map(|(id, event)| Event {
+                    tenant_id: Id(id),
+                    event,
+                })
+                .collect(),
         }
     }
 }
@@ -238,8 +257,15 @@ mod tests {
 
     #[test]
     fn times_are_written_as_everywhere_else() {
-        let edges =
-            [0, -1, 951_782_400_000, 1_709_251_199_999, 1_800_000_000_123, -62_167_219_200_001, i64::MAX / 4];
+        let edges = [
+            0,
+            -1,
+            951_782_400_000,
+            1_709_251_199_999,
+            1_800_000_000_123,
+            -62_167_219_200_001,
+            i64::MAX / 4,
+        ];
         for ms in edges {
             let text = serde_json::to_value(Civil(WallTime(ms))).unwrap();
             assert_eq!(text, WallTime(ms).to_rfc3339());

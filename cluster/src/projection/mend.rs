@@ -16,14 +16,25 @@ pub(super) async fn newest(
     series: Series,
     files: &mut BTreeMap<u64, File>,
 ) -> Result<u64, ProjectionError> {
-    let Some((mut first, file)) = files.last_key_value().map(|(first, file)| (*first, file.clone())) else {
+    let Some((mut first, file)) = files
+        .last_key_value()
+        .map(|(first, file)| (*first, file.clone()))
+    else {
         return Ok(0);
     };
     let mut name = file.name;
-    let failed = |error| ProjectionError { series, file: series.file(first).to_string(), error };
+    let failed = |error| ProjectionError {
+        series,
+        file: series.file(first).to_string(),
+        error,
+    };
     let mut bytes = read_file(disk, &name).map_err(failed)?;
     loop {
-        let failed = |error| ProjectionError { series, file: name.to_string(), error };
+        let failed = |error| ProjectionError {
+            series,
+            file: name.to_string(),
+            error,
+        };
         let (whole, last) = whole_lines(&bytes, first);
         let behind = bytes.split_off(whole);
         files.insert(first, File::new(name.clone(), whole as u64));
@@ -43,7 +54,10 @@ pub(super) async fn newest(
             series.plural()
         );
         let sound = behind.get(damaged..).unwrap_or_default().to_vec();
-        let (of_damaged, after) = (behind.get(..damaged).unwrap_or_default().to_vec(), series.file(next));
+        let (of_damaged, after) = (
+            behind.get(..damaged).unwrap_or_default().to_vec(),
+            series.file(next),
+        );
         write(disk, &aside, of_damaged).await.map_err(failed)?;
         write(disk, &after, sound.clone()).await.map_err(failed)?;
         cut(disk, &name, whole).await.map_err(failed)?;
@@ -53,11 +67,27 @@ pub(super) async fn newest(
 
 async fn write(disk: &dyn Disk, file: &str, bytes: Vec<u8>) -> io::Result<()> {
     let chunks = Box::new(std::iter::once(bytes));
-    perform(disk, Lane::Bulk, DiskOp::WriteWhole { file: file.into(), chunks }).await
+    perform(
+        disk,
+        Lane::Bulk,
+        DiskOp::WriteWhole {
+            file: file.into(),
+            chunks,
+        },
+    )
+    .await
 }
 
 async fn cut(disk: &dyn Disk, file: &str, len: usize) -> io::Result<()> {
-    perform(disk, Lane::Bulk, DiskOp::Truncate { file: file.into(), len: len as u64 }).await
+    perform(
+        disk,
+        Lane::Bulk,
+        DiskOp::Truncate {
+            file: file.into(),
+            len: len as u64,
+        },
+    )
+    .await
 }
 
 /// The byte length of the leading valid lines whose numbers rise from `first`, and the number of the last.
@@ -113,8 +143,14 @@ mod tests {
     #[test]
     fn damage_before_a_sound_line_is_told_from_a_torn_end() {
         let behind = |text: &str| damaged(text.as_bytes(), 3);
-        assert_eq!(behind(&("{\"seq\":4,\"a\"*1}\n".to_owned() + &line(5))), Some((16, 5)));
-        assert_eq!(behind(&("{\"seq\":4,\"a\"".to_owned() + "\0\0\0\n" + &line(5))), None);
+        assert_eq!(
+            behind(&("{\"seq\":4,\"a\"*1}\n".to_owned() + &line(5))),
+            Some((16, 5))
+        );
+        assert_eq!(
+            behind(&("{\"seq\":4,\"a\"".to_owned() + "\0\0\0\n" + &line(5))),
+            None
+        );
         assert_eq!(behind("{\"seq\":4,\"a\"*1}\n"), None);
         assert_eq!(behind(&line(3)), None, "repeated, and nothing behind it");
     }

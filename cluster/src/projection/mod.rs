@@ -97,7 +97,11 @@ struct File {
 
 impl File {
     fn new(name: Arc<str>, len: u64) -> File {
-        File { name, len, index: None }
+        File {
+            name,
+            len,
+            index: None,
+        }
     }
 }
 
@@ -122,7 +126,10 @@ impl Projection {
     ///
     /// # Errors
     /// A file can't be read or cut.
-    pub async fn open(disk: Arc<dyn Disk>, file_len: u64) -> Result<Arc<Projection>, ProjectionError> {
+    pub async fn open(
+        disk: Arc<dyn Disk>,
+        file_len: u64,
+    ) -> Result<Arc<Projection>, ProjectionError> {
         Projection::open_series(Series::Cdrs, disk, file_len).await
     }
 
@@ -131,20 +138,38 @@ impl Projection {
         disk: Arc<dyn Disk>,
         file_len: u64,
     ) -> Result<Arc<Projection>, ProjectionError> {
-        let failed = |file: &str, error| ProjectionError { series, file: file.to_owned(), error };
+        let failed = |file: &str, error| ProjectionError {
+            series,
+            file: file.to_owned(),
+            error,
+        };
         let listed = disk.list().map_err(|error| failed(".", error))?;
-        let numbered = listed.iter().filter_map(|file| Some((series.first_number(&file.name)?, file)));
+        let numbered = listed
+            .iter()
+            .filter_map(|file| Some((series.first_number(&file.name)?, file)));
         let files = numbered.map(|(first, it)| (first, File::new(it.name.as_str().into(), it.len)));
-        let mut inner = Inner { files: files.collect(), ..Inner::default() };
+        let mut inner = Inner {
+            files: files.collect(),
+            ..Inner::default()
+        };
         inner.last = mend::newest(&*disk, series, &mut inner.files).await?;
         inner.durable = inner.last;
-        inner.recall(&*disk, series, &listed).map_err(|error| failed(".", error))?;
+        inner
+            .recall(&*disk, series, &listed)
+            .map_err(|error| failed(".", error))?;
         let spans = missing(&*disk, &inner.files, inner.old.removed() + 1);
         for (from, to) in spans.map_err(|error| failed(".", error))? {
             inner.gaps.open(from, to);
         }
         let (growing, rollups) = Default::default();
-        Ok(Arc::new(Projection { series, disk, file_len, inner: Mutex::new(inner), growing, rollups }))
+        Ok(Arc::new(Projection {
+            series,
+            disk,
+            file_len,
+            inner: Mutex::new(inner),
+            growing,
+            rollups,
+        }))
     }
 
     /// Adds the next CDR. One that was already added is ignored.
@@ -160,7 +185,11 @@ impl Projection {
         if number > inner.last + 1 {
             let (at, before) = (inner.pending.len(), inner.last);
             inner.breaks.pop_back_if(|jump| jump.at == at);
-            inner.breaks.push_back(Break { at, before, after: number });
+            inner.breaks.push_back(Break {
+                at,
+                before,
+                after: number,
+            });
             inner.gaps.open(before + 1, number - 1);
         }
         entry.push_line(number, &mut inner.pending);
@@ -177,7 +206,11 @@ impl Projection {
         let before = inner.last;
         inner.gaps.open(before + 1, number);
         // No line is pending, so only an earlier skip can have left a break.
-        inner.breaks = VecDeque::from([Break { at: 0, before, after: number + 1 }]);
+        inner.breaks = VecDeque::from([Break {
+            at: 0,
+            before,
+            after: number + 1,
+        }]);
         inner.last = number;
         inner.durable = number;
     }
@@ -188,14 +221,29 @@ impl Projection {
         if inner.writing || inner.pending.is_empty() {
             return;
         }
-        let begins = inner.breaks.pop_front_if(|jump| jump.at == 0).map(|jump| jump.after);
-        let is_full = inner.files.last_key_value().is_none_or(|(_, file)| file.len >= self.file_len);
+        let begins = inner
+            .breaks
+            .pop_front_if(|jump| jump.at == 0)
+            .map(|jump| jump.after);
+        let is_full = inner
+            .files
+            .last_key_value()
+            .is_none_or(|(_, file)| file.len >= self.file_len);
         if let Some(first) = begins.or(is_full.then_some(inner.durable + 1)) {
             let name = self.series.file(first);
             inner.files.insert(first, File::new(name, 0));
         }
-        let Some((first, File { name: file, len: at, .. })) =
-            inner.files.last_key_value().map(|(first, file)| (*first, file.clone()))
+        let Some((
+            first,
+            File {
+                name: file,
+                len: at,
+                ..
+            },
+        )) = inner
+            .files
+            .last_key_value()
+            .map(|(first, file)| (*first, file.clone()))
         else {
             return;
         };
@@ -204,7 +252,9 @@ impl Projection {
         let mut last = inner.last;
         if let Some(jump) = inner.breaks.front() {
             let (cut, before) = (jump.at, jump.before);
-            inner.pending.extend_from_slice(bytes.get(cut..).unwrap_or_default());
+            inner
+                .pending
+                .extend_from_slice(bytes.get(cut..).unwrap_or_default());
             bytes.truncate(cut);
             last = before;
             inner.breaks.iter_mut().for_each(|jump| jump.at -= cut);
@@ -228,13 +278,20 @@ impl Projection {
                 Err(error) => {
                     // The state keeps them too, so nothing is lost while the disk is full.
                     tracing::error!(%error, "{} can't be written; trying again", projection.series.plural());
-                    inner.breaks.iter_mut().for_each(|jump| jump.at += bytes.len());
+                    inner
+                        .breaks
+                        .iter_mut()
+                        .for_each(|jump| jump.at += bytes.len());
                     bytes.append(&mut inner.pending);
                     inner.pending = bytes;
                 }
             }
         };
-        self.disk.submit(Lane::Bulk, DiskOp::Write { file, at, bytes }, Box::new(done));
+        self.disk.submit(
+            Lane::Bulk,
+            DiskOp::Write { file, at, bytes },
+            Box::new(done),
+        );
     }
 
     /// The next request for CDRs that this node never applied: the node to query, and the span.
@@ -249,7 +306,12 @@ impl Projection {
             (inner.files_from(span.from), inner.durable)
         };
         let mut bytes = Vec::new();
-        if let Err(error) = self.read(&files, (span.from, span.to.min(durable)), ANSWER_MAX, &mut bytes) {
+        if let Err(error) = self.read(
+            &files,
+            (span.from, span.to.min(durable)),
+            ANSWER_MAX,
+            &mut bytes,
+        ) {
             tracing::warn!(%error, "another node is not given these {}", self.series.plural());
         }
         Lines { span, bytes }
@@ -264,7 +326,10 @@ impl Projection {
     pub fn after(&self, seq: u64, max_bytes: usize) -> Result<Vec<u8>, ProjectionError> {
         let (files, last) = {
             let inner = self.lock();
-            (inner.files_from(seq.saturating_add(1)), inner.durable.min(inner.gaps.complete_after(seq)))
+            (
+                inner.files_from(seq.saturating_add(1)),
+                inner.durable.min(inner.gaps.complete_after(seq)),
+            )
         };
         let mut bytes = Vec::new();
         self.read(&files, (seq.saturating_add(1), last), max_bytes, &mut bytes)?;
@@ -279,7 +344,12 @@ impl Projection {
         max: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), ProjectionError> {
-        for Part { file: File { name, len, .. }, last, .. } in parts {
+        for Part {
+            file: File { name, len, .. },
+            last,
+            ..
+        } in parts
+        {
             let (end, mut is_full) = (to.min(*last), false);
             let take = |line: &[u8]| match whole_number(line) {
                 Some(number) if number > end => ControlFlow::Break(()),
@@ -300,7 +370,11 @@ impl Projection {
                 // It was removed meanwhile, since it was old.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {
-                    return Err(ProjectionError { series: self.series, file: name.to_string(), error });
+                    return Err(ProjectionError {
+                        series: self.series,
+                        file: name.to_string(),
+                        error,
+                    });
                 }
             }
             if is_full || *last >= to {
@@ -317,22 +391,40 @@ impl Projection {
             return;
         }
         let Lines { span, mut bytes } = lines;
-        let mut numbers: Vec<u64> =
-            bytes.split_inclusive(|byte| *byte == b'\n').map_while(whole_number).collect();
+        let mut numbers: Vec<u64> = bytes
+            .split_inclusive(|byte| *byte == b'\n')
+            .map_while(whole_number)
+            .collect();
         let rise = numbers.is_sorted_by(|one, next| one < next);
-        let within = numbers.iter().all(|number| (span.from..=span.to).contains(number));
+        let within = numbers
+            .iter()
+            .all(|number| (span.from..=span.to).contains(number));
         let count = bytes.iter().filter(|byte| **byte == b'\n').count();
-        let Some(first) = numbers.first().copied().filter(|_| rise && within && count == numbers.len())
+        let Some(first) = numbers
+            .first()
+            .copied()
+            .filter(|_| rise && within && count == numbers.len())
         else {
             return inner.gaps.filled(&[]);
         };
         // Files follow each other: what comes after a hole is asked for again, for a file of its own.
-        numbers.truncate((first..).zip(&numbers).take_while(|(next, number)| next == *number).count());
-        let whole: usize =
-            bytes.split_inclusive(|byte| *byte == b'\n').take(numbers.len()).map(<[u8]>::len).sum();
+        numbers.truncate(
+            (first..)
+                .zip(&numbers)
+                .take_while(|(next, number)| next == *number)
+                .count(),
+        );
+        let whole: usize = bytes
+            .split_inclusive(|byte| *byte == b'\n')
+            .take(numbers.len())
+            .map(<[u8]>::len)
+            .sum();
         bytes.truncate(whole);
         let (file, len) = (self.series.file(first), bytes.len() as u64);
-        let op = DiskOp::WriteWhole { file: file.clone(), chunks: Box::new(std::iter::once(bytes)) };
+        let op = DiskOp::WriteWhole {
+            file: file.clone(),
+            chunks: Box::new(std::iter::once(bytes)),
+        };
         let projection = self.clone();
         let done = move |result: io::Result<()>, _: Vec<u8>| {
             let mut inner = projection.lock();
@@ -385,7 +477,11 @@ impl Projection {
     /// The files from a number on, and up to where they hold all that there is; if nothing may be missing, up to there.
     fn parts(&self, from: u64, is_strict: bool) -> (Vec<Part>, u64) {
         let inner = self.lock();
-        let complete = if is_strict { inner.gaps.complete_after(from.saturating_sub(1)) } else { u64::MAX };
+        let complete = if is_strict {
+            inner.gaps.complete_after(from.saturating_sub(1))
+        } else {
+            u64::MAX
+        };
         (inner.files_from(from), inner.durable.min(complete))
     }
 
@@ -402,12 +498,24 @@ impl Projection {
 impl Inner {
     /// The files that hold this number and those after it, in order.
     fn files_from(&self, number: u64) -> Vec<Part> {
-        let begin = self.files.range(..=number).next_back().map_or(0, |(first, _)| *first);
+        let begin = self
+            .files
+            .range(..=number)
+            .next_back()
+            .map_or(0, |(first, _)| *first);
         let files = self.files.range(begin..);
-        let lasts = files.clone().skip(1).map(|(first, _)| first - 1).chain([u64::MAX]);
+        let lasts = files
+            .clone()
+            .skip(1)
+            .map(|(first, _)| first - 1)
+            .chain([u64::MAX]);
         files
             .zip(lasts)
-            .map(|((first, file), last)| Part { first: *first, last, file: file.clone() })
+            .map(|((first, file), last)| Part {
+                first: *first,
+                last,
+                file: file.clone(),
+            })
             .collect()
     }
 }
@@ -420,7 +528,10 @@ pub fn to_json(number: u64, cdr: &Cdr) -> Value {
 }
 
 fn number_of(line: &[u8]) -> Option<u64> {
-    let digits = line.strip_prefix(b"{\"seq\":")?.split(|byte| *byte == b',').next()?;
+    let digits = line
+        .strip_prefix(b"{\"seq\":")?
+        .split(|byte| *byte == b',')
+        .next()?;
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 

@@ -9,7 +9,9 @@ use super::whole_number;
 
 /// The number of the last whole line.
 pub(super) fn last(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Option<u64>> {
-    Ok(last_line(disk, file, len)?.as_deref().and_then(whole_number))
+    Ok(last_line(disk, file, len)?
+        .as_deref()
+        .and_then(whole_number))
 }
 
 /// The last whole line.
@@ -19,7 +21,9 @@ pub(super) fn last_line(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Opt
         let at = len.saturating_sub(size);
         let bytes = disk.read(file, at, usize::try_from(size).unwrap_or(usize::MAX))?;
         let mut lines = bytes.split_inclusive(|byte| *byte == b'\n').rev();
-        let last = lines.find(|line| whole_number(line).is_some()).map(<[u8]>::to_vec);
+        let last = lines
+            .find(|line| whole_number(line).is_some())
+            .map(<[u8]>::to_vec);
         // The first piece may be the rest of a line, which has no number.
         if last.is_some() || at == 0 {
             return Ok(last);
@@ -34,8 +38,15 @@ pub(super) fn place(disk: &dyn Disk, file: &str, len: u64, number: u64) -> io::R
     while high.saturating_sub(low) > LINES {
         let middle = low + (high - low) / 2;
         let bytes = disk.read(file, middle, LINES as usize)?;
-        let begin = bytes.iter().position(|byte| *byte == b'\n').map_or(bytes.len(), |at| at + 1);
-        let found = bytes.get(begin..).unwrap_or_default().split_inclusive(|byte| *byte == b'\n').next();
+        let begin = bytes
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .map_or(bytes.len(), |at| at + 1);
+        let found = bytes
+            .get(begin..)
+            .unwrap_or_default()
+            .split_inclusive(|byte| *byte == b'\n')
+            .next();
         match found.and_then(whole_number) {
             Some(there) if there <= number => low = middle + begin as u64,
             _ => high = middle,
@@ -60,7 +71,10 @@ pub(super) fn each_line(
             break;
         }
         at += piece.len() as u64;
-        let whole = piece.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+        let whole = piece
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |last| last + 1);
         let (lines, tail) = piece.split_at(whole);
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             let flow = if rest.is_empty() {

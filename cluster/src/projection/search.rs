@@ -43,7 +43,9 @@ struct Known {
 impl Known {
     /// Whether none of these is wanted, both included.
     fn has_none(&self, from: u64, to: u64) -> bool {
-        let next = self.wanted.get(self.wanted.partition_point(|number| *number < from));
+        let next = self
+            .wanted
+            .get(self.wanted.partition_point(|number| *number < from));
         to <= self.up_to && next.is_none_or(|next| *next > to)
     }
 }
@@ -67,11 +69,18 @@ enum Phase {
 }
 
 impl CdrSearch {
-    pub(crate) fn new(projection: Arc<Projection>, filter: &CdrFilter, waiting: Waiting) -> CdrSearch {
+    pub(crate) fn new(
+        projection: Arc<Projection>,
+        filter: &CdrFilter,
+        waiting: Waiting,
+    ) -> CdrSearch {
         let is_strict = filter.after.is_some();
         let left = filter.limit.unwrap_or(usize::MAX);
         let phase = match (is_strict || filter.since.is_some(), filter.limit) {
-            (false, Some(_)) => Phase::Back { up_to: u64::MAX, found: Vec::new() },
+            (false, Some(_)) => Phase::Back {
+                up_to: u64::MAX,
+                found: Vec::new(),
+            },
             _ => Phase::Forth,
         };
         let next = filter.after.unwrap_or(0).saturating_add(1);
@@ -106,7 +115,10 @@ impl CdrSearch {
         if self.next > end {
             return Ok(self.take_waiting());
         }
-        let mut step = Step { out: Vec::new(), budget: STEP };
+        let mut step = Step {
+            out: Vec::new(),
+            budget: STEP,
+        };
         for part in &parts {
             if step.is_over() || self.left == 0 || self.next > end {
                 return Ok(Some(step.out));
@@ -139,9 +151,17 @@ impl CdrSearch {
                 *left -= 1;
             }
             step.budget = step.budget.saturating_sub(line.len());
-            if *left == 0 || step.is_over() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if *left == 0 || step.is_over() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         };
-        if self.projection.each(part, (from, end), wanted, &mut self.mark, take)?.is_continue() {
+        if self
+            .projection
+            .each(part, (from, end), wanted, &mut self.mark, take)?
+            .is_continue()
+        {
             self.next = end.saturating_add(1);
             step.budget = step.budget.saturating_sub(LOOK);
         }
@@ -183,7 +203,11 @@ impl CdrSearch {
             found = self.wanted_waiting(durable.saturating_add(1));
             self.known.up_to = durable;
         }
-        let newest = up_to.min(durable).min(self.wanted.before.map_or(u64::MAX, |it| it.saturating_sub(1)));
+        let newest = up_to.min(durable).min(
+            self.wanted
+                .before
+                .map_or(u64::MAX, |it| it.saturating_sub(1)),
+        );
         let mut budget = STEP;
         for part in parts.iter().rev().filter(|part| part.first <= newest) {
             if found.len() >= self.left {
@@ -201,14 +225,24 @@ impl CdrSearch {
                 budget = budget.saturating_sub(line.len());
                 ControlFlow::Continue(())
             };
-            let _ = self.projection.each(part, (1, newest.min(part.last)), &self.wanted, &mut None, take)?;
+            let _ = self.projection.each(
+                part,
+                (1, newest.min(part.last)),
+                &self.wanted,
+                &mut None,
+                take,
+            )?;
             budget = budget.saturating_sub(LOOK);
             here.append(&mut found);
             (up_to, found) = (part.first.saturating_sub(1), here);
         }
         let begin = found.len().saturating_sub(self.left);
         self.next = found.get(begin).copied().unwrap_or(u64::MAX);
-        self.phase = if found.is_empty() { Phase::Over } else { Phase::Forth };
+        self.phase = if found.is_empty() {
+            Phase::Over
+        } else {
+            Phase::Forth
+        };
         self.known.wanted = found;
         Ok(())
     }
@@ -226,7 +260,9 @@ impl CdrSearch {
         let (mut found, mut line) = (Vec::new(), Vec::new());
         loop {
             let some = (self.waiting)(from);
-            let Some((last, _)) = some.last() else { return found };
+            let Some((last, _)) = some.last() else {
+                return found;
+            };
             from = last + 1;
             for (number, entry) in &some {
                 line.clear();
@@ -268,13 +304,20 @@ impl Projection {
         if index.as_ref().is_some_and(|index| !index.may_have(wanted)) {
             return Ok(flow);
         }
-        let known = mark.take().filter(|mark| mark.file == *name && mark.number == from).map(|mark| mark.at);
+        let known = mark
+            .take()
+            .filter(|mark| mark.file == *name && mark.number == from)
+            .map(|mark| mark.at);
         let mut give = |at: u64, line: &[u8]| match whole_number(line) {
             Some(number) if number > to => ControlFlow::Break(()),
             Some(number) if number >= from => {
                 flow = take(number, line);
                 if flow.is_break() {
-                    *mark = Some(Mark { file: name.clone(), number: number + 1, at: at + line.len() as u64 });
+                    *mark = Some(Mark {
+                        file: name.clone(),
+                        number: number + 1,
+                        at: at + line.len() as u64,
+                    });
                 }
                 flow
             }
@@ -282,9 +325,11 @@ impl Projection {
         };
         let places = match index {
             Some(index) => index.places(disk, wanted),
-            None => {
-                self.growing.lock().unwrap_or_else(PoisonError::into_inner).places(disk, (name, *len), wanted)
-            }
+            None => self
+                .growing
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .places(disk, (name, *len), wanted),
         };
         // An index that can't be read costs time, and nothing else.
         let places = places.ok().flatten();
@@ -296,7 +341,13 @@ impl Projection {
         let read = begin.and_then(|begin| match places {
             Some(places) => {
                 let behind = places.partition_point(|at| u64::from(*at) < begin);
-                each_at(disk, name, *len, places.get(behind..).unwrap_or_default(), &mut give)
+                each_at(
+                    disk,
+                    name,
+                    *len,
+                    places.get(behind..).unwrap_or_default(),
+                    &mut give,
+                )
             }
             None => {
                 let mut at = begin;
@@ -309,7 +360,11 @@ impl Projection {
         match read {
             // It was removed meanwhile, since it was old.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ControlFlow::Continue(())),
-            Err(error) => Err(ProjectionError { series: self.series, file: name.to_string(), error }),
+            Err(error) => Err(ProjectionError {
+                series: self.series,
+                file: name.to_string(),
+                error,
+            }),
             Ok(()) => Ok(flow),
         }
     }
@@ -325,7 +380,11 @@ fn each_at(
 ) -> io::Result<()> {
     let (mut bytes, mut begin) = (Vec::new(), 0);
     // Far apart, little is read for each; close together, much for many.
-    let piece = if places.len() as u64 * NEAR as u64 > len { 16 * NEAR } else { NEAR };
+    let piece = if places.len() as u64 * NEAR as u64 > len {
+        16 * NEAR
+    } else {
+        NEAR
+    };
     for at in places.iter().map(|at| u64::from(*at)) {
         let mut size = piece;
         loop {

@@ -39,7 +39,11 @@ impl Series {
 
     /// The number of the first line in a file of this name.
     pub(super) fn first_number(self, name: &str) -> Option<u64> {
-        name.strip_prefix(self.prefix())?.strip_prefix('-')?.strip_suffix(".jsonl")?.parse().ok()
+        name.strip_prefix(self.prefix())?
+            .strip_prefix('-')?
+            .strip_suffix(".jsonl")?
+            .parse()
+            .ok()
     }
 
     /// The fields of a line by which it is found and expires.

@@ -29,7 +29,10 @@ pub(super) struct Election {
 
 impl Election {
     pub(super) fn new(detect: Duration, now: Instant) -> Election {
-        Election { timer: Mutex::new(ElectionTimer::new(detect, now)), detect }
+        Election {
+            timer: Mutex::new(ElectionTimer::new(detect, now)),
+            detect,
+        }
     }
 
     /// The time of the last contact with a leader or candidate.
@@ -45,7 +48,8 @@ impl Election {
 /// Stands whenever that is due, until Raft has ended. Rounds overlap: one that waits for a dead voter holds up no other.
 pub(super) async fn run(raft: Raft, mut chance: Rng) {
     let (exchange, election) = (&raft.group.exchange, &raft.election);
-    let (mut rounds, mut next_round, mut draw) = (FuturesUnordered::new(), exchange.now(), chance.next_u64());
+    let (mut rounds, mut next_round, mut draw) =
+        (FuturesUnordered::new(), exchange.now(), chance.next_u64());
     while raft.stopped().is_none() {
         let now = exchange.now();
         if raft.group.leader().0 == Leader::Me {
@@ -59,7 +63,10 @@ pub(super) async fn run(raft: Raft, mut chance: Rng) {
                 continue;
             }
             if raft.has_vote() && raft.witness.has_asked() {
-                rounds.push(TypeConfig::timeout(election.detect * VOTE_PATIENCE, pre_vote(&raft)));
+                rounds.push(TypeConfig::timeout(
+                    election.detect * VOTE_PATIENCE,
+                    pre_vote(&raft),
+                ));
             }
             continue;
         }
@@ -84,29 +91,52 @@ pub(super) async fn run(raft: Raft, mut chance: Rng) {
 /// Runs a pre-vote. If a majority would vote, returns the timer's `quiet_since` at the start of the round.
 async fn pre_vote(raft: &Raft) -> Option<Instant> {
     let quiet_since = raft.election.timer().quiet_since();
-    let known = raft.group.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
+    let known = raft
+        .group
+        .raft
+        .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
     let (own, last) = known.await.ok()?;
     let vote = openraft::Vote::new(own.leader_id.term + 1, raft.node.0);
-    let configs =
-        raft.group.server.borrow_watched().membership_config.membership().get_joint_config().clone();
-    let others: BTreeSet<u64> = configs.iter().flatten().copied().filter(|it| *it != raft.node.0).collect();
+    let configs = raft
+        .group
+        .server
+        .borrow_watched()
+        .membership_config
+        .membership()
+        .get_joint_config()
+        .clone();
+    let others: BTreeSet<u64> = configs
+        .iter()
+        .flatten()
+        .copied()
+        .filter(|it| *it != raft.node.0)
+        .collect();
     let ask = |voter: u64| async move {
         let request = Request::PreVote(VoteRequest::new(vote, last));
         let mut request = request;
         if planted("log-overstated") {
             request = overstate(request);
         }
-        let Some(Answer::Voted(answer)) = raft.group.exchange.open(voter).once(Purpose::Raft, request).await
+        let Some(Answer::Voted(answer)) = raft
+            .group
+            .exchange
+            .open(voter)
+            .once(Purpose::Raft, request)
+            .await
         else {
             return None;
         };
         // An older program rejects a term below its own. This node learns that term from the election.
-        let is_ahead = answer.vote.leader_id.term > vote.leader_id.term && answer.last_log_id <= last;
+        let is_ahead =
+            answer.vote.leader_id.term > vote.leader_id.term && answer.last_log_id <= last;
         (answer.vote_granted || is_ahead).then_some(voter)
     };
     let mut answers: FuturesUnordered<_> = others.into_iter().map(ask).collect();
     let mut willing = BTreeSet::from([raft.node.0]);
-    while !configs.iter().all(|voters| voters.intersection(&willing).count() * 2 > voters.len()) {
+    while !configs
+        .iter()
+        .all(|voters| voters.intersection(&willing).count() * 2 > voters.len())
+    {
         willing.extend(answers.next().await?);
     }
     Some(quiet_since)
@@ -116,7 +146,9 @@ async fn pre_vote(raft: &Raft) -> Option<Instant> {
 pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Option<Answer> {
     let (now, (leader, term)) = (raft.group.exchange.now(), raft.group.leader());
     let is_loyal = match leader {
-        Leader::Me => raft.acknowledged(term, now).is_some_and(|at| now.since(at) < raft.election.detect),
+        Leader::Me => raft
+            .acknowledged(term, now)
+            .is_some_and(|at| now.since(at) < raft.election.detect),
         Leader::Other(_) | Leader::Unknown => raft.election.timer().is_loyal(now),
     };
     let (mut asked_with, is_vote) = (None, matches!(request, Request::Vote(_)));

@@ -25,7 +25,12 @@ pub(super) struct ElectionTimer {
 
 impl ElectionTimer {
     pub(super) fn new(detect: Duration, now: Instant) -> ElectionTimer {
-        ElectionTimer { detect, quiet_since: now, votes: 0, is_started: false }
+        ElectionTimer {
+            detect,
+            quiet_since: now,
+            votes: 0,
+            is_started: false,
+        }
     }
 
     /// A request of the leader has arrived, or this node leads.
@@ -86,7 +91,11 @@ mod tests {
         assert!(!timer.is_loyal(at(0)));
         timer.led(at(1_000));
         assert_eq!(
-            (timer.due(0), timer.is_loyal(at(1_079)), timer.is_loyal(at(1_080))),
+            (
+                timer.due(0),
+                timer.is_loyal(at(1_079)),
+                timer.is_loyal(at(1_080))
+            ),
             (at(1_130), true, false)
         );
         let waits = [160, 320, 640, 1_280, 1_280].map(|ms| at(2_050 + ms));

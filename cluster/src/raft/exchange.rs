@@ -45,9 +45,19 @@ impl Exchange {
         spawn: Arc<dyn Spawn>,
         first: u64,
     ) -> Arc<Exchange> {
-        let open =
-            Mutex::new(Open { next: first, channels: BTreeMap::new(), snapshot_answers: BTreeMap::new() });
-        Arc::new(Exchange { shard, frames, clock, spawn, open, followers: Followers::default() })
+        let open = Mutex::new(Open {
+            next: first,
+            channels: BTreeMap::new(),
+            snapshot_answers: BTreeMap::new(),
+        });
+        Arc::new(Exchange {
+            shard,
+            frames,
+            clock,
+            spawn,
+            open,
+            followers: Followers::default(),
+        })
     }
 
     /// Begins a conversation with a node.
@@ -57,12 +67,20 @@ impl Exchange {
         let id = open.next;
         open.next = open.next.wrapping_add(1);
         open.channels.insert(id, Waiting { to, tell });
-        Channel { exchange: self.clone(), id, to, number: 0, answers }
+        Channel {
+            exchange: self.clone(),
+            id,
+            to,
+            number: 0,
+            answers,
+        }
     }
 
     /// Sends a frame; `false` if it is lost.
     pub(super) fn send(&self, to: u64, purpose: Purpose, frame: &Frame) -> bool {
-        self.frames.as_ref().is_some_and(|frames| frames.send(to, purpose, frame.encode(self.shard)))
+        self.frames
+            .as_ref()
+            .is_some_and(|frames| frames.send(to, purpose, frame.encode(self.shard)))
     }
 
     /// A node has answered to a chunk of a snapshot.
@@ -72,16 +90,24 @@ impl Exchange {
 
     /// Whether a node has answered to a chunk of a snapshot since then.
     pub(super) fn takes_snapshot(&self, node: u64, since: Instant) -> bool {
-        self.lock().snapshot_answers.get(&node).is_some_and(|at| *at >= since)
+        self.lock()
+            .snapshot_answers
+            .get(&node)
+            .is_some_and(|at| *at >= since)
     }
 
     /// An answer has come.
     pub(super) fn answered(&self, from: u64, ticket: Ticket, answer: Answer) {
         if let Answer::Appended(response) = &answer {
-            self.followers.answered(from, ticket, response.is_success(), self.now());
+            self.followers
+                .answered(from, ticket, response.is_success(), self.now());
         }
         let open = self.lock();
-        if let Some(waiting) = open.channels.get(&ticket.channel).filter(|waiting| waiting.to == from) {
+        if let Some(waiting) = open
+            .channels
+            .get(&ticket.channel)
+            .filter(|waiting| waiting.to == from)
+        {
             // The receiver may just have been dropped.
             drop(waiting.tell.unbounded_send((ticket.number, answer)));
         }
@@ -121,13 +147,27 @@ impl Channel {
     pub(super) fn ask(&mut self, purpose: Purpose, request: Request) -> Option<u32> {
         let number = self.number;
         self.number = self.number.wrapping_add(1);
-        let ticket = Ticket { channel: self.id, number };
+        let ticket = Ticket {
+            channel: self.id,
+            number,
+        };
         if let Request::Append(append) = &request {
-            let is_awaited = append.entries.last().is_some_and(|it| Some(it.log_id) > append.leader_commit);
-            self.exchange.followers.sent(self.to, ticket, append.vote.leader_id.term, self.now(), is_awaited);
+            let is_awaited = append
+                .entries
+                .last()
+                .is_some_and(|it| Some(it.log_id) > append.leader_commit);
+            self.exchange.followers.sent(
+                self.to,
+                ticket,
+                append.vote.leader_id.term,
+                self.now(),
+                is_awaited,
+            );
         }
         let frame = Frame::Ask(ticket, request);
-        self.exchange.send(self.to, purpose, &frame).then_some(number)
+        self.exchange
+            .send(self.to, purpose, &frame)
+            .then_some(number)
     }
 
     /// The next answer; `None` when the link is gone.

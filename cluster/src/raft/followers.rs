@@ -99,12 +99,21 @@ impl Followers {
     /// A request of this term goes to a follower.
     pub(super) fn sent(&self, to: u64, ticket: Ticket, term: u64, at: Instant, is_awaited: bool) {
         let mut known = self.lock();
-        known.followers.entry(to).or_default().sent(Sent { ticket, term, at, is_awaited });
+        known.followers.entry(to).or_default().sent(Sent {
+            ticket,
+            term,
+            at,
+            is_awaited,
+        });
     }
 
     /// A follower has answered.
     pub(super) fn answered(&self, by: u64, ticket: Ticket, is_success: bool, now: Instant) {
-        self.lock().followers.entry(by).or_default().answered(ticket, is_success, now);
+        self.lock()
+            .followers
+            .entry(by)
+            .or_default()
+            .answered(ticket, is_success, now);
     }
 
     /// When the newest entries or heartbeat of a term were sent that a follower has acknowledged.
@@ -128,7 +137,11 @@ impl Followers {
         let mut known = self.lock();
         let votes = known.voters.contains(&node);
         let spared = &mut known.followers.entry(node).or_default().spared;
-        *spared = if votes || *spared >= SPARED_MAX { 0 } else { *spared + 1 };
+        *spared = if votes || *spared >= SPARED_MAX {
+            0
+        } else {
+            *spared + 1
+        };
         *spared == 0
     }
 
@@ -157,13 +170,25 @@ impl Followers {
 impl Known {
     /// Keeps the quickest voters close.
     fn choose(&mut self, now: Instant) {
-        let needed = self.voters.len().div_ceil(2).max(if self.is_thrifty { 1 } else { CLOSE_MIN });
-        let delay = |node: &u64| self.followers.get(node).map_or(Duration::ZERO, |it| it.delay(now));
+        let needed = self
+            .voters
+            .len()
+            .div_ceil(2)
+            .max(if self.is_thrifty { 1 } else { CLOSE_MIN });
+        let delay = |node: &u64| {
+            self.followers
+                .get(node)
+                .map_or(Duration::ZERO, |it| it.delay(now))
+        };
         // Another must be twice as quick: one that is close has more to do.
         let rank = |node: &u64| delay(node) / if self.close.contains(node) { 2 } else { 1 };
         let mut voters: Vec<_> = self.voters.iter().map(|node| (rank(node), *node)).collect();
         voters.sort_unstable();
-        self.close = voters.into_iter().take(needed).map(|(_, node)| node).collect();
+        self.close = voters
+            .into_iter()
+            .take(needed)
+            .map(|(_, node)| node)
+            .collect();
         self.chosen_at = Some(now);
     }
 }
@@ -178,8 +203,12 @@ impl Follower {
 
     /// An answer has come: the follower has followed the leader of that term no earlier than when it was asked.
     fn answered(&mut self, ticket: Ticket, is_success: bool, now: Instant) {
-        let Some(found) = self.sent.iter().position(|it| it.ticket == ticket) else { return };
-        let Some(newest) = self.sent.drain(..=found).next_back().filter(|_| is_success) else { return };
+        let Some(found) = self.sent.iter().position(|it| it.ticket == ticket) else {
+            return;
+        };
+        let Some(newest) = self.sent.drain(..=found).next_back().filter(|_| is_success) else {
+            return;
+        };
         if planted("late-heartbeat-answer-ignored") && !self.sent.is_empty() {
             return;
         }
@@ -191,7 +220,13 @@ impl Follower {
 
     /// The follower's response time, including the age of outstanding requests.
     fn delay(&self, now: Instant) -> Duration {
-        let late = |it: &Sent| now.since(if it.is_awaited { it.at } else { it.at + REST * 2 });
+        let late = |it: &Sent| {
+            now.since(if it.is_awaited {
+                it.at
+            } else {
+                it.at + REST * 2
+            })
+        };
         self.sent.iter().map(late).fold(self.delay, Duration::max)
     }
 }
@@ -221,7 +256,12 @@ mod tests {
     }
 
     fn sent(ticket: Ticket, term: u64, at: Instant) -> Sent {
-        Sent { ticket, term, at, is_awaited: true }
+        Sent {
+            ticket,
+            term,
+            at,
+            is_awaited: true,
+        }
     }
 
     #[test]
@@ -231,9 +271,17 @@ mod tests {
         follower.answered(ticket(3), true, at(500));
         assert_eq!(follower.acknowledged, Some((7, at(120))));
         follower.answered(ticket(2), true, at(500));
-        assert_eq!(follower.acknowledged, Some((7, at(120))), "an older one says nothing new");
+        assert_eq!(
+            follower.acknowledged,
+            Some((7, at(120))),
+            "an older one says nothing new"
+        );
         follower.answered(ticket(4), false, at(500));
-        assert_eq!(follower.acknowledged, Some((7, at(120))), "a refusal follows nobody");
+        assert_eq!(
+            follower.acknowledged,
+            Some((7, at(120))),
+            "a refusal follows nobody"
+        );
         follower.answered(ticket(9), true, at(500));
         assert_eq!(follower.acknowledged, Some((7, at(120))), "never asked");
     }
@@ -261,7 +309,9 @@ mod tests {
     }
 
     fn close(followers: &Followers, ms: u64) -> Vec<u64> {
-        (1..=9).filter(|node| followers.is_close(*node, at(ms))).collect()
+        (1..=9)
+            .filter(|node| followers.is_close(*node, at(ms)))
+            .collect()
     }
 
     #[test]
@@ -270,7 +320,11 @@ mod tests {
         for (others, needed) in [(1, 1), (2, 2), (3, 2), (4, 2), (5, 3), (6, 3), (8, 4)] {
             let followers = Followers::default();
             followers.set_voters((1..=others).collect());
-            assert_eq!(close(&followers, 0), (1..=needed).collect::<Vec<_>>(), "of {others}");
+            assert_eq!(
+                close(&followers, 0),
+                (1..=needed).collect::<Vec<_>>(),
+                "of {others}"
+            );
         }
     }
 
@@ -303,8 +357,14 @@ mod tests {
     #[test]
     fn one_that_writes_committed_entries_without_haste_is_not_held_slow_unless_it_falls_silent() {
         let mut follower = Follower::default();
-        follower.sent(Sent { is_awaited: false, ..sent(ticket(1), 1, at(0)) });
-        assert_eq!([at(200), at(250)].map(|now| follower.delay(now).as_millis()), [0, 50]);
+        follower.sent(Sent {
+            is_awaited: false,
+            ..sent(ticket(1), 1, at(0))
+        });
+        assert_eq!(
+            [at(200), at(250)].map(|now| follower.delay(now).as_millis()),
+            [0, 50]
+        );
         follower.answered(ticket(1), true, at(250));
         assert_eq!(follower.delay(at(250)), Duration::ZERO);
     }
@@ -313,13 +373,19 @@ mod tests {
     fn a_voter_gets_every_heartbeat_and_another_node_every_fourth() {
         let followers = Followers::default();
         followers.set_voters([1].into());
-        let beats = |node| (1..=8).filter(|_| followers.takes_heartbeat(node)).collect::<Vec<_>>();
+        let beats = |node| {
+            (1..=8)
+                .filter(|_| followers.takes_heartbeat(node))
+                .collect::<Vec<_>>()
+        };
         assert_eq!((beats(1), beats(2)), ((1..=8).collect(), vec![4, 8]));
     }
 
     fn rung(followers: &Followers) -> Vec<u64> {
         let cx = Context::from_waker(Waker::noop());
-        (1..=3).filter(|node| followers.bell(*node).has_rung(&cx)).collect()
+        (1..=3)
+            .filter(|node| followers.bell(*node).has_rung(&cx))
+            .collect()
     }
 
     #[test]

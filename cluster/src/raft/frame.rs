@@ -143,9 +143,23 @@ mod tests {
     use super::*;
 
     fn vote() -> Frame {
-        let vote = super::super::types::from_vote(crate::log::Vote { term: 300, node: 2, committed: false });
-        let request = VoteRequest { vote, last_log_id: None, leadership_transfer: false };
-        Frame::Ask(Ticket { channel: 5, number: 1 }, Request::Vote(request))
+        let vote = super::super::types::from_vote(crate::log::Vote {
+            term: 300,
+            node: 2,
+            committed: false,
+        });
+        let request = VoteRequest {
+            vote,
+            last_log_id: None,
+            leadership_transfer: false,
+        };
+        Frame::Ask(
+            Ticket {
+                channel: 5,
+                number: 1,
+            },
+            Request::Vote(request),
+        )
     }
 
     /// The version, the kind of frame, then fields in their order; numbers from 251 on take a marker and two
@@ -154,20 +168,57 @@ mod tests {
     fn frames_have_these_bytes() {
         let check = |frame: Frame, bytes: &[u8]| {
             assert_eq!(frame.encode(ShardId::MAIN), bytes);
-            assert_eq!(Frame::decode(bytes).map(|it| it.encode(ShardId::MAIN)), Ok(bytes.to_vec()));
+            assert_eq!(
+                Frame::decode(bytes).map(|it| it.encode(ShardId::MAIN)),
+                Ok(bytes.to_vec())
+            );
         };
-        let ask = lease::Ask { incarnation: Incarnation(7), number: 250 };
+        let ask = lease::Ask {
+            incarnation: Incarnation(7),
+            number: 250,
+        };
         check(vote(), &[2, 0, 5, 1, 2, 251, 44, 1, 2, 0, 0, 0]);
-        check(Frame::Answer(Ticket { channel: 5, number: 1 }, Answer::Received(9)), &[2, 1, 5, 1, 3, 9]);
-        check(Frame::Ask(Ticket { channel: 5, number: 1 }, Request::Meet(9)), &[2, 0, 5, 1, 8, 9]);
-        let met = Met::Cluster { is_used: true, next: 4, leads: false };
         check(
-            Frame::Answer(Ticket { channel: 5, number: 1 }, Answer::Met(met)),
+            Frame::Answer(
+                Ticket {
+                    channel: 5,
+                    number: 1,
+                },
+                Answer::Received(9),
+            ),
+            &[2, 1, 5, 1, 3, 9],
+        );
+        check(
+            Frame::Ask(
+                Ticket {
+                    channel: 5,
+                    number: 1,
+                },
+                Request::Meet(9),
+            ),
+            &[2, 0, 5, 1, 8, 9],
+        );
+        let met = Met::Cluster {
+            is_used: true,
+            next: 4,
+            leads: false,
+        };
+        check(
+            Frame::Answer(
+                Ticket {
+                    channel: 5,
+                    number: 1,
+                },
+                Answer::Met(met),
+            ),
             &[2, 1, 5, 1, 6, 2, 1, 4, 0],
         );
         check(Frame::Refused(Incarnation(7), 300), &[2, 3, 7, 251, 44, 1]);
         check(Frame::Lease(ask), &[2, 4, 7, 250]);
-        check(Frame::Leased(lease::Answer::Granted { ask, for_us: 1 }), &[2, 5, 0, 7, 250, 1]);
+        check(
+            Frame::Leased(lease::Answer::Granted { ask, for_us: 1 }),
+            &[2, 5, 0, 7, 250, 1],
+        );
     }
 
     #[test]
@@ -178,7 +229,10 @@ mod tests {
             assert!(Frame::decode(whole.get(..len).unwrap_or_default()).is_err());
         }
         let longer: Vec<u8> = whole.iter().copied().chain([0]).collect();
-        assert_eq!(Frame::decode(&longer).map(drop), Err(DecodeError::Trailing(1)));
+        assert_eq!(
+            Frame::decode(&longer).map(drop),
+            Err(DecodeError::Trailing(1))
+        );
         for _ in 0..20_000 {
             let mut bytes = vec![0; rng.below(60) as usize];
             rng.fill(&mut bytes);

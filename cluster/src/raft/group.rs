@@ -58,19 +58,55 @@ pub(crate) struct Beginning {
 
 impl Group {
     /// Begins: what is known to be committed is applied.
-    pub(super) async fn start(begin: Beginning, config: Config, first_ticket: u64) -> Result<Group, Stopped> {
-        let Beginning { node, shard, detect, log, seams, chance, replicated, place } = begin;
-        let Seams { clock, spawn, disk, frames, .. } = seams;
+    pub(super) async fn start(
+        begin: Beginning,
+        config: Config,
+        first_ticket: u64,
+    ) -> Result<Group, Stopped> {
+        let Beginning {
+            node,
+            shard,
+            detect,
+            log,
+            seams,
+            chance,
+            replicated,
+            place,
+        } = begin;
+        let Seams {
+            clock,
+            spawn,
+            disk,
+            frames,
+            ..
+        } = seams;
         let config = Arc::new(config.validate().map_err(|error| Stopped::new(&error))?);
-        let (ambient, store) =
-            (Ambient::new(spawn.clone(), chance), Store::new(log.clone(), frames.is_some().then_some(node)));
+        let (ambient, store) = (
+            Ambient::new(spawn.clone(), chance),
+            Store::new(log.clone(), frames.is_some().then_some(node)),
+        );
         let exchange = Exchange::new(shard, frames, clock, spawn.clone(), first_ticket);
-        let network = Network { exchange: exchange.clone(), disk: disk.clone(), patience: detect };
+        let network = Network {
+            exchange: exchange.clone(),
+            disk: disk.clone(),
+            patience: detect,
+        };
         let inbox = Inbox::new(disk.clone(), replicated.clone(), spawn);
         let machine = Machine::new(replicated, exchange.clone(), disk, place.0);
         let started = openraft::Raft::new(node.0, config, network, store, machine);
-        let raft = ambient.scope(started).await.map_err(|error| Stopped::new(&error))?;
-        Ok(Group { server: raft.server_metrics(), raft, ambient, exchange, log, inbox, node })
+        let raft = ambient
+            .scope(started)
+            .await
+            .map_err(|error| Stopped::new(&error))?;
+        Ok(Group {
+            server: raft.server_metrics(),
+            raft,
+            ambient,
+            exchange,
+            log,
+            inbox,
+            node,
+        })
     }
 
     /// Starts a group without ticks or heartbeats: its leader leads until [`stand`](Group::stand) is called on another
@@ -87,7 +123,9 @@ impl Group {
             config.allow_log_reversion = Some(false);
         }
         let first_ticket = begin.chance.next_u64();
-        Group::start(begin, config, first_ticket).await.inspect(|it| it.exchange.followers.be_thrifty())
+        Group::start(begin, config, first_ticket)
+            .await
+            .inspect(|it| it.exchange.followers.be_thrifty())
     }
 
     /// Stands for election among these voters, or founds their group, once a majority has responded with a log no
@@ -97,20 +135,37 @@ impl Group {
     /// openraft lets it neither found the group nor stand.
     pub(crate) async fn stand(self, voters: Vec<NodeId>) -> bool {
         let known = || {
-            self.scope(self.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied())))
+            self.scope(
+                self.raft
+                    .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied())),
+            )
         };
-        let Ok((vote, last)) = known().await else { return false };
+        let Ok((vote, last)) = known().await else {
+            return false;
+        };
         let ask = |voter: &NodeId| {
-            self.exchange.open(voter.0).once(Purpose::Raft, Request::PreVote(VoteRequest::new(vote, last)))
+            self.exchange.open(voter.0).once(
+                Purpose::Raft,
+                Request::PreVote(VoteRequest::new(vote, last)),
+            )
         };
-        let answers: FuturesUnordered<_> = voters.iter().filter(|it| **it != self.node).map(ask).collect();
-        let willing =
-            answers.filter(|it| ready(matches!(it, Some(Answer::Voted(it)) if it.last_log_id <= last)));
+        let answers: FuturesUnordered<_> = voters
+            .iter()
+            .filter(|it| **it != self.node)
+            .map(ask)
+            .collect();
+        let willing = answers
+            .filter(|it| ready(matches!(it, Some(Answer::Voted(it)) if it.last_log_id <= last)));
         let needed = voters.len() / 2;
-        if willing.take(needed).count().await < needed || !known().await.is_ok_and(|(now, _)| now == vote) {
+        if willing.take(needed).count().await < needed
+            || !known().await.is_ok_and(|(now, _)| now == vote)
+        {
             return false;
         }
-        let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();
+        let members: BTreeMap<_, _> = voters
+            .iter()
+            .map(|it| (it.0, types::Place { at: None }))
+            .collect();
         if last.is_some() {
             if vote.leader_id.node_id == self.node.0 {
                 // A restarted leader has one vote on disk and another in memory. openraft refuses it a leadership
@@ -133,28 +188,43 @@ impl Group {
     ) -> Result<(), Stopped> {
         let told = Told::new(|result: ClientWriteResult<TypeConfig>| told(result.is_ok()));
         let written = self.raft.client_write_ff(Entry(stamped), Some(told));
-        self.ambient.scope(written).await.map_err(|error| Stopped::new(&error))
+        self.ambient
+            .scope(written)
+            .await
+            .map_err(|error| Stopped::new(&error))
     }
 
     /// Sends a batch to the node that leads; `false` if it is lost.
     pub(crate) fn propose_to(&self, leader: NodeId, stamped: Arc<Stamped>) -> bool {
-        self.exchange.send(leader.0, Purpose::Raft, &Frame::Propose(stamped))
+        self.exchange
+            .send(leader.0, Purpose::Raft, &Frame::Propose(stamped))
     }
 
     /// Notifies a node that its batch did not reach the log.
     pub(crate) fn refuse(&self, node: NodeId, batch: &Batch) {
         // If this frame is lost, the node's resend timer covers it.
-        self.exchange.send(node.0, Purpose::Raft, &Frame::Refused(batch.incarnation, batch.seq));
+        self.exchange.send(
+            node.0,
+            Purpose::Raft,
+            &Frame::Refused(batch.incarnation, batch.seq),
+        );
     }
 
     /// Asks a replica of a shard for frozen calls.
     pub(crate) fn ask_frozen(&self, node: NodeId, range: FrozenRange) {
-        self.exchange.send(node.0, Purpose::Snapshot, &Frame::WantsFrozen(range));
+        self.exchange
+            .send(node.0, Purpose::Snapshot, &Frame::WantsFrozen(range));
     }
 
     /// Responds to that.
-    pub(crate) fn answer_frozen(&self, node: NodeId, range: FrozenRange, calls: Option<FrozenCalls>) {
-        self.exchange.send(node.0, Purpose::Snapshot, &Frame::Frozen(range, calls));
+    pub(crate) fn answer_frozen(
+        &self,
+        node: NodeId,
+        range: FrozenRange,
+        calls: Option<FrozenCalls>,
+    ) {
+        self.exchange
+            .send(node.0, Purpose::Snapshot, &Frame::Frozen(range, calls));
     }
 
     /// The current leader and term.
@@ -178,8 +248,10 @@ impl Group {
         let server = self.server.borrow_watched();
         let membership = server.membership_config.membership();
         let mut voters: BTreeSet<u64> = membership.voter_ids().collect();
-        let only_learns = !voters.remove(&self.node.0) && membership.get_node(&self.node.0).is_some();
-        self.log.set_patient(only_learns && server.state != ServerState::Leader);
+        let only_learns =
+            !voters.remove(&self.node.0) && membership.get_node(&self.node.0).is_some();
+        self.log
+            .set_patient(only_learns && server.state != ServerState::Leader);
         self.exchange.followers.set_voters(voters);
     }
 
@@ -206,7 +278,10 @@ impl Group {
     /// Asks for a snapshot; the log before it goes once it is on disk.
     pub(crate) async fn snapshot(&self) -> Result<(), Stopped> {
         let asked = async { self.raft.trigger().snapshot().await };
-        self.ambient.scope(asked).await.map_err(|error| Stopped::new(&error))
+        self.ambient
+            .scope(asked)
+            .await
+            .map_err(|error| Stopped::new(&error))
     }
 
     /// Stands for election in the place of a leader whose process has ended, as if it had handed over its lead:
@@ -262,7 +337,9 @@ impl Group {
             Ok(Frame::Ask(ticket, request)) => answers.take(from.0, ticket, answer(request), cx),
             Ok(Frame::Answer(ticket, answer)) => self.exchange.answered(from.0, ticket, answer),
             Ok(Frame::Propose(stamped)) => return Some(Received::Proposed(stamped)),
-            Ok(Frame::Refused(incarnation, seq)) => return Some(Received::Refused(incarnation, seq)),
+            Ok(Frame::Refused(incarnation, seq)) => {
+                return Some(Received::Refused(incarnation, seq));
+            }
             Ok(Frame::Lease(ask)) => return Some(Received::Asked(ask)),
             Ok(Frame::Leased(answer)) => return Some(Received::Leased(answer)),
             Ok(Frame::Missing(span)) => return Some(Received::Missing(span)),
@@ -289,16 +366,24 @@ impl Group {
             _ => self.log.flush(),
         }
         match request {
-            Request::Append(request) => raft.append_entries(request).await.ok().map(Answer::Appended),
+            Request::Append(request) => raft
+                .append_entries(request)
+                .await
+                .ok()
+                .map(Answer::Appended),
             Request::Mention(request) => {
                 let answer = raft.append_entries(request).await.ok();
-                answer.filter(|answer| !answer.is_success()).map(Answer::Appended)
+                answer
+                    .filter(|answer| !answer.is_success())
+                    .map(Answer::Appended)
             }
             Request::Vote(request) => raft.vote(request).await.ok().map(Answer::Voted),
             Request::PreVote(request) => raft.pre_vote(request).await.ok().map(Answer::Voted),
-            Request::Transfer(request) => {
-                raft.handle_transfer_leader(request).await.ok().map(Answer::Transferred)
-            }
+            Request::Transfer(request) => raft
+                .handle_transfer_leader(request)
+                .await
+                .ok()
+                .map(Answer::Transferred),
             Request::Chunk(chunk) => Some(self.inbox.take(from, chunk).await),
             Request::Delivered(delivered) => self.inbox.install(from, raft, delivered).await,
             // About the members of the cluster.

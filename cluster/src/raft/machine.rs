@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use env::{Chunks, Disk, DiskOp, Lane};
 use futures::{Stream, StreamExt};
-use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot, SnapshotMeta};
+use openraft::storage::{
+    EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot, SnapshotMeta,
+};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{EntryPayload, OptionalSend};
 use serde::{Deserialize, Serialize};
@@ -82,19 +84,37 @@ pub(super) fn newest<S>(
     disk: &dyn Disk,
     unpack: Unpack<S>,
 ) -> Result<Option<(S, Label, SnapshotFile)>, UnusableSnapshot> {
-    let failed = |file: &str, error| UnusableSnapshot { file: file.to_owned(), error };
+    let failed = |file: &str, error| UnusableSnapshot {
+        file: file.to_owned(),
+        error,
+    };
     let files = disk.list().map_err(|error| failed(".", error))?;
-    let newest = files.into_iter().map(|file| file.name).filter(|name| is_snapshot(name)).max();
+    let newest = files
+        .into_iter()
+        .map(|file| file.name)
+        .filter(|name| is_snapshot(name))
+        .max();
     let Some(name) = newest else { return Ok(None) };
     let damaged = |error: SnapshotError| io::Error::new(io::ErrorKind::InvalidData, error);
     let bytes = read_file(disk, &name).map_err(|error| failed(&name, error))?;
     let (label, state) = unpack(&bytes).map_err(|error| failed(&name, damaged(error)))?;
     let label = codec::decode(&label).map_err(|_| failed(&name, damaged(SnapshotError::Magic)))?;
-    Ok(Some((state, label, SnapshotFile { name: name.into(), unpacked: None })))
+    Ok(Some((
+        state,
+        label,
+        SnapshotFile {
+            name: name.into(),
+            unpacked: None,
+        },
+    )))
 }
 
 /// The state in a snapshot's file.
-pub(super) fn unpack(into: &Arc<dyn Replicated>, disk: &dyn Disk, file: &str) -> io::Result<Install> {
+pub(super) fn unpack(
+    into: &Arc<dyn Replicated>,
+    disk: &dyn Disk,
+    file: &str,
+) -> io::Result<Install> {
     into.clone()
         .unpack(&read_file(disk, file)?)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
@@ -111,8 +131,16 @@ impl Machine {
         disk: Arc<dyn Disk>,
         snapshot: Option<(Label, SnapshotFile)>,
     ) -> Machine {
-        let label = snapshot.as_ref().map(|(label, _)| label.clone()).unwrap_or_default();
-        Machine { replica, exchange, disk, place: Arc::new(Mutex::new(Place { label, snapshot })) }
+        let label = snapshot
+            .as_ref()
+            .map(|(label, _)| label.clone())
+            .unwrap_or_default();
+        Machine {
+            replica,
+            exchange,
+            disk,
+            place: Arc::new(Mutex::new(Place { label, snapshot })),
+        }
     }
 
     fn place<R>(&self, f: impl FnOnce(&mut Place) -> R) -> R {
@@ -132,7 +160,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn apply<Entries>(&mut self, mut entries: Entries) -> Result<(), io::Error>
     where
-        Entries: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
+        Entries:
+            Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
@@ -152,7 +181,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 );
                 place.label.last = Some(at);
                 if let EntryPayload::Membership(membership) = entry.payload {
-                    place.label.membership = StoredMembershipOf::<TypeConfig>::new(Some(at), membership);
+                    place.label.membership =
+                        StoredMembershipOf::<TypeConfig>::new(Some(at), membership);
                 }
             });
             if let Some(responder) = responder {
@@ -175,21 +205,39 @@ impl RaftStateMachine<TypeConfig> for Machine {
             Some(install) => install,
             None => unpack(&self.replica, &*self.disk, &snapshot.name)?,
         };
-        let label = Label { last: meta.last_log_id, membership: meta.last_membership.clone() };
+        let label = Label {
+            last: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+        };
         let name = name_of(&label);
         // From here on a restart begins with it.
-        let op = DiskOp::Rename { from: snapshot.name, to: name.clone() };
+        let op = DiskOp::Rename {
+            from: snapshot.name,
+            to: name.clone(),
+        };
         perform(&*self.disk, Lane::Bulk, op).await?;
-        install(label.last.map_or((0, 0), |at| (at.leader_id.term, at.index)));
+        install(
+            label
+                .last
+                .map_or((0, 0), |at| (at.leader_id.term, at.index)),
+        );
         self.place(|place| place.label = label.clone());
-        self.keep(label, SnapshotFile { name, unpacked: None });
+        self.keep(
+            label,
+            SnapshotFile {
+                name,
+                unpacked: None,
+            },
+        );
         Ok(())
     }
 
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFile>>, io::Error> {
-        Ok(self.place(|place| place.snapshot.clone()).map(|(label, file)| snapshot(label, file)))
+        Ok(self
+            .place(|place| place.snapshot.clone())
+            .map(|(label, file)| snapshot(label, file)))
     }
 }
 
@@ -203,8 +251,19 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         codec::encode(&label, &mut encoded);
         let name = name_of(&label);
         let chunks = self.replica.pack(encoded);
-        perform(&*self.disk, Lane::Bulk, DiskOp::WriteWhole { file: name.clone(), chunks }).await?;
-        let file = SnapshotFile { name, unpacked: None };
+        perform(
+            &*self.disk,
+            Lane::Bulk,
+            DiskOp::WriteWhole {
+                file: name.clone(),
+                chunks,
+            },
+        )
+        .await?;
+        let file = SnapshotFile {
+            name,
+            unpacked: None,
+        };
         self.keep(label.clone(), file.clone());
         Ok(snapshot(label, file))
     }
@@ -222,14 +281,21 @@ impl Machine {
                     tracing::warn!(%error, "an old snapshot stays");
                 }
             });
-            self.disk.submit(Lane::Bulk, DiskOp::Remove { file: old.name }, done);
+            self.disk
+                .submit(Lane::Bulk, DiskOp::Remove { file: old.name }, done);
         }
     }
 }
 
 fn snapshot(label: Label, file: SnapshotFile) -> SnapshotOf<TypeConfig, SnapshotFile> {
-    let meta = SnapshotMeta { last_log_id: label.last, last_membership: label.membership };
-    Snapshot { meta, snapshot: file }
+    let meta = SnapshotMeta {
+        last_log_id: label.last,
+        last_membership: label.membership,
+    };
+    Snapshot {
+        meta,
+        snapshot: file,
+    }
 }
 
 fn is_snapshot(name: &str) -> bool {

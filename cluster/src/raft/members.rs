@@ -88,7 +88,12 @@ impl Raft {
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
-        let matched = |id| metrics.replication.as_ref().and_then(|all| all.get(&id).copied().flatten());
+        let matched = |id| {
+            metrics
+                .replication
+                .as_ref()
+                .and_then(|all| all.get(&id).copied().flatten())
+        };
         let member = |(id, place): (&u64, &Place)| Member {
             node: NodeId(*id),
             at: place.at,
@@ -117,11 +122,20 @@ impl Raft {
     }
 
     /// Asks another node, which leads, to change the members.
-    pub(crate) async fn change_at(&self, leader: NodeId, change: Change) -> Result<(), ChangeError> {
+    pub(crate) async fn change_at(
+        &self,
+        leader: NodeId,
+        change: Change,
+    ) -> Result<(), ChangeError> {
         let mut raft = self.clone();
-        let deposed =
-            async { while raft.group.leader().0 == Leader::Other(leader) && raft.group.changed().await {} };
-        let answer = self.group.exchange.open(leader.0).once(Purpose::Raft, Request::Change(change));
+        let deposed = async {
+            while raft.group.leader().0 == Leader::Other(leader) && raft.group.changed().await {}
+        };
+        let answer = self
+            .group
+            .exchange
+            .open(leader.0)
+            .once(Purpose::Raft, Request::Change(change));
         // A deposed leader may never respond.
         match select(pin!(answer), pin!(deposed)).await {
             Either::Left((Some(Answer::Changed(result)), _)) => result,
@@ -131,18 +145,29 @@ impl Raft {
 
     /// Whether a change was left half done: its leader lost the lead.
     pub(crate) fn is_half_changed(&self) -> bool {
-        self.group.server.borrow_watched().membership_config.membership().get_joint_config().len() > 1
+        self.group
+            .server
+            .borrow_watched()
+            .membership_config
+            .membership()
+            .get_joint_config()
+            .len()
+            > 1
     }
 
     /// Ends a change that was left half done.
     pub(crate) async fn end_change(&self) {
         let none = ChangeMembers::AddVoterIds(BTreeSet::new());
-        let ended = self.group.scope(self.group.raft.change_membership(none, true));
+        let ended = self
+            .group
+            .scope(self.group.raft.change_membership(none, true));
         match TypeConfig::timeout(END_WITHIN, ended).await {
             Ok(Ok(_)) => tracing::info!("a change of the members that was left half done is done"),
             // Tried again.
             Ok(Err(error)) => tracing::warn!(%error, "a change of the members stays half done"),
-            Err(_) => tracing::warn!("a change of the members stays half done: no majority answers"),
+            Err(_) => {
+                tracing::warn!("a change of the members stays half done: no majority answers")
+            }
         }
     }
 
@@ -152,14 +177,17 @@ impl Raft {
             return;
         }
         let (members, now) = (self.members(), self.replica.time());
-        let wanted = self.replica.read(|state| voters::wanted(now, state, &members, self.node.0));
+        let wanted = self
+            .replica
+            .read(|state| voters::wanted(now, state, &members, self.node.0));
         let Some(voters) = wanted else { return };
         tracing::info!(?voters, "others are to vote");
         let change = ChangeMembers::ReplaceAllVoters(voters);
         // Upkeep completes a half-done change; a refused change is retried.
         match TypeConfig::timeout(
             END_WITHIN,
-            self.group.scope(self.group.raft.change_membership(change, true)),
+            self.group
+                .scope(self.group.raft.change_membership(change, true)),
         )
         .await
         {
@@ -177,7 +205,11 @@ impl Raft {
         // Only a leader knows how far it is.
         let is_gone = |metrics: &Metrics| {
             metrics.state != ServerState::Leader
-                || metrics.membership_config.membership().get_node(&node.0).is_none()
+                || metrics
+                    .membership_config
+                    .membership()
+                    .get_node(&node.0)
+                    .is_none()
         };
         let matched = |metrics: &Metrics| {
             metrics
@@ -189,7 +221,12 @@ impl Raft {
         let began = self.group.exchange.now();
         let heard = async |within| {
             let wait = self.group.raft.wait(Some(within));
-            wait.metrics(|it| is_gone(it) || matched(it).is_some(), "the node answers").await.is_ok()
+            wait.metrics(
+                |it| is_gone(it) || matched(it).is_some(),
+                "the node answers",
+            )
+            .await
+            .is_ok()
         };
         // A node that is sent a snapshot matches no entry until it has installed that.
         let is_heard = heard(FIRST_WORD_MAX).await
@@ -197,12 +234,21 @@ impl Raft {
         if !is_heard {
             if is_new {
                 let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-                self.group.raft.change_membership(gone, true).await.map_err(error)?;
+                self.group
+                    .raft
+                    .change_membership(gone, true)
+                    .await
+                    .map_err(error)?;
             }
             return Err(ChangeError::Silent(node));
         }
         let learnt = self.group.raft.wait(None);
-        let learnt = learnt.metrics(|it| is_gone(it) || matched(it) >= target, "the node has the log").await;
+        let learnt = learnt
+            .metrics(
+                |it| is_gone(it) || matched(it) >= target,
+                "the node has the log",
+            )
+            .await;
         learnt.map(drop).map_err(|_| ChangeError::Stopped)
     }
 
@@ -215,22 +261,47 @@ impl Raft {
                 let place = Place { at: Some(at) };
                 let (is_used, next) = self.is_used(node);
                 if is_used && (known(node).is_none() || self.has_lost_its_disk(node)) {
-                    return Err(ChangeError::Used { node, next: NodeId(next) });
+                    return Err(ChangeError::Used {
+                        node,
+                        next: NodeId(next),
+                    });
                 }
                 if known(node).is_some_and(|member| member.at != Some(at)) {
                     let moved = ChangeMembers::SetNodes(BTreeMap::from([(node.0, place.clone())]));
-                    self.group.raft.change_membership(moved, true).await.map_err(error)?;
+                    self.group
+                        .raft
+                        .change_membership(moved, true)
+                        .await
+                        .map_err(error)?;
                 }
                 if known(node).is_some_and(|member| member.is_voter) {
                     // It votes in the change that lets it in, and that is not done yet: until then both majorities count.
-                    return if self.is_half_changed() { Err(ChangeError::Busy) } else { Ok(()) };
+                    return if self.is_half_changed() {
+                        Err(ChangeError::Busy)
+                    } else {
+                        Ok(())
+                    };
                 }
-                self.group.raft.add_learner(node.0, place, false).await.map_err(error)?;
+                self.group
+                    .raft
+                    .add_learner(node.0, place, false)
+                    .await
+                    .map_err(error)?;
                 self.await_learner(node, known(node).is_none()).await?;
                 // A vote that was free may have gone to another while it learnt.
-                if self.members().iter().filter(|member| member.is_voter).count() < VOTERS_MAX {
+                if self
+                    .members()
+                    .iter()
+                    .filter(|member| member.is_voter)
+                    .count()
+                    < VOTERS_MAX
+                {
                     let voter = ChangeMembers::AddVoterIds(BTreeSet::from([node.0]));
-                    self.group.raft.change_membership(voter, true).await.map_err(error)?;
+                    self.group
+                        .raft
+                        .change_membership(voter, true)
+                        .await
+                        .map_err(error)?;
                 }
             }
             // A removal would also complete the pending change, and would drop the members that were only to lose their
@@ -248,7 +319,11 @@ impl Raft {
                     true => ChangeMembers::RemoveVoters(ids),
                     false => ChangeMembers::RemoveNodes(ids),
                 };
-                self.group.raft.change_membership(gone, false).await.map_err(error)?;
+                self.group
+                    .raft
+                    .change_membership(gone, false)
+                    .await
+                    .map_err(error)?;
             }
         }
         Ok(())
@@ -256,7 +331,9 @@ impl Raft {
 }
 
 fn error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
-    let RaftError::APIError(error) = error else { return ChangeError::Stopped };
+    let RaftError::APIError(error) = error else {
+        return ChangeError::Stopped;
+    };
     match error {
         ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_) => {
             ChangeError::NoLeader
@@ -264,7 +341,9 @@ fn error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeEr
         ClientWriteError::PreconditionFailed(_) => ChangeError::Busy,
         ClientWriteError::ChangeMembershipError(error) => match error {
             ChangeMembershipError::EmptyMembership(_) => ChangeError::LastVoter,
-            ChangeMembershipError::LearnerNotFound(missing) => ChangeError::Unknown(NodeId(missing.node_id)),
+            ChangeMembershipError::LearnerNotFound(missing) => {
+                ChangeError::Unknown(NodeId(missing.node_id))
+            }
             _ => ChangeError::Busy,
         },
     }

@@ -164,32 +164,61 @@ impl Raft {
         peers: &[Peer],
         waiting: Waiting,
     ) -> Result<Raft, RaftError> {
-        let Beginning { node, ref log, ref seams, ref mut chance, ref place, .. } = begin;
+        let Beginning {
+            node,
+            ref log,
+            ref seams,
+            ref mut chance,
+            ref place,
+            ..
+        } = begin;
         let is_empty = log.last().is_none() && log.vote().is_none() && place.0.is_none();
         if let Some(links) = &seams.frames {
             // Use the configured peers until the log provides the members.
-            let others: Vec<_> = peers.iter().filter(|it| it.node != node.0).copied().collect();
+            let others: Vec<_> = peers
+                .iter()
+                .filter(|it| it.node != node.0)
+                .copied()
+                .collect();
             // A node configured alone may still be known to others, and peers in an old file may have left.
             links.set_open(others.is_empty() || is_empty);
             links.set_peers(&others);
         }
         let first_ticket = chance.next_u64();
         let linked = seams.frames.is_some();
-        let newcomer = Newcomer::open(seams.disk.clone(), chance, (is_empty, linked), waiting).await;
+        let newcomer =
+            Newcomer::open(seams.disk.clone(), chance, (is_empty, linked), waiting).await;
         let newcomer = newcomer.map_err(|error| RaftError::Stopped(Stopped::new(&error)))?;
         begin.detect = if linked { begin.detect } else { ALONE };
         let may_forget = !is_empty && linked;
         let (config, detect) = (config(begin.detect), begin.detect);
-        let timer_chance =
-            ::machine::Rng::seeded(std::array::from_fn(|at| first_ticket.rotate_left(at as u32 * 8) as u8));
-        let group = Group::start(begin, config, first_ticket).await.map_err(RaftError::Stopped)?;
+        let timer_chance = ::machine::Rng::seeded(std::array::from_fn(|at| {
+            first_ticket.rotate_left(at as u32 * 8) as u8
+        }));
+        let group = Group::start(begin, config, first_ticket)
+            .await
+            .map_err(RaftError::Stopped)?;
         let (newcomer, witness) = (Arc::new(newcomer), Arc::new(Witness::new(may_forget)));
         let election = Arc::new(election::Election::new(detect, group.exchange.now()));
-        let raft = Raft { group, node, replica, newcomer, witness, election };
+        let raft = Raft {
+            group,
+            node,
+            replica,
+            newcomer,
+            witness,
+            election,
+        };
         raft.stand(linked).await.map_err(RaftError::Stopped)?;
         if linked {
-            let (group, elections) = (raft.group.clone(), election::run(raft.clone(), timer_chance));
-            let task = async move { group.scope(group.clone().vital("elections", elections)).await };
+            let (group, elections) = (
+                raft.group.clone(),
+                election::run(raft.clone(), timer_chance),
+            );
+            let task = async move {
+                group
+                    .scope(group.clone().vital("elections", elections))
+                    .await
+            };
             raft.group.ambient.spawn("elections", Box::pin(task));
         }
         Ok(raft)
@@ -199,16 +228,34 @@ impl Raft {
     async fn stand(&self, linked: bool) -> Result<(), Stopped> {
         let stopped = |error: &dyn std::fmt::Display| Stopped::new(&error.to_string());
         let begin = async {
-            let is_initialized = self.group.raft.is_initialized().await.map_err(|error| stopped(&error))?;
+            let is_initialized = self
+                .group
+                .raft
+                .is_initialized()
+                .await
+                .map_err(|error| stopped(&error))?;
             let known = self.group.raft.with_raft_state(|state| {
-                state.membership_state.effective().voter_ids().collect::<BTreeSet<_>>()
+                state
+                    .membership_state
+                    .effective()
+                    .voter_ids()
+                    .collect::<BTreeSet<_>>()
             });
             let voters = known.await.map_err(|error| stopped(&error))?;
             if is_initialized && voters == BTreeSet::from([self.node.0]) {
-                self.group.raft.trigger().elect(false).await.map_err(|error| stopped(&error))?;
+                self.group
+                    .raft
+                    .trigger()
+                    .elect(false)
+                    .await
+                    .map_err(|error| stopped(&error))?;
             } else if !is_initialized && !linked {
                 let own = BTreeMap::from([(self.node.0, types::Place { at: None })]);
-                self.group.raft.initialize(own).await.map_err(|error| stopped(&error))?;
+                self.group
+                    .raft
+                    .initialize(own)
+                    .await
+                    .map_err(|error| stopped(&error))?;
             } else {
                 if is_initialized {
                     tracing::info!(?voters, "waiting until a majority of the voters is there");
@@ -216,7 +263,9 @@ impl Raft {
                 return Ok(());
             }
             let wait = self.group.raft.wait(Some(ELECTION_MAX));
-            let led = wait.state(ServerState::Leader, "the sole voter leads").await;
+            let led = wait
+                .state(ServerState::Leader, "the sole voter leads")
+                .await;
             led.map(drop).map_err(|error| stopped(&error))
         };
         self.group.ambient.scope(begin).await
@@ -224,42 +273,58 @@ impl Raft {
 
     /// Asks the node that leads for a lease.
     pub(crate) fn ask_lease(&self, leader: NodeId, ask: lease::Ask) {
-        self.group.exchange.send(leader.0, Purpose::Raft, &Frame::Lease(ask));
+        self.group
+            .exchange
+            .send(leader.0, Purpose::Raft, &Frame::Lease(ask));
     }
 
     /// Answers a node that asked for a lease.
     pub(crate) fn answer_lease(&self, node: NodeId, answer: lease::Answer) {
-        self.group.exchange.send(node.0, Purpose::Raft, &Frame::Leased(answer));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Raft, &Frame::Leased(answer));
     }
 
     /// Asks a node for CDRs that this one never applied.
     pub(crate) fn ask_cdrs(&self, node: NodeId, span: Span) {
-        self.group.exchange.send(node.0, Purpose::Snapshot, &Frame::Missing(span));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Snapshot, &Frame::Missing(span));
     }
 
     /// Answers a node that asked for CDRs.
     pub(crate) fn answer_cdrs(&self, node: NodeId, lines: Lines) {
-        self.group.exchange.send(node.0, Purpose::Snapshot, &Frame::Found(lines));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Snapshot, &Frame::Found(lines));
     }
 
     /// Asks a node for entries of the audit log that this one never applied.
     pub(crate) fn ask_audit(&self, node: NodeId, span: Span) {
-        self.group.exchange.send(node.0, Purpose::Snapshot, &Frame::MissingAudit(span));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Snapshot, &Frame::MissingAudit(span));
     }
 
     /// Answers a node that asked for such entries.
     pub(crate) fn answer_audit(&self, node: NodeId, lines: Lines) {
-        self.group.exchange.send(node.0, Purpose::Snapshot, &Frame::FoundAudit(lines));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Snapshot, &Frame::FoundAudit(lines));
     }
 
     /// Asks a node for usage rollups.
     pub(crate) fn ask_rollups(&self, node: NodeId, wanted: RollupsWanted) {
-        self.group.exchange.send(node.0, Purpose::Snapshot, &Frame::WantsRollups(wanted));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Snapshot, &Frame::WantsRollups(wanted));
     }
 
     /// Answers a node that asked for rollups.
     pub(crate) fn answer_rollups(&self, node: NodeId, found: RollupsFound) {
-        self.group.exchange.send(node.0, Purpose::Snapshot, &Frame::Rollups(found));
+        self.group
+            .exchange
+            .send(node.0, Purpose::Snapshot, &Frame::Rollups(found));
     }
 
     /// When the newest entries or heartbeat of a term were sent that a majority has acknowledged, this node
@@ -268,7 +333,11 @@ impl Raft {
         let server = self.group.server.borrow_watched();
         let by = |voter: &u64| match *voter == self.node.0 {
             true => Some(now),
-            false => self.group.exchange.followers.acknowledged(NodeId(*voter), term),
+            false => self
+                .group
+                .exchange
+                .followers
+                .acknowledged(NodeId(*voter), term),
         };
         let of_majority = |voters: &BTreeSet<u64>| {
             let mut times: Vec<_> = voters.iter().map(by).collect();
@@ -281,7 +350,10 @@ impl Raft {
 
     /// Gives openraft its ticks while this node may have heartbeats to send. A follower needs none.
     pub(crate) fn tick_if_leading(&self) {
-        self.group.raft.runtime_config().tick(!matches!(self.group.leader().0, Leader::Other(_)));
+        self.group
+            .raft
+            .runtime_config()
+            .tick(!matches!(self.group.leader().0, Leader::Other(_)));
     }
 
     /// The time since the last contact with a leader or candidate.
@@ -292,15 +364,27 @@ impl Raft {
     /// Whether this node has a vote, as far as its own log goes.
     pub(crate) fn has_vote(&self) -> bool {
         let server = self.group.server.borrow_watched();
-        server.membership_config.membership().voter_ids().any(|voter| voter == self.node.0)
+        server
+            .membership_config
+            .membership()
+            .voter_ids()
+            .any(|voter| voter == self.node.0)
     }
 
     /// The peers that this node must be linked with.
     pub(crate) fn peers(&self) -> Vec<Peer> {
         let server = self.group.server.borrow_watched();
         let nodes = server.membership_config.membership().nodes();
-        let peer = |(id, place): (&u64, &types::Place)| Some(Peer { node: *id, at: place.at? });
-        nodes.filter_map(peer).filter(|peer| peer.node != self.node.0).collect()
+        let peer = |(id, place): (&u64, &types::Place)| {
+            Some(Peer {
+                node: *id,
+                at: place.at?,
+            })
+        };
+        nodes
+            .filter_map(peer)
+            .filter(|peer| peer.node != self.node.0)
+            .collect()
     }
 
     /// Takes a frame that came for Raft.
@@ -311,7 +395,9 @@ impl Raft {
         bytes: &[u8],
         cx: &mut Context<'_>,
     ) -> Option<Received> {
-        self.group.sort(answers, from, bytes, cx, |request| Box::pin(self.clone().answer(from, request)))
+        self.group.sort(answers, from, bytes, cx, |request| {
+            Box::pin(self.clone().answer(from, request))
+        })
     }
 
     /// Makes the answer to a request.
@@ -337,7 +423,8 @@ impl Raft {
 
     /// Whether a node is running with a different disk from the one that the cluster knows.
     pub(crate) fn has_lost_its_disk(&self, node: NodeId) -> bool {
-        self.newcomer.has_lost_its_disk(node.0, self.group.exchange.now())
+        self.newcomer
+            .has_lost_its_disk(node.0, self.group.exchange.now())
     }
 
     /// Hands the lead to the voter that is furthest, if this node leads and there is another.
@@ -346,13 +433,23 @@ impl Raft {
             return;
         }
         let members = self.members();
-        let others = members.iter().filter(|it| it.is_voter && it.node != self.node && it.matched.is_some());
-        let Some(heir) = others.max_by_key(|it| (it.matched, std::cmp::Reverse(it.node))) else { return };
-        if self.group.scope(self.group.raft.trigger().transfer_leader(heir.node.0)).await.is_err() {
+        let others = members
+            .iter()
+            .filter(|it| it.is_voter && it.node != self.node && it.matched.is_some());
+        let Some(heir) = others.max_by_key(|it| (it.matched, std::cmp::Reverse(it.node))) else {
+            return;
+        };
+        if self
+            .group
+            .scope(self.group.raft.trigger().transfer_leader(heir.node.0))
+            .await
+            .is_err()
+        {
             return;
         }
         let mut raft = self.clone();
-        let over = async { while raft.group.leader().0 == Leader::Me && raft.group.changed().await {} };
+        let over =
+            async { while raft.group.leader().0 == Leader::Me && raft.group.changed().await {} };
         if TypeConfig::timeout(HAND_OVER_WITHIN, over).await.is_err() {
             tracing::warn!(heir = %heir.node, "the lead could not be handed over");
         }

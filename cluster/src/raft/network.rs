@@ -12,8 +12,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::error::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
@@ -46,7 +46,13 @@ pub(super) struct Client {
 impl Network {
     fn client(&self, to: u64, is_heartbeat: bool) -> Client {
         let (exchange, disk) = (self.exchange.clone(), self.disk.clone());
-        Client { exchange, disk, to, patience: self.patience, is_heartbeat }
+        Client {
+            exchange,
+            disk,
+            to,
+            patience: self.patience,
+            is_heartbeat,
+        }
     }
 }
 
@@ -67,7 +73,11 @@ impl Client {
         Unreachable::from_string(format_args!("node {} gives no answer", self.to))
     }
 
-    async fn ask(&self, request: Request, within: Duration) -> Result<Answer, Unreachable<TypeConfig>> {
+    async fn ask(
+        &self,
+        request: Request,
+        within: Duration,
+    ) -> Result<Answer, Unreachable<TypeConfig>> {
         let answer = self.exchange.open(self.to).once(Purpose::Raft, request);
         let answer = TypeConfig::timeout(within, answer).await;
         answer.ok().flatten().ok_or_else(|| self.unreachable())
@@ -93,7 +103,11 @@ impl Client {
 pub(super) fn overstate(mut request: Request) -> Request {
     if let Request::Vote(asked) | Request::PreVote(asked) = &mut request {
         let (term, node) = (asked.vote.leader_id.term, asked.vote.leader_id.node_id);
-        asked.last_log_id = Some(from_position(Position { term, node, index: u64::MAX / 2 }));
+        asked.last_log_id = Some(from_position(Position {
+            term,
+            node,
+            index: u64::MAX / 2,
+        }));
     }
     request
 }
@@ -106,7 +120,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Request::Append(request), option.hard_ttl()).await? {
+        match self
+            .ask(Request::Append(request), option.hard_ttl())
+            .await?
+        {
             Answer::Appended(response) => Ok(response),
             _ => Err(self.unreachable().into()),
         }
@@ -172,7 +189,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Request::Transfer(request), option.hard_ttl()).await? {
+        match self
+            .ask(Request::Transfer(request), option.hard_ttl())
+            .await?
+        {
             Answer::Transferred(response) => Ok(response),
             _ => Err(self.unreachable().into()),
         }

@@ -34,7 +34,10 @@ pub struct Waiting(Arc<Mutex<String>>);
 impl Waiting {
     /// The sentence.
     pub fn words(&self) -> String {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Sets the message, and logs it if it has changed.
@@ -82,7 +85,14 @@ pub(super) enum Met {
 impl Met {
     /// Whether it may give the asker its log.
     fn feeds(&self) -> bool {
-        matches!(self, Met::Cluster { is_used: false, leads: true, .. })
+        matches!(
+            self,
+            Met::Cluster {
+                is_used: false,
+                leads: true,
+                ..
+            }
+        )
     }
 }
 
@@ -129,7 +139,12 @@ impl Newcomer {
             waiting,
         };
         if !settled && origin.is_none() {
-            newcomer.write(Origin { disk: chance.next_u64(), founders: BTreeMap::new() }).await?;
+            newcomer
+                .write(Origin {
+                    disk: chance.next_u64(),
+                    founders: BTreeMap::new(),
+                })
+                .await?;
         }
         Ok(newcomer)
     }
@@ -138,7 +153,15 @@ impl Newcomer {
         let mut bytes = Vec::new();
         codec::encode(&origin, &mut bytes);
         let chunks = Box::new(std::iter::once(bytes));
-        perform(&*self.disk, Lane::Bulk, DiskOp::WriteWhole { file: FILE.into(), chunks }).await?;
+        perform(
+            &*self.disk,
+            Lane::Bulk,
+            DiskOp::WriteWhole {
+                file: FILE.into(),
+                chunks,
+            },
+        )
+        .await?;
         *lock(&self.origin) = origin;
         Ok(())
     }
@@ -151,7 +174,9 @@ impl Newcomer {
     /// Whether a node with an already used id has recently reported an empty disk: it is running, but is not the node
     /// that the cluster knows.
     pub(super) fn has_lost_its_disk(&self, node: u64, now: Instant) -> bool {
-        lock(&self.lost).get(&node).is_some_and(|at| now.since(*at) < LOST_FOR)
+        lock(&self.lost)
+            .get(&node)
+            .is_some_and(|at| now.since(*at) < LOST_FOR)
     }
 }
 
@@ -165,8 +190,12 @@ impl Raft {
             return true;
         }
         let newcomer = &self.newcomer;
-        let is_vote = matches!(request, Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_));
-        if newcomer.settled.load(Ordering::Relaxed) || (!is_vote && newcomer.welcome.load(Ordering::Relaxed))
+        let is_vote = matches!(
+            request,
+            Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
+        );
+        if newcomer.settled.load(Ordering::Relaxed)
+            || (!is_vote && newcomer.welcome.load(Ordering::Relaxed))
         {
             return true;
         }
@@ -187,8 +216,12 @@ impl Raft {
     /// Answers a node whose disk is empty.
     pub(super) async fn meet(&self, from: NodeId, disk: u64) -> Option<Answer> {
         let is_initialized = self.group.raft.is_initialized().await.ok()?;
-        let has_voted =
-            self.group.raft.with_raft_state(|state| state.vote_ref().leader_id.term > 0).await.ok()?;
+        let has_voted = self
+            .group
+            .raft
+            .with_raft_state(|state| state.vote_ref().leader_id.term > 0)
+            .await
+            .ok()?;
         let origin = lock(&self.newcomer.origin).clone();
         if origin.founders.get(&from.0) == Some(&disk) {
             return Some(Answer::Met(Met::Together(origin.founders)));
@@ -199,21 +232,33 @@ impl Raft {
         let (is_used, next) = self.is_used(from);
         let (leader, term) = self.group.leader();
         let leads = leader == Leader::Me && self.replica.term() == term;
-        if is_used && lock(&self.newcomer.lost).insert(from.0, self.group.exchange.now()).is_none() {
+        if is_used
+            && lock(&self.newcomer.lost)
+                .insert(from.0, self.group.exchange.now())
+                .is_none()
+        {
             tracing::warn!(
                 node = from.0,
                 "a node came back with an empty disk and has no vote: `banyan node remove {from} --force`, then give it the \
                  id {next} in its file, and `banyan node join` it"
             );
         }
-        Some(Answer::Met(Met::Cluster { is_used, next, leads }))
+        Some(Answer::Met(Met::Cluster {
+            is_used,
+            next,
+            leads,
+        }))
     }
 
     /// Whether an id was ever used in this cluster, and the lowest one above all that were.
     pub(crate) fn is_used(&self, node: NodeId) -> (bool, u64) {
         let members = self.members();
-        let is_voter = members.iter().any(|member| member.node == node && member.is_voter);
-        let (has_lived, last) = self.replica.read(|state| (state.has_lived(node), state.last_id()));
+        let is_voter = members
+            .iter()
+            .any(|member| member.node == node && member.is_voter);
+        let (has_lived, last) = self
+            .replica
+            .read(|state| (state.has_lived(node), state.last_id()));
         let last = members.iter().map(|member| member.node).chain(last).max();
         let mut is_used = is_voter || has_lived;
         if planted("used-id-taken-again") {
@@ -226,37 +271,65 @@ impl Raft {
     /// was.
     pub(crate) async fn find_its_place(self, peers: Vec<Peer>, joins: bool) {
         // If Raft has stopped, the task that waits for the boot reports why.
-        if self.group.scope(look_back(&self)).await.is_err() || self.newcomer.settled.load(Ordering::Relaxed)
+        if self.group.scope(look_back(&self)).await.is_err()
+            || self.newcomer.settled.load(Ordering::Relaxed)
         {
             return;
         }
         let task = self.ask_around(&peers, joins);
         if let Err(error) = self.group.scope(task).await {
             // If Raft has stopped, the task that waits for the boot reports why.
-            self.newcomer.waiting.say(format!("this node can't take part: {error}"));
+            self.newcomer
+                .waiting
+                .say(format!("this node can't take part: {error}"));
         }
     }
 
     async fn ask_around(&self, peers: &[Peer], joins: bool) -> Result<(), Stopped> {
         let began = self.group.exchange.now();
-        let others: BTreeSet<u64> = peers.iter().map(|it| it.node).filter(|it| *it != self.node.0).collect();
+        let others: BTreeSet<u64> = peers
+            .iter()
+            .map(|it| it.node)
+            .filter(|it| *it != self.node.0)
+            .collect();
         let mut answers = BTreeMap::new();
         loop {
-            if self.group.raft.is_initialized().await.map_err(|error| Stopped::new(&error))? {
+            if self
+                .group
+                .raft
+                .is_initialized()
+                .await
+                .map_err(|error| Stopped::new(&error))?
+            {
                 self.newcomer.waiting.say(String::new());
                 return Ok(());
             }
-            let founders = self.founders(&others, &answers, joins, self.group.exchange.now().since(began));
+            let founders = self.founders(
+                &others,
+                &answers,
+                joins,
+                self.group.exchange.now().since(began),
+            );
             if let Some(founders) = founders {
                 return self.found(peers, founders).await;
             }
-            self.newcomer.waiting.say(self.words(peers, &answers, joins));
-            let whom: Vec<u64> = others.union(&lock(&self.newcomer.callers)).copied().collect();
+            self.newcomer
+                .waiting
+                .say(self.words(peers, &answers, joins));
+            let whom: Vec<u64> = others
+                .union(&lock(&self.newcomer.callers))
+                .copied()
+                .collect();
             answers = self.ask(whom).await;
-            self.newcomer.welcome.store(answers.values().any(Met::feeds), Ordering::Relaxed);
+            self.newcomer
+                .welcome
+                .store(answers.values().any(Met::feeds), Ordering::Relaxed);
             let is_known = answers.values().any(|it| matches!(it, Met::Cluster { .. }));
             let rest = if is_known { REST_LONG } else { REST };
-            self.group.exchange.sleep_until(self.group.exchange.now() + rest).await;
+            self.group
+                .exchange
+                .sleep_until(self.group.exchange.now() + rest)
+                .await;
         }
     }
 
@@ -264,7 +337,11 @@ impl Raft {
     async fn ask(&self, whom: Vec<u64>) -> BTreeMap<u64, Met> {
         let disk = lock(&self.newcomer.origin).disk;
         let asked = whom.into_iter().map(|node| async move {
-            let answer = self.group.exchange.open(node).once(Purpose::Raft, Request::Meet(disk));
+            let answer = self
+                .group
+                .exchange
+                .open(node)
+                .once(Purpose::Raft, Request::Meet(disk));
             match TypeConfig::timeout(ANSWER_WITHIN, answer).await {
                 Ok(Some(Answer::Met(met))) => Some((node, met)),
                 _ => None,
@@ -293,7 +370,9 @@ impl Raft {
             return together;
         }
         // A node configured alone gets responses only from nodes that already know it.
-        if answers.values().any(|met| matches!(met, Met::Cluster { .. }))
+        if answers
+            .values()
+            .any(|met| matches!(met, Met::Cluster { .. }))
             || (others.is_empty() && waited < ALONE_FOR)
         {
             return None;
@@ -316,11 +395,19 @@ impl Raft {
         self.newcomer.settled.store(true, Ordering::Relaxed);
         self.newcomer.waiting.say(String::new());
         if is_first {
-            let mut members: BTreeMap<_, _> =
-                peers.iter().map(|peer| (peer.node, types::Place { at: Some(peer.at) })).collect();
-            members.entry(self.node.0).or_insert(types::Place { at: None });
+            let mut members: BTreeMap<_, _> = peers
+                .iter()
+                .map(|peer| (peer.node, types::Place { at: Some(peer.at) }))
+                .collect();
+            members
+                .entry(self.node.0)
+                .or_insert(types::Place { at: None });
             tracing::info!(nodes = ?members.keys().collect::<Vec<_>>(), "all disks are empty: a cluster is founded");
-            self.group.raft.initialize(members).await.map_err(|error| Stopped::new(&error))?;
+            self.group
+                .raft
+                .initialize(members)
+                .await
+                .map_err(|error| Stopped::new(&error))?;
         }
         Ok(())
     }
@@ -349,8 +436,11 @@ impl Raft {
                 )
             }
             None => {
-                let silent = peers.iter().filter(|it| it.node != node.0 && !answers.contains_key(&it.node));
-                let silent: Vec<String> = silent.map(|it| format!("{}@{}", it.node, it.at)).collect();
+                let silent = peers
+                    .iter()
+                    .filter(|it| it.node != node.0 && !answers.contains_key(&it.node));
+                let silent: Vec<String> =
+                    silent.map(|it| format!("{}@{}", it.node, it.at)).collect();
                 format!(
                     "the data directory is empty: before a cluster is founded, each node of cluster.peers must say that its own is, \
                      too. No word yet of {}",

@@ -25,11 +25,21 @@ pub(crate) struct PendingAnswers {
 
 impl PendingAnswers {
     pub(super) fn new(exchange: Arc<Exchange>) -> PendingAnswers {
-        PendingAnswers { exchange, making: BTreeMap::new(), unread: BTreeSet::new() }
+        PendingAnswers {
+            exchange,
+            making: BTreeMap::new(),
+            unread: BTreeSet::new(),
+        }
     }
 
     /// Takes a request. It is polled at once, so that requests reach Raft in the order in which they came.
-    pub(super) fn take(&mut self, from: u64, ticket: Ticket, mut making: Making, cx: &mut Context<'_>) {
+    pub(super) fn take(
+        &mut self,
+        from: u64,
+        ticket: Ticket,
+        mut making: Making,
+        cx: &mut Context<'_>,
+    ) {
         match making.as_mut().poll(cx) {
             Poll::Ready(answer) => self.answer(from, ticket, answer),
             Poll::Pending => {
@@ -52,7 +62,9 @@ impl PendingAnswers {
 
     /// Gives the answers that are ready.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) {
-        let PendingAnswers { exchange, making, .. } = self;
+        let PendingAnswers {
+            exchange, making, ..
+        } = self;
         for (from, queue) in making {
             queue.retain_mut(|(ticket, making)| match making.as_mut().poll(cx) {
                 Poll::Ready(answer) => {

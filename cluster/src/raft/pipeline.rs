@@ -56,7 +56,13 @@ struct Turn {
 
 impl Turn {
     fn new(bell: Arc<Bell>) -> Turn {
-        Turn { bell, is_called: false, due: Instant::ZERO, news: None, alarm: None }
+        Turn {
+            bell,
+            is_called: false,
+            due: Instant::ZERO,
+            news: None,
+            alarm: None,
+        }
     }
 
     /// Whether it is to get what there is.
@@ -79,7 +85,12 @@ impl Turn {
     }
 
     /// Whether it is so late; if not, the task is woken then.
-    fn passed(alarm: &mut Option<Alarm>, at: Instant, channel: &Channel, cx: &mut Context<'_>) -> bool {
+    fn passed(
+        alarm: &mut Option<Alarm>,
+        at: Instant,
+        channel: &Channel,
+        cx: &mut Context<'_>,
+    ) -> bool {
         while channel.now() < at {
             // One that was set for an earlier moment rings too early; it is set again only then.
             let ringing = alarm.get_or_insert_with(|| channel.sleep_until(at));
@@ -92,7 +103,11 @@ impl Turn {
     }
 
     fn sent(&mut self, request: &AppendEntriesRequest<TypeConfig>, now: Instant) {
-        let weight: usize = request.entries.iter().map(|entry| weigh(&entry.payload)).sum();
+        let weight: usize = request
+            .entries
+            .iter()
+            .map(|entry| weigh(&entry.payload))
+            .sum();
         let is_full = weight >= WEIGHT_MAX || request.entries.len() as u64 >= PAYLOAD_ENTRIES_MAX;
         self.due = if is_full { now } else { now + REST };
         (self.is_called, self.news) = (false, None);
@@ -134,7 +149,10 @@ where
 
     /// Whether a request only announces the commit of entries whose acknowledgement has arrived or will arrive.
     fn is_news(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-        request.entries.is_empty() && self.covered.is_some_and(|covered| covered >= request.prev_log_id)
+        request.entries.is_empty()
+            && self
+                .covered
+                .is_some_and(|covered| covered >= request.prev_log_id)
     }
 
     /// Defers a commit notification that is not awaited; returns any other request.
@@ -165,11 +183,21 @@ where
         }
         // A commit notification needs no response: the entries themselves are acknowledged anyway.
         if is_news {
-            return self.channel.ask(Purpose::Raft, Request::Mention(request)).is_some();
+            return self
+                .channel
+                .ask(Purpose::Raft, Request::Mention(request))
+                .is_some();
         }
-        let Some(number) = self.channel.ask(Purpose::Raft, Request::Append(request)) else { return false };
+        let Some(number) = self.channel.ask(Purpose::Raft, Request::Append(request)) else {
+            return false;
+        };
         self.covered = self.covered.max(Some(last));
-        self.window.push_back(Sent { number, at, prev, last });
+        self.window.push_back(Sent {
+            number,
+            at,
+            prev,
+            last,
+        });
         true
     }
 
@@ -216,7 +244,9 @@ where
                 return true;
             }
             // An alarm that was set for an earlier request rings too early; it is set again only then.
-            let alarm = self.alarm.get_or_insert_with(|| self.channel.sleep_until(due));
+            let alarm = self
+                .alarm
+                .get_or_insert_with(|| self.channel.sleep_until(due));
             if alarm.as_mut().poll(cx).is_pending() {
                 return false;
             }
@@ -247,7 +277,10 @@ where
         }
         while this.window.len() < WINDOW
             && let Some(input) = &mut this.input
-            && this.turn.as_mut().is_none_or(|turn| turn.has_come(&this.channel, this.to, cx))
+            && this
+                .turn
+                .as_mut()
+                .is_none_or(|turn| turn.has_come(&this.channel, this.to, cx))
         {
             match input.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => {

@@ -46,10 +46,19 @@ pub(super) enum Reply {
     /// The index of its last entry; nothing: its disk is empty.
     Reach(Option<u64>),
     /// A part of a snapshot of `len` bytes, taken at `index`.
-    Snapshot { index: u64, len: u64, bytes: Vec<u8> },
+    Snapshot {
+        index: u64,
+        len: u64,
+        bytes: Vec<u8>,
+    },
     /// `upto` is the durable index that the requester reported; `matched` is the index that it acknowledged to the
     /// responder as leader of `term`.
-    Kept { upto: u64, matched: u64, term: u64, leads: bool },
+    Kept {
+        upto: u64,
+        matched: u64,
+        term: u64,
+        leads: bool,
+    },
 }
 
 /// Why a disk was not repaired.
@@ -103,28 +112,63 @@ impl Repair {
     pub async fn open(node: NodeId, seams: Seams, segment_len: u64) -> Result<Repair, RepairError> {
         let mut chance = crate::cluster::chance(&seams);
         let frames = seams.frames.clone().ok_or(RepairError::Empty)?;
-        let log = Log::open(seams.disk.clone(), seams.clock.clone(), segment_len, chance.next_u64());
-        let log = log.await.map_err(|error| OpenError::from(super::RaftError::Log(error)))?;
+        let log = Log::open(
+            seams.disk.clone(),
+            seams.clock.clone(),
+            segment_len,
+            chance.next_u64(),
+        );
+        let log = log
+            .await
+            .map_err(|error| OpenError::from(super::RaftError::Log(error)))?;
         let found = newest(&*seams.disk, State::from_snapshot).map_err(OpenError::from)?;
-        let (mut state, mut label) = found.map(|(state, label, _)| (state, label)).unwrap_or_default();
+        let (mut state, mut label) = found
+            .map(|(state, label, _)| (state, label))
+            .unwrap_or_default();
         read_on(&log, &mut state, &mut label)?;
         if label.last.is_none() {
             return Err(RepairError::Empty);
         }
         let membership = label.membership.membership();
         let voters = membership.voter_ids().collect();
-        let peer = |(id, place): (&u64, &Place)| Some(Peer { node: *id, at: place.at? });
-        let peers: Vec<Peer> =
-            membership.nodes().filter_map(peer).filter(|peer| peer.node != node.0).collect();
+        let peer = |(id, place): (&u64, &Place)| {
+            Some(Peer {
+                node: *id,
+                at: place.at?,
+            })
+        };
+        let peers: Vec<Peer> = membership
+            .nodes()
+            .filter_map(peer)
+            .filter(|peer| peer.node != node.0)
+            .collect();
         frames.set_open(true);
         frames.set_peers(&peers);
         let (clock, spawn) = (seams.clock.clone(), seams.spawn.clone());
-        let exchange = Exchange::new(ShardId::MAIN, Some(frames.clone()), clock, spawn, chance.next_u64());
-        let (committed, purged) =
-            (log.committed().map_or(0, |at| at.index), log.purged().map_or(0, |at| at.index));
+        let exchange = Exchange::new(
+            ShardId::MAIN,
+            Some(frames.clone()),
+            clock,
+            spawn,
+            chance.next_u64(),
+        );
+        let (committed, purged) = (
+            log.committed().map_or(0, |at| at.index),
+            log.purged().map_or(0, |at| at.index),
+        );
         let there = Vec::new();
-        let mut repair =
-            Repair { node, seams, exchange, frames, state, label, purged, voters, there, committed };
+        let mut repair = Repair {
+            node,
+            seams,
+            exchange,
+            frames,
+            state,
+            label,
+            purged,
+            voters,
+            there,
+            committed,
+        };
         repair.there = repair.listen(repair.look_around()).await;
         Ok(repair)
     }
@@ -135,8 +179,11 @@ impl Repair {
         poll_fn(|cx| {
             while self.frames.poll_events(cx, &mut events).is_ready() {
                 for event in events.drain(..) {
-                    if let LinkEvent::Frame { from, purpose: Purpose::Raft | Purpose::Snapshot, bytes } =
-                        event
+                    if let LinkEvent::Frame {
+                        from,
+                        purpose: Purpose::Raft | Purpose::Snapshot,
+                        bytes,
+                    } = event
                         && let Ok(Frame::Answer(ticket, answer)) = Frame::decode(&bytes)
                     {
                         self.exchange.answered(from, ticket, answer);
@@ -152,7 +199,10 @@ impl Repair {
     }
 
     async fn ask(&self, node: u64, purpose: Purpose, inquiry: Inquiry) -> Option<Reply> {
-        let answer = self.exchange.open(node).once(purpose, Request::Inquire(inquiry));
+        let answer = self
+            .exchange
+            .open(node)
+            .once(purpose, Request::Inquire(inquiry));
         match TypeConfig::timeout(ANSWER_WITHIN, answer).await {
             Ok(Some(Answer::Told(reply))) => Some(reply),
             _ => None,
@@ -162,7 +212,12 @@ impl Repair {
     /// Asks the other voters how far their logs reach, for as long as links may take to come about.
     async fn look_around(&self) -> Vec<(u64, u64)> {
         let deadline = self.exchange.now() + LOOK_FOR;
-        let others: Vec<u64> = self.voters.iter().copied().filter(|it| *it != self.node.0).collect();
+        let others: Vec<u64> = self
+            .voters
+            .iter()
+            .copied()
+            .filter(|it| *it != self.node.0)
+            .collect();
         loop {
             let asked = others.iter().map(|node| async move {
                 match self.ask(*node, Purpose::Raft, Inquiry::Reach).await {
@@ -186,13 +241,24 @@ impl Repair {
         let mut there: Vec<u64> = self.there.iter().map(|(node, _)| *node).collect();
         there.push(self.node.0);
         if there.len() * 2 > self.voters.len() {
-            return Err(RepairError::Majority { there, voters: self.voters.len() });
+            return Err(RepairError::Majority {
+                there,
+                voters: self.voters.len(),
+            });
         }
         let last = self.label.last.map_or(0, |at| at.index);
-        let gone: Vec<String> =
-            self.voters.iter().filter(|it| !there.contains(it)).map(ToString::to_string).collect();
+        let gone: Vec<String> = self
+            .voters
+            .iter()
+            .filter(|it| !there.contains(it))
+            .map(ToString::to_string)
+            .collect();
         let gone = gone.join(", ");
-        let further = self.there.iter().filter(|(_, reach)| *reach > last).max_by_key(|(_, reach)| *reach);
+        let further = self
+            .there
+            .iter()
+            .filter(|(_, reach)| *reach > last)
+            .max_by_key(|(_, reach)| *reach);
         let further = further.map_or_else(String::new, |(node, reach)| {
             format!("\nNode {node} is there too and has more, up to entry {reach}: do this on its machine instead.")
         });
@@ -214,12 +280,21 @@ impl Repair {
     /// A majority is there, or the disk can't be written.
     pub async fn go_on_alone(self) -> Result<(), RepairError> {
         self.what_may_be_lost()?;
-        let own = self.label.membership.membership().get_node(&self.node.0).cloned();
-        let nodes = std::collections::BTreeMap::from([(self.node.0, own.unwrap_or(Place { at: None }))]);
+        let own = self
+            .label
+            .membership
+            .membership()
+            .get_node(&self.node.0)
+            .cloned();
+        let nodes =
+            std::collections::BTreeMap::from([(self.node.0, own.unwrap_or(Place { at: None }))]);
         let voters = vec![BTreeSet::from([self.node.0])];
         let alone = Membership::new(voters, nodes).expect("one voter, which is a node");
         let last = self.label.last;
-        let label = Label { last, membership: StoredMembershipOf::<TypeConfig>::new(last, alone) };
+        let label = Label {
+            last,
+            membership: StoredMembershipOf::<TypeConfig>::new(last, alone),
+        };
         let mut encoded = Vec::new();
         codec::encode(&label, &mut encoded);
         let chunks = Box::new(self.state.into_snapshot(encoded));
@@ -239,11 +314,23 @@ impl Repair {
         if aside(disk)?.is_none() {
             condemn(disk, 0).await?;
         }
-        for file in disk.list()?.into_iter().filter(|file| file.name.starts_with("snapshot-")) {
-            let (from, to) = (file.name.as_str().into(), format!("aside-{}", file.name).into());
+        for file in disk
+            .list()?
+            .into_iter()
+            .filter(|file| file.name.starts_with("snapshot-"))
+        {
+            let (from, to) = (
+                file.name.as_str().into(),
+                format!("aside-{}", file.name).into(),
+            );
             perform(disk, Lane::Bulk, DiskOp::Rename { from, to }).await?;
         }
-        write(disk, &format!("snapshot-{index:020}.snap"), Box::new(std::iter::once(bytes))).await?;
+        write(
+            disk,
+            &format!("snapshot-{index:020}.snap"),
+            Box::new(std::iter::once(bytes)),
+        )
+        .await?;
         perform(disk, Lane::Bulk, DiskOp::Remove { file: ASIDE.into() }).await?;
         Ok(index)
     }
@@ -265,8 +352,16 @@ impl Repair {
     async fn fetch_from(&self, node: u64) -> Option<(u64, Vec<u8>)> {
         let (mut index, mut exact, mut whole) = (self.purged, false, Vec::new());
         loop {
-            let wanted = Inquiry::Snapshot { index, exact, at: whole.len() as u64 };
-            let Reply::Snapshot { index: of, len, bytes } = self.ask(node, Purpose::Snapshot, wanted).await?
+            let wanted = Inquiry::Snapshot {
+                index,
+                exact,
+                at: whole.len() as u64,
+            };
+            let Reply::Snapshot {
+                index: of,
+                len,
+                bytes,
+            } = self.ask(node, Purpose::Snapshot, wanted).await?
             else {
                 return None;
             };
@@ -276,7 +371,9 @@ impl Repair {
             }
             whole.extend(bytes);
             if whole.len() as u64 >= len {
-                return State::from_snapshot(&whole).is_ok().then_some((index, whole));
+                return State::from_snapshot(&whole)
+                    .is_ok()
+                    .then_some((index, whole));
             }
         }
     }
@@ -288,7 +385,10 @@ pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<
         Inquiry::Snapshot { index, exact, at } => (index, exact, at),
         Inquiry::Kept => return Some(Answer::Told(witness::remember(raft, from))),
         Inquiry::Reach => {
-            let last = raft.group.raft.with_raft_state(|state| state.log_ids.last().map(|at| at.index));
+            let last = raft
+                .group
+                .raft
+                .with_raft_state(|state| state.log_ids.last().map(|at| at.index));
             return Some(Answer::Told(Reply::Reach(last.await.ok()?)));
         }
     };
@@ -297,7 +397,12 @@ pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<
     match there.filter(|(of, _)| if exact { *of == index } else { *of >= index }) {
         Some((index, name)) => {
             let disk = raft.newcomer.disk();
-            let len = disk.list().ok()?.into_iter().find(|file| file.name == *name)?.len;
+            let len = disk
+                .list()
+                .ok()?
+                .into_iter()
+                .find(|file| file.name == *name)?
+                .len;
             let bytes = disk.read(&name, at, CHUNK).ok()?;
             Some(Answer::Told(Reply::Snapshot { index, len, bytes }))
         }
@@ -337,7 +442,15 @@ async fn write(
     file: &str,
     chunks: Box<dyn Iterator<Item = Vec<u8>> + Send>,
 ) -> io::Result<()> {
-    perform(disk, Lane::Bulk, DiskOp::WriteWhole { file: file.into(), chunks }).await
+    perform(
+        disk,
+        Lane::Bulk,
+        DiskOp::WriteWhole {
+            file: file.into(),
+            chunks,
+        },
+    )
+    .await
 }
 
 /// Notes that a disk's state is not that of the others since after an index.
@@ -353,7 +466,9 @@ pub(crate) fn aside(disk: &dyn Disk) -> io::Result<Option<u64>> {
         return Ok(None);
     }
     let nonsense = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-    codec::decode(&read_file(disk, ASIDE)?).map(Some).map_err(nonsense)
+    codec::decode(&read_file(disk, ASIDE)?)
+        .map(Some)
+        .map_err(nonsense)
 }
 
 const ASIDE: &str = "differs";

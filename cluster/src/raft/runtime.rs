@@ -32,7 +32,11 @@ tokio::task_local! {
 
 impl Ambient {
     pub(super) fn new(spawn: Arc<dyn Spawn>, chance: machine::Rng) -> Arc<Ambient> {
-        Arc::new(Ambient { spawn, chance: Mutex::new(chance), broken: OnceLock::new() })
+        Arc::new(Ambient {
+            spawn,
+            chance: Mutex::new(chance),
+            broken: OnceLock::new(),
+        })
     }
 
     /// Starts a task of Raft's.
@@ -41,14 +45,22 @@ impl Ambient {
     }
 
     /// Polls a task that the node needs to receive; if it panics, consensus has ended.
-    pub(super) async fn watch<T>(&self, name: &'static str, task: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn watch<T>(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = T>,
+    ) -> Option<T> {
         match AssertUnwindSafe(task).catch_unwind().await {
             Ok(value) => Some(value),
             Err(panic) => {
                 let said = panic.downcast_ref::<String>().map(String::as_str);
-                let said = said.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no reason given");
+                let said = said
+                    .or(panic.downcast_ref::<&str>().copied())
+                    .unwrap_or("no reason given");
                 // The first one counts; others follow from it.
-                let _ = self.broken.set(format!("consensus has ended: {name}: {said}"));
+                let _ = self
+                    .broken
+                    .set(format!("consensus has ended: {name}: {said}"));
                 None
             }
         }
@@ -87,7 +99,9 @@ impl<T> Future for Join<T> {
     type Output = Result<T, Gone>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(cx).map(|value| value.map_err(|_| Gone))
+        Pin::new(&mut self.0)
+            .poll(cx)
+            .map(|value| value.map_err(|_| Gone))
     }
 }
 
@@ -97,7 +111,8 @@ impl AsyncRuntime for Runtime {
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> =
+        <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = SmallRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
@@ -149,8 +164,13 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> SmallRng {
-        let seed =
-            AMBIENT.with(|ambient| ambient.chance.lock().unwrap_or_else(PoisonError::into_inner).next_u64());
+        let seed = AMBIENT.with(|ambient| {
+            ambient
+                .chance
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .next_u64()
+        });
         SmallRng::seed_from_u64(seed)
     }
 

@@ -53,8 +53,16 @@ pub(super) async fn send(
     snapshot: SnapshotOf<TypeConfig, SnapshotFile>,
 ) -> Option<SnapshotResponse<TypeConfig>> {
     let file = snapshot.snapshot;
-    let len = disk.list().ok()?.into_iter().find(|entry| entry.name == *file.name)?.len;
-    let transfer = SnapshotTransfer { last: snapshot.meta.last_log_id, len };
+    let len = disk
+        .list()
+        .ok()?
+        .into_iter()
+        .find(|entry| entry.name == *file.name)?
+        .len;
+    let transfer = SnapshotTransfer {
+        last: snapshot.meta.last_log_id,
+        len,
+    };
     let ask = async |request, within| {
         let answer = exchange.open(to).once(Purpose::Snapshot, request);
         TypeConfig::timeout(within, answer).await.ok().flatten()
@@ -63,13 +71,25 @@ pub(super) async fn send(
     let mut bytes = Bytes::new();
     // A receiver that finds the whole damaged begins again: once is enough for one attempt.
     for _ in 0..=2 * (len / CHUNK as u64 + 2) {
-        let Answer::Received(have) = ask(Request::Chunk(Chunk { transfer, at, bytes }), CHUNK_WITHIN).await?
+        let Answer::Received(have) = ask(
+            Request::Chunk(Chunk {
+                transfer,
+                at,
+                bytes,
+            }),
+            CHUNK_WITHIN,
+        )
+        .await?
         else {
             return None;
         };
         exchange.note_snapshot_answer(to);
         if have >= len {
-            let delivered = Delivered { transfer, vote, meta: snapshot.meta.clone() };
+            let delivered = Delivered {
+                transfer,
+                vote,
+                meta: snapshot.meta.clone(),
+            };
             match ask(Request::Delivered(delivered), INSTALL_WITHIN).await? {
                 Answer::Installed(response) => return Some(response),
                 Answer::Received(have) => (at, bytes) = (have, Bytes::new()),
@@ -99,25 +119,45 @@ struct Coming {
 }
 
 impl Inbox {
-    pub(super) fn new(disk: Arc<dyn Disk>, into: Arc<dyn Replicated>, spawn: Arc<dyn Spawn>) -> Inbox {
-        Inbox { into, disk, spawn, coming: Arc::default() }
+    pub(super) fn new(
+        disk: Arc<dyn Disk>,
+        into: Arc<dyn Replicated>,
+        spawn: Arc<dyn Spawn>,
+    ) -> Inbox {
+        Inbox {
+            into,
+            disk,
+            spawn,
+            coming: Arc::default(),
+        }
     }
 
     /// Takes a chunk; gives how much has come.
     pub(super) async fn take(&self, from: NodeId, chunk: Chunk) -> Answer {
-        let Chunk { transfer, at, bytes } = chunk;
+        let Chunk {
+            transfer,
+            at,
+            bytes,
+        } = chunk;
         let coming = self.coming(from, transfer);
         if at != coming.have || bytes.is_empty() {
             return Answer::Received(coming.have);
         }
         let have = at + bytes.len() as u64;
-        let op = DiskOp::Write { file: FILE.into(), at, bytes: bytes.into() };
+        let op = DiskOp::Write {
+            file: FILE.into(),
+            at,
+            bytes: bytes.into(),
+        };
         if let Err(error) = perform(&*self.disk, Lane::Bulk, op).await {
             tracing::warn!(%error, "a snapshot can't be taken in");
             return Answer::Received(at);
         }
         let mut now = self.coming.lock().unwrap_or_else(PoisonError::into_inner);
-        match now.as_mut().filter(|now| (now.from, now.transfer, now.have) == (from, transfer, at)) {
+        match now
+            .as_mut()
+            .filter(|now| (now.from, now.transfer, now.have) == (from, transfer, at))
+        {
             Some(now) => {
                 now.have = have;
                 Answer::Received(have)
@@ -133,7 +173,11 @@ impl Inbox {
         raft: &openraft::Raft<TypeConfig, Machine>,
         delivered: Delivered,
     ) -> Option<Answer> {
-        let Delivered { transfer, vote, meta } = delivered;
+        let Delivered {
+            transfer,
+            vote,
+            meta,
+        } = delivered;
         let coming = self.coming(from, transfer);
         if coming.have != transfer.len {
             return Some(Answer::Received(coming.have));
@@ -141,7 +185,9 @@ impl Inbox {
         // A large one takes seconds to read, and the link to its sender would time out meanwhile.
         let (tell, told) = oneshot::channel();
         let (into, disk) = (self.into.clone(), self.disk.clone());
-        self.spawn.aside(Box::new(move || drop(tell.send(unpack(&into, &*disk, FILE)))));
+        self.spawn.aside(Box::new(move || {
+            drop(tell.send(unpack(&into, &*disk, FILE)))
+        }));
         let unpacked = told.await.ok()?;
         // Another snapshot may have taken the file.
         let now = *self.coming.lock().unwrap_or_else(PoisonError::into_inner);
@@ -154,8 +200,13 @@ impl Inbox {
                 return Some(Answer::Received(0));
             }
         };
-        let snapshot = SnapshotFile { name: FILE.into(), unpacked: Some(install) };
-        let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+        let snapshot = SnapshotFile {
+            name: FILE.into(),
+            unpacked: Some(install),
+        };
+        let installed = raft
+            .install_full_snapshot(vote, Snapshot { meta, snapshot })
+            .await;
         *self.coming.lock().unwrap_or_else(PoisonError::into_inner) = None;
         installed.ok().map(Answer::Installed)
     }
@@ -172,8 +223,13 @@ impl Inbox {
                     }
                 });
                 // The writes that follow wait behind it in their lane.
-                self.disk.submit(Lane::Bulk, DiskOp::Remove { file: FILE.into() }, done);
-                *now.insert(Coming { from, transfer, have: 0 })
+                self.disk
+                    .submit(Lane::Bulk, DiskOp::Remove { file: FILE.into() }, done);
+                *now.insert(Coming {
+                    from,
+                    transfer,
+                    have: 0,
+                })
             }
         }
     }

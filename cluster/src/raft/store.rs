@@ -30,16 +30,27 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(log: Log, linked: Option<NodeId>) -> Store {
-        Store { log, recent: Arc::default(), linked }
+        Store {
+            log,
+            recent: Arc::default(),
+            linked,
+        }
     }
 
     /// Forgets the entries that will hardly be asked for.
     fn trim(&self, recent: &mut VecDeque<EntryOf<TypeConfig>>) {
         let leader = recent.back().map(|it| NodeId(it.log_id.leader_id.node_id));
-        let most = if leader == self.linked { RECENT_LEADING_MAX } else { RECENT_MAX };
+        let most = if leader == self.linked {
+            RECENT_LEADING_MAX
+        } else {
+            RECENT_MAX
+        };
         if recent.len() > most {
             // Only what can be read back from disk may be forgotten, and what is not committed is still to be applied.
-            let needed = self.log.durable().min(self.log.committed().map_or(0, |at| at.index));
+            let needed = self
+                .log
+                .durable()
+                .min(self.log.committed().map_or(0, |at| at.index));
             while recent.len() > most && recent.pop_front_if(|it| it.index() < needed).is_some() {}
         }
     }
@@ -52,7 +63,12 @@ impl Store {
         let entries = self.log.read(first, last)?;
         entries
             .iter()
-            .map(|(at, payload)| Ok(EntryOf::<TypeConfig>::new(from_position(*at), decode(payload)?)))
+            .map(|(at, payload)| {
+                Ok(EntryOf::<TypeConfig>::new(
+                    from_position(*at),
+                    decode(payload)?,
+                ))
+            })
             .collect()
     }
 }
@@ -76,7 +92,10 @@ impl RaftLogReader<TypeConfig> for Store {
             let recent = self.recent();
             let from = recent.front().map_or(u64::MAX, RaftEntry::index);
             let skip = usize::try_from(first.saturating_sub(from)).unwrap_or(usize::MAX);
-            let inside = recent.iter().skip(skip).take_while(|entry| entry.index() < end);
+            let inside = recent
+                .iter()
+                .skip(skip)
+                .take_while(|entry| entry.index() < end);
             (inside.cloned().collect::<Vec<_>>(), from)
         };
         if first < from && end > first {
@@ -115,7 +134,10 @@ impl RaftLogStorage<TypeConfig> for Store {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let last_purged_log_id = self.log.purged().map(from_position);
-        Ok(LogState { last_purged_log_id, last_log_id: self.log.last().map(from_position) })
+        Ok(LogState {
+            last_purged_log_id,
+            last_log_id: self.log.last().map(from_position),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Store {
@@ -128,10 +150,15 @@ impl RaftLogStorage<TypeConfig> for Store {
         }
         let (done, durable) = waiting();
         self.log.save_vote(to_vote(vote), done);
-        durable.await.unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+        durable
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
     }
 
-    async fn save_committed(&mut self, committed: Option<LogIdOf<TypeConfig>>) -> Result<(), io::Error> {
+    async fn save_committed(
+        &mut self,
+        committed: Option<LogIdOf<TypeConfig>>,
+    ) -> Result<(), io::Error> {
         if let Some(at) = committed {
             self.log.save_committed(to_position(&at));
         }
@@ -144,7 +171,11 @@ impl RaftLogStorage<TypeConfig> for Store {
         Ok(self.log.committed().map(from_position))
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<TypeConfig>,
+    ) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = EntryOf<TypeConfig>> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -152,11 +183,14 @@ impl RaftLogStorage<TypeConfig> for Store {
         let mut recent = self.recent();
         let fill = |appender: &mut crate::log::Appender<'_>| {
             for entry in entries {
-                appender.push(to_position(&entry.log_id), |out| encode(&entry.payload, out));
+                appender.push(to_position(&entry.log_id), |out| {
+                    encode(&entry.payload, out)
+                });
                 recent.push_back(entry);
             }
         };
-        self.log.append(fill, Box::new(move |result| callback.io_completed(result)));
+        self.log
+            .append(fill, Box::new(move |result| callback.io_completed(result)));
         self.trim(&mut recent);
         Ok(())
     }
@@ -171,19 +205,26 @@ impl RaftLogStorage<TypeConfig> for Store {
         }
         let (done, durable) = waiting();
         self.log.truncate(from, done);
-        durable.await.unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+        durable
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
     }
 
     async fn purge(&mut self, at: LogIdOf<TypeConfig>) -> Result<(), io::Error> {
         {
             let mut recent = self.recent();
-            while recent.front().is_some_and(|entry| entry.index() <= at.index) {
+            while recent
+                .front()
+                .is_some_and(|entry| entry.index() <= at.index)
+            {
                 recent.pop_front();
             }
         }
         let (done, durable) = waiting();
         self.log.purge(to_position(&at), done);
-        durable.await.unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+        durable
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
     }
 }
 
@@ -197,8 +238,17 @@ pub(super) type Payload = EntryPayload<Entry, u64, Place>;
 
 /// The size of an entry, in units of at most one INVITE.
 pub(super) fn weigh(payload: &Payload) -> usize {
-    let EntryPayload::Normal(entry) = payload else { return 1 };
-    entry.0.batch.commands.iter().map(Command::weight).sum::<usize>().max(1)
+    let EntryPayload::Normal(entry) = payload else {
+        return 1;
+    };
+    entry
+        .0
+        .batch
+        .commands
+        .iter()
+        .map(Command::weight)
+        .sum::<usize>()
+        .max(1)
 }
 
 fn encode(payload: &Payload, out: &mut Vec<u8>) {
@@ -234,7 +284,9 @@ pub(super) fn decode(bytes: &[u8]) -> io::Result<Payload> {
             let stamped = codec::decode_entry(rest).map_err(nonsense)?;
             Ok(EntryPayload::Normal(Entry(Arc::new(stamped))))
         }
-        Some((&MEMBERSHIP, rest)) => Ok(EntryPayload::Membership(codec::decode(rest).map_err(nonsense)?)),
+        Some((&MEMBERSHIP, rest)) => Ok(EntryPayload::Membership(
+            codec::decode(rest).map_err(nonsense)?,
+        )),
         _ => Err(nonsense(codec::DecodeError::Nonsense)),
     }
 }

@@ -23,7 +23,11 @@ pub struct Entry(pub Arc<Stamped>);
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let batch = &self.0.batch;
-        write!(f, "batch {}.{}.{}", batch.node, batch.incarnation.0, batch.seq)
+        write!(
+            f,
+            "batch {}.{}.{}",
+            batch.node, batch.incarnation.0, batch.seq
+        )
     }
 }
 
@@ -76,23 +80,37 @@ impl openraft::RaftTypeConfig for TypeConfig {
 }
 
 pub(super) fn to_position(at: &LogIdOf<TypeConfig>) -> Position {
-    Position { term: at.leader_id.term, node: at.leader_id.node_id, index: at.index }
+    Position {
+        term: at.leader_id.term,
+        node: at.leader_id.node_id,
+        index: at.index,
+    }
 }
 
 pub(super) fn from_position(at: Position) -> LogIdOf<TypeConfig> {
     openraft::LogId {
-        leader_id: LeaderIdOf::<TypeConfig> { term: at.term, node_id: at.node },
+        leader_id: LeaderIdOf::<TypeConfig> {
+            term: at.term,
+            node_id: at.node,
+        },
         index: at.index,
     }
 }
 
 pub(super) fn to_vote(vote: &VoteOf<TypeConfig>) -> Vote {
-    Vote { term: vote.leader_id.term, node: vote.leader_id.node_id, committed: vote.committed }
+    Vote {
+        term: vote.leader_id.term,
+        node: vote.leader_id.node_id,
+        committed: vote.committed,
+    }
 }
 
 pub(super) fn from_vote(vote: Vote) -> VoteOf<TypeConfig> {
     RaftVote {
-        leader_id: LeaderIdOf::<TypeConfig> { term: vote.term, node_id: vote.node },
+        leader_id: LeaderIdOf::<TypeConfig> {
+            term: vote.term,
+            node_id: vote.node,
+        },
         committed: vote.committed,
     }
 }

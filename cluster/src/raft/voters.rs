@@ -42,10 +42,18 @@ fn presence(now: ClusterTime, state: &State, id: u64) -> Presence {
 
 /// The new set of voters, if it differs from the current one. It always includes `leader`.
 fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
-    let now: BTreeSet<u64> = members.iter().filter(|it| it.votes).map(|it| it.id).collect();
+    let now: BTreeSet<u64> = members
+        .iter()
+        .filter(|it| it.votes)
+        .map(|it| it.id)
+        .collect();
     let [kept, spread] = [true, false].map(|voters_stay| pick(members, leader, voters_stay));
     // Move a vote only if that improves the spread, so that no change is undone by the next.
-    let chosen = if crowding(&spread) < crowding(&kept) { spread } else { kept };
+    let chosen = if crowding(&spread) < crowding(&kept) {
+        spread
+    } else {
+        kept
+    };
     let chosen: BTreeSet<u64> = chosen.into_iter().map(|it| it.id).collect();
     (!chosen.is_empty() && chosen != now).then_some(chosen)
 }
@@ -71,7 +79,11 @@ fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
                 it.id,
             )
         };
-        let Some(next) = members.iter().filter(|it| !chosen.contains(it)).filter(may_vote).min_by_key(rank)
+        let Some(next) = members
+            .iter()
+            .filter(|it| !chosen.contains(it))
+            .filter(may_vote)
+            .min_by_key(rank)
         else {
             break;
         };
@@ -86,12 +98,18 @@ fn neighbours(of: &Member, voters: &[&Member]) -> (usize, usize) {
     if planted("votes-in-one-zone") {
         return (in_region.clone().count(), in_region.count());
     }
-    (in_region.clone().count(), in_region.filter(|it| it.zone == of.zone).count())
+    (
+        in_region.clone().count(),
+        in_region.filter(|it| it.zone == of.zone).count(),
+    )
 }
 
 /// The same, summed over all voters.
 fn crowding(voters: &[&Member]) -> (usize, usize) {
-    voters.iter().map(|it| neighbours(it, voters)).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+    voters
+        .iter()
+        .map(|it| neighbours(it, voters))
+        .fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
 }
 
 /// The new set of voters according to the state, if it differs from the current one. It always includes `leader`.
@@ -107,7 +125,9 @@ pub(super) fn wanted(
         presence: presence(now, state, it.node.0),
         region: state.node(it.node).and_then(|node| node.region.clone()),
         zone: state.node(it.node).and_then(|node| node.seat.zone.clone()),
-        is_new: state.node(it.node).is_none_or(|node| now.0 < node.since.0 + NEW_MS),
+        is_new: state
+            .node(it.node)
+            .is_none_or(|node| now.0 < node.since.0 + NEW_MS),
     };
     choose(&members.iter().map(member).collect::<Vec<_>>(), leader)
 }
@@ -127,11 +147,21 @@ mod tests {
     use super::*;
 
     fn member(id: u64, votes: bool, presence: Presence) -> Member {
-        Member { id, votes, presence, region: None, zone: None, is_new: false }
+        Member {
+            id,
+            votes,
+            presence,
+            region: None,
+            zone: None,
+            is_new: false,
+        }
     }
 
     fn in_region(id: u64, votes: bool, region: &str) -> Member {
-        Member { region: Name::new(region).ok(), ..member(id, votes, There) }
+        Member {
+            region: Name::new(region).ok(),
+            ..member(id, votes, There)
+        }
     }
 
     fn chosen(members: &[Member], leader: u64) -> Option<Vec<u64>> {
@@ -147,8 +177,12 @@ mod tests {
     #[test]
     fn up_to_five_all_vote_who_are_there() {
         assert_eq!(chosen(&[member(1, true, There)], 1), None);
-        let four =
-            [member(1, true, There), member(2, true, There), member(3, false, There), member(4, false, Away)];
+        let four = [
+            member(1, true, There),
+            member(2, true, There),
+            member(3, false, There),
+            member(4, false, Away),
+        ];
         assert_eq!(chosen(&four, 1), Some(vec![1, 2, 3]));
     }
 
@@ -164,21 +198,37 @@ mod tests {
 
     #[test]
     fn without_another_the_vote_of_a_node_that_is_gone_stays() {
-        let three = [member(1, true, There), member(2, true, Gone), member(3, true, Gone)];
+        let three = [
+            member(1, true, There),
+            member(2, true, Gone),
+            member(3, true, Gone),
+        ];
         assert_eq!(chosen(&three, 1), None);
         // One that came back learns and is there: it votes again.
-        let back = [member(1, true, There), member(2, false, There), member(3, true, Gone)];
+        let back = [
+            member(1, true, There),
+            member(2, false, There),
+            member(3, true, Gone),
+        ];
         assert_eq!(chosen(&back, 1), Some(vec![1, 2]));
     }
 
     #[test]
     fn a_zone_that_joins_takes_a_vote_from_the_one_that_has_a_majority() {
         let with = |votes: &[u64]| -> Vec<Member> {
-            let in_zone =
-                |(id, zone)| Member { zone: Name::new(zone).ok(), ..member(id, votes.contains(&id), There) };
-            (1..).zip(["a", "a", "a", "b", "b", "c", "c"]).map(in_zone).collect()
+            let in_zone = |(id, zone)| Member {
+                zone: Name::new(zone).ok(),
+                ..member(id, votes.contains(&id), There)
+            };
+            (1..)
+                .zip(["a", "a", "a", "b", "b", "c", "c"])
+                .map(in_zone)
+                .collect()
         };
-        assert_eq!(chosen(&with(&[1, 2, 3, 4, 5]), 3), Some(vec![1, 3, 4, 5, 6]));
+        assert_eq!(
+            chosen(&with(&[1, 2, 3, 4, 5]), 3),
+            Some(vec![1, 3, 4, 5, 6])
+        );
         let mut just_come = with(&[1, 2, 3, 4, 5]);
         just_come[5..].iter_mut().for_each(|it| it.is_new = true);
         assert_eq!(chosen(&just_come, 3), None);
@@ -190,12 +240,19 @@ mod tests {
 
     #[test]
     fn votes_are_spread_over_regions() {
-        let regions = ["east", "east", "east", "west", "west", "west", "south", "south", "south"];
-        let nine: Vec<Member> = (1..).zip(regions).map(|(id, region)| in_region(id, true, region)).collect();
+        let regions = [
+            "east", "east", "east", "west", "west", "west", "south", "south", "south",
+        ];
+        let nine: Vec<Member> = (1..)
+            .zip(regions)
+            .map(|(id, region)| in_region(id, true, region))
+            .collect();
         assert_eq!(chosen(&nine, 1), Some(vec![1, 2, 4, 5, 7]));
         // No vote moves if the spread is already optimal.
-        let six: Vec<Member> =
-            (1..).zip(&regions[..6]).map(|(id, region)| in_region(id, id != 6, region)).collect();
+        let six: Vec<Member> = (1..)
+            .zip(&regions[..6])
+            .map(|(id, region)| in_region(id, id != 6, region))
+            .collect();
         assert_eq!(chosen(&six, 1), None);
     }
 }

@@ -51,7 +51,10 @@ pub(super) struct Witness {
 impl Witness {
     /// Of a node that has nothing to forget, or may have.
     pub(super) fn new(may_forget: bool) -> Witness {
-        Witness { has_asked: AtomicBool::new(!may_forget), ..Witness::default() }
+        Witness {
+            has_asked: AtomicBool::new(!may_forget),
+            ..Witness::default()
+        }
     }
 
     /// Whether this node may vote, and be given entries.
@@ -74,21 +77,42 @@ impl Witness {
 
 /// Reports to the other voters that all committed entries up to `upto` are on this node's disk.
 pub(crate) fn tell_kept(raft: &Raft, upto: u64) {
-    let voters = raft.members().into_iter().filter(|it| it.is_voter && it.node != raft.node);
+    let voters = raft
+        .members()
+        .into_iter()
+        .filter(|it| it.is_voter && it.node != raft.node);
     for voter in voters {
         // A lost report is repeated soon.
-        raft.group.exchange.send(voter.node.0, Purpose::Raft, &Frame::Kept(upto));
+        raft.group
+            .exchange
+            .send(voter.node.0, Purpose::Raft, &Frame::Kept(upto));
     }
 }
 
 /// This node's record of another node's durable index.
 pub(super) fn remember(raft: &Raft, of: NodeId) -> Reply {
-    let kept = raft.witness.kept.lock().unwrap_or_else(PoisonError::into_inner).get(&of.0).copied();
+    let kept = raft
+        .witness
+        .kept
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .get(&of.0)
+        .copied();
     let (leader, term) = raft.group.leader();
     let leads = leader == Leader::Me;
-    let matched = raft.members().into_iter().find(|member| leads && member.node == of);
-    let matched = matched.and_then(|member| member.matched).unwrap_or_default();
-    Reply::Kept { upto: kept.unwrap_or_default(), matched, term, leads }
+    let matched = raft
+        .members()
+        .into_iter()
+        .find(|member| leads && member.node == of);
+    let matched = matched
+        .and_then(|member| member.matched)
+        .unwrap_or_default();
+    Reply::Kept {
+        upto: kept.unwrap_or_default(),
+        matched,
+        term,
+        leads,
+    }
 }
 
 /// Asks the other voters what they remember of this disk, and takes part from then on, or never.
@@ -98,7 +122,11 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
     }
     let own = raft.group.raft.with_raft_state(|state| {
         let last = state.log_ids.last().map_or(0, |at| at.index);
-        let voters = state.membership_state.effective().voter_ids().collect::<BTreeSet<_>>();
+        let voters = state
+            .membership_state
+            .effective()
+            .voter_ids()
+            .collect::<BTreeSet<_>>();
         (last, state.vote_ref().leader_id.term, voters)
     });
     let (has, own_term, mut others) = own.await.map_err(|error| Stopped::new(&error))?;
@@ -108,13 +136,26 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
         let (mut is_led, mut heard) = (false, 0);
         for (by, (upto, matched, term, leads)) in ask_what_was_kept(raft, &others).await {
             // Later leaders may have truncated what an earlier leader replicated to this node.
-            let had = if term >= own_term { upto.max(matched) } else { upto };
+            let had = if term >= own_term {
+                upto.max(matched)
+            } else {
+                upto
+            };
             let mut is_older = had > has;
             if planted("older-copy-trusted") {
                 is_older = false;
             }
             if is_older {
-                return give_up(raft, OlderCopy { node: raft.node, has, had, by }).await;
+                return give_up(
+                    raft,
+                    OlderCopy {
+                        node: raft.node,
+                        has,
+                        had,
+                        by,
+                    },
+                )
+                .await;
             }
             is_led |= leads;
             heard += 1;
@@ -124,20 +165,33 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
         if heard == others.len() || is_enough || waited >= WAIT_MAX {
             break;
         }
-        raft.group.exchange.sleep_until(raft.group.exchange.now() + AGAIN).await;
+        raft.group
+            .exchange
+            .sleep_until(raft.group.exchange.now() + AGAIN)
+            .await;
     }
     raft.witness.has_asked.store(true, Ordering::Relaxed);
 
     Ok(())
 }
 
-async fn ask_what_was_kept(raft: &Raft, others: &BTreeSet<u64>) -> Vec<(NodeId, (u64, u64, u64, bool))> {
+async fn ask_what_was_kept(
+    raft: &Raft,
+    others: &BTreeSet<u64>,
+) -> Vec<(NodeId, (u64, u64, u64, bool))> {
     let asked = others.iter().map(|node| async move {
-        let answer = raft.group.exchange.open(*node).once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
+        let answer = raft
+            .group
+            .exchange
+            .open(*node)
+            .once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
         match TypeConfig::timeout(ANSWER_WITHIN, answer).await {
-            Ok(Some(Answer::Told(Reply::Kept { upto, matched, term, leads }))) => {
-                Some((NodeId(*node), (upto, matched, term, leads)))
-            }
+            Ok(Some(Answer::Told(Reply::Kept {
+                upto,
+                matched,
+                term,
+                leads,
+            }))) => Some((NodeId(*node), (upto, matched, term, leads))),
             _ => None,
         }
     });
@@ -149,7 +203,14 @@ async fn give_up(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
     let mut bytes = Vec::new();
     codec::encode(&found, &mut bytes);
     let chunks = Box::new(std::iter::once(bytes));
-    let noted = perform(raft.newcomer.disk(), Lane::Bulk, DiskOp::WriteWhole { file: FILE.into(), chunks });
+    let noted = perform(
+        raft.newcomer.disk(),
+        Lane::Bulk,
+        DiskOp::WriteWhole {
+            file: FILE.into(),
+            chunks,
+        },
+    );
     if let Err(error) = noted.await {
         tracing::warn!(%error, "that this directory is an older copy can't be written into it");
     }
@@ -164,7 +225,9 @@ pub(crate) fn older_copy(disk: &dyn Disk) -> io::Result<Option<OlderCopy>> {
         return Ok(None);
     }
     let nonsense = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-    codec::decode(&read_file(disk, FILE)?).map(Some).map_err(nonsense)
+    codec::decode(&read_file(disk, FILE)?)
+        .map(Some)
+        .map_err(nonsense)
 }
 
 const FILE: &str = "older-copy";

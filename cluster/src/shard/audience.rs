@@ -26,7 +26,11 @@ struct Shared {
 
 impl Audience {
     pub(crate) fn new(node: Box<dyn Applied>) -> Audience {
-        Audience(Arc::new(Shared { node: Mutex::new(node), router: OnceLock::new(), wake: Notify::new() }))
+        Audience(Arc::new(Shared {
+            node: Mutex::new(node),
+            router: OnceLock::new(),
+            wake: Notify::new(),
+        }))
     }
 
     /// All calls go by way of this router.
@@ -54,9 +58,16 @@ impl Audience {
     pub(super) fn applied(&self, batch: &Batch, mut outcomes: Vec<Outcome>) {
         self.route(|router| {
             for (command, outcome) in batch.commands.iter().zip(&mut outcomes) {
-                if let Command::Call { call, home, epoch, command } = command {
+                if let Command::Call {
+                    call,
+                    home,
+                    epoch,
+                    command,
+                } = command
+                {
                     let said = std::mem::replace(outcome, Outcome::Elsewhere);
-                    let heard = router.applied(ShardId(batch.shard), (*home, *epoch, *call), command, said);
+                    let heard =
+                        router.applied(ShardId(batch.shard), (*home, *epoch, *call), command, said);
                     *outcome = heard.map_or(Outcome::Elsewhere, Outcome::Call);
                 }
             }
@@ -69,9 +80,12 @@ impl Audience {
         let mut batch = batch.clone();
         self.route(|router| {
             batch.commands.retain(|command| match command {
-                Command::Call { call, home, epoch, command } => {
-                    router.lost(ShardId(batch.shard), (*home, *epoch, *call), command)
-                }
+                Command::Call {
+                    call,
+                    home,
+                    epoch,
+                    command,
+                } => router.lost(ShardId(batch.shard), (*home, *epoch, *call), command),
                 _ => true,
             });
         });
@@ -85,7 +99,9 @@ impl Audience {
 
     /// Calls of this node's have ended in a shard.
     pub(super) fn ended(&self, records: &[Arc<CallRecord>]) {
-        records.iter().for_each(|record| lock(&self.0.node).ended(record));
+        records
+            .iter()
+            .for_each(|record| lock(&self.0.node).ended(record));
     }
 }
 
@@ -95,7 +111,10 @@ impl Applied for Audience {
     }
 
     fn deltas(&mut self, index: u64, deltas: &[Delta]) {
-        if deltas.iter().any(|delta| matches!(delta, Delta::HomeMoved { .. })) {
+        if deltas
+            .iter()
+            .any(|delta| matches!(delta, Delta::HomeMoved { .. }))
+        {
             self.route(Router::forget_lost_homes);
         }
         for delta in deltas {

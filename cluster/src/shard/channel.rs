@@ -107,7 +107,11 @@ impl Nonce {
 
     /// A use that stands for all of it.
     pub(crate) const fn any_use(self) -> auth::Use {
-        auth::Use { issued: self.0, salt: self.1, nc: 0 }
+        auth::Use {
+            issued: self.0,
+            salt: self.1,
+            nc: 0,
+        }
     }
 }
 
@@ -135,7 +139,11 @@ pub(crate) struct ChannelEnd<T> {
 
 impl<T> Default for ChannelEnd<T> {
     fn default() -> ChannelEnd<T> {
-        ChannelEnd { confirmed: 0, messages: VecDeque::new(), read: 0 }
+        ChannelEnd {
+            confirmed: 0,
+            messages: VecDeque::new(),
+            read: 0,
+        }
     }
 }
 
@@ -154,7 +162,11 @@ impl<T: Clone> ChannelEnd<T> {
     pub(crate) fn batch(&self, after: u64) -> MessageBatch<T> {
         let after = after.clamp(self.confirmed, self.written());
         let unread = self.messages.range((after - self.confirmed) as usize..);
-        MessageBatch { after, messages: unread.take(BATCH_MESSAGES_MAX).cloned().collect(), read: self.read }
+        MessageBatch {
+            after,
+            messages: unread.take(BATCH_MESSAGES_MAX).cloned().collect(),
+            read: self.read,
+        }
     }
 
     /// Returns the unread messages of a batch; none if earlier messages are missing.
@@ -162,8 +174,13 @@ impl<T: Clone> ChannelEnd<T> {
         let confirmed = batch.read.clamp(self.confirmed, self.written());
         self.messages.drain(..(confirmed - self.confirmed) as usize);
         self.confirmed = confirmed;
-        let known = self.read.checked_sub(batch.after).and_then(|known| usize::try_from(known).ok());
-        let new = known.and_then(|known| batch.messages.get(known..)).unwrap_or_default();
+        let known = self
+            .read
+            .checked_sub(batch.after)
+            .and_then(|known| usize::try_from(known).ok());
+        let new = known
+            .and_then(|known| batch.messages.get(known..))
+            .unwrap_or_default();
         self.read += new.len() as u64;
         if planted("letters-read-twice") {
             return &batch.messages;
@@ -193,12 +210,23 @@ mod tests {
         "ab".chars().for_each(|it| writer.write(it));
         let early = writer.batch(0);
         "cd".chars().for_each(|it| writer.write(it));
-        assert_eq!(reader.open(&writer.batch(3)), [], "three before it are missing");
+        assert_eq!(
+            reader.open(&writer.batch(3)),
+            [],
+            "three before it are missing"
+        );
         assert_eq!(reader.open(&early), ['a', 'b']);
         assert_eq!(reader.open(&writer.batch(1)), ['c', 'd']);
         assert_eq!(reader.open(&early), []);
         writer.write('e');
         writer.open(&reader.batch(0));
-        assert_eq!(writer.batch(0), MessageBatch { after: 4, messages: vec!['e'], read: 0 });
+        assert_eq!(
+            writer.batch(0),
+            MessageBatch {
+                after: 4,
+                messages: vec!['e'],
+                read: 0
+            }
+        );
     }
 }

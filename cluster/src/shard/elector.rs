@@ -33,7 +33,12 @@ pub(super) struct Elector {
 impl Elector {
     /// Of the node at this place among the shard's.
     pub(super) fn new(detect: Duration, place: u32, now: Instant) -> Elector {
-        Elector { detect, delay: detect / 20 * place, term: (0, now), tries: 0 }
+        Elector {
+            detect,
+            delay: detect / 20 * place,
+            term: (0, now),
+            tries: 0,
+        }
     }
 
     /// Whether it stands now.
@@ -48,10 +53,13 @@ impl Elector {
                 false
             }
             Sight::Dead | Sight::Missing => true,
-            Sight::Awaited { waited, silent } => waited.min(silent) >= patience || waited >= self.detect * 2,
+            Sight::Awaited { waited, silent } => {
+                waited.min(silent) >= patience || waited >= self.detect * 2
+            }
         };
         // An election gets more time with each one that fails: links or disks may be slow.
-        let stands = is_needed && now.since(self.term.1) >= patience * (1 << self.tries.min(DOUBLINGS_MAX));
+        let stands =
+            is_needed && now.since(self.term.1) >= patience * (1 << self.tries.min(DOUBLINGS_MAX));
         if stands {
             (self.term.1, self.tries) = (now, self.tries.saturating_add(1));
         }
@@ -85,7 +93,16 @@ mod tests {
         // A quarter of 500 ms, and a twentieth for its place: 150 ms, doubled with each try.
         assert_eq!(stands(|_| Sight::Well), [0; 0]);
         assert_eq!(stands(|_| Sight::Dead), [0, 300, 900]);
-        assert_eq!(stands(|waited| Sight::Awaited { waited, silent: MS * 9_000 }), [150, 450]);
-        assert_eq!(stands(|waited| Sight::Awaited { waited, silent: MS }), [1_000]);
+        assert_eq!(
+            stands(|waited| Sight::Awaited {
+                waited,
+                silent: MS * 9_000
+            }),
+            [150, 450]
+        );
+        assert_eq!(
+            stands(|waited| Sight::Awaited { waited, silent: MS }),
+            [1_000]
+        );
     }
 }

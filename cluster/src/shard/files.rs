@@ -15,7 +15,10 @@ pub(super) struct Files {
 
 impl Files {
     pub(super) fn new(disk: Arc<dyn Disk>, shard: ShardId) -> Files {
-        Files { disk, prefix: format!("{PREFIX}{shard}-") }
+        Files {
+            disk,
+            prefix: format!("{PREFIX}{shard}-"),
+        }
     }
 
     fn name(&self, file: &str) -> Arc<str> {
@@ -26,7 +29,10 @@ impl Files {
 impl Disk for Files {
     fn list(&self) -> io::Result<Vec<FileEntry>> {
         let own = |it: FileEntry| {
-            Some(FileEntry { name: it.name.strip_prefix(&self.prefix)?.to_owned(), len: it.len })
+            Some(FileEntry {
+                name: it.name.strip_prefix(&self.prefix)?.to_owned(),
+                len: it.len,
+            })
         };
         Ok(self.disk.list()?.into_iter().filter_map(own).collect())
     }
@@ -50,10 +56,19 @@ impl Disk for Files {
 
 /// Removes the files of shards that are gone. What stays is found the next time.
 pub(super) fn sweep(disk: &dyn Disk, is_gone: impl Fn(ShardId) -> bool) {
-    let shard = |name: &str| name.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok().map(ShardId);
+    let shard = |name: &str| {
+        name.strip_prefix(PREFIX)?
+            .split_once('-')?
+            .0
+            .parse()
+            .ok()
+            .map(ShardId)
+    };
     for FileEntry { name, .. } in disk.list().unwrap_or_default() {
         if shard(&name).is_some_and(&is_gone) {
-            let op = DiskOp::Remove { file: name.as_str().into() };
+            let op = DiskOp::Remove {
+                file: name.as_str().into(),
+            };
             let done = move |result: io::Result<()>, _| {
                 if let Err(error) = result {
                     tracing::warn!(%error, name, "a file of a shard that is gone stays");

@@ -34,8 +34,11 @@ struct Wait(Option<(u64, Instant)>);
 impl Wait {
     /// The time for which the next unread message has waited, if there is one.
     fn lain(&mut self, now: Instant, read: u64, written: u64) -> Option<Duration> {
-        self.0 =
-            (read < written).then(|| self.0.filter(|(before, _)| *before == read).unwrap_or((read, now)));
+        self.0 = (read < written).then(|| {
+            self.0
+                .filter(|(before, _)| *before == read)
+                .unwrap_or((read, now))
+        });
         self.0.map(|(_, since)| now.since(since))
     }
 }
@@ -50,36 +53,58 @@ impl Forwarder {
             }
             leads || lain >= STEP_IN
         };
-        let Some((read, carried)) = member.delivered() else { return };
-        let (written, awaited, confirmed, obeyed) =
-            member.read(|it| (it.post.written(), it.awaited, it.post.confirmed, it.post.read));
+        let Some((read, carried)) = member.delivered() else {
+            return;
+        };
+        let (written, awaited, confirmed, obeyed) = member.read(|it| {
+            (
+                it.post.written(),
+                it.awaited,
+                it.post.confirmed,
+                it.post.read,
+            )
+        });
         let is_full = written.saturating_sub(read) >= super::channel::BATCH_MESSAGES_MAX as u64;
         let is_due = awaited > read || is_full || now >= self.news_due;
         if self.events.lain(now, read, written).is_some_and(is_mine) && carried <= read && is_due {
             member.carry();
             self.news_due = now.next_tick(EVENTS_EVERY);
         }
-        let owes_receipt = leads && confirmed < read && now >= self.receipt_due && !member.is_stalled();
+        let owes_receipt =
+            leads && confirmed < read && now >= self.receipt_due && !member.is_stalled();
         let batch = main.replica.read(|state| {
             let post = &state.shards().get(member.id)?.post;
-            let has_orders = self.orders.lain(now, obeyed, post.written()).is_some_and(is_mine);
+            let has_orders = self
+                .orders
+                .lain(now, obeyed, post.written())
+                .is_some_and(is_mine);
             ((has_orders || owes_receipt) && self.ordered <= obeyed).then(|| post.batch(obeyed))
         });
         if let Some(batch) = batch {
-            let is_awaited =
-                batch.messages.iter().any(|it| !matches!(it, Order::Lend(..) | Order::Forget(_)));
-            let urgency = if is_awaited { Urgency::Urgent } else { Urgency::Lazy };
-            (self.ordered, self.receipt_due) =
-                (batch.after + batch.messages.len() as u64, now + RECEIPT_EVERY);
-            member.outbox.proposer.tell(Command::Orders(Box::new(batch)), urgency);
+            let is_awaited = batch
+                .messages
+                .iter()
+                .any(|it| !matches!(it, Order::Lend(..) | Order::Forget(_)));
+            let urgency = if is_awaited {
+                Urgency::Urgent
+            } else {
+                Urgency::Lazy
+            };
+            (self.ordered, self.receipt_due) = (
+                batch.after + batch.messages.len() as u64,
+                now + RECEIPT_EVERY,
+            );
+            member
+                .outbox
+                .proposer
+                .tell(Command::Orders(Box::new(batch)), urgency);
         }
     }
 }
 
 /// The number of batches that reach the main group together with a given one: all shards send their events at once.
 pub(crate) fn concurrent_batches(replica: Arc<Replica>) -> impl Fn(&Batch) -> usize {
-    let is_events =
-        |command: &Command| matches!(command, Command::Shard(it) if matches!(**it, ShardCommand::Events(..)));
+    let is_events = |command: &Command| matches!(command, Command::Shard(it) if matches!(**it, ShardCommand::Events(..)));
     move |batch| match batch.commands.last().is_some_and(is_events) {
         true => replica.read(|state| state.shards().iter().count()),
         false => 1,

@@ -30,7 +30,13 @@ pub struct FrozenRange {
 impl FrozenRange {
     /// The request for all of them.
     pub const fn all(shard: ShardId, home: HomeId, epoch: Epoch) -> FrozenRange {
-        FrozenRange { shard, home, epoch, first: CallId(0), last: CallId(u64::MAX) }
+        FrozenRange {
+            shard,
+            home,
+            epoch,
+            first: CallId(0),
+            last: CallId(u64::MAX),
+        }
     }
 }
 
@@ -69,18 +75,30 @@ impl Reading {
     ) -> Reading {
         let (mut unasked, mut first) = (VecDeque::new(), all.first);
         for next in known.iter().step_by(RECORDS_MAX).skip(1) {
-            unasked.push_back(FrozenRange { first, last: CallId(next.0 - 1), ..all });
+            unasked.push_back(FrozenRange {
+                first,
+                last: CallId(next.0 - 1),
+                ..all
+            });
             first = *next;
         }
         unasked.push_back(FrozenRange { first, ..all });
         let (asked, sources) = (BTreeMap::new(), sources.into());
-        Reading { unasked, asked, sources, retry_at: Instant::ZERO, timeout, events: 0 }
+        Reading {
+            unasked,
+            asked,
+            sources,
+            retry_at: Instant::ZERO,
+            timeout,
+            events: 0,
+        }
     }
 
     /// The next request to send, and its receiver.
     pub(super) fn poll_request(&mut self, now: Instant) -> Option<(NodeId, FrozenRange)> {
         if now >= self.retry_at && !self.asked.is_empty() {
-            self.unasked.extend(std::mem::take(&mut self.asked).into_values());
+            self.unasked
+                .extend(std::mem::take(&mut self.asked).into_values());
             self.sources.rotate_left(self.sources.len().min(1));
         }
         let source = *self.sources.front().filter(|_| self.asked.len() < WINDOW)?;
@@ -93,7 +111,12 @@ impl Reading {
     }
 
     /// Handles a response; `None` says that the replica has not applied the fence yet. Returns whether it has new records.
-    pub(super) fn receive(&mut self, now: Instant, range: FrozenRange, calls: Option<&FrozenCalls>) -> bool {
+    pub(super) fn receive(
+        &mut self,
+        now: Instant,
+        range: FrozenRange,
+        calls: Option<&FrozenCalls>,
+    ) -> bool {
         if self.asked.get(&range.first) != Some(&range) {
             return false;
         }
@@ -102,8 +125,11 @@ impl Reading {
             return false;
         };
         self.asked.remove(&range.first);
-        let rest = calls.more_from.filter(|first| (range.first..=range.last).contains(first));
-        self.unasked.extend(rest.map(|first| FrozenRange { first, ..range }));
+        let rest = calls
+            .more_from
+            .filter(|first| (range.first..=range.last).contains(first));
+        self.unasked
+            .extend(rest.map(|first| FrozenRange { first, ..range }));
         (self.retry_at, self.events) = (now + self.timeout, self.events.max(calls.events));
         true
     }
@@ -139,7 +165,8 @@ mod tests {
 
     fn requests(reading: &mut Reading, ms: u64) -> Vec<(u64, u64, u64)> {
         let all = std::iter::from_fn(|| reading.poll_request(at(ms)));
-        all.map(|(node, range)| (node.0, range.first.0, range.last.0)).collect()
+        all.map(|(node, range)| (node.0, range.first.0, range.last.0))
+            .collect()
     }
 
     fn respond(
@@ -149,19 +176,37 @@ mod tests {
         more: Option<u64>,
         events: u64,
     ) -> bool {
-        let calls = FrozenCalls { records: Vec::new(), more_from: more.map(CallId), events };
-        reading.receive(at(ms), FrozenRange { first: CallId(first), last: CallId(last), ..ALL }, Some(&calls))
+        let calls = FrozenCalls {
+            records: Vec::new(),
+            more_from: more.map(CallId),
+            events,
+        };
+        reading.receive(
+            at(ms),
+            FrozenRange {
+                first: CallId(first),
+                last: CallId(last),
+                ..ALL
+            },
+            Some(&calls),
+        )
     }
 
     #[test]
     fn the_ranges_cover_every_id_and_the_rest_of_a_full_one_is_requested_too() {
         let mut it = reading(300);
-        assert_eq!(requests(&mut it, 0), [(7, 0, 128), (7, 129, 256), (7, 257, u64::MAX)]);
+        assert_eq!(
+            requests(&mut it, 0),
+            [(7, 0, 128), (7, 129, 256), (7, 257, u64::MAX)]
+        );
         assert!(respond(&mut it, 1, (0, 128), None, 40));
         assert!(!respond(&mut it, 1, (0, 128), None, 99), "a duplicate");
         assert!(respond(&mut it, 1, (257, u64::MAX), Some(600), 42));
         assert!(respond(&mut it, 1, (129, 256), None, 41));
-        assert_eq!((it.finished(), requests(&mut it, 1)), (None, vec![(7, 600, u64::MAX)]));
+        assert_eq!(
+            (it.finished(), requests(&mut it, 1)),
+            (None, vec![(7, 600, u64::MAX)])
+        );
         assert!(respond(&mut it, 2, (600, u64::MAX), None, 40));
         assert_eq!(it.finished(), Some(42));
     }

@@ -21,7 +21,8 @@ use crate::log::{Log, LogHealth};
 use crate::outbox::Outbox;
 use crate::proposer::{Pace, Proposer, Urgency};
 use crate::raft::{
-    Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard, written_from,
+    Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard,
+    written_from,
 };
 use crate::rounds::Rounds;
 use crate::state::SnapshotError;
@@ -59,9 +60,17 @@ impl Member {
     /// Opens what the disk holds of a shard. It takes no part before [`Member::begin`].
     pub(super) async fn open(main: Arc<MainGroup>, id: ShardId) -> Result<Member, OpenError> {
         let (config, node) = (&main.config, main.config.node);
-        let seams = Seams { disk: Arc::new(Files::new(main.seams.disk.clone(), id)), ..main.seams.clone() };
+        let seams = Seams {
+            disk: Arc::new(Files::new(main.seams.disk.clone(), id)),
+            ..main.seams.clone()
+        };
         let mut chance = chance(&seams);
-        let log = Log::open(seams.disk.clone(), seams.clock.clone(), config.segment_len, chance.next_u64());
+        let log = Log::open(
+            seams.disk.clone(),
+            seams.clock.clone(),
+            config.segment_len,
+            chance.next_u64(),
+        );
         let log = log.await.map_err(RaftError::Log)?;
         log.syncs().count_in(&main.syncs);
         let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
@@ -71,8 +80,15 @@ impl Member {
             beat: Some(BATCH_INTERVAL),
             ..config.pace
         });
-        let (state, applied, audience) = (Mutex::new(state), AtomicU64::new(0), main.audience.clone());
-        let copy = Arc::new(ShardCopy { node, state, applied, proposer: proposer.clone(), audience });
+        let (state, applied, audience) =
+            (Mutex::new(state), AtomicU64::new(0), main.audience.clone());
+        let copy = Arc::new(ShardCopy {
+            node,
+            state,
+            applied,
+            proposer: proposer.clone(),
+            audience,
+        });
         let (detect, replicated) = (config.detect, copy.clone());
         let begin = Beginning {
             node,
@@ -84,12 +100,28 @@ impl Member {
             replicated,
             place,
         };
-        let group = Group::start_quiet(begin).await.map_err(RaftError::Stopped)?;
+        let group = Group::start_quiet(begin)
+            .await
+            .map_err(RaftError::Stopped)?;
         let replica = main.replica.clone();
         let users = replica.read(|state| state.shards().get(id).map_or(1, |it| it.users.len()));
         let rounds = Rounds::new(move |_| users);
-        let outbox = Outbox { proposer, group, rounds, time: Arc::new(move |_| replica.time()), seams };
-        Ok(Member { id, outbox, log, main, copy, carried: Mutex::default(), running: Mutex::default() })
+        let outbox = Outbox {
+            proposer,
+            group,
+            rounds,
+            time: Arc::new(move |_| replica.time()),
+            seams,
+        };
+        Ok(Member {
+            id,
+            outbox,
+            log,
+            main,
+            copy,
+            carried: Mutex::default(),
+            running: Mutex::default(),
+        })
     }
 
     /// Starts taking part, as this incarnation of the node.
@@ -98,13 +130,23 @@ impl Member {
         outbox.proposer.begin_in(self.id, life);
         let ((frames, come), mut tasks) = (unbounded(), outbox.begin());
         tasks.push(outbox.spawn("shard frames", self.clone().listen(come)));
-        tasks.push(outbox.spawn("shard leader", outbox.clone().follow(move || audience.wake())));
-        *lock(&self.running) = Running { tasks, frames: Some(frames), heard: BTreeMap::new() };
+        tasks.push(outbox.spawn(
+            "shard leader",
+            outbox.clone().follow(move || audience.wake()),
+        ));
+        *lock(&self.running) = Running {
+            tasks,
+            frames: Some(frames),
+            heard: BTreeMap::new(),
+        };
     }
 
     /// Takes no part any more.
     pub(super) async fn stop(&self) {
-        std::mem::take(&mut *lock(&self.running)).tasks.iter().for_each(|task| task.abort());
+        std::mem::take(&mut *lock(&self.running))
+            .tasks
+            .iter()
+            .for_each(|task| task.abort());
         self.outbox.group.stop().await;
     }
 
@@ -123,7 +165,9 @@ impl Member {
         let read = poll_fn(|cx| {
             while let Poll::Ready(Some((from, bytes))) = frames.poll_next_unpin(cx) {
                 match of_shard(&bytes).and_then(|(_, frame)| {
-                    outbox.group.receive(&mut answers, from, frame, cx, || self.probe())
+                    outbox
+                        .group
+                        .receive(&mut answers, from, frame, cx, || self.probe())
                 }) {
                     Some(Received::Proposed(stamped)) => outbox.take(from, stamped),
                     Some(Received::Refused(incarnation, seq)) => outbox.refused(incarnation, seq),
@@ -145,7 +189,11 @@ impl Member {
 
     /// The time of the last frame from a node in this shard.
     pub(super) fn heard(&self, node: NodeId) -> Instant {
-        lock(&self.running).heard.get(&node).copied().unwrap_or_default()
+        lock(&self.running)
+            .heard
+            .get(&node)
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Looks at this node's copy.
@@ -194,13 +242,18 @@ impl Member {
 
     /// The number of the shard's messages that the main group has read, and the number that this process has sent.
     pub(super) fn delivered(&self) -> Option<(u64, u64)> {
-        let read = self.main.replica.read(|state| Some(state.shards().get(self.id)?.post.read))?;
+        let read = self
+            .main
+            .replica
+            .read(|state| Some(state.shards().get(self.id)?.post.read))?;
         Some((read, *lock(&self.carried)))
     }
 
     /// Sends the next batch of events to the main group; `false` if there are none.
     pub(super) fn carry(&self) -> bool {
-        let Some((read, _)) = self.delivered() else { return false };
+        let Some((read, _)) = self.delivered() else {
+            return false;
+        };
         let mut carried = lock(&self.carried);
         let batch = self.read(|state| state.events(read.max(*carried)));
         let has_events = !batch.messages.is_empty();
@@ -247,7 +300,11 @@ impl Replicated for ShardCopy {
         Ok(Arc::new(move |(_, index)| {
             *lock(&self.state) = state.clone();
             self.applied.store(index, Ordering::Relaxed);
-            if let Some(own) = self.proposer.under_way().filter(|it| state.has_applied(&it.batch)) {
+            if let Some(own) = self
+                .proposer
+                .under_way()
+                .filter(|it| state.has_applied(&it.batch))
+            {
                 self.proposer.forget(&own.batch);
                 self.audience.lost(&own.batch);
             }

@@ -17,15 +17,28 @@ use crate::state::{Node, Shard, State, overdue};
 /// The next command towards shards as they should be; nothing if they are.
 pub fn next_step(state: &State, now: ClusterTime) -> Option<ShardCommand> {
     let planner = Planner::new(state, now);
-    let first =
-        |is_it: &dyn Fn(ShardId, &Shard) -> bool| state.shards().iter().find(|(id, it)| is_it(*id, it));
+    let first = |is_it: &dyn Fn(ShardId, &Shard) -> bool| {
+        state.shards().iter().find(|(id, it)| is_it(*id, it))
+    };
     // An empty one that is closing goes with the next command.
-    let close = first(&|id, it| if it.is_closing { it.is_empty() } else { planner.is_unfit(id, it) });
+    let close = first(&|id, it| {
+        if it.is_closing {
+            it.is_empty()
+        } else {
+            planner.is_unfit(id, it)
+        }
+    });
     close
         .map(|(id, _)| ShardCommand::Close(id))
         .or_else(|| planner.found())
-        .or_else(|| Some(overdue(state, now)).filter(|it| !it.is_empty()).map(ShardCommand::Recall))
-        .or_else(|| first(&|_, it| planner.is_beyond_hope(it)).map(|(id, _)| ShardCommand::WriteOff(id)))
+        .or_else(|| {
+            Some(overdue(state, now))
+                .filter(|it| !it.is_empty())
+                .map(ShardCommand::Recall)
+        })
+        .or_else(|| {
+            first(&|_, it| planner.is_beyond_hope(it)).map(|(id, _)| ShardCommand::WriteOff(id))
+        })
 }
 
 struct Planner<'a> {
@@ -44,12 +57,25 @@ struct Planner<'a> {
 impl<'a> Planner<'a> {
     fn new(state: &'a State, now: ClusterTime) -> Planner<'a> {
         let wishes = &state.shards().wishes;
-        let size =
-            wishes.values().map(|it| usize::from(it.size)).max().filter(|size| wishes.len() >= size * 2);
-        let able =
-            || state.nodes().filter(|(id, it)| it.alive && it.drained.is_none() && wishes.contains_key(id));
-        let newest = able().map(|(_, it)| it.since).chain(wishes.values().map(|it| it.since)).max();
-        let mut has_zones = able().map(|(_, it)| zone(it)).collect::<BTreeSet<_>>().len() >= 3;
+        let size = wishes
+            .values()
+            .map(|it| usize::from(it.size))
+            .max()
+            .filter(|size| wishes.len() >= size * 2);
+        let able = || {
+            state
+                .nodes()
+                .filter(|(id, it)| it.alive && it.drained.is_none() && wishes.contains_key(id))
+        };
+        let newest = able()
+            .map(|(_, it)| it.since)
+            .chain(wishes.values().map(|it| it.since))
+            .max();
+        let mut has_zones = able()
+            .map(|(_, it)| zone(it))
+            .collect::<BTreeSet<_>>()
+            .len()
+            >= 3;
         if planted("shard-in-one-zone") {
             has_zones = false;
         }
@@ -94,10 +120,19 @@ impl<'a> Planner<'a> {
 
     /// A shard for a node that has none, with others that have none, or one that is not full.
     fn found(&self) -> Option<ShardCommand> {
-        let without = self.able.iter().copied().filter(|it| self.is_settled && self.company(*it) == 0);
-        let mut replicas = self.pick(without.min_by_key(|it| Reverse(self.waiting_beside(*it)))?)?;
+        let without = self
+            .able
+            .iter()
+            .copied()
+            .filter(|it| self.is_settled && self.company(*it) == 0);
+        let mut replicas =
+            self.pick(without.min_by_key(|it| Reverse(self.waiting_beside(*it)))?)?;
         replicas.sort_unstable();
-        let users = replicas.iter().copied().filter(|it| self.company(*it) < self.size).collect();
+        let users = replicas
+            .iter()
+            .copied()
+            .filter(|it| self.company(*it) < self.size)
+            .collect();
         Some(ShardCommand::Found { replicas, users })
     }
 
@@ -107,8 +142,11 @@ impl<'a> Planner<'a> {
         while chosen.len() < self.size {
             let region = |id: &NodeId| self.state.node(*id).map(|it| &it.region);
             let rank = |id: &NodeId| {
-                let keeps =
-                    self.state.shards().iter().filter(|(_, it)| !it.is_closing && it.replicas.contains(id));
+                let keeps = self
+                    .state
+                    .shards()
+                    .iter()
+                    .filter(|(_, it)| !it.is_closing && it.replicas.contains(id));
                 let in_region = chosen.iter().filter(|it| region(it) == region(id)).count();
                 (
                     self.neighbours(*id, &chosen),
@@ -118,7 +156,13 @@ impl<'a> Planner<'a> {
                     Reverse(self.waiting_beside(*id)),
                 )
             };
-            chosen.push(self.able.iter().copied().filter(|it| !chosen.contains(it)).min_by_key(rank)?);
+            chosen.push(
+                self.able
+                    .iter()
+                    .copied()
+                    .filter(|it| !chosen.contains(it))
+                    .min_by_key(rank)?,
+            );
         }
         (self.size > 0).then_some(chosen)
     }
@@ -126,28 +170,43 @@ impl<'a> Planner<'a> {
     /// The number of nodes that put their new calls into a shard.
     fn users(&self, id: ShardId) -> usize {
         let shards = self.state.shards();
-        shards
-            .get(id)
-            .map_or(0, |it| it.users.iter().filter(|user| shards.used_by(**user) == Some(id)).count())
+        shards.get(id).map_or(0, |it| {
+            it.users
+                .iter()
+                .filter(|user| shards.used_by(**user) == Some(id))
+                .count()
+        })
     }
 
     /// The same of a node's shard.
     fn company(&self, node: NodeId) -> usize {
-        self.state.shards().used_by(node).map_or(0, |id| self.users(id))
+        self.state
+            .shards()
+            .used_by(node)
+            .map_or(0, |id| self.users(id))
     }
 
     /// The number of nodes in its zone that have no shard.
     fn waiting_beside(&self, node: NodeId) -> usize {
-        self.able.iter().filter(|it| self.neighbours(node, &[**it]) > 0 && self.company(**it) == 0).count()
+        self.able
+            .iter()
+            .filter(|it| self.neighbours(node, &[**it]) > 0 && self.company(**it) == 0)
+            .count()
     }
 
     fn neighbours(&self, of: NodeId, among: &[NodeId]) -> usize {
         let zone = |id: NodeId| self.state.node(id).map(zone);
-        among.iter().filter(|it| self.has_zones && zone(**it) == zone(of)).count()
+        among
+            .iter()
+            .filter(|it| self.has_zones && zone(**it) == zone(of))
+            .count()
     }
 
     fn crowding(&self, replicas: &[NodeId]) -> usize {
-        replicas.iter().map(|it| self.neighbours(*it, replicas)).sum()
+        replicas
+            .iter()
+            .map(|it| self.neighbours(*it, replicas))
+            .sum()
     }
 }
 

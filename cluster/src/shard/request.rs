@@ -4,7 +4,9 @@
 //! grants them, and releases them only when the shard reports that the call has given them up. So a call's record never has a
 //! slot that the main group does not count.
 
-use record::{Attempt, CallId, CallRecord, Change, Epoch, HomeId, IvrState, Limited, QueueId, ServiceRecord};
+use record::{
+    Attempt, CallId, CallRecord, Change, Epoch, HomeId, IvrState, Limited, QueueId, ServiceRecord,
+};
 use serde::{Deserialize, Serialize};
 use trunk::Slot;
 
@@ -79,16 +81,24 @@ impl Decider {
     pub(super) fn of(record: &CallRecord, change: &Change) -> Option<Decider> {
         Some(match change {
             Change::Ivr(ivr) => Decider::of_ivr(record, ivr),
-            Change::Attempt(attempt) if record.ivr.is_some() => Decider::of_attempt(record, attempt),
-            Change::Services(services) if is_plain_recording(record, services) => Decider::Shard(None),
+            Change::Attempt(attempt) if record.ivr.is_some() => {
+                Decider::of_attempt(record, attempt)
+            }
+            Change::Services(services) if is_plain_recording(record, services) => {
+                Decider::Shard(None)
+            }
             _ => return None,
         })
     }
 
     fn of_ivr(record: &CallRecord, ivr: &IvrState) -> Decider {
-        let Some(caller) = QueuedCaller::at(ivr) else { return Decider::Shard(None) };
+        let Some(caller) = QueuedCaller::at(ivr) else {
+            return Decider::Shard(None);
+        };
         let has_place = record.ivr.as_ref().is_some_and(|before| {
-            before.queue.is_some() && before.flows == ivr.flows && QueueId::of(before) == caller.queue
+            before.queue.is_some()
+                && before.flows == ivr.flows
+                && QueueId::of(before) == caller.queue
         });
         if has_place {
             Decider::Shard(None)
@@ -101,15 +111,22 @@ impl Decider {
 
     /// A summary has one callee, and no payer but the caller. So all targets must be of the flow's own trunk.
     fn of_attempt(record: &CallRecord, attempt: &Attempt) -> Decider {
-        let own_trunk = record.attempts.first().and_then(|first| first.party.trunk());
+        let own_trunk = record
+            .attempts
+            .first()
+            .and_then(|first| first.party.trunk());
         if own_trunk.is_none() || attempt.order.is_some() || !is_summary_enough(record) {
             return Decider::Main;
         }
         let admit = attempt.admit(&record.admit);
         let mut candidates: Vec<Candidate> = Vec::new();
-        for (index, target) in (0..=u16::MAX).zip(&admit.plan.targets).skip(usize::from(attempt.from_target))
+        for (index, target) in (0..=u16::MAX)
+            .zip(&admit.plan.targets)
+            .skip(usize::from(attempt.from_target))
         {
-            if target.party.trunk() != own_trunk || target.forwarded.is_some() || target.redirected.is_some()
+            if target.party.trunk() != own_trunk
+                || target.forwarded.is_some()
+                || target.redirected.is_some()
             {
                 return Decider::Main;
             }
@@ -120,17 +137,29 @@ impl Decider {
             // A later target with the same slots has no room if the earlier one has none.
             if candidates.iter().all(|earlier| earlier.slots != slots) {
                 let has_channel = slots.iter().any(|slot| !admit.plan.slots.contains(slot));
-                candidates.push(Candidate { target: index, slots, has_channel });
+                candidates.push(Candidate {
+                    target: index,
+                    slots,
+                    has_channel,
+                });
             }
         }
-        if candidates.is_empty() { Decider::Main } else { Decider::Request(Need::Slots(candidates)) }
+        if candidates.is_empty() {
+            Decider::Main
+        } else {
+            Decider::Request(Need::Slots(candidates))
+        }
     }
 }
 
 /// Whether the API and the CDR can do without the call's record: it has one owner, and is no part of a transfer.
 fn is_summary_enough(record: &CallRecord) -> bool {
     let admit = &record.admit;
-    admit.facts.owners.as_ref().is_none_or(|owners| owners.is_single())
+    admit
+        .facts
+        .owners
+        .as_ref()
+        .is_none_or(|owners| owners.is_single())
         && admit.facts.link.is_none()
         && !admit.ingress.is_internal()
         && record.transfers.is_none()
@@ -144,5 +173,7 @@ fn is_plain_recording(record: &CallRecord, services: &ServiceRecord) -> bool {
         && services.listeners.is_empty()
         && services.playing.is_none()
         && !services.is_paused
-        && services.tenants().all(|tenant| Some(&tenant) == record.admit.plan.tenant.as_ref())
+        && services
+            .tenants()
+            .all(|tenant| Some(&tenant) == record.admit.plan.tenant.as_ref())
 }

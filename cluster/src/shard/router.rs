@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use machine::Instant;
 use machine::museum::planted;
-use record::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports, ShardCallCommand};
+use record::{
+    Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports, ShardCallCommand,
+};
 
 use super::member::Member;
 use super::takeover::Takeover;
@@ -55,7 +57,14 @@ struct CallRouting {
 impl Router {
     pub(super) fn new(main: Arc<MainGroup>) -> Router {
         let (members, ways, deferred, requests, takeovers) = Default::default();
-        Router { main, members, ways, deferred, requests, takeovers }
+        Router {
+            main,
+            members,
+            ways,
+            deferred,
+            requests,
+            takeovers,
+        }
     }
 
     /// Proposes a command, or keeps it until that can be done.
@@ -63,11 +72,15 @@ impl Router {
         if let Some(takeover) = self.takeovers.get_mut(&key.0) {
             takeover.fetch(&self.main, key.2);
         }
-        let chosen = if let CallCommand::Admit(admit) = &command { self.choose(key, admit) } else { None };
-        let way = self
-            .ways
-            .entry(key)
-            .or_insert_with(|| CallRouting { group: chosen.unwrap_or_default(), ..CallRouting::default() });
+        let chosen = if let CallCommand::Admit(admit) = &command {
+            self.choose(key, admit)
+        } else {
+            None
+        };
+        let way = self.ways.entry(key).or_insert_with(|| CallRouting {
+            group: chosen.unwrap_or_default(),
+            ..CallRouting::default()
+        });
         if way.is_blocked {
             way.waiting.push_back((command, urgency));
         } else {
@@ -77,7 +90,9 @@ impl Router {
 
     /// The shard for this node's new calls, if it can be expected to answer.
     pub(super) fn own(&self, state: &State) -> Option<&Arc<Member>> {
-        let member = self.members.get(&state.shards().used_by(self.main.config.node)?)?;
+        let member = self
+            .members
+            .get(&state.shards().used_by(self.main.config.node)?)?;
         let is_led = state.shards().get(member.id)?.has_majority(state)
             && member.outbox.group.leader().0 != Leader::Unknown;
         (is_led && !member.is_stalled()).then_some(member)
@@ -85,7 +100,11 @@ impl Router {
 
     fn choose(&self, (home, epoch, _): Key, admit: &Admit) -> Option<ShardId> {
         // The next holder of the home gives spare ports to new calls before it knows all that a shard has.
-        let mut has_spare_ports = admit.ports.iter().flat_map(Ports::pairs).any(|it| it.is_spare());
+        let mut has_spare_ports = admit
+            .ports
+            .iter()
+            .flat_map(Ports::pairs)
+            .any(|it| it.is_spare());
         if planted("no-ports-spared") {
             has_spare_ports = false;
         }
@@ -99,15 +118,19 @@ impl Router {
             // While another shard has yet to hand over this home's calls, this INVITE may retransmit one of them.
             let is_clear = state.shards().claimed_at(home).is_none();
             let member = self.own(state)?;
-            (holds && is_clear && may_admit(state, member.id, admit, &tokens)).then_some((member, tokens))
+            (holds && is_clear && may_admit(state, member.id, admit, &tokens))
+                .then_some((member, tokens))
         })?;
-        let has_tokens = || member.read(|it| tokens.iter().all(|(of, needed)| it.tokens(of) >= *needed));
+        let has_tokens =
+            || member.read(|it| tokens.iter().all(|(of, needed)| it.tokens(of) >= *needed));
         // Without tokens the shard gives the nonce back, which is quicker than to recall it.
         (admit.proof.is_some() || has_tokens()).then_some(member.id)
     }
 
     fn send(&mut self, key: Key, command: CallCommand, urgency: Urgency) {
-        let Some(way) = self.ways.get_mut(&key) else { return };
+        let Some(way) = self.ways.get_mut(&key) else {
+            return;
+        };
         let is_stalled = |member: &Member| {
             if planted("stalled-shard-awaited") {
                 return false;
@@ -128,12 +151,20 @@ impl Router {
             && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)) && !change.concerns_all_nodes());
         way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;
         let member = self.members.get(&way.group);
-        let urgency = if member.is_some() && !way.is_pressing { Urgency::Soon } else { urgency };
+        let urgency = if member.is_some() && !way.is_pressing {
+            Urgency::Soon
+        } else {
+            urgency
+        };
         if member.is_none() && way.is_blocked {
             // The main group decides by all that this node knows.
             self.carry_all();
         }
-        let command = if member.is_some() { for_shard(&self.main, command) } else { command.into_plain() };
+        let command = if member.is_some() {
+            for_shard(&self.main, command)
+        } else {
+            command.into_plain()
+        };
         member
             .map_or(&self.main.proposer, |it| &it.outbox.proposer)
             .propose(key.0, key.1, key.2, command, urgency);
@@ -158,7 +189,10 @@ impl Router {
         command: &CallCommand,
         outcome: Outcome,
     ) -> Option<record::Outcome> {
-        let way = self.ways.get_mut(&key).filter(|way| way.group == by && way.sent > 0)?;
+        let way = self
+            .ways
+            .get_mut(&key)
+            .filter(|way| way.group == by && way.sent > 0)?;
         way.sent -= 1;
         way.is_blocked &= way.sent > 0;
         let member = self.members.get(&by);
@@ -171,7 +205,8 @@ impl Router {
             return None;
         }
         let Outcome::Call(mut outcome) = outcome else {
-            way.waiting.push_front((command.clone().into_plain(), Urgency::Urgent));
+            way.waiting
+                .push_front((command.clone().into_plain(), Urgency::Urgent));
             if let Some(member) = member {
                 fetch(&self.main, member, [(&key, way)]);
                 self.resume(key);
@@ -188,8 +223,9 @@ impl Router {
                 member.carry_all();
             }
         }
-        let holds =
-            |state: &State| state.holds(self.main.config.node, key.0, key.1) && state.call(key.2).is_none();
+        let holds = |state: &State| {
+            state.holds(self.main.config.node, key.0, key.1) && state.call(key.2).is_none()
+        };
         if is_stale && way.is_rescued && self.main.replica.read(holds) {
             // Its shard had applied the End, and the main group received that event first.
             outcome = record::Outcome::Done;
@@ -200,7 +236,11 @@ impl Router {
 
     /// Handles the main group's decision about a request. Every node gets every decision.
     pub(super) fn decided(&mut self, decision: &Decision) {
-        if let Some(way) = self.ways.get_mut(&decision.key).filter(|way| way.group != ShardId::MAIN) {
+        if let Some(way) = self
+            .ways
+            .get_mut(&decision.key)
+            .filter(|way| way.group != ShardId::MAIN)
+        {
             way.decision = Some(Box::new(decision.clone()));
             self.follow_request(decision.key);
         }
@@ -208,15 +248,23 @@ impl Router {
 
     /// Continues a call whose request is decided, or whose decision this node will never see.
     fn follow_request(&mut self, key: Key) {
-        let (Some((number, _)), Some(way)) = (self.requests.get(&key), self.ways.get_mut(&key)) else {
+        let (Some((number, _)), Some(way)) = (self.requests.get(&key), self.ways.get_mut(&key))
+        else {
             return;
         };
-        let ruling = match way.decision.take().filter(|decision| decision.number == *number) {
+        let ruling = match way
+            .decision
+            .take()
+            .filter(|decision| decision.number == *number)
+        {
             Some(decision) => decision.ruling,
             None => {
                 // A snapshot may have replaced the entry that had the decision.
                 let is_unread = |state: &State| {
-                    state.shards().get(way.group).is_some_and(|shard| shard.post.read < *number)
+                    state
+                        .shards()
+                        .get(way.group)
+                        .is_some_and(|shard| shard.post.read < *number)
                 };
                 if self.main.replica.read(is_unread) {
                     return;
@@ -228,7 +276,8 @@ impl Router {
     }
 
     fn end_request(&mut self, key: Key, ruling: Ruling) {
-        let (Some((_, change)), Some(way)) = (self.requests.remove(&key), self.ways.get_mut(&key)) else {
+        let (Some((_, change)), Some(way)) = (self.requests.remove(&key), self.ways.get_mut(&key))
+        else {
             return;
         };
         let next = match ruling {
@@ -248,13 +297,21 @@ impl Router {
 
     /// Handles a command whose outcome is unknown. Returns whether its call has to resume from its record.
     pub(super) fn lost(&mut self, by: ShardId, key: Key, command: &CallCommand) -> bool {
-        let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == by && way.sent > 0) else {
+        let Some(way) = self
+            .ways
+            .get_mut(&key)
+            .filter(|way| way.group == by && way.sent > 0)
+        else {
             return false;
         };
         way.sent -= 1;
         way.is_blocked &= way.sent > 0;
         way.waiting.clear();
-        if self.members.get(&by).is_some_and(|it| it.read(|state| state.call(key.2).is_none())) {
+        if self
+            .members
+            .get(&by)
+            .is_some_and(|it| it.read(|state| state.call(key.2).is_none()))
+        {
             *way = CallRouting::default();
         } else if let (Some(member), CallCommand::InShard(ShardCallCommand::Request(_))) =
             (self.members.get(&by), command)
@@ -273,7 +330,9 @@ impl Router {
             self.follow_request(key);
         }
         for key in std::mem::take(&mut self.deferred) {
-            self.ways.entry(key).and_modify(|way| way.is_blocked = false);
+            self.ways
+                .entry(key)
+                .and_modify(|way| way.is_blocked = false);
             self.resume(key);
         }
     }
@@ -282,18 +341,36 @@ impl Router {
     /// pending commands. No other node proposes for them, so nothing is missing.
     pub(super) fn rescue(&mut self, member: &Member) {
         let mut stuck: BTreeMap<Key, Vec<CallCommand>> = BTreeMap::new();
-        for command in member.outbox.proposer.pending(|it| matches!(it, Command::Call { .. })) {
-            if let Command::Call { call, home, epoch, command } = command {
-                stuck.entry((home, epoch, call)).or_default().push(command.into_plain());
+        for command in member
+            .outbox
+            .proposer
+            .pending(|it| matches!(it, Command::Call { .. }))
+        {
+            if let Command::Call {
+                call,
+                home,
+                epoch,
+                command,
+            } = command
+            {
+                stuck
+                    .entry((home, epoch, call))
+                    .or_default()
+                    .push(command.into_plain());
             }
         }
         for (key, commands) in stuck {
-            let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == member.id) else { continue };
+            let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == member.id) else {
+                continue;
+            };
             if matches!(commands.first(), Some(CallCommand::Admit(_))) {
                 self.main.tell(ShardCommand::Withdraw(member.id, key.2));
             }
             (way.sent, way.is_blocked, way.is_rescued) = (0, false, commands.iter().any(is_end));
-            commands.into_iter().rev().for_each(|it| way.waiting.push_front((it, Urgency::Urgent)));
+            commands
+                .into_iter()
+                .rev()
+                .for_each(|it| way.waiting.push_front((it, Urgency::Urgent)));
             fetch(&self.main, member, [(&key, way)]);
             self.resume(key);
         }
@@ -301,30 +378,48 @@ impl Router {
 
     /// Whether a call waits for a shard.
     pub(super) fn waits_for(&self, shard: ShardId) -> bool {
-        self.ways.values().any(|way| way.group == shard && way.sent > 0)
+        self.ways
+            .values()
+            .any(|way| way.group == shard && way.sent > 0)
     }
 
     /// Moves at most `most` calls from a shard to the main group, of one home or of any. Returns their number.
-    pub(super) fn fetch_some(&mut self, member: &Member, home: Option<HomeId>, most: usize) -> usize {
-        let is_in_scope =
-            |key: &Key, way: &CallRouting| way.group == member.id && home.is_none_or(|home| home == key.0);
-        let requesting =
-            self.requests.keys().filter(|key| self.ways.get(key).is_some_and(|way| is_in_scope(key, way)));
+    pub(super) fn fetch_some(
+        &mut self,
+        member: &Member,
+        home: Option<HomeId>,
+        most: usize,
+    ) -> usize {
+        let is_in_scope = |key: &Key, way: &CallRouting| {
+            way.group == member.id && home.is_none_or(|home| home == key.0)
+        };
+        let requesting = self
+            .requests
+            .keys()
+            .filter(|key| self.ways.get(key).is_some_and(|way| is_in_scope(key, way)));
         for key in requesting.copied().collect::<Vec<_>>() {
             self.end_request(key, Ruling::Unknown);
         }
         let is_meant = |key: &Key, way: &mut CallRouting| is_in_scope(key, way) && way.sent == 0;
         let mut resting: Vec<_> = self.ways.extract_if(.., is_meant).take(most).collect();
-        fetch(&self.main, member, resting.iter_mut().map(|(key, way)| (&*key, way)));
+        fetch(
+            &self.main,
+            member,
+            resting.iter_mut().map(|(key, way)| (&*key, way)),
+        );
         resting.len()
     }
 
     /// Forgets what shards keep of homes that this node has lost. A late outcome would reach the successor of a call, should
     /// the home come back.
     pub(super) fn forget_lost_homes(&mut self) {
-        let held = self.main.replica.read(|state| state.held(self.main.config.node));
+        let held = self
+            .main
+            .replica
+            .read(|state| state.held(self.main.config.node));
         let is_held = |key: &Key| held.iter().any(|it| (it.home, it.epoch) == (key.0, key.1));
-        self.ways.retain(|key, way| way.group == ShardId::MAIN || is_held(key));
+        self.ways
+            .retain(|key, way| way.group == ShardId::MAIN || is_held(key));
         self.requests.retain(|key, _| self.ways.contains_key(key));
     }
 
@@ -332,16 +427,24 @@ impl Router {
     pub(super) fn tend_takeovers(&mut self) -> (Option<Instant>, bool) {
         let claimed = self.main.replica.read(|state| {
             let mut held = state.held(self.main.config.node);
-            held.retain(|it| state.version().freezes_calls() && state.shards().claimed_at(it.home).is_some());
+            held.retain(|it| {
+                state.version().freezes_calls() && state.shards().claimed_at(it.home).is_some()
+            });
             held
         });
         let mut before = std::mem::take(&mut self.takeovers);
         let (mut next, mut has_completed) = (None, false);
         for held in claimed {
-            let known = before.remove(&held.home).filter(|it| it.epoch() == held.epoch);
-            let mut takeover = known.unwrap_or_else(|| Takeover::new(self.main.now(), held.home, held.epoch));
+            let known = before
+                .remove(&held.home)
+                .filter(|it| it.epoch() == held.epoch);
+            let mut takeover =
+                known.unwrap_or_else(|| Takeover::new(self.main.now(), held.home, held.epoch));
             let was_complete = takeover.is_complete();
-            next = next.into_iter().chain(takeover.round(&self.main, &self.members)).min();
+            next = next
+                .into_iter()
+                .chain(takeover.round(&self.main, &self.members))
+                .min();
             has_completed |= takeover.is_complete() && !was_complete;
             self.takeovers.insert(held.home, takeover);
         }
@@ -350,7 +453,9 @@ impl Router {
 
     /// The takeover of a home in its present epoch.
     pub(super) fn takeover(&self, state: &State, home: HomeId) -> Option<&Takeover> {
-        self.takeovers.get(&home).filter(|it| state.holds(self.main.config.node, home, it.epoch()))
+        self.takeovers
+            .get(&home)
+            .filter(|it| state.holds(self.main.config.node, home, it.epoch()))
     }
 
     /// Whether a shard's record is the one from which this node carries a call.
@@ -360,12 +465,16 @@ impl Router {
         state.holds(self.main.config.node, record.home, record.epoch)
             && (way.is_some_and(|way| way.group != ShardId::MAIN)
                 || state.summary(record.id).is_some()
-                || (state.call(record.id).is_none() && !self.main.proposer.pending(fetches).is_empty()))
+                || (state.call(record.id).is_none()
+                    && !self.main.proposer.pending(fetches).is_empty()))
     }
 
     /// The calls of which something is under way.
     pub(super) fn busy(&self) -> impl Iterator<Item = Key> {
-        self.ways.iter().filter(|(_, way)| way.sent > 0 || way.is_blocked).map(|(key, _)| *key)
+        self.ways
+            .iter()
+            .filter(|(_, way)| way.sent > 0 || way.is_blocked)
+            .map(|(key, _)| *key)
     }
 
     /// Sends all events of this node's shards to the main group.
@@ -400,8 +509,11 @@ fn for_shard(main: &MainGroup, command: CallCommand) -> CallCommand {
         CallCommand::Admit(admit) if main.replica.read(|state| is_free(state, &admit)) => {
             CallCommand::InShard(ShardCallCommand::AdmitFree(admit))
         }
-        CallCommand::Change(change @ (Change::Attempt(_) | Change::Ivr(_) | Change::Services(_)))
-            if main.replica.read(|state| state.version().shards_keep_flows()) =>
+        CallCommand::Change(
+            change @ (Change::Attempt(_) | Change::Ivr(_) | Change::Services(_)),
+        ) if main
+            .replica
+            .read(|state| state.version().shards_keep_flows()) =>
         {
             CallCommand::InShard(ShardCallCommand::Request(change))
         }

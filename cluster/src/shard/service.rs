@@ -59,7 +59,8 @@ impl MainGroup {
     }
 
     pub(super) fn tell(&self, command: ShardCommand) {
-        self.proposer.tell(Command::Shard(Box::new(command)), Urgency::Urgent);
+        self.proposer
+            .tell(Command::Shard(Box::new(command)), Urgency::Urgent);
     }
 
     /// Whether this node has no lease. A shard would still commit changes that its calls can't send to their peers.
@@ -76,7 +77,11 @@ impl MainGroup {
 
     /// Waits for something, but no longer than this.
     pub(super) async fn at_most(&self, limit: Duration, task: impl Future) {
-        futures::future::select(std::pin::pin!(task), self.seams.spawn.sleep_until(self.now() + limit)).await;
+        futures::future::select(
+            std::pin::pin!(task),
+            self.seams.spawn.sleep_until(self.now() + limit),
+        )
+        .await;
     }
 
     async fn wait_while(&self, mut is_so: impl FnMut() -> bool) {
@@ -88,7 +93,10 @@ impl MainGroup {
     /// The shards that name this node, each with its nodes.
     fn named(&self) -> Vec<(ShardId, Vec<NodeId>)> {
         self.replica.read(|state| {
-            let named = state.shards().iter().filter(|(_, it)| it.replicas.contains(&self.config.node));
+            let named = state
+                .shards()
+                .iter()
+                .filter(|(_, it)| it.replicas.contains(&self.config.node));
             named.map(|(id, it)| (id, it.replicas.clone())).collect()
         })
     }
@@ -155,7 +163,8 @@ impl Shards {
     /// Responds to a node that asks for frozen calls.
     pub(crate) fn send_frozen(&self, to: NodeId, range: FrozenRange) {
         let member = lock(&self.router).members.get(&range.shard).cloned();
-        let calls = member.and_then(|it| it.read(|state| state.frozen(&range, RESPONSE_RECORDS_MAX)));
+        let calls =
+            member.and_then(|it| it.read(|state| state.frozen(&range, RESPONSE_RECORDS_MAX)));
         self.main.group.answer_frozen(to, range, calls);
     }
 
@@ -172,16 +181,25 @@ impl Shards {
         for (id, (member, replicas)) in std::mem::take(&mut *lock(&self.opened)) {
             self.keep(id, replicas, life, Some(member));
         }
-        if main.replica.read(|state| *state.shards() != crate::state::Shards::default()) {
+        if main
+            .replica
+            .read(|state| *state.shards() != crate::state::Shards::default())
+        {
             let is_gone = |id| main.replica.read(|state| state.shards().get(id).is_none());
-            files::sweep(&*main.seams.disk, |id| is_gone(id) && !lock(&self.upkeep).contains_key(&id));
+            files::sweep(&*main.seams.disk, |id| {
+                is_gone(id) && !lock(&self.upkeep).contains_key(&id)
+            });
         }
         loop {
             let woken = main.audience.woken();
             let (may_wish, is_idle) = main.replica.read(|state| {
                 let wishes = &state.shards().wishes;
-                let may_wish = state.version().knows_shards() && (size > 0 || wishes.contains_key(&node));
-                (may_wish, size == 0 && wishes.is_empty() && state.shards().is_empty())
+                let may_wish =
+                    state.version().knows_shards() && (size > 0 || wishes.contains_key(&node));
+                (
+                    may_wish,
+                    size == 0 && wishes.is_empty() && state.shards().is_empty(),
+                )
             });
             if is_idle {
                 woken.await;
@@ -191,8 +209,11 @@ impl Shards {
                 main.tell(ShardCommand::Wish(size));
             }
             // The work for a shard that is gone ends by itself.
-            lock(&self.upkeep).retain(|id, _| main.replica.read(|state| state.shards().get(*id).is_some()));
-            main.named().into_iter().for_each(|(id, replicas)| self.keep(id, replicas, life, None));
+            lock(&self.upkeep)
+                .retain(|id, _| main.replica.read(|state| state.shards().get(*id).is_some()));
+            main.named()
+                .into_iter()
+                .for_each(|(id, replicas)| self.keep(id, replicas, life, None));
             lock(&self.router).retry();
             let (leads, now) = (main.group.leader().0 == Leader::Me, main.replica.time());
             if leads && let Some(step) = main.replica.read(|state| next_step(state, now)) {
@@ -201,7 +222,8 @@ impl Shards {
                 }
                 main.proposer.ask(Command::Shard(Box::new(step))).await;
             }
-            main.at_most(main.now().next_tick(PLAN_EVERY).since(main.now()), woken).await;
+            main.at_most(main.now().next_tick(PLAN_EVERY).since(main.now()), woken)
+                .await;
         }
     }
 
@@ -214,18 +236,24 @@ impl Shards {
                 id,
                 replicas,
             };
-            self.main
-                .seams
-                .spawn
-                .spawn("shard", Box::pin(self.main.group.clone().vital("shard", upkeep.run(life, opened))))
+            self.main.seams.spawn.spawn(
+                "shard",
+                Box::pin(
+                    self.main
+                        .group
+                        .clone()
+                        .vital("shard", upkeep.run(life, opened)),
+                ),
+            )
         });
     }
 
     /// Takes part in none any more.
     pub(crate) async fn stop(&self) {
         lock(&self.upkeep).values().for_each(|task| task.abort());
-        let opened =
-            std::mem::take(&mut *lock(&self.opened)).into_values().map(|(member, _)| Arc::new(member));
+        let opened = std::mem::take(&mut *lock(&self.opened))
+            .into_values()
+            .map(|(member, _)| Arc::new(member));
         let all: Vec<_> = self.members().into_iter().chain(opened).collect();
         futures::future::join_all(all.iter().map(|it| it.stop())).await;
     }
@@ -249,7 +277,9 @@ impl Shards {
 
     /// Why this node can't go on, if a shard is the reason.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.members().iter().find_map(|it| Some(format!("shard {}: {}", it.id, it.failure()?)))
+        self.members()
+            .iter()
+            .find_map(|it| Some(format!("shard {}: {}", it.id, it.failure()?)))
     }
 
     /// Sends all events of this node's shards to the main group.
@@ -260,7 +290,9 @@ impl Shards {
     /// Waits until the shards that answer have given back what was recalled.
     pub(crate) async fn recalled(&self) {
         let replica = &self.main.replica;
-        self.main.wait_while(|| replica.read(|state| is_revoking(state, replica.time()))).await;
+        self.main
+            .wait_while(|| replica.read(|state| is_revoking(state, replica.time())))
+            .await;
     }
 
     /// Whether this node puts calls into shards.
@@ -269,11 +301,20 @@ impl Shards {
     }
 
     /// Proposes a call's command. Its outcome comes through [`crate::Applied`], in the order of the call's proposals.
-    pub fn propose(&self, home: HomeId, epoch: Epoch, call: CallId, command: CallCommand, urgency: Urgency) {
+    pub fn propose(
+        &self,
+        home: HomeId,
+        epoch: Epoch,
+        call: CallId,
+        command: CallCommand,
+        urgency: Urgency,
+    ) {
         if self.is_used() {
             lock(&self.router).propose((home, epoch, call), command, urgency);
         } else {
-            self.main.proposer.propose(home, epoch, call, command, urgency);
+            self.main
+                .proposer
+                .propose(home, epoch, call, command, urgency);
         }
     }
 
@@ -288,7 +329,9 @@ impl Shards {
         if self.is_used() {
             let router = lock(&self.router);
             let answering = router.members.values().filter(|it| !it.is_stalled());
-            backlog.commands += answering.map(|it| it.outbox.proposer.backlog().commands).sum::<usize>();
+            backlog.commands += answering
+                .map(|it| it.outbox.proposer.backlog().commands)
+                .sum::<usize>();
         }
         backlog
     }
@@ -297,14 +340,20 @@ impl Shards {
     pub fn longest_wait(&self) -> Duration {
         let router = lock(&self.router);
         let awaited = router.members.values().filter(|it| router.waits_for(it.id));
-        awaited.map(|it| it.outbox.proposer.backlog().oldest).max().unwrap_or_default()
+        awaited
+            .map(|it| it.outbox.proposer.backlog().oldest)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Waits until everything that was proposed before is applied. False if this process was fenced off.
     pub async fn barrier(&self) -> bool {
         let mut before: BTreeSet<_> = lock(&self.router).busy().collect();
         let is_busy = || {
-            before = lock(&self.router).busy().filter(|it| before.contains(it)).collect();
+            before = lock(&self.router)
+                .busy()
+                .filter(|it| before.contains(it))
+                .collect();
             !before.is_empty() && !self.main.proposer.is_fenced()
         };
         self.main.wait_while(is_busy).await;
@@ -314,7 +363,11 @@ impl Shards {
 
     /// Takes the calls of a home to the main group while they go on, so that its next holder need not wait for them.
     pub async fn gather(&self, home: HomeId) {
-        while lock(&self.router).takeovers.get_mut(&home).is_some_and(|it| it.fetch_batch(&self.main) > 0) {
+        while lock(&self.router)
+            .takeovers
+            .get_mut(&home)
+            .is_some_and(|it| it.fetch_batch(&self.main) > 0)
+        {
             self.main.proposer.ask(Command::Tick).await;
         }
         for member in self.members() {
@@ -330,15 +383,23 @@ impl Shards {
         if planted("home-opened-early") {
             return false;
         }
-        let since = self.main.replica.read(|state| state.shards().awaited_since(state, home));
-        since.is_some_and(|at| self.main.replica.time().since(at) < self.main.config.detect * CLAIM_PATIENCE)
-            && !self.has_read_frozen_calls(home)
+        let since = self
+            .main
+            .replica
+            .read(|state| state.shards().awaited_since(state, home));
+        since.is_some_and(|at| {
+            self.main.replica.time().since(at) < self.main.config.detect * CLAIM_PATIENCE
+        }) && !self.has_read_frozen_calls(home)
     }
 
     /// Whether this node has read the calls of a home that shards have frozen.
     pub fn has_read_frozen_calls(&self, home: HomeId) -> bool {
         let router = lock(&self.router);
-        self.main.replica.read(|state| router.takeover(state, home).is_some_and(|it| it.is_complete()))
+        self.main.replica.read(|state| {
+            router
+                .takeover(state, home)
+                .is_some_and(|it| it.is_complete())
+        })
     }
 
     /// Waits until that is so no more.
@@ -348,7 +409,10 @@ impl Shards {
 
     /// If a shard may still hand over calls of a home: the media ports of those that the main group knows of.
     pub fn awaited_ports(&self, home: HomeId) -> Option<Vec<Ports>> {
-        let live = self.main.replica.read(|state| state.shards().claimed_at(home).map(|_| state.live()))?;
+        let live = self
+            .main
+            .replica
+            .read(|state| state.shards().claimed_at(home).map(|_| state.live()))?;
         let ports = live.iter().filter_map(|call| match call {
             LiveCall::Summary(it) if it.home == home => it.ports.clone(),
             _ => None,
@@ -359,11 +423,13 @@ impl Shards {
     /// The salt of a nonce. The first use of one for a call is lent to this node's shard.
     pub fn salt(&self, drawn: u64, is_for_a_call: bool) -> u64 {
         let router = lock(&self.router);
-        self.main.replica.read(|state| match router.own(state).filter(|_| is_for_a_call) {
-            Some(own) => own.id.salt(drawn),
-            None if state.shards().is_empty() => drawn,
-            None => ShardId::MAIN.salt(drawn),
-        })
+        self.main
+            .replica
+            .read(|state| match router.own(state).filter(|_| is_for_a_call) {
+                Some(own) => own.id.salt(drawn),
+                None if state.shards().is_empty() => drawn,
+                None => ShardId::MAIN.salt(drawn),
+            })
     }
 
     /// The record of a call that the main group keeps, or that this node carries.
@@ -373,10 +439,19 @@ impl Shards {
             return self.main.replica.read(whole);
         }
         let router = lock(&self.router);
-        let kept = router.members.values().find_map(|it| it.read(|state| state.call(call).cloned()));
-        let frozen = |state: &State| router.takeover(state, state.summary(call)?.home)?.record(state, call);
+        let kept = router
+            .members
+            .values()
+            .find_map(|it| it.read(|state| state.call(call).cloned()));
+        let frozen = |state: &State| {
+            router
+                .takeover(state, state.summary(call)?.home)?
+                .record(state, call)
+        };
         self.main.replica.read(|state| {
-            whole(state).or(kept.filter(|it| router.is_current(state, it))).or_else(|| frozen(state))
+            whole(state)
+                .or(kept.filter(|it| router.is_current(state, it)))
+                .or_else(|| frozen(state))
         })
     }
 
@@ -384,13 +459,23 @@ impl Shards {
     pub fn records(&self, home: HomeId) -> Vec<Arc<CallRecord>> {
         let (router, mut records) = (lock(&self.router), Vec::new());
         for member in router.members.values() {
-            member.read(|state| records.extend(state.calls().filter(|it| it.home == home).cloned()));
+            member
+                .read(|state| records.extend(state.calls().filter(|it| it.home == home).cloned()));
         }
         self.main.replica.read(|state| {
             records.retain(|it| router.is_current(state, it));
-            records.extend(router.takeover(state, home).into_iter().flat_map(|it| it.records(state)));
             records.extend(
-                state.calls().filter(|it| it.home == home).take(state.call_counts().of_home(home)).cloned(),
+                router
+                    .takeover(state, home)
+                    .into_iter()
+                    .flat_map(|it| it.records(state)),
+            );
+            records.extend(
+                state
+                    .calls()
+                    .filter(|it| it.home == home)
+                    .take(state.call_counts().of_home(home))
+                    .cloned(),
             );
         });
         records

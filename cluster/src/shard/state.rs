@@ -9,8 +9,8 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation, Limited,
-    NodeId, Phase, ShardCallCommand,
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation,
+    Limited, NodeId, Phase, ShardCallCommand,
 };
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
@@ -18,8 +18,8 @@ use trunk::Scope;
 use super::channel::RECORDS_MAX;
 use super::request::Decider;
 use super::{
-    Admitted, CallStatus, ChannelEnd, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order, Request,
-    ShardEvent, ShardId,
+    Admitted, CallStatus, ChannelEnd, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order,
+    Request, ShardEvent, ShardId,
 };
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};
 use crate::sections;
@@ -89,8 +89,9 @@ impl ShardState {
     /// The next batch of events for a main group that has read `after` messages.
     pub fn events(&self, after: u64) -> MessageBatch<ShardEvent> {
         let mut batch = self.post.batch(after);
-        let mut records =
-            (0..).zip(&batch.messages).filter(|(_, it)| matches!(it, ShardEvent::HandedOver(_)));
+        let mut records = (0..)
+            .zip(&batch.messages)
+            .filter(|(_, it)| matches!(it, ShardEvent::HandedOver(_)));
         if let Some((first_left, _)) = records.nth(RECORDS_MAX) {
             batch.messages.truncate(first_left);
         }
@@ -99,16 +100,27 @@ impl ShardState {
 
     /// At most `most` frozen calls; `None` until the fence is applied.
     pub fn frozen(&self, range: &FrozenRange, most: usize) -> Option<FrozenCalls> {
-        self.fences.get(&range.home).filter(|fence| **fence >= range.epoch && range.first <= range.last)?;
-        let calls = self.calls.range(range.first..=range.last).map(|(_, record)| record);
+        self.fences
+            .get(&range.home)
+            .filter(|fence| **fence >= range.epoch && range.first <= range.last)?;
+        let calls = self
+            .calls
+            .range(range.first..=range.last)
+            .map(|(_, record)| record);
         let mut calls = calls.filter(|it| it.home == range.home && it.epoch < range.epoch);
         let records = calls.by_ref().take(most).cloned().collect();
-        Some(FrozenCalls { records, more_from: calls.next().map(|it| it.id), events: self.awaited })
+        Some(FrozenCalls {
+            records,
+            more_from: calls.next().map(|it| it.id),
+            events: self.awaited,
+        })
     }
 
     /// Whether a batch was applied.
     pub(super) fn has_applied(&self, batch: &Batch) -> bool {
-        self.streams.get(&batch.node).is_some_and(|last| *last >= (batch.incarnation, batch.seq))
+        self.streams
+            .get(&batch.node)
+            .is_some_and(|last| *last >= (batch.incarnation, batch.seq))
     }
 
     /// Applies a batch. What was known last of calls that it ends is added to `ended`.
@@ -121,29 +133,49 @@ impl ShardState {
         if self.has_applied(batch) {
             return Verdict::Repeated;
         }
-        self.streams.insert(batch.node, (batch.incarnation, batch.seq));
+        self.streams
+            .insert(batch.node, (batch.incarnation, batch.seq));
         let outcome = |command: &Command| match command {
-            Command::Call { home, epoch, .. } if self.fences.get(home).is_some_and(|fence| epoch < fence) => {
+            Command::Call { home, epoch, .. }
+                if self.fences.get(home).is_some_and(|fence| epoch < fence) =>
+            {
                 Outcome::Call(record::Outcome::Stale)
             }
-            Command::Call { call, home, epoch, command: CallCommand::Admit(admit) } => {
-                self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, false)
-            }
-            Command::Call { call, home, epoch, command: CallCommand::InShard(command) } => {
+            Command::Call {
+                call,
+                home,
+                epoch,
+                command: CallCommand::Admit(admit),
+            } => self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, false),
+            Command::Call {
+                call,
+                home,
+                epoch,
+                command: CallCommand::InShard(command),
+            } => {
                 self.reports_status = true;
                 match command {
                     ShardCallCommand::AdmitFree(admit) => {
                         self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, true)
                     }
-                    ShardCallCommand::Request(change) => self.request(batch.node, *call, change, ended),
-                    ShardCallCommand::Decided(change, result) => self.decided(*call, change, result),
+                    ShardCallCommand::Request(change) => {
+                        self.request(batch.node, *call, change, ended)
+                    }
+                    ShardCallCommand::Decided(change, result) => {
+                        self.decided(*call, change, result)
+                    }
                 }
             }
-            Command::Call { call, command: CallCommand::Change(change), .. } => {
-                self.change(batch.node, *call, change, ended)
-            }
+            Command::Call {
+                call,
+                command: CallCommand::Change(change),
+                ..
+            } => self.change(batch.node, *call, change, ended),
             Command::Orders(batch) => {
-                self.post.open(batch).iter().for_each(|order| self.obey(order));
+                self.post
+                    .open(batch)
+                    .iter()
+                    .for_each(|order| self.obey(order));
                 Outcome::Done
             }
             Command::Tick => Outcome::Done,
@@ -161,7 +193,9 @@ impl ShardState {
         is_free: bool,
     ) -> Outcome {
         let nonce = admit.proof.as_ref().map(Nonce::of);
-        let Some(admitted) = Admitted::new(shard, id, home, admit) else { return Outcome::Elsewhere };
+        let Some(admitted) = Admitted::new(shard, id, home, admit) else {
+            return Outcome::Elsewhere;
+        };
         let mut is_first = |it: Nonce| {
             if planted("shard-nonce-forgotten") {
                 return true;
@@ -172,9 +206,13 @@ impl ShardState {
             return Outcome::Elsewhere;
         }
         let tokens = admitted.tokens(is_free);
-        let is_short = tokens.iter().any(|(scope, needed)| self.tokens(scope) < *needed);
+        let is_short = tokens
+            .iter()
+            .any(|(scope, needed)| self.tokens(scope) < *needed);
         if is_short || self.dialogs.contains(&admit.key.dialog) {
-            nonce.into_iter().for_each(|nonce| self.post.write(ShardEvent::ReturnedNonce(nonce)));
+            nonce
+                .into_iter()
+                .for_each(|nonce| self.post.write(ShardEvent::ReturnedNonce(nonce)));
             return Outcome::Elsewhere;
         }
         for (scope, needed) in tokens {
@@ -183,7 +221,14 @@ impl ShardState {
             }
             self.tokens.entry(scope).and_modify(|left| *left -= needed);
         }
-        self.keep(Arc::new(CallRecord::admitted(id, home.0, home.1, admit.clone(), 0, self.time)));
+        self.keep(Arc::new(CallRecord::admitted(
+            id,
+            home.0,
+            home.1,
+            admit.clone(),
+            0,
+            self.time,
+        )));
         self.post.write(if is_free {
             ShardEvent::AdmittedFree(admitted)
         } else {
@@ -199,7 +244,9 @@ impl ShardState {
         change: &Change,
         ended: &mut Vec<Arc<CallRecord>>,
     ) -> Outcome {
-        let Some(record) = self.calls.get(&id) else { return Outcome::Call(record::Outcome::Stale) };
+        let Some(record) = self.calls.get(&id) else {
+            return Outcome::Call(record::Outcome::Stale);
+        };
         if !may_apply_alone(record, change) {
             return Outcome::Elsewhere;
         }
@@ -227,13 +274,19 @@ impl ShardState {
         change: &Change,
         ended: &mut Vec<Arc<CallRecord>>,
     ) -> Outcome {
-        let Some(record) = self.calls.get(&id) else { return Outcome::Call(record::Outcome::Stale) };
+        let Some(record) = self.calls.get(&id) else {
+            return Outcome::Call(record::Outcome::Stale);
+        };
         match Decider::of(record, change) {
             None => self.change(by, id, change, ended),
             Some(Decider::Shard(target)) => self.apply_change(id, change, target),
             Some(Decider::Request(need)) => {
                 let number = self.post.written() + 1;
-                let request = Request { key: (record.home, record.epoch, id), number, need };
+                let request = Request {
+                    key: (record.home, record.epoch, id),
+                    number,
+                    need,
+                };
                 self.post.write(ShardEvent::Requested(Box::new(request)));
                 Outcome::Requested(number)
             }
@@ -242,15 +295,22 @@ impl ShardState {
     }
 
     /// Applies a change as the main group has decided it.
-    fn decided(&mut self, id: CallId, change: &Change, result: &Result<u16, Box<Limited>>) -> Outcome {
+    fn decided(
+        &mut self,
+        id: CallId,
+        change: &Change,
+        result: &Result<u16, Box<Limited>>,
+    ) -> Outcome {
         if !self.calls.contains_key(&id) {
             return Outcome::Call(record::Outcome::Stale);
         }
         let now = self.time;
         match result {
-            Ok(target) => {
-                self.apply_change(id, change, matches!(change, Change::Attempt(_)).then_some(*target))
-            }
+            Ok(target) => self.apply_change(
+                id,
+                change,
+                matches!(change, Change::Attempt(_)).then_some(*target),
+            ),
             Err(limited) => {
                 self.update(id, |record| match change {
                     Change::Ivr(ivr) => record.queues.note_full_queue(ivr),
@@ -274,7 +334,11 @@ impl ShardState {
 
     /// Changes a record, and reports its slots and status if they differ then.
     fn update(&mut self, id: CallId, change: impl FnOnce(&mut CallRecord)) -> &CallRecord {
-        let record = Arc::make_mut(self.calls.get_mut(&id).expect("the caller has looked the call up"));
+        let record = Arc::make_mut(
+            self.calls
+                .get_mut(&id)
+                .expect("the caller has looked the call up"),
+        );
         if !self.reports_status {
             change(record);
             return record;
@@ -285,19 +349,26 @@ impl ShardState {
         change(record);
         let status = CallStatus::of(record);
         if status != before || slots.is_some_and(|slots| slots != record.slots) {
-            self.post.write(ShardEvent::Changed(id, record.slots.clone(), Box::new(status)));
+            self.post.write(ShardEvent::Changed(
+                id,
+                record.slots.clone(),
+                Box::new(status),
+            ));
         }
         record
     }
 
     fn obey(&mut self, order: &Order) {
         let answer = match order {
-            Order::Lend(scope, tokens) => return *self.tokens.entry(scope.clone()).or_default() += tokens,
+            Order::Lend(scope, tokens) => {
+                return *self.tokens.entry(scope.clone()).or_default() += tokens;
+            }
             Order::Forget(call) => return drop(self.forget(*call)),
             Order::Recall(scope) => {
                 let tokens = self.tokens.remove(scope);
                 if planted("returned-tokens-kept") {
-                    self.tokens.extend(tokens.map(|tokens| (scope.clone(), tokens)));
+                    self.tokens
+                        .extend(tokens.map(|tokens| (scope.clone(), tokens)));
                 }
                 Some(ShardEvent::Returned(scope.clone()))
             }
@@ -307,28 +378,43 @@ impl ShardState {
             }
             Order::Fence(home, epoch) => self.fence(*home, *epoch, |_| true),
             // The main group decides whether a ringing call goes on.
-            Order::Freeze(home, epoch) => {
-                self.fence(*home, *epoch, |it| matches!(it.phase, Phase::Ringing { .. }))
-            }
+            Order::Freeze(home, epoch) => self.fence(*home, *epoch, |it| {
+                matches!(it.phase, Phase::Ringing { .. })
+            }),
         };
-        answer.into_iter().for_each(|answer| self.post.write(answer));
+        answer
+            .into_iter()
+            .for_each(|answer| self.post.write(answer));
         self.awaited = self.post.written();
     }
 
     /// Refuses a home's earlier epochs from now on, and hands over those of their calls that `leaves`. Returns the event to
     /// report if none stays.
-    fn fence(&mut self, home: HomeId, epoch: Epoch, leaves: fn(&CallRecord) -> bool) -> Option<ShardEvent> {
-        self.fences.entry(home).and_modify(|fence| *fence = epoch.max(*fence)).or_insert(epoch);
+    fn fence(
+        &mut self,
+        home: HomeId,
+        epoch: Epoch,
+        leaves: fn(&CallRecord) -> bool,
+    ) -> Option<ShardEvent> {
+        self.fences
+            .entry(home)
+            .and_modify(|fence| *fence = epoch.max(*fence))
+            .or_insert(epoch);
         if planted("shard-unfenced") {
             self.fences.remove(&home);
         }
-        let orphans = self.calls.values().filter(|it| it.home == home && it.epoch < epoch);
+        let orphans = self
+            .calls
+            .values()
+            .filter(|it| it.home == home && it.epoch < epoch);
         let (leaving, staying): (Vec<_>, Vec<_>) = orphans.cloned().partition(|it| leaves(it));
         for record in leaving {
             self.forget(record.id);
             self.post.write(ShardEvent::HandedOver(record));
         }
-        staying.is_empty().then_some(ShardEvent::Cleared(home, epoch))
+        staying
+            .is_empty()
+            .then_some(ShardEvent::Cleared(home, epoch))
     }
 
     fn keep(&mut self, record: Arc<CallRecord>) {
@@ -344,17 +430,27 @@ impl ShardState {
     }
 
     /// The chunks of a snapshot, made one by one as they are asked for.
-    pub fn into_snapshot(mut self, label: Vec<u8>) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
+    pub fn into_snapshot(
+        mut self,
+        label: Vec<u8>,
+    ) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
         let is_old = !self.is_numbered;
-        let calls = std::mem::take(&mut self.calls).into_iter().map(move |(_, record)| {
-            is_old.then(|| Frozen::of(&record)).flatten().map_or(Section::Call(record), Section::OldCall)
-        });
-        let events = std::mem::take(&mut self.post.messages).into_iter().map(move |events| {
-            is_old
-                .then(|| Frozen::of(&events))
-                .flatten()
-                .map_or(Section::ShardEvent(events), Section::OldNews)
-        });
+        let calls = std::mem::take(&mut self.calls)
+            .into_iter()
+            .map(move |(_, record)| {
+                is_old
+                    .then(|| Frozen::of(&record))
+                    .flatten()
+                    .map_or(Section::Call(record), Section::OldCall)
+            });
+        let events = std::mem::take(&mut self.post.messages)
+            .into_iter()
+            .map(move |events| {
+                is_old
+                    .then(|| Frozen::of(&events))
+                    .flatten()
+                    .map_or(Section::ShardEvent(events), Section::OldNews)
+            });
         let reports_status = self.reports_status.then_some(Section::ReportsStatus);
         let head = std::iter::once(Section::Head(label, Box::new(self)))
             .chain((!is_old).then_some(Section::Numbered))
@@ -374,7 +470,9 @@ impl ShardState {
                 (Section::Numbered, Some((_, state))) => state.is_numbered = true,
                 (Section::ReportsStatus, Some((_, state))) => state.reports_status = true,
                 (Section::OldCall(record), Some((_, state))) => state.keep(record.into_live()),
-                (Section::OldNews(events), Some((_, state))) => state.post.write(events.into_live()),
+                (Section::OldNews(events), Some((_, state))) => {
+                    state.post.write(events.into_live())
+                }
                 (Section::Call(record), Some((_, state))) => state.keep(record),
                 (Section::ShardEvent(events), Some((_, state))) => state.post.write(events),
                 (Section::End, _) => return read.take().map(ControlFlow::Break).ok_or(damaged),
@@ -419,9 +517,14 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
 /// Whether an attempt leaves a call's summary as it is: another host of the same gateway, or the answer to a challenge.
 fn takes_nothing_new(record: &CallRecord, attempt: &Attempt) -> bool {
     let admit = attempt.admit(&record.admit);
-    let Some(target) = admit.plan.targets.get(usize::from(attempt.from_target)) else { return false };
+    let Some(target) = admit.plan.targets.get(usize::from(attempt.from_target)) else {
+        return false;
+    };
     matches!(record.phase, Phase::Ringing { .. })
-        && record.attempts.last().is_some_and(|last| last.party == target.party)
+        && record
+            .attempts
+            .last()
+            .is_some_and(|last| last.party == target.party)
         && target.forwarded.is_none()
         && record::slots_for(&admit.plan, attempt.from_target) == record.slots
 }

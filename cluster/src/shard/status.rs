@@ -22,7 +22,10 @@ impl CallStatus {
     pub(super) fn of(record: &CallRecord) -> CallStatus {
         CallStatus {
             is_in_flow: record.is_in_flow(),
-            is_recorded: record.services.as_ref().is_some_and(|services| services.is_recording()),
+            is_recorded: record
+                .services
+                .as_ref()
+                .is_some_and(|services| services.is_recording()),
             queued: QueuedCaller::of(record),
             visits: record.queues.clone(),
         }
@@ -48,7 +51,10 @@ impl QueuedCaller {
     /// The caller of a record, if it is in a queue.
     pub(crate) fn of(record: &CallRecord) -> Option<QueuedCaller> {
         let caller = QueuedCaller::at(record.ivr.as_ref()?)?;
-        Some(QueuedCaller { has_channel: record.has_target_slots(), ..caller })
+        Some(QueuedCaller {
+            has_channel: record.has_target_slots(),
+            ..caller
+        })
     }
 
     /// A caller without a channel whose IVR has this state.

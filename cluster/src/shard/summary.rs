@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use machine::WallTime;
 use record::{
-    Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, QueueOutcome, Refuse,
+    Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, QueueOutcome,
+    Refuse,
 };
 use serde::{Deserialize, Serialize};
 use trunk::{Direction, Name, Party, Rating, Scope, Slot};
@@ -93,14 +94,27 @@ impl CallSummary {
 
     /// The CDR of a call whose record is lost. Its duration is unknown, so it ends at its last known event.
     pub(crate) fn written_off(&self, node: NodeId) -> Cdr {
-        let CallSummary { call_id, from, caller, callee, tenant, .. } = self.clone();
+        let CallSummary {
+            call_id,
+            from,
+            caller,
+            callee,
+            tenant,
+            ..
+        } = self.clone();
         let (to, canonical) = self.called();
         let rating = canonical.map(|number| Box::new(Rating::Canonical(number.to_owned())));
         let known = Refuse {
             key: self.key,
             party: caller,
             tenant,
-            facts: Facts { call_id, from, to: to.to_owned(), rating, ..Facts::default() },
+            facts: Facts {
+                call_id,
+                from,
+                to: to.to_owned(),
+                rating,
+                ..Facts::default()
+            },
             status: if self.answered_at.is_some() { 200 } else { 500 },
             reason: format!("shard {} was lost with most of its nodes", self.shard),
             started_at: self.started_at,
@@ -162,7 +176,11 @@ impl Admitted {
             ports: admit.ports.clone(),
             status: None,
         };
-        Some(Admitted { summary: Arc::new(summary), windows: admit.plan.windows.clone(), proof: admit.proof })
+        Some(Admitted {
+            summary: Arc::new(summary),
+            windows: admit.plan.windows.clone(),
+            proof: admit.proof,
+        })
     }
 
     /// The tokens that it takes.
@@ -171,7 +189,10 @@ impl Admitted {
         if is_free {
             return free_tokens(&summary.caller);
         }
-        tokens_for(&summary.slots, self.windows.iter().chain(summary.billed_on()))
+        tokens_for(
+            &summary.slots,
+            self.windows.iter().chain(summary.billed_on()),
+        )
     }
 }
 
@@ -186,7 +207,9 @@ pub(crate) fn tokens_for<'a>(
     trunks: impl Iterator<Item = &'a Name>,
 ) -> BTreeMap<Scope, u32> {
     let mut tokens = BTreeMap::new();
-    slots.into_iter().for_each(|slot| *tokens.entry(slot.scope.clone()).or_default() += 1);
+    slots
+        .into_iter()
+        .for_each(|slot| *tokens.entry(slot.scope.clone()).or_default() += 1);
     for name in trunks {
         tokens.entry(Scope::Trunk(name.clone())).or_insert(1);
     }

@@ -27,7 +27,10 @@ pub(super) struct Takeover {
 
 enum Phase {
     /// The records are being read.
-    Reading { shards: BTreeMap<ShardId, Source>, last_progress: Instant },
+    Reading {
+        shards: BTreeMap<ShardId, Source>,
+        last_progress: Instant,
+    },
     /// The records are complete; the next batch moves at this time.
     Moving(Instant),
     /// All have been proposed.
@@ -48,8 +51,17 @@ enum Source {
 
 impl Takeover {
     pub(super) fn new(now: Instant, home: HomeId, epoch: Epoch) -> Takeover {
-        let phase = Phase::Reading { shards: BTreeMap::new(), last_progress: now };
-        Takeover { home, epoch, phase, records: BTreeMap::new(), unfetched: BTreeSet::new() }
+        let phase = Phase::Reading {
+            shards: BTreeMap::new(),
+            last_progress: now,
+        };
+        Takeover {
+            home,
+            epoch,
+            phase,
+            records: BTreeMap::new(),
+            unfetched: BTreeSet::new(),
+        }
     }
 
     pub(super) const fn epoch(&self) -> Epoch {
@@ -69,7 +81,9 @@ impl Takeover {
 
     /// The records of all such calls.
     pub(super) fn records(&self, state: &State) -> impl Iterator<Item = Arc<CallRecord>> {
-        self.records.keys().filter_map(|call| self.record(state, *call))
+        self.records
+            .keys()
+            .filter_map(|call| self.record(state, *call))
     }
 
     /// Proposes the move of a call to the main group, unless that is done. The call's commands must follow it.
@@ -78,14 +92,18 @@ impl Takeover {
             self.unfetched.remove(&call);
         }
         if self.unfetched.remove(&call) {
-            main.tell(ShardCommand::FetchFrozen(self.records.get(&call).into_iter().cloned().collect()));
+            main.tell(ShardCommand::FetchFrozen(
+                self.records.get(&call).into_iter().cloned().collect(),
+            ));
         }
     }
 
     /// The same for a batch of calls. Returns their number.
     pub(super) fn fetch_batch(&mut self, main: &MainGroup) -> usize {
         let calls = std::iter::from_fn(|| self.unfetched.pop_first()).take(RECORDS_MAX);
-        let records: Vec<_> = calls.filter_map(|call| self.records.get(&call).cloned()).collect();
+        let records: Vec<_> = calls
+            .filter_map(|call| self.records.get(&call).cloned())
+            .collect();
         let count = records.len();
         if count > 0 {
             main.tell(ShardCommand::FetchFrozen(records));
@@ -95,12 +113,20 @@ impl Takeover {
 
     /// Handles another replica's response.
     pub(super) fn receive(&mut self, now: Instant, range: FrozenRange, calls: Option<FrozenCalls>) {
-        if let Phase::Reading { shards, last_progress } = &mut self.phase
+        if let Phase::Reading {
+            shards,
+            last_progress,
+        } = &mut self.phase
             && let Some(Source::Others(reading)) = shards.get_mut(&range.shard)
             && reading.receive(now, range, calls.as_ref())
         {
             *last_progress = now;
-            self.records.extend(calls.into_iter().flat_map(|it| it.records).map(|it| (it.id, it)));
+            self.records.extend(
+                calls
+                    .into_iter()
+                    .flat_map(|it| it.records)
+                    .map(|it| (it.id, it)),
+            );
         }
     }
 
@@ -113,7 +139,9 @@ impl Takeover {
         let (now, detect) = (main.now(), main.config.detect);
         match self.phase {
             // A node without shards proposes directly to the main group, so it can't put a record before a command.
-            Phase::Reading { .. } if main.config.shard_size == 0 => self.finish(main, Phase::Failed),
+            Phase::Reading { .. } if main.config.shard_size == 0 => {
+                self.finish(main, Phase::Failed)
+            }
             Phase::Reading { last_progress, .. } => {
                 if self.read(main, members) {
                     self.unfetched = self.records.keys().copied().collect();
@@ -150,21 +178,34 @@ impl Takeover {
 
     /// Continues reading. Returns whether every call of the home is known.
     fn read(&mut self, main: &MainGroup, members: &BTreeMap<ShardId, Arc<Member>>) -> bool {
-        let Phase::Reading { shards, .. } = &mut self.phase else { return false };
+        let Phase::Reading { shards, .. } = &mut self.phase else {
+            return false;
+        };
         let (now, mut is_complete) = (main.now(), true);
         let claims: Vec<_> = main.replica.read(|state| {
-            let claims =
-                state.shards().iter().filter_map(|(id, it)| Some((id, it.claim(self.home)?, it.post.read)));
-            claims.map(|(id, epoch, read)| (FrozenRange::all(id, self.home, epoch), read)).collect()
+            let claims = state
+                .shards()
+                .iter()
+                .filter_map(|(id, it)| Some((id, it.claim(self.home)?, it.post.read)));
+            claims
+                .map(|(id, epoch, read)| (FrozenRange::all(id, self.home, epoch), read))
+                .collect()
         });
         for (all, events_read) in claims {
             let own = members.get(&all.shard);
-            let wait = if own.is_some() { main.config.detect } else { Duration::ZERO };
+            let wait = if own.is_some() {
+                main.config.detect
+            } else {
+                Duration::ZERO
+            };
             let source = shards.entry(all.shard).or_insert(Source::Own(now + wait));
             if let Source::Own(until) = *source {
-                if let Some(calls) = own.and_then(|it| it.read(|state| state.frozen(&all, usize::MAX))) {
+                if let Some(calls) =
+                    own.and_then(|it| it.read(|state| state.frozen(&all, usize::MAX)))
+                {
                     *source = Source::Done(calls.events);
-                    self.records.extend(calls.records.into_iter().map(|it| (it.id, it)));
+                    self.records
+                        .extend(calls.records.into_iter().map(|it| (it.id, it)));
                 } else if now >= until {
                     *source = Source::Others(from_others(main, all));
                 }
@@ -186,8 +227,13 @@ impl Takeover {
 /// Starts reading from a shard's other living replicas.
 fn from_others(main: &MainGroup, all: FrozenRange) -> Reading {
     let (live, sources) = main.replica.read(|state| {
-        let replicas = state.shards().get(all.shard).into_iter().flat_map(|it| it.replicas.iter().copied());
-        let is_source = |id: &NodeId| *id != main.config.node && state.node(*id).is_some_and(|it| it.alive);
+        let replicas = state
+            .shards()
+            .get(all.shard)
+            .into_iter()
+            .flat_map(|it| it.replicas.iter().copied());
+        let is_source =
+            |id: &NodeId| *id != main.config.node && state.node(*id).is_some_and(|it| it.alive);
         (state.live(), replicas.filter(is_source).collect())
     });
     let is_frozen = |call: &LiveCall<'_>| matches!(call, LiveCall::Summary(it) if it.home == all.home && it.shard == all.shard);

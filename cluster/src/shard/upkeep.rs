@@ -32,11 +32,17 @@ pub(super) struct Upkeep {
 impl Upkeep {
     /// Takes part until the shard is gone, and removes its files then.
     pub(super) async fn run(self, life: Incarnation, opened: Option<Member>) {
-        let member = if opened.is_some() { opened } else { self.open().await };
+        let member = if opened.is_some() {
+            opened
+        } else {
+            self.open().await
+        };
         if let Some(member) = member.map(Arc::new) {
             member.begin(life);
             lock(&self.router).members.insert(self.id, member.clone());
-            for (_, from, bytes) in lock(&self.early).extract_if(.., |(shard, ..)| *shard == self.id) {
+            for (_, from, bytes) in
+                lock(&self.early).extract_if(.., |(shard, ..)| *shard == self.id)
+            {
                 member.receive(from, bytes);
             }
             self.serve(&member).await;
@@ -52,7 +58,9 @@ impl Upkeep {
     }
 
     fn look<R>(&self, look: impl FnOnce(&Shard) -> R) -> Option<R> {
-        self.main.replica.read(|state| state.shards().get(self.id).map(look))
+        self.main
+            .replica
+            .read(|state| state.shards().get(self.id).map(look))
     }
 
     /// Opens the shard's files. If that keeps failing, the shard is closed: the other replicas have its calls.
@@ -65,25 +73,39 @@ impl Upkeep {
                     tracing::error!(shard = %self.id, %error, "this node can't keep a shard: another takes its place");
                     self.main.tell(ShardCommand::Close(self.id));
                 }
-                Err(error) => tracing::debug!(shard = %self.id, %error, "a shard can't be opened yet"),
+                Err(error) => {
+                    tracing::debug!(shard = %self.id, %error, "a shard can't be opened yet")
+                }
             }
-            self.main.seams.spawn.sleep_until(self.main.now() + OPEN_AGAIN).await;
+            self.main
+                .seams
+                .spawn
+                .sleep_until(self.main.now() + OPEN_AGAIN)
+                .await;
         }
         None
     }
 
     async fn serve(&self, member: &Member) {
         let (main, config, group) = (&self.main, &self.main.config, &member.outbox.group);
-        let place = self.replicas.iter().take_while(|it| **it != config.node).count();
-        let (mut forwarder, mut elector) =
-            (Forwarder::default(), Elector::new(config.detect, place as u32, main.now()));
+        let place = self
+            .replicas
+            .iter()
+            .take_while(|it| **it != config.node)
+            .count();
+        let (mut forwarder, mut elector) = (
+            Forwarder::default(),
+            Elector::new(config.detect, place as u32, main.now()),
+        );
         let (mut write_due, mut chores_due, mut snapshot_at, mut linked) =
             (Instant::ZERO, Instant::ZERO, 0, 0);
         member.probe();
         if place == 0 && member.log.last().is_none() {
             self.stand(member);
         }
-        while let Some((is_closing, is_lost)) = self.look(|it| (it.is_closing, it.lost_at.is_some())) {
+        while let Some((is_closing, is_lost)) =
+            self.look(|it| (it.is_closing, it.lost_at.is_some()))
+        {
             let (woken, now) = (main.audience.woken(), main.now());
             forwarder.round(now, main, member);
             let mut is_stalled = member.is_stalled();
@@ -114,8 +136,11 @@ impl Upkeep {
                 chores_due = now.next_tick(CHORES);
                 member.log.retry();
                 let frames = main.seams.frames.as_ref();
-                let now_linked =
-                    self.replicas.iter().filter(|it| frames.is_some_and(|links| links.is_up(it.0))).count();
+                let now_linked = self
+                    .replicas
+                    .iter()
+                    .filter(|it| frames.is_some_and(|links| links.is_up(it.0)))
+                    .count();
                 if now_linked > std::mem::replace(&mut linked, now_linked) {
                     elector.hope();
                 }
@@ -132,21 +157,27 @@ impl Upkeep {
                     main.at_most(config.detect, group.snapshot()).await;
                 }
             }
-            main.at_most(now.next_tick(BATCH_INTERVAL).since(main.now()), woken).await;
+            main.at_most(now.next_tick(BATCH_INTERVAL).since(main.now()), woken)
+                .await;
         }
     }
 
     fn stand(&self, member: &Member) {
-        let (main, stand) = (self.main.clone(), member.outbox.group.clone().stand(self.replicas.clone()));
+        let (main, stand) = (
+            self.main.clone(),
+            member.outbox.group.clone().stand(self.replicas.clone()),
+        );
         let id = self.id;
         let election = async move {
             let mut awaits_founder = false;
-            main.at_most(main.config.detect * 4, async { awaits_founder = stand.await }).await;
+            main.at_most(main.config.detect * 4, async {
+                awaits_founder = stand.await
+            })
+            .await;
             let is_abandoned = |state: &State| {
-                state
-                    .shards()
-                    .get(id)
-                    .is_some_and(|shard| shard.is_closing && shard.alive(state) < shard.replicas.len())
+                state.shards().get(id).is_some_and(|shard| {
+                    shard.is_closing && shard.alive(state) < shard.replicas.len()
+                })
             };
             // It has committed nothing, and could never return its grants.
             if awaits_founder && main.replica.read(is_abandoned) {
@@ -157,13 +188,20 @@ impl Upkeep {
     }
 
     fn sight(&self, now: Instant, leader: Leader, member: &Member) -> Sight {
-        let is_alive = |node| self.main.replica.read(|state| state.node(node).is_some_and(|it| it.alive));
+        let is_alive = |node| {
+            self.main
+                .replica
+                .read(|state| state.node(node).is_some_and(|it| it.alive))
+        };
         match (leader, member.outbox.proposer.backlog().oldest) {
             (Leader::Unknown, _) => Sight::Missing,
-            (Leader::Other(node), _) if !is_alive(node) && is_alive(self.main.config.node) => Sight::Dead,
-            (Leader::Other(node), waited) if waited >= BATCH_INTERVAL => {
-                Sight::Awaited { waited, silent: now.since(member.heard(node)) }
+            (Leader::Other(node), _) if !is_alive(node) && is_alive(self.main.config.node) => {
+                Sight::Dead
             }
+            (Leader::Other(node), waited) if waited >= BATCH_INTERVAL => Sight::Awaited {
+                waited,
+                silent: now.since(member.heard(node)),
+            },
             (Leader::Me | Leader::Other(_), _) => Sight::Well,
         }
     }
@@ -174,16 +212,23 @@ impl Upkeep {
         let live = self.main.replica.read(State::live);
         let is_wanted = |call| matches!(live.get(call), Some(LiveCall::Summary(it)) if self.main.replica.read(|state| is_orphan(state, it)));
         let known = member.last_records().into_values();
-        let orphans: Vec<_> = known.filter(|it| is_wanted(it.id)).take(RECORDS_MAX).collect();
+        let orphans: Vec<_> = known
+            .filter(|it| is_wanted(it.id))
+            .take(RECORDS_MAX)
+            .collect();
         if !orphans.is_empty() {
             return self.main.tell(ShardCommand::Fetch(orphans));
         }
-        let left = self
-            .main
-            .replica
-            .read(|state| self.replicas.iter().filter(|it| state.node(**it).is_some()).count());
+        let left = self.main.replica.read(|state| {
+            self.replicas
+                .iter()
+                .filter(|it| state.node(**it).is_some())
+                .count()
+        });
         if left == 1
-            && member.delivered().is_some_and(|(read, _)| read >= member.read(|it| it.post.written()))
+            && member
+                .delivered()
+                .is_some_and(|(read, _)| read >= member.read(|it| it.post.written()))
         {
             self.main.tell(ShardCommand::WriteOff(self.id));
         }

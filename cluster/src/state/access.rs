@@ -25,7 +25,10 @@ impl Access {
     /// `None` if there has been neither a token nor an entry.
     pub(super) fn of(tokens: &Tokens, audit: &AuditLog) -> Option<Access> {
         (tokens.iter().len() > 0 || audit.made() > 0).then(|| Access {
-            tokens: tokens.iter().map(|token| (token.name.clone(), token.clone())).collect(),
+            tokens: tokens
+                .iter()
+                .map(|token| (token.name.clone(), token.clone()))
+                .collect(),
             deeds: audit.from(0).map(|(_, entry)| entry.deed.clone()).collect(),
             noted: audit.made(),
             digest: tokens.digest().wrapping_add(audit.digest()),

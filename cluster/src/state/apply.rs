@@ -41,24 +41,43 @@ impl State {
         if self.bindings.forget(self.time) {
             self.follow_health();
         }
-        Staging { state: self, deltas }.expire();
+        Staging {
+            state: self,
+            deltas,
+        }
+        .expire();
         let batch = &stamped.batch;
         if let Err(verdict) = self.accept(batch) {
             return verdict;
         }
-        let outcomes = batch.commands.iter().map(|command| self.command(batch, command, deltas)).collect();
+        let outcomes = batch
+            .commands
+            .iter()
+            .map(|command| self.command(batch, command, deltas))
+            .collect();
         Verdict::Applied(outcomes)
     }
 
     fn command(&mut self, batch: &Batch, command: &Command, deltas: &mut Vec<Delta>) -> Outcome {
         match command {
-            Command::Boot(boot) => {
-                self.boot(batch.node, boot, deltas).map_or_else(Outcome::Refused, Outcome::Booted)
-            }
-            Command::Call { call, home, epoch, command } => {
+            Command::Boot(boot) => self
+                .boot(batch.node, boot, deltas)
+                .map_or_else(Outcome::Refused, Outcome::Booted),
+            Command::Call {
+                call,
+                home,
+                epoch,
+                command,
+            } => {
                 let wish = self.shards.wishes.get(&batch.node);
                 let can_wait = wish.is_some_and(|it| it.life == batch.incarnation);
-                let mut step = Step { state: self, deltas, node: batch.node, call: *call, home: *home };
+                let mut step = Step {
+                    state: self,
+                    deltas,
+                    node: batch.node,
+                    call: *call,
+                    home: *home,
+                };
                 if !step.state.shards.is_empty() && step.recalls(*epoch, command) && can_wait {
                     return Outcome::Lent;
                 }
@@ -69,24 +88,31 @@ impl State {
             Command::PutResources(set) => {
                 Outcome::Put(self.put(&third_release::read(self, batch, set), deltas))
             }
-            Command::DeleteResource { kind, name } => Outcome::Deleted(self.delete(*kind, name, deltas)),
+            Command::DeleteResource { kind, name } => {
+                Outcome::Deleted(self.delete(*kind, name, deltas))
+            }
             Command::CdrsDurable(up_to) => {
                 if self.version().adopts_records() && self.cdrs.made() == 0 {
                     // The node's files were restored from a backup, and new CDRs follow theirs.
                     self.cdrs = super::cdrs::Cdrs::restored(*up_to);
                     Bookkeeper::of(self).follow_adoption(*up_to);
                 }
-                self.roster.raise_cdrs_durable(batch.node, self.cdrs.made().min(*up_to));
+                self.roster
+                    .raise_cdrs_durable(batch.node, self.cdrs.made().min(*up_to));
                 self.cdrs.release(self.cdrs_safe());
                 Outcome::Done
             }
             Command::Tick => Outcome::Done,
-            Command::Evict { node, incarnation, term } => {
-                outcome(self.evict(*node, *incarnation, *term, deltas))
-            }
+            Command::Evict {
+                node,
+                incarnation,
+                term,
+            } => outcome(self.evict(*node, *incarnation, *term, deltas)),
             Command::Leave => outcome(self.bury(batch.node, deltas)),
             Command::Return => outcome(self.revive(batch.node, deltas)),
-            Command::Yield { home, epoch } => outcome(self.yield_home(batch.node, *home, *epoch, deltas)),
+            Command::Yield { home, epoch } => {
+                outcome(self.yield_home(batch.node, *home, *epoch, deltas))
+            }
             Command::Drain { node, until } => outcome(self.drain(*node, *until, deltas)),
             Command::Resume(node) => outcome(self.resume(*node, deltas)),
             Command::Remove(node) => outcome(self.remove(*node, deltas)),
@@ -97,7 +123,10 @@ impl State {
             Command::Health(health) => outcome(self.note_health(batch.node, health)),
             Command::Sink(report) => {
                 let is_its = self.deliverer(&report.sink) == Some(batch.node);
-                outcome(self.sinks.note(batch.node, is_its, self.made_for(&report.sink), report))
+                outcome(
+                    self.sinks
+                        .note(batch.node, is_its, self.made_for(&report.sink), report),
+                )
             }
             Command::Balance(order) => outcome(self.order_balance(order)),
             Command::Access(order) => outcome(self.order_access(batch.node, order)),
@@ -105,7 +134,11 @@ impl State {
             Command::Certificate(note) => outcome(self.certificate.note(note)),
             Command::NodePlacement(seat) => outcome(self.seat(batch.node, seat.clone())),
             Command::Shard(command) => {
-                Ledger { state: self, deltas }.apply(batch, command);
+                Ledger {
+                    state: self,
+                    deltas,
+                }
+                .apply(batch, command);
                 Outcome::Done
             }
             Command::Exhausted(is) => outcome(self.set_exhausted(batch.node, *is)),
@@ -113,8 +146,14 @@ impl State {
                 self.unbind(trunk, *account, *device);
                 Outcome::Done
             }
-            Command::DeletePrompt(key) => outcome(self.prompts.take(key).map(drop).ok_or(Refused::Stale)),
-            Command::Stage(order) => Staging { state: self, deltas }.order(batch, order),
+            Command::DeletePrompt(key) => {
+                outcome(self.prompts.take(key).map(drop).ok_or(Refused::Stale))
+            }
+            Command::Stage(order) => Staging {
+                state: self,
+                deltas,
+            }
+            .order(batch, order),
             Command::Billing(order) => {
                 Bookkeeper::of(self).order_billing(order);
                 Outcome::Done
@@ -129,7 +168,9 @@ impl State {
 
     fn order_access(&mut self, node: NodeId, order: &AccessOrder) -> Result<(), Refused> {
         match order {
-            AccessOrder::Grant(token) => self.tokens.grant(token, &self.resources, self.version())?,
+            AccessOrder::Grant(token) => {
+                self.tokens.grant(token, &self.resources, self.version())?
+            }
             AccessOrder::Withdraw(name) => {
                 if !self.tokens.withdraw(name) {
                     return Err(Refused::UnknownToken(name.clone()));
@@ -137,11 +178,20 @@ impl State {
                 self.rights.follow(&self.tokens, &self.users);
             }
             AccessOrder::SetRight(principal, right, is_granted) => {
-                self.rights.set((principal.clone(), *right), *is_granted, &self.tokens, &self.users)?;
+                self.rights.set(
+                    (principal.clone(), *right),
+                    *is_granted,
+                    &self.tokens,
+                    &self.users,
+                )?;
             }
             AccessOrder::Note(deeds) => self.audit.note(deeds),
-            AccessOrder::NoteBy(author, deeds) => self.audit.note_by(author.as_ref(), deeds, &self.resources),
-            AccessOrder::AuditDurable(up_to) => self.audit.raise_durable(node, *up_to, &self.roster),
+            AccessOrder::NoteBy(author, deeds) => {
+                self.audit.note_by(author.as_ref(), deeds, &self.resources)
+            }
+            AccessOrder::AuditDurable(up_to) => {
+                self.audit.raise_durable(node, *up_to, &self.roster)
+            }
         }
         self.audit.trim(self.version(), &self.roster);
         Ok(())
@@ -170,13 +220,19 @@ impl State {
     }
 
     fn count_in(&mut self, scope: &Scope) {
-        let Some(limits) = self.resources.rate_limits(scope) else { return };
+        let Some(limits) = self.resources.rate_limits(scope) else {
+            return;
+        };
         self.windows.count(scope, limits, self.window_time());
         if planted("call-counted-twice") {
             self.windows.count(scope, limits, self.window_time());
         }
         self.calendar.note_call(self.term, scope);
-        let mut mixer = Mixer::new(if matches!(scope, Scope::Trunk(_)) { b'w' } else { b'W' });
+        let mut mixer = Mixer::new(if matches!(scope, Scope::Trunk(_)) {
+            b'w'
+        } else {
+            b'W'
+        });
         mixer.bytes(scope.name().as_bytes());
         mixer.number(self.time.0);
         self.history = self.history.wrapping_add(mixer.finish());
@@ -228,20 +284,26 @@ impl State {
                     Arc::make_mut(&mut cdr).drop_incoming_price_without_gateway();
                 }
             }
-            self.balances.settle(&mut cdr, &self.resources, self.version());
+            self.balances
+                .settle(&mut cdr, &self.resources, self.version());
         }
         self.deleted_parties.remove(cdr.id);
         if !self.version().has_numbered_fields() {
             Arc::make_mut(&mut cdr).drop_new_fields();
         }
-        if let Some(tenant) = cdr.callee.as_ref().and_then(|callee| owners.of_trunk(cdr.id, &callee.trunk))
+        if let Some(tenant) = cdr
+            .callee
+            .as_ref()
+            .and_then(|callee| owners.of_trunk(cdr.id, &callee.trunk))
             && let Some(callee) = &mut Arc::make_mut(&mut cdr).callee
         {
             callee.tenant = Some(tenant.name().clone());
         }
         if !cdr.queues.is_empty() {
             let id = cdr.id;
-            Arc::make_mut(&mut cdr).queues.set_tenants(|trunk| owners.of_trunk(id, trunk));
+            Arc::make_mut(&mut cdr)
+                .queues
+                .set_tenants(|trunk| owners.of_trunk(id, trunk));
         }
         self.queue_history.count(&cdr, self.time);
         Bookkeeper::of(self).note_untaken(&cdr);
@@ -268,21 +330,32 @@ impl State {
     /// Starts and forgets sinks' progress. A sink that changes between CDRs and alerts starts anew.
     fn follow_sinks(&mut self, before: &Resources) {
         for (name, sink) in &self.resources.sinks {
-            if before.sinks.get(name).is_some_and(|old| old.is_for_alerts() != sink.is_for_alerts()) {
+            if before
+                .sinks
+                .get(name)
+                .is_some_and(|old| old.is_for_alerts() != sink.is_for_alerts())
+            {
                 self.sinks.set(name, None);
             }
         }
-        let made: std::collections::BTreeMap<&Name, u64> =
-            self.resources.sinks.keys().map(|it| (it, self.made_for(it))).collect();
-        self.sinks.follow(&self.resources, |sink| made.get(sink).copied().unwrap_or(0));
+        let made: std::collections::BTreeMap<&Name, u64> = self
+            .resources
+            .sinks
+            .keys()
+            .map(|it| (it, self.made_for(it)))
+            .collect();
+        self.sinks
+            .follow(&self.resources, |sink| made.get(sink).copied().unwrap_or(0));
     }
 
     fn order_balance(&mut self, order: &BalanceOrder) -> Result<(), Refused> {
         let (resources, now) = (&self.resources, self.time);
         match order {
-            BalanceOrder::Pay { tenant, currency, payment } => {
-                Bookkeeper::of(self).pay(tenant, currency, payment)
-            }
+            BalanceOrder::Pay {
+                tenant,
+                currency,
+                payment,
+            } => Bookkeeper::of(self).pay(tenant, currency, payment),
             BalanceOrder::Renew(calls) => {
                 let terms = super::balances::Terms {
                     resources,
@@ -290,7 +363,9 @@ impl State {
                     pins: &self.pins,
                     version: self.version(),
                 };
-                calls.iter().for_each(|call| self.balances.renew(*call, now, terms));
+                calls
+                    .iter()
+                    .for_each(|call| self.balances.renew(*call, now, terms));
                 Ok(())
             }
             BalanceOrder::Restore(tenant, balance) => self.balances.put(tenant, balance, resources),
@@ -304,9 +379,13 @@ impl State {
             return Outcome::Refused(Refused::Stale);
         }
         match edit {
-            Edit::Put(_, set) => Outcome::Put(self.put(&third_release::read(self, batch, set), deltas)),
+            Edit::Put(_, set) => {
+                Outcome::Put(self.put(&third_release::read(self, batch, set), deltas))
+            }
             Edit::Delete(_, kind, name) => Outcome::Deleted(self.delete(*kind, name, deltas)),
-            Edit::DeleteNumbers(_, numbers) => Outcome::Deleted(self.delete_numbers(numbers, deltas)),
+            Edit::DeleteNumbers(_, numbers) => {
+                Outcome::Deleted(self.delete_numbers(numbers, deltas))
+            }
         }
     }
 
@@ -338,7 +417,11 @@ impl State {
         let before = self.resources.clone();
         let applied = Arc::make_mut(&mut self.resources).apply(set.to_vec())?;
         let changed = || set.iter().map(|it| (it.kind(), it.name()));
-        Staging { state: self, deltas }.follow(changed(), &before);
+        Staging {
+            state: self,
+            deltas,
+        }
+        .follow(changed(), &before);
         // Nodes of different programs must hash the same bytes.
         let old = (!self.version().has_numbered_fields())
             .then(|| set.iter().map(v2::Resource::of).collect::<Option<Vec<_>>>());
@@ -349,10 +432,19 @@ impl State {
         Ok(applied)
     }
 
-    fn delete(&mut self, kind: Kind, name: &str, deltas: &mut Vec<Delta>) -> Result<(), trunk::DeleteError> {
+    fn delete(
+        &mut self,
+        kind: Kind,
+        name: &str,
+        deltas: &mut Vec<Delta>,
+    ) -> Result<(), trunk::DeleteError> {
         let before = self.resources.clone();
         Arc::make_mut(&mut self.resources).delete(kind, name)?;
-        Staging { state: self, deltas }.follow([(kind, name)].into_iter(), &before);
+        Staging {
+            state: self,
+            deltas,
+        }
+        .follow([(kind, name)].into_iter(), &before);
         self.resources_changed(&before, [(kind, name)].into_iter(), &name, deltas);
         Ok(())
     }
@@ -364,7 +456,14 @@ impl State {
     ) -> Result<(), trunk::DeleteError> {
         let before = self.resources.clone();
         Arc::make_mut(&mut self.resources).delete_numbers(numbers)?;
-        Staging { state: self, deltas }.follow(numbers.iter().map(|it| (Kind::Number, it.as_str())), &before);
+        Staging {
+            state: self,
+            deltas,
+        }
+        .follow(
+            numbers.iter().map(|it| (Kind::Number, it.as_str())),
+            &before,
+        );
         self.resources_changed(&before, std::iter::empty(), &numbers, deltas);
         deltas.push(Delta::Retired(before));
         Ok(())
@@ -376,8 +475,11 @@ impl State {
         change: &trunk::ListChange,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refused> {
-        if let Some(tenant) =
-            change.list.tenant.as_ref().filter(|it| !self.resources.tenants.contains_key(*it))
+        if let Some(tenant) = change
+            .list
+            .tenant
+            .as_ref()
+            .filter(|it| !self.resources.tenants.contains_key(*it))
         {
             return Err(Refused::UnknownTenant(tenant.clone()));
         }
@@ -385,7 +487,9 @@ impl State {
         if let Some(stage) = &mut self.stage {
             stage.follow_blocklist(change);
         }
-        self.history = self.history.wrapping_add(digest::of_change(self.apply_version, change).unwrap_or(0));
+        self.history = self
+            .history
+            .wrapping_add(digest::of_change(self.apply_version, change).unwrap_or(0));
         deltas.push(Delta::Resources(self.resources.clone()));
         Ok(())
     }
@@ -436,7 +540,11 @@ impl State {
                 self.users.follow(&self.resources);
                 self.rights.follow(&self.tokens, &self.users);
             }
-            Escrow { state: self, deltas }.follow();
+            Escrow {
+                state: self,
+                deltas,
+            }
+            .follow();
             let mut mixer = Mixer::new(b'r');
             mixer.number(self.resources.version);
             if let Some(change) = digest::of_change(self.apply_version, change) {

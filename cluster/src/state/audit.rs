@@ -40,16 +40,31 @@ impl AuditLog {
     /// The log of a snapshot, whose last entry has the number `made`.
     pub(super) fn restored(made: u64, deeds: VecDeque<Arc<Deed>>) -> AuditLog {
         let before = made.saturating_sub(deeds.len() as u64);
-        let mut log = AuditLog { made: before, dropped: before, ..AuditLog::default() };
+        let mut log = AuditLog {
+            made: before,
+            dropped: before,
+            ..AuditLog::default()
+        };
         for deed in deeds {
-            log.push(NotedDeed { deed, attribution: None });
+            log.push(NotedDeed {
+                deed,
+                attribution: None,
+            });
         }
         log
     }
 
     pub(super) fn section(&self) -> AuditSection {
-        let attributions = self.entries.iter().map(|entry| entry.attribution.clone()).collect();
-        AuditSection { dropped: self.dropped, durable: self.durable.clone(), attributions }
+        let attributions = self
+            .entries
+            .iter()
+            .map(|entry| entry.attribution.clone())
+            .collect();
+        AuditSection {
+            dropped: self.dropped,
+            durable: self.durable.clone(),
+            attributions,
+        }
     }
 
     pub(super) fn take_section(&mut self, section: AuditSection) {
@@ -69,7 +84,10 @@ impl AuditLog {
     }
 
     /// The entries from a number on, each with its number.
-    pub(super) fn from(&self, number: u64) -> impl DoubleEndedIterator<Item = (u64, &Arc<NotedDeed>)> {
+    pub(super) fn from(
+        &self,
+        number: u64,
+    ) -> impl DoubleEndedIterator<Item = (u64, &Arc<NotedDeed>)> {
         let oldest = self.oldest();
         let skipped = usize::try_from(number.saturating_sub(oldest)).unwrap_or(usize::MAX);
         let entries = self.entries.iter().enumerate().skip(skipped);
@@ -79,7 +97,10 @@ impl AuditLog {
     /// Whether the digest agrees with the entries.
     pub(super) fn is_consistent(&self) -> bool {
         self.digest
-            == self.from(0).map(|(number, entry)| of_deed(number, &entry.deed)).fold(0, u64::wrapping_add)
+            == self
+                .from(0)
+                .map(|(number, entry)| of_deed(number, &entry.deed))
+                .fold(0, u64::wrapping_add)
     }
 
     pub(super) fn dropped(&self) -> u64 {
@@ -101,7 +122,10 @@ impl AuditLog {
     /// Appends entries that do not say whose token or user has made them.
     pub(super) fn note(&mut self, deeds: &[Deed]) {
         for deed in deeds {
-            self.push(NotedDeed { deed: Arc::new(deed.clone()), attribution: None });
+            self.push(NotedDeed {
+                deed: Arc::new(deed.clone()),
+                attribution: None,
+            });
         }
     }
 
@@ -109,12 +133,18 @@ impl AuditLog {
     pub(super) fn note_by(&mut self, author: Option<&Name>, deeds: &[Deed], resources: &Resources) {
         for deed in deeds {
             // The entry of a tenant's deletion belongs to no later tenant of its name.
-            let tenant = deed.tenant.as_ref().filter(|tenant| resources.tenants.contains_key(*tenant));
+            let tenant = deed
+                .tenant
+                .as_ref()
+                .filter(|tenant| resources.tenants.contains_key(*tenant));
             let attribution = Attribution {
                 owner: tenant.map(|tenant| resources.tenant_id(tenant)),
                 is_by_owner: tenant.is_some() && author == tenant,
             };
-            self.push(NotedDeed { deed: Arc::new(deed.clone()), attribution: Some(attribution) });
+            self.push(NotedDeed {
+                deed: Arc::new(deed.clone()),
+                attribution: Some(attribution),
+            });
         }
     }
 
@@ -122,7 +152,8 @@ impl AuditLog {
     pub(super) fn raise_durable(&mut self, node: NodeId, up_to: u64, roster: &Roster) {
         let up_to = up_to.min(self.made).max(self.durable_at(node));
         self.durable.insert(node, up_to);
-        self.durable.retain(|node, _| roster.nodes().contains_key(node));
+        self.durable
+            .retain(|node, _| roster.nodes().contains_key(node));
     }
 
     /// Lets the entries go that the state need not keep at this version.
@@ -140,7 +171,9 @@ impl AuditLog {
     }
 
     fn oldest(&self) -> u64 {
-        self.made.saturating_sub(self.entries.len() as u64).saturating_add(1)
+        self.made
+            .saturating_sub(self.entries.len() as u64)
+            .saturating_add(1)
     }
 
     fn push(&mut self, entry: NotedDeed) {

@@ -87,11 +87,16 @@ impl Restore {
     ///
     /// # Errors
     /// As [`Restore::read`], or the memory has run out.
-    pub fn read_while(bytes: &[u8], has_memory: &mut dyn FnMut() -> bool) -> Result<Restore, SnapshotError> {
+    pub fn read_while(
+        bytes: &[u8],
+        has_memory: &mut dyn FnMut() -> bool,
+    ) -> Result<Restore, SnapshotError> {
         let (label, mut state) = State::read_snapshot(bytes, has_memory)?;
         let sinks = state.version().upgraded_sinks(&state.resources);
         if !sinks.is_empty() {
-            Arc::make_mut(&mut state.resources).apply(sinks).map_err(|_| SnapshotError::Damaged(0))?;
+            Arc::make_mut(&mut state.resources)
+                .apply(sinks)
+                .map_err(|_| SnapshotError::Damaged(0))?;
         }
         if !state.version().separates_tenants() {
             Succession { state: &mut state }.retire_deleted_tenants();
@@ -101,12 +106,28 @@ impl Restore {
             Some([b' ', domain @ ..]) => Some(String::from_utf8_lossy(domain).into_owned()),
             _ => return Err(SnapshotError::Magic),
         };
-        let bindings = state.bindings.iter().filter_map(|(trunk, account, binding)| {
-            let home = state.roster.homes().get(&binding.place.home)?.clone();
-            let expires = ClusterTime(binding.expires.0.saturating_add_signed(state.calendar.offset_ms()));
-            let binding = Arc::new(Binding { expires, ..Binding::clone(binding) });
-            Some(Bound { trunk: trunk.clone(), account, home, binding })
-        });
+        let bindings = state
+            .bindings
+            .iter()
+            .filter_map(|(trunk, account, binding)| {
+                let home = state.roster.homes().get(&binding.place.home)?.clone();
+                let expires = ClusterTime(
+                    binding
+                        .expires
+                        .0
+                        .saturating_add_signed(state.calendar.offset_ms()),
+                );
+                let binding = Arc::new(Binding {
+                    expires,
+                    ..Binding::clone(binding)
+                });
+                Some(Bound {
+                    trunk: trunk.clone(),
+                    account,
+                    home,
+                    binding,
+                })
+            });
         let bindings = bindings.collect();
         let windows_behind_ms = windows_behind_ms(&state);
         let (mut windows, mut gateway_windows) = (BTreeMap::new(), Vec::new());
@@ -119,7 +140,11 @@ impl Restore {
             }
         }
 
-        let balances = state.balances.iter().map(|(name, it)| (name.clone(), it.clone())).collect();
+        let balances = state
+            .balances
+            .iter()
+            .map(|(name, it)| (name.clone(), it.clone()))
+            .collect();
         let tokens = state.tokens().cloned().collect();
         let users = state.users.iter().cloned().collect();
         let journals = state.journals().clone().into_iter().collect();
@@ -161,8 +186,14 @@ impl Restore {
         } else {
             Default::default()
         };
-        let blocked = self.resources.blocklists.beyond(Default::default()).map(Row::Blocklist);
-        let resources = Kind::ALL.iter().flat_map(move |kind| self.resources.clone().each(*kind, ""));
+        let blocked = self
+            .resources
+            .blocklists
+            .beyond(Default::default())
+            .map(Row::Blocklist);
+        let resources = Kind::ALL
+            .iter()
+            .flat_map(move |kind| self.resources.clone().each(*kind, ""));
         let rows = resources.flat_map(Row::of).chain(blocked).map(Item::Row);
         let kept = self
             .windows
@@ -173,16 +204,36 @@ impl Restore {
                     .into_iter()
                     .map(|(name, windows)| Kept::GatewayWindows(name, Box::new(windows))),
             )
-            .chain(self.bindings.into_iter().map(|it| Kept::Binding(it.binding.device.clone(), Box::new(it))))
+            .chain(
+                self.bindings
+                    .into_iter()
+                    .map(|it| Kept::Binding(it.binding.device.clone(), Box::new(it))),
+            )
             .chain(former_tenants.into_rows().map(Kept::FormerTenant))
             .chain(self.prompts.into_pieces().map(Kept::Prompt))
-            .chain(self.balances.into_iter().map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))))
-            .chain(self.journals.into_iter().map(|(tenant, it)| Kept::Journal(tenant, it)))
+            .chain(
+                self.balances
+                    .into_iter()
+                    .map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))),
+            )
+            .chain(
+                self.journals
+                    .into_iter()
+                    .map(|(tenant, it)| Kept::Journal(tenant, it)),
+            )
             .chain(BooksRow::all(self.statements, self.usage).map(Kept::Books))
-            .chain(self.delivered.into_iter().map(|(sink, seq)| Kept::Delivered(sink, seq)))
+            .chain(
+                self.delivered
+                    .into_iter()
+                    .map(|(sink, seq)| Kept::Delivered(sink, seq)),
+            )
             .chain(self.users.into_iter().map(Box::new).map(Kept::User))
             .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token))
-            .chain(self.rights.into_iter().map(|(principal, right)| Kept::Right(principal, right)));
+            .chain(
+                self.rights
+                    .into_iter()
+                    .map(|(principal, right)| Kept::Right(principal, right)),
+            );
         Box::new(rows.chain(kept.map(Item::Kept)))
     }
 
@@ -248,11 +299,20 @@ impl State {
     /// The part of this state that outlives the cluster.
     pub fn at_rest(&self) -> State {
         State {
-            sinks: if self.version().closes_months() { self.sinks.clone() } else { Default::default() },
+            sinks: if self.version().closes_months() {
+                self.sinks.clone()
+            } else {
+                Default::default()
+            },
             time: self.time,
             calendar: self.calendar.clone(),
             resources: self.resources.clone(),
-            roster: Roster::new(BTreeMap::new(), self.roster.homes().clone(), BTreeMap::new(), 0),
+            roster: Roster::new(
+                BTreeMap::new(),
+                self.roster.homes().clone(),
+                BTreeMap::new(),
+                0,
+            ),
             windows: self.windows.clone(),
             bindings: self.bindings.clone(),
             balances: self.balances.at_rest(),
@@ -272,7 +332,11 @@ impl State {
     }
 
     /// Restores a backup into an empty cluster. Only logs from before version 14 hold this command.
-    pub(super) fn restore(&mut self, backup: &OldRestore, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
+    pub(super) fn restore(
+        &mut self,
+        backup: &OldRestore,
+        deltas: &mut Vec<Delta>,
+    ) -> Result<(), Refused> {
         if !self.is_empty() {
             return Err(Refused::NotEmpty);
         }
@@ -281,7 +345,10 @@ impl State {
         resources.version = resources.version.max(before.version) + 1;
         self.resources = Arc::new(resources);
         self.windows = AllWindows::of_trunks(backup.windows.clone());
-        backup.bindings.iter().for_each(|bound| self.bind_again(bound, Device::default()));
+        backup
+            .bindings
+            .iter()
+            .for_each(|bound| self.bind_again(bound, Device::default()));
         self.resources_changed(&before, std::iter::empty(), &backup.resources, deltas);
         Ok(())
     }
@@ -290,13 +357,17 @@ impl State {
     /// then the cluster's own stays.
     pub(super) fn put_back(&mut self, kept: &Kept) {
         match kept {
-            Kept::Windows(trunk, windows) => self.put_back_windows(Scope::Trunk(trunk.clone()), windows),
+            Kept::Windows(trunk, windows) => {
+                self.put_back_windows(Scope::Trunk(trunk.clone()), windows)
+            }
             Kept::GatewayWindows(name, windows) => {
                 self.put_back_windows(Scope::Gateway(name.clone()), windows)
             }
             Kept::FormerTenant(row) => {
                 let resources = Arc::make_mut(&mut self.resources);
-                resources.former_tenants.restore(row.clone(), &resources.tenants);
+                resources
+                    .former_tenants
+                    .restore(row.clone(), &resources.tenants);
             }
             Kept::Binding(device, bound) => self.bind_again(bound, device.clone()),
             Kept::Balance(tenant, balance) => {
@@ -304,7 +375,8 @@ impl State {
                 Bookkeeper::of(self).note_restored();
             }
             Kept::Journal(tenant, journal) => {
-                self.billing.take(Part::Journal(tenant.clone(), journal.clone()));
+                self.billing
+                    .take(Part::Journal(tenant.clone(), journal.clone()));
                 Bookkeeper::of(self).note_restored();
             }
             Kept::Books(row) => {
@@ -318,44 +390,78 @@ impl State {
                 let delivered = self.made_for(sink).min(*seq);
                 self.sinks.begin(sink, self.resources.version, delivered);
             }
-            Kept::Prompt(piece) if piece.key().has_owner(&self.resources) => self.prompts.put(piece),
+            Kept::Prompt(piece) if piece.key().has_owner(&self.resources) => {
+                self.prompts.put(piece)
+            }
             // Its tenant was deleted during the upload.
             Kept::Prompt(_) => {}
-            Kept::User(user) => {
-                drop(self.users.order(&UserOrder::Create(User::clone(user)), &self.resources))
-            }
+            Kept::User(user) => drop(
+                self.users
+                    .order(&UserOrder::Create(User::clone(user)), &self.resources),
+            ),
             Kept::Right(principal, right) => {
-                drop(self.rights.set((principal.clone(), *right), true, &self.tokens, &self.users))
+                drop(
+                    self.rights
+                        .set((principal.clone(), *right), true, &self.tokens, &self.users),
+                )
             }
             Kept::Token(token) => drop(self.tokens.grant(token, &self.resources, self.version())),
         }
     }
 
     fn put_back_windows(&mut self, scope: Scope, windows: &Windows) {
-        self.windows.put(scope, windows.clone().shifted(-windows_behind_ms(self)));
+        self.windows
+            .put(scope, windows.clone().shifted(-windows_behind_ms(self)));
     }
 
-    fn bind_again(&mut self, Bound { trunk, account, home, binding }: &Bound, device: Device) {
-        let expires = ClusterTime(binding.expires.0.saturating_sub_signed(self.calendar.offset_ms()));
+    fn bind_again(
+        &mut self,
+        Bound {
+            trunk,
+            account,
+            home,
+            binding,
+        }: &Bound,
+        device: Device,
+    ) {
+        let expires = ClusterTime(
+            binding
+                .expires
+                .0
+                .saturating_sub_signed(self.calendar.offset_ms()),
+        );
         if expires > self.time
             && let Some(here) = self.home_like(home)
         {
-            let mut binding = Binding { device, expires, ..Binding::clone(binding) };
+            let mut binding = Binding {
+                device,
+                expires,
+                ..Binding::clone(binding)
+            };
             binding.place.home = here;
-            self.bindings.put((trunk.clone(), *account), Arc::new(binding));
+            self.bindings
+                .put((trunk.clone(), *account), Arc::new(binding));
         }
     }
 
     /// The home that is called like one of another cluster, and moves as little or as much.
     fn home_like(&self, other: &Home) -> Option<HomeId> {
-        let found = self.roster.homes().iter().find(|(_, home)| home.is_like(other));
+        let found = self
+            .roster
+            .homes()
+            .iter()
+            .find(|(_, home)| home.is_like(other));
         found.map(|(id, _)| *id)
     }
 }
 
 /// How far the time of a state's windows is behind calendar time.
 fn windows_behind_ms(state: &State) -> i64 {
-    state.calendar.date(state.time).0.saturating_sub_unsigned(state.window_time().0)
+    state
+        .calendar
+        .date(state.time)
+        .0
+        .saturating_sub_unsigned(state.window_time().0)
 }
 
 /// The label that distinguishes a backup from other snapshots.

@@ -11,7 +11,9 @@ use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use record::{CallId, Cdr, CdrEvent, Limited, LimitedBy};
 use serde::{Deserialize, Serialize};
-use trunk::{Charged, Covered, Matching, Money, Name, Rated, Resources, Scope, Sum, Tariff, Tenant};
+use trunk::{
+    Charged, Covered, Matching, Money, Name, Rated, Resources, Scope, Sum, Tariff, Tenant,
+};
 
 use super::calls::Calls;
 use super::digest::Mixer;
@@ -44,7 +46,11 @@ struct Reserve {
 impl Reserve {
     /// When it is used up, once the call is answered.
     fn ends(&self) -> Option<ClusterTime> {
-        Some(ClusterTime(self.answered?.0.saturating_add(self.covered.seconds.saturating_mul(1_000))))
+        Some(ClusterTime(
+            self.answered?
+                .0
+                .saturating_add(self.covered.seconds.saturating_mul(1_000)),
+        ))
     }
 }
 
@@ -59,14 +65,21 @@ impl<'a> Payer<'a> {
     fn of(trunk: &Name, resources: &'a Resources) -> Option<Payer<'a>> {
         let trunk = resources.trunks.get(trunk)?;
         let tenant = limited(trunk.tenant.as_ref()?, resources)?;
-        Some(Payer { tenant, tariff: resources.tariffs.get(trunk.tariff.as_ref()?)? })
+        Some(Payer {
+            tenant,
+            tariff: resources.tariffs.get(trunk.tariff.as_ref()?)?,
+        })
     }
 }
 
 /// A tenant, if credit or a cap limits what it spends.
 fn limited<'a>(tenant: &Name, resources: &'a Resources) -> Option<&'a Tenant> {
     let tenant = resources.tenants.get(tenant)?;
-    tenant.credit.or(tenant.cap_per_hour).or(tenant.cap_per_day).map(|_| &**tenant)
+    tenant
+        .credit
+        .or(tenant.cap_per_hour)
+        .or(tenant.cap_per_day)
+        .map(|_| &**tenant)
 }
 
 /// What decides the price of a call that is up.
@@ -90,19 +103,37 @@ impl<'a> Terms<'a> {
             self.resources.trunks.get(&reserve.trunk)?.tenant.as_ref()?
         };
         let tenant = limited(payer, self.resources)?;
-        let tariff =
-            self.pins.tariff(id, &Scope::Trunk(reserve.trunk.clone()), &reserve.to, self.resources)?;
+        let tariff = self.pins.tariff(
+            id,
+            &Scope::Trunk(reserve.trunk.clone()),
+            &reserve.to,
+            self.resources,
+        )?;
         let (caller, at) = match self.calls.records().get(&id.original()) {
             Some(record) => (
-                record.admit.facts.rated(reserve.direction, WallTime(0)).caller,
+                record
+                    .admit
+                    .facts
+                    .rated(reserve.direction, WallTime(0))
+                    .caller,
                 super::LiveCall::Full(record).answered_at(),
             ),
-            None => ("", self.calls.summaries().get(&id).and_then(|it| it.answered_at)),
+            None => (
+                "",
+                self.calls
+                    .summaries()
+                    .get(&id)
+                    .and_then(|it| it.answered_at),
+            ),
         };
         let call = Rated::outgoing(&reserve.to, caller, at.unwrap_or_default());
         Some((
             Payer { tenant, tariff },
-            Rated { direction: reserve.direction, canonical: self.canonical(id), ..call },
+            Rated {
+                direction: reserve.direction,
+                canonical: self.canonical(id),
+                ..call
+            },
         ))
     }
 
@@ -170,20 +201,31 @@ impl Balances {
     pub(super) fn at_rest(&self) -> Balances {
         let mut rest = self.clone();
         let calls: Vec<CallId> = rest.reserves.keys().copied().collect();
-        calls.into_iter().for_each(|call| drop(rest.give_back(call)));
+        calls
+            .into_iter()
+            .for_each(|call| drop(rest.give_back(call)));
         rest
     }
 
     /// Forgets those of tenants that are gone.
     pub(super) fn follow(&mut self, resources: &Resources) {
-        let gone: Vec<Name> =
-            self.all.keys().filter(|name| !resources.tenants.contains_key(*name)).cloned().collect();
+        let gone: Vec<Name> = self
+            .all
+            .keys()
+            .filter(|name| !resources.tenants.contains_key(*name))
+            .cloned()
+            .collect();
         for name in gone {
             let calls = self.reserves.iter().filter(|(_, it)| it.tenant == name);
             let calls: Vec<CallId> = calls.map(|(id, _)| *id).collect();
-            calls.into_iter().for_each(|call| drop(self.give_back(call)));
+            calls
+                .into_iter()
+                .for_each(|call| drop(self.give_back(call)));
             self.spending.remove(&name);
-            let balance = self.all.remove(&name).map_or(0, |it| of_balance(&name, &it));
+            let balance = self
+                .all
+                .remove(&name)
+                .map_or(0, |it| of_balance(&name, &it));
             self.digest = self.digest.wrapping_sub(balance);
         }
     }
@@ -197,14 +239,32 @@ impl Balances {
         answered: Option<ClusterTime>,
         resources: &Resources,
     ) -> Result<(), Limited> {
-        let Some(payer) = Payer::of(trunk, resources) else { return Ok(()) };
+        let Some(payer) = Payer::of(trunk, resources) else {
+            return Ok(());
+        };
         let refused = |kind, scope: &Name| {
-            Err(Limited { kind, scope: scope.clone(), limit: 0, egress: false, retry_after_s: 0 })
+            Err(Limited {
+                kind,
+                scope: scope.clone(),
+                limit: 0,
+                egress: false,
+                retry_after_s: 0,
+            })
         };
         let currency = &payer.tariff.currency;
-        let rate = match payer.tariff.rate(Rated { matching: self.matching, ..rated }) {
+        let rate = match payer.tariff.rate(Rated {
+            matching: self.matching,
+            ..rated
+        }) {
             Charged::Nobody => return Ok(()),
-            Charged::By(rate) if self.all.get(&payer.tenant.name).is_none_or(|it| it.takes(currency)) => rate,
+            Charged::By(rate)
+                if self
+                    .all
+                    .get(&payer.tenant.name)
+                    .is_none_or(|it| it.takes(currency)) =>
+            {
+                rate
+            }
             _ => return refused(LimitedBy::Unpriced, trunk),
         };
         self.give_back(call);
@@ -239,9 +299,19 @@ impl Balances {
     }
 
     /// Reserves `money` for the calls of `trunk` that a shard may admit, replacing that quota's earlier reservation.
-    pub(super) fn hold(&mut self, account: CallId, trunk: &Name, money: Money, resources: &Resources) {
+    pub(super) fn hold(
+        &mut self,
+        account: CallId,
+        trunk: &Name,
+        money: Money,
+        resources: &Resources,
+    ) {
         self.give_back(account);
-        let money = Money(money.0.min(self.free_for(trunk, resources).map_or(0, |free| free.0)));
+        let money = Money(
+            money
+                .0
+                .min(self.free_for(trunk, resources).map_or(0, |free| free.0)),
+        );
         if money.0 > 0 {
             let nobody = Rated::outgoing("", "", WallTime(0));
             self.set_aside_for_no_time(account, trunk, nobody, money, resources);
@@ -256,14 +326,31 @@ impl Balances {
         cost: Money,
         resources: &Resources,
     ) {
-        let Some(payer) = Payer::of(trunk, resources) else { return };
+        let Some(payer) = Payer::of(trunk, resources) else {
+            return;
+        };
         let currency = &payer.tariff.currency;
-        if self.all.get(&payer.tenant.name).is_none_or(|it| it.takes(currency)) {
-            let (tenant, trunk, to) = (payer.tenant.name.clone(), trunk.clone(), rated.to.to_owned());
+        if self
+            .all
+            .get(&payer.tenant.name)
+            .is_none_or(|it| it.takes(currency))
+        {
+            let (tenant, trunk, to) = (
+                payer.tenant.name.clone(),
+                trunk.clone(),
+                rated.to.to_owned(),
+            );
             let covered = Covered { seconds: 0, cost };
             self.set_aside(
                 call,
-                Reserve { tenant, trunk, direction: rated.direction, to, covered, answered: None },
+                Reserve {
+                    tenant,
+                    trunk,
+                    direction: rated.direction,
+                    to,
+                    covered,
+                    answered: None,
+                },
                 currency,
             );
         }
@@ -276,10 +363,20 @@ impl Balances {
         rated: Rated<'_>,
         resources: &Resources,
     ) -> Option<Money> {
-        let Some(Payer { tenant, tariff }) = Payer::of(trunk, resources) else { return Some(Money(0)) };
-        match tariff.rate(Rated { matching: self.matching, ..rated }) {
+        let Some(Payer { tenant, tariff }) = Payer::of(trunk, resources) else {
+            return Some(Money(0));
+        };
+        match tariff.rate(Rated {
+            matching: self.matching,
+            ..rated
+        }) {
             Charged::Nobody => Some(Money(0)),
-            Charged::By(rate) if self.all.get(&tenant.name).is_none_or(|it| it.takes(&tariff.currency)) => {
+            Charged::By(rate)
+                if self
+                    .all
+                    .get(&tenant.name)
+                    .is_none_or(|it| it.takes(&tariff.currency)) =>
+            {
                 Some(rate.covers(AHEAD_S, Money(u64::MAX))?.cost)
             }
             _ => None,
@@ -307,9 +404,15 @@ impl Balances {
 
     /// Sets money aside for a minute from now on, or for as much of it as there is money for.
     pub(super) fn renew(&mut self, call: CallId, now: ClusterTime, terms: Terms<'_>) {
-        let Some(reserve) = self.reserves.get(&call) else { return };
-        let Some((covered, tariff)) = self.possible(call, reserve, now, terms) else { return };
-        let Some(mut reserve) = self.give_back(call) else { return };
+        let Some(reserve) = self.reserves.get(&call) else {
+            return;
+        };
+        let Some((covered, tariff)) = self.possible(call, reserve, now, terms) else {
+            return;
+        };
+        let Some(mut reserve) = self.give_back(call) else {
+            return;
+        };
         if covered.seconds > reserve.covered.seconds {
             reserve.covered = covered;
         }
@@ -326,22 +429,36 @@ impl Balances {
     ) -> Option<(Covered, &'a Tariff)> {
         let lasted_s = now.since(reserve.answered?).as_secs() + 1;
         let (Payer { tenant, tariff }, rated) = terms.of(call, reserve)?;
-        let rate = match tariff.rate(Rated { matching: self.matching, ..rated }) {
+        let rate = match tariff.rate(Rated {
+            matching: self.matching,
+            ..rated
+        }) {
             Charged::By(rate) => rate,
             Charged::Blocked(_) => return Some((reserve.covered, tariff)),
             Charged::Nobody | Charged::Unknown => return None,
         };
         // Another tariff counts meanwhile: what is set aside lasts as long as it was to.
-        if self.all.get(&tenant.name).is_some_and(|it| !it.takes(&tariff.currency)) {
+        if self
+            .all
+            .get(&tenant.name)
+            .is_some_and(|it| !it.takes(&tariff.currency))
+        {
             return Some((reserve.covered, tariff));
         }
         let money = self.room(tenant).0.0.saturating_add(reserve.covered.cost.0);
-        Some((rate.covers(lasted_s + AHEAD_S, Money(money)).unwrap_or(reserve.covered), tariff))
+        Some((
+            rate.covers(lasted_s + AHEAD_S, Money(money))
+                .unwrap_or(reserve.covered),
+            tariff,
+        ))
     }
 
     /// The limit that leaves the least for a reservation's tenant.
     pub(super) fn limit_of(&self, call: CallId, resources: &Resources) -> LimitedBy {
-        let tenant = self.reserves.get(&call).and_then(|it| limited(&it.tenant, resources));
+        let tenant = self
+            .reserves
+            .get(&call)
+            .and_then(|it| limited(&it.tenant, resources));
         tenant.map_or(LimitedBy::Credit, |it| self.room(it).1)
     }
 
@@ -351,7 +468,10 @@ impl Balances {
     }
 
     /// The reservations of these calls and of their forwarded legs.
-    fn of_calls<'a>(&'a self, calls: &'a [CallId]) -> impl Iterator<Item = (&'a CallId, &'a Reserve)> {
+    fn of_calls<'a>(
+        &'a self,
+        calls: &'a [CallId],
+    ) -> impl Iterator<Item = (&'a CallId, &'a Reserve)> {
         let legs = calls.iter().flat_map(|call| [*call, call.forwarded()]);
         legs.filter_map(|leg| self.reserves.get_key_value(&leg))
     }
@@ -366,7 +486,8 @@ impl Balances {
     ) -> Vec<(CallId, bool, u64)> {
         let ending = self.of_calls(calls).filter_map(|(id, reserve)| {
             let left_ms = reserve.ends()?.0.saturating_sub(now.0);
-            let (possible, _) = (left_ms <= ahead_ms).then(|| self.possible(*id, reserve, now, terms))??;
+            let (possible, _) =
+                (left_ms <= ahead_ms).then(|| self.possible(*id, reserve, now, terms))??;
             Some((*id, possible.seconds > reserve.covered.seconds, left_ms))
         });
         ending.collect()
@@ -374,7 +495,9 @@ impl Balances {
 
     /// The end of each running reservation of these calls.
     pub(super) fn ends(&self, calls: &[CallId]) -> Vec<(CallId, ClusterTime)> {
-        self.of_calls(calls).filter_map(|(id, reserve)| Some((*id, reserve.ends()?))).collect()
+        self.of_calls(calls)
+            .filter_map(|(id, reserve)| Some((*id, reserve.ends()?)))
+            .collect()
     }
 
     /// Charges the cost in a call's CDR. Beyond the call's reservation only available money is charged, and the CDR
@@ -391,33 +514,52 @@ impl Balances {
         let owner = cdr.tenant_id();
         let cdr = Arc::make_mut(cdr);
         let Some(price) = &mut cdr.price else { return };
-        let Some(cost) = price.amount.filter(|cost| cost.0 > 0) else { return };
-        let trunk = cdr.trunk.as_ref().and_then(|name| resources.trunks.get(name));
+        let Some(cost) = price.amount.filter(|cost| cost.0 > 0) else {
+            return;
+        };
+        let trunk = cdr
+            .trunk
+            .as_ref()
+            .and_then(|name| resources.trunks.get(name));
         let payer = match &reserve {
             Some(reserve) if version.keeps_payers() => Some(&reserve.tenant),
             None if version.keeps_payers() => cdr.tenant.as_ref(),
             _ => trunk.map_or(&cdr.tenant, |trunk| &trunk.tenant).as_ref(),
         };
-        let Some(tenant) = payer.and_then(|name| limited(name, resources)) else { return };
+        let Some(tenant) = payer.and_then(|name| limited(name, resources)) else {
+            return;
+        };
         // A tenant does not pay for the call of a deleted one that had its name.
-        if cdr.tenant.as_ref() == Some(&tenant.name) && owner != Some(resources.tenant_id(&tenant.name)) {
+        if cdr.tenant.as_ref() == Some(&tenant.name)
+            && owner != Some(resources.tenant_id(&tenant.name))
+        {
             return;
         }
-        if self.all.get(&tenant.name).is_some_and(|it| !it.takes(&price.currency)) {
+        if self
+            .all
+            .get(&tenant.name)
+            .is_some_and(|it| !it.takes(&price.currency))
+        {
             return;
         }
         // A cap or a credit limit that came after the call began does not lower its price.
         let (free, limit) = match reserve {
             Some(_) => self.room(tenant),
             None if version.keeps_payers() && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
-            None => (tenant.credit.map_or(cost, |it| self.free(&tenant.name, it)), LimitedBy::Credit),
+            None => (
+                tenant.credit.map_or(cost, |it| self.free(&tenant.name, it)),
+                LimitedBy::Credit,
+            ),
         };
         // A limit that was lowered meanwhile takes nothing back that was set aside.
         let taken = Money(cost.0.min(free.0.max(set_aside)));
         if taken < cost {
             price.amount = Some(taken);
-            let event =
-                if limit == LimitedBy::Credit { CdrEvent::BalanceUsedUp } else { CdrEvent::CapReached };
+            let event = if limit == LimitedBy::Credit {
+                CdrEvent::BalanceUsedUp
+            } else {
+                CdrEvent::CapReached
+            };
             cdr.events.push(event.name().to_owned());
         }
         if tenant.cap_per_hour.or(tenant.cap_per_day).is_some() {
@@ -446,26 +588,38 @@ impl Balances {
             return Err(Refused::UnknownTenant(tenant.clone()));
         };
         let balance = self.all.get(tenant);
-        let paid = balance.and_then(|it| Some((it, it.payments.iter().find(|paid| paid.id == payment.id)?)));
+        let paid = balance
+            .and_then(|it| Some((it, it.payments.iter().find(|paid| paid.id == payment.id)?)));
         if let Some((balance, before)) = paid {
             let is_same = before.amount == payment.amount && balance.currency == currency;
             let paid = format!("{} {}", before.amount, balance.currency);
             return if is_same {
                 Ok(())
             } else {
-                Err(Refused::PaidOtherwise { id: payment.id.clone(), paid })
+                Err(Refused::PaidOtherwise {
+                    id: payment.id.clone(),
+                    paid,
+                })
             };
         }
         if let Some(balance) = balance.filter(|it| !it.takes(currency)) {
             let currency = balance.currency.clone();
-            return Err(Refused::OtherCurrency { tenant: tenant.clone(), currency });
+            return Err(Refused::OtherCurrency {
+                tenant: tenant.clone(),
+                currency,
+            });
         }
         let free = self.free(tenant, known.credit.unwrap_or_default());
         if payment.amount.0 < 0 && payment.amount.0.unsigned_abs() > free.0 {
-            return Err(Refused::NotThere { tenant: tenant.clone(), free });
+            return Err(Refused::NotThere {
+                tenant: tenant.clone(),
+                free,
+            });
         }
-        let money =
-            balance.map_or(0, |it| it.money.0).checked_add(payment.amount.0).ok_or(Refused::TooMuch)?;
+        let money = balance
+            .map_or(0, |it| it.money.0)
+            .checked_add(payment.amount.0)
+            .ok_or(Refused::TooMuch)?;
         self.change(tenant, |balance| {
             (balance.money, balance.currency) = (Sum(money), currency.to_owned());
             if balance.payments.len() == PAYMENTS_MAX {
@@ -489,7 +643,12 @@ impl Balances {
         if self.all.contains_key(tenant) {
             return Err(Refused::NotEmpty);
         }
-        self.change(tenant, |it| *it = Balance { reserved: Money(0), ..balance.clone() });
+        self.change(tenant, |it| {
+            *it = Balance {
+                reserved: Money(0),
+                ..balance.clone()
+            }
+        });
         Ok(())
     }
 
@@ -498,15 +657,26 @@ impl Balances {
         let name = &tenant.name;
         let below = |cap: Option<Money>, minutes| {
             let (cap, reserved) = (cap?, self.all.get(name).map_or(0, |it| it.reserved.0));
-            Some(Money(cap.0.saturating_sub(self.spending.within(name, minutes).0).saturating_sub(reserved)))
+            Some(Money(
+                cap.0
+                    .saturating_sub(self.spending.within(name, minutes).0)
+                    .saturating_sub(reserved),
+            ))
         };
         let limits = [
-            (tenant.credit.map(|credit| self.free(name, credit)), LimitedBy::Credit),
+            (
+                tenant.credit.map(|credit| self.free(name, credit)),
+                LimitedBy::Credit,
+            ),
             (below(tenant.cap_per_day, DAY), LimitedBy::CapPerDay),
             (below(tenant.cap_per_hour, HOUR), LimitedBy::CapPerHour),
         ];
-        let limits = limits.into_iter().filter_map(|(room, limit)| Some((room?, limit)));
-        limits.min_by_key(|(room, _)| *room).unwrap_or((Money(u64::MAX), LimitedBy::Credit))
+        let limits = limits
+            .into_iter()
+            .filter_map(|(room, limit)| Some((room?, limit)));
+        limits
+            .min_by_key(|(room, _)| *room)
+            .unwrap_or((Money(u64::MAX), LimitedBy::Credit))
     }
 
     /// The money that a tenant's credit leaves: neither spent nor reserved.
@@ -514,7 +684,9 @@ impl Balances {
         if planted("money-passed-over") {
             return credit;
         }
-        self.all.get(tenant).map_or(credit, |balance| balance.free(credit))
+        self.all
+            .get(tenant)
+            .map_or(credit, |balance| balance.free(credit))
     }
 
     fn set_aside(&mut self, call: CallId, reserve: Reserve, currency: &str) {
@@ -533,7 +705,10 @@ impl Balances {
         let reserve = self.reserves.remove(&call)?;
         self.digest = self.digest.wrapping_sub(of_reserve(call, &reserve));
         self.change(&reserve.tenant, |balance| {
-            debug_assert!(balance.reserved.0 >= reserve.covered.cost.0, "a balance counts each reservation");
+            debug_assert!(
+                balance.reserved.0 >= reserve.covered.cost.0,
+                "a balance counts each reservation"
+            );
             balance.reserved = Money(balance.reserved.0.saturating_sub(reserve.covered.cost.0));
         });
         Some(reserve)
@@ -555,11 +730,15 @@ impl Balances {
     pub(super) fn is_consistent(&self) -> bool {
         let reserved = |tenant: &Name| {
             let of_tenant = self.reserves.values().filter(|it| it.tenant == *tenant);
-            of_tenant.map(|it| it.covered.cost.0).fold(0, u64::saturating_add)
+            of_tenant
+                .map(|it| it.covered.cost.0)
+                .fold(0, u64::saturating_add)
         };
         let balances = self.all.iter().map(|(tenant, it)| of_balance(tenant, it));
         let reserves = self.reserves.iter().map(|(call, it)| of_reserve(*call, it));
-        self.all.iter().all(|(tenant, it)| it.reserved.0 == reserved(tenant))
+        self.all
+            .iter()
+            .all(|(tenant, it)| it.reserved.0 == reserved(tenant))
             && self.digest == balances.chain(reserves).fold(0, u64::wrapping_add)
     }
 }
@@ -568,8 +747,13 @@ fn of_balance(tenant: &Name, it: &Balance) -> u64 {
     let mut mixer = Mixer::new(b'm');
     mixer.bytes(tenant.as_bytes());
     mixer.bytes(it.currency.as_bytes());
-    [it.money.0 as u64, it.reserved.0, it.payments.len() as u64].into_iter().for_each(|n| mixer.number(n));
-    it.payments.last().into_iter().for_each(|last| mixer.bytes(last.id.as_bytes()));
+    [it.money.0 as u64, it.reserved.0, it.payments.len() as u64]
+        .into_iter()
+        .for_each(|n| mixer.number(n));
+    it.payments
+        .last()
+        .into_iter()
+        .for_each(|last| mixer.bytes(last.id.as_bytes()));
     mixer.finish()
 }
 
@@ -577,6 +761,8 @@ fn of_reserve(call: CallId, it: &Reserve) -> u64 {
     let mut mixer = Mixer::new(b'M');
     mixer.bytes(it.trunk.as_bytes());
     let answered = it.answered.map_or(0, |at| at.0);
-    [call.0, it.covered.seconds, it.covered.cost.0, answered].into_iter().for_each(|n| mixer.number(n));
+    [call.0, it.covered.seconds, it.covered.cost.0, answered]
+        .into_iter()
+        .for_each(|n| mixer.number(n));
     mixer.finish()
 }

@@ -16,7 +16,9 @@ use crate::balance::Payment;
 use crate::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
 use crate::codec;
 use crate::command::Refused;
-use crate::statement::{ClosedStatement, SavedUsage, Statements, StatementsHead, UsageExtent, UsageSum};
+use crate::statement::{
+    ClosedStatement, SavedUsage, Statements, StatementsHead, UsageExtent, UsageSum,
+};
 use crate::unpriced::UnpricedCall;
 
 /// The billing part of the state. Its changes are added to the state's `history` digest.
@@ -69,10 +71,16 @@ impl BooksRow {
     ) -> impl Iterator<Item = BooksRow> + Send {
         let (head, statements) = statements.into_rows();
         let usage = usage.into_iter().flat_map(|usage| {
-            let sums = usage.sums.into_iter().map(|(tenant, sums)| BooksRow::Usage(tenant, sums));
+            let sums = usage
+                .sums
+                .into_iter()
+                .map(|(tenant, sums)| BooksRow::Usage(tenant, sums));
             std::iter::once(BooksRow::UsageExtent(usage.extent)).chain(sums)
         });
-        head.map(BooksRow::StatementsHead).into_iter().chain(statements.map(BooksRow::Statement)).chain(usage)
+        head.map(BooksRow::StatementsHead)
+            .into_iter()
+            .chain(statements.map(BooksRow::Statement))
+            .chain(usage)
     }
 }
 
@@ -86,12 +94,24 @@ enum Logged {
 
 impl Billing {
     pub(super) fn into_parts(self) -> impl Iterator<Item = Part> + Send {
-        let head =
-            (self.made > 0 || self.restored_at.is_some()).then_some(Part::Head(self.made, self.restored_at));
+        let head = (self.made > 0 || self.restored_at.is_some())
+            .then_some(Part::Head(self.made, self.restored_at));
         head.into_iter()
-            .chain(self.journals.into_iter().map(|(tenant, journal)| Part::Journal(tenant, journal)))
-            .chain(self.raised.into_iter().map(|(_, alert)| Part::Raised(alert)))
-            .chain(self.unpriced.into_iter().map(|(_, call)| Part::Unpriced(call)))
+            .chain(
+                self.journals
+                    .into_iter()
+                    .map(|(tenant, journal)| Part::Journal(tenant, journal)),
+            )
+            .chain(
+                self.raised
+                    .into_iter()
+                    .map(|(_, alert)| Part::Raised(alert)),
+            )
+            .chain(
+                self.unpriced
+                    .into_iter()
+                    .map(|(_, call)| Part::Unpriced(call)),
+            )
             .chain(self.log.into_iter().map(|logged| match logged {
                 Logged::Tenant(alert) => Part::Logged(alert),
                 Logged::Unpriced(call, cleared_at) => Part::LoggedUnpriced(call, cleared_at),
@@ -103,10 +123,15 @@ impl Billing {
         match part {
             Part::Head(made, restored_at) => (self.made, self.restored_at) = (made, restored_at),
             Part::Journal(tenant, journal) => drop(self.journals.insert(tenant, journal)),
-            Part::Raised(alert) => drop(self.raised.insert((alert.tenant.clone(), alert.kind), alert)),
+            Part::Raised(alert) => drop(
+                self.raised
+                    .insert((alert.tenant.clone(), alert.kind), alert),
+            ),
             Part::Logged(alert) => self.log.push_back(Logged::Tenant(alert)),
             Part::Unpriced(call) => drop(self.unpriced.insert(call.trunk.clone(), call)),
-            Part::LoggedUnpriced(call, cleared_at) => self.log.push_back(Logged::Unpriced(call, cleared_at)),
+            Part::LoggedUnpriced(call, cleared_at) => {
+                self.log.push_back(Logged::Unpriced(call, cleared_at))
+            }
             Part::Books(row) => self.take_books(row),
         }
     }
@@ -116,7 +141,10 @@ impl Billing {
             BooksRow::StatementsHead(head) => self.statements.put_head(&head),
             BooksRow::Statement(statement) => self.statements.put(statement),
             BooksRow::UsageExtent(extent) => {
-                self.saved_usage = Some(SavedUsage { extent, ..SavedUsage::default() })
+                self.saved_usage = Some(SavedUsage {
+                    extent,
+                    ..SavedUsage::default()
+                })
             }
             BooksRow::Usage(tenant, sums) => {
                 if let Some(usage) = &mut self.saved_usage {
@@ -128,7 +156,11 @@ impl Billing {
 
     /// The journals and statements alone, for a backup.
     pub(super) fn at_rest(&self) -> Billing {
-        Billing { journals: self.journals.clone(), statements: self.statements.clone(), ..Billing::default() }
+        Billing {
+            journals: self.journals.clone(),
+            statements: self.statements.clone(),
+            ..Billing::default()
+        }
     }
 
     pub(super) const fn statements(&self) -> &Statements {
@@ -162,7 +194,10 @@ impl Billing {
         journal.holdings.push((day, holdings.to_vec()));
         if journal.holdings.len() > HOLDINGS_MAX {
             journal.holdings.remove(0);
-            let first = journal.holdings.first().map(|(day, _)| WallTime(day.saturating_mul(DAY_MS)));
+            let first = journal
+                .holdings
+                .first()
+                .map(|(day, _)| WallTime(day.saturating_mul(DAY_MS)));
             journal.complete_since = journal.complete_since.max(first);
         }
     }
@@ -178,7 +213,11 @@ impl Billing {
     }
 
     fn clear_unpriced(&mut self, call: &UnpricedCall, at: WallTime) {
-        if self.unpriced.get(&call.trunk).is_some_and(|last| **last == *call) {
+        if self
+            .unpriced
+            .get(&call.trunk)
+            .is_some_and(|last| **last == *call)
+        {
             self.unpriced.remove(&call.trunk);
             self.append(Logged::Unpriced(Arc::new(call.clone()), Some(at)));
         }
@@ -196,7 +235,11 @@ impl Billing {
     pub(super) fn alerts_after(&self, seq: u64, max_bytes: usize) -> Vec<u8> {
         let Billing { log, made, .. } = self;
         let (mut lines, first) = (String::new(), made.saturating_sub(log.len() as u64) + 1);
-        for (number, alert) in (first..).zip(log).skip_while(|(number, _)| *number <= seq).take(LINES_MAX) {
+        for (number, alert) in (first..)
+            .zip(log)
+            .skip_while(|(number, _)| *number <= seq)
+            .take(LINES_MAX)
+        {
             let line = match alert {
                 Logged::Tenant(alert) => alert.line(number),
                 Logged::Unpriced(call, cleared_at) => call.line(number, *cleared_at),
@@ -244,9 +287,27 @@ pub(super) struct Bookkeeper<'a> {
 
 impl<'a> Bookkeeper<'a> {
     pub(super) fn of(state: &'a mut State) -> Bookkeeper<'a> {
-        let (is_on, now) = (state.version().has_billing(), state.calendar.date(state.time));
-        let State { billing, calendar, balances, history, resources, .. } = state;
-        Bookkeeper { billing, calendar, balances, history, resources, now, is_on }
+        let (is_on, now) = (
+            state.version().has_billing(),
+            state.calendar.date(state.time),
+        );
+        let State {
+            billing,
+            calendar,
+            balances,
+            history,
+            resources,
+            ..
+        } = state;
+        Bookkeeper {
+            billing,
+            calendar,
+            balances,
+            history,
+            resources,
+            now,
+            is_on,
+        }
     }
 
     /// Merges each tenant's last `count` journal entries into one dated today.
@@ -289,28 +350,49 @@ impl<'a> Bookkeeper<'a> {
     pub(super) fn raise_unpriced(&mut self, call: UnpricedCall) {
         self.add_to_history(&call);
         let call = Arc::new(call);
-        if self.billing.unpriced.insert(call.trunk.clone(), call.clone()).is_none() {
+        if self
+            .billing
+            .unpriced
+            .insert(call.trunk.clone(), call.clone())
+            .is_none()
+        {
             self.billing.append(Logged::Unpriced(call, None));
         }
     }
 
     /// Applies a payment, and enters it in the journal unless it is a repeated one.
-    pub(super) fn pay(&mut self, tenant: &Name, currency: &str, payment: &Payment) -> Result<(), Refused> {
+    pub(super) fn pay(
+        &mut self,
+        tenant: &Name,
+        currency: &str,
+        payment: &Payment,
+    ) -> Result<(), Refused> {
         let before = self.balances.get(tenant).cloned().unwrap_or_default();
-        self.balances.pay(tenant, currency, payment, self.resources)?;
+        self.balances
+            .pay(tenant, currency, payment, self.resources)?;
         if !self.is_on || before.payments.iter().any(|it| it.id == payment.id) {
             return Ok(());
         }
-        let journal = self.billing.journal(&self.resources.tenant_id(tenant).key());
+        let journal = self
+            .billing
+            .journal(&self.resources.tenant_id(tenant).key());
         if journal.payments.is_empty() {
             journal.complete_since = journal.complete_since.max(before.complete_since());
-            journal.payments.extend(before.payments.into_iter().map(|it| (before.currency.clone(), it)));
+            journal.payments.extend(
+                before
+                    .payments
+                    .into_iter()
+                    .map(|it| (before.currency.clone(), it)),
+            );
         }
-        journal.payments.push((currency.to_owned(), payment.clone()));
+        journal
+            .payments
+            .push((currency.to_owned(), payment.clone()));
         if journal.payments.len() > PAYMENTS_MAX {
             let (_, forgotten) = journal.payments.remove(0);
-            journal.complete_since =
-                journal.complete_since.max(Some(WallTime(forgotten.at.0.saturating_add(1))));
+            journal.complete_since = journal
+                .complete_since
+                .max(Some(WallTime(forgotten.at.0.saturating_add(1))));
         }
         self.add_to_history(&(tenant, payment));
         Ok(())
@@ -318,12 +400,20 @@ impl<'a> Bookkeeper<'a> {
 
     /// Notes a CDR whose amount is not taken from its tenant's balance, since the tenant has no `credit`.
     pub(super) fn note_untaken(&mut self, cdr: &Cdr) {
-        let is_charged = cdr.price.as_ref().and_then(|price| price.amount).is_some_and(|amount| amount.0 > 0);
+        let is_charged = cdr
+            .price
+            .as_ref()
+            .and_then(|price| price.amount)
+            .is_some_and(|amount| amount.0 > 0);
         if !is_charged {
             return;
         }
         let Some(id) = cdr.tenant_id() else { return };
-        let has_credit = self.resources.tenants.get(id.name()).is_some_and(|tenant| tenant.credit.is_some());
+        let has_credit = self
+            .resources
+            .tenants
+            .get(id.name())
+            .is_some_and(|tenant| tenant.credit.is_some());
         if !has_credit || !self.resources.has_tenant(&id) {
             self.unbalance(&id.key(), cdr.ended_at);
         }
@@ -332,14 +422,23 @@ impl<'a> Bookkeeper<'a> {
     /// Clears the alerts about a tenant that is deleted.
     pub(super) fn clear_alerts(&mut self, tenant: &Name) {
         for kind in [AlertKind::LowBalance, AlertKind::UnusualSpending] {
-            self.billing.alert(&TenantAlert { tenant: tenant.clone(), kind, at: self.now, excess: None });
+            self.billing.alert(&TenantAlert {
+                tenant: tenant.clone(),
+                kind,
+                at: self.now,
+                excess: None,
+            });
         }
     }
 
     /// Notes the tenants that are deleted with their balances.
     pub(super) fn note_deleted_tenants(&mut self, before: &Resources) {
         let resources = self.resources;
-        for tenant in before.tenants.keys().filter(|it| !resources.tenants.contains_key(*it)) {
+        for tenant in before
+            .tenants
+            .keys()
+            .filter(|it| !resources.tenants.contains_key(*it))
+        {
             if self.balances.get(tenant).is_some() {
                 self.unbalance(&before.tenant_id(tenant).key(), self.now);
             }
@@ -348,8 +447,14 @@ impl<'a> Bookkeeper<'a> {
 
     /// A tenant's balance can be calculated back to the next quarter-hour at most. So few calls change the journal.
     fn unbalance(&mut self, tenant: &Name, at: WallTime) {
-        let since = Some(WallTime((at.0.div_euclid(QUARTER_MS) + 1).saturating_mul(QUARTER_MS)));
-        let is_known = self.billing.journals.get(tenant).is_some_and(|it| it.balanced_since >= since);
+        let since = Some(WallTime(
+            (at.0.div_euclid(QUARTER_MS) + 1).saturating_mul(QUARTER_MS),
+        ));
+        let is_known = self
+            .billing
+            .journals
+            .get(tenant)
+            .is_some_and(|it| it.balanced_since >= since);
         if self.is_on && !is_known {
             self.billing.journal(tenant).balanced_since = since;
             self.add_to_history(&(tenant, since));
@@ -377,7 +482,11 @@ impl<'a> Bookkeeper<'a> {
     /// calls would count twice.
     pub(super) fn follow_adoption(&mut self, records: u64) {
         if records > 0
-            && self.billing.saved_usage.take_if(|usage| usage.extent.restored_records == 0).is_some()
+            && self
+                .billing
+                .saved_usage
+                .take_if(|usage| usage.extent.restored_records == 0)
+                .is_some()
         {
             self.note_restored();
         }

@@ -51,16 +51,42 @@ struct Stored {
 }
 
 impl From<Stored> for Bindings {
-    fn from(Stored { bound, soonest, digest }: Stored) -> Bindings {
+    fn from(
+        Stored {
+            bound,
+            soonest,
+            digest,
+        }: Stored,
+    ) -> Bindings {
         let mut all = Bindings::default();
-        bound.into_iter().for_each(|(key, binding)| all.put(key, binding));
-        Bindings { soonest, digest, ..all }
+        bound
+            .into_iter()
+            .for_each(|(key, binding)| all.put(key, binding));
+        Bindings {
+            soonest,
+            digest,
+            ..all
+        }
     }
 }
 
 impl From<Bindings> for Stored {
-    fn from(Bindings { bound, soonest, digest, .. }: Bindings) -> Stored {
-        Stored { bound: bound.into_iter().map(|((account, _), it)| (account, it)).collect(), soonest, digest }
+    fn from(
+        Bindings {
+            bound,
+            soonest,
+            digest,
+            ..
+        }: Bindings,
+    ) -> Stored {
+        Stored {
+            bound: bound
+                .into_iter()
+                .map(|((account, _), it)| (account, it))
+                .collect(),
+            soonest,
+            digest,
+        }
     }
 }
 
@@ -72,14 +98,20 @@ impl Bindings {
     /// The bindings of an account: by descending `q`, then the latest REGISTER first.
     fn of(&self, trunk: &Name, account: u8) -> Vec<Arc<Binding>> {
         let key = |id| ((trunk.clone(), account), id);
-        let mut all: Vec<_> = self.bound.range(key(0)..=key(u32::MAX)).map(|(_, it)| it.clone()).collect();
+        let mut all: Vec<_> = self
+            .bound
+            .range(key(0)..=key(u32::MAX))
+            .map(|(_, it)| it.clone())
+            .collect();
         all.sort_by_key(|it| Reverse((it.device.q, it.refreshed())));
         all
     }
 
     /// All of them, by trunk and account.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &Arc<Binding>)> {
-        self.bound.iter().map(|(((trunk, account), _), binding)| (trunk, *account, binding))
+        self.bound
+            .iter()
+            .map(|(((trunk, account), _), binding)| (trunk, *account, binding))
     }
 
     /// Those that are asked by OPTIONS at this target, by their trunks.
@@ -102,9 +134,19 @@ impl Bindings {
     }
 
     /// Takes all bindings out, for a snapshot that holds them one by one.
-    pub(super) fn take_all(&mut self) -> impl Iterator<Item = (AccountKey, Arc<Binding>)> + Send + use<> {
-        let all = std::mem::replace(self, Bindings { soonest: self.soonest, ..Bindings::default() });
-        all.bound.into_iter().map(|((account, _), binding)| (account, binding))
+    pub(super) fn take_all(
+        &mut self,
+    ) -> impl Iterator<Item = (AccountKey, Arc<Binding>)> + Send + use<> {
+        let all = std::mem::replace(
+            self,
+            Bindings {
+                soonest: self.soonest,
+                ..Bindings::default()
+            },
+        );
+        all.bound
+            .into_iter()
+            .map(|((account, _), binding)| (account, binding))
     }
 
     /// For a planted bug: drops the bindings whose REGISTER a node received.
@@ -114,14 +156,22 @@ impl Bindings {
 
     /// Whether the digest is that of its bindings.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.bound.iter().map(|(key, it)| digest(key, it)).fold(0, u64::wrapping_add)
+        self.digest
+            == self
+                .bound
+                .iter()
+                .map(|(key, it)| digest(key, it))
+                .fold(0, u64::wrapping_add)
     }
 
     pub(super) fn put(&mut self, account: AccountKey, binding: Arc<Binding>) {
         let key = (account, binding.device.id);
         self.remove(&key);
         self.digest = self.digest.wrapping_add(digest(&key, &binding));
-        self.soonest = Some(self.soonest.map_or(binding.expires, |soonest| soonest.min(binding.expires)));
+        self.soonest = Some(
+            self.soonest
+                .map_or(binding.expires, |soonest| soonest.min(binding.expires)),
+        );
         if let Some(target) = binding.place.asked_at() {
             self.asked.entry(target).or_default().insert(key.clone());
         }
@@ -129,7 +179,8 @@ impl Bindings {
             self.sources.add(at, &key.0.0);
         }
         if needs_connection(&binding.place) {
-            self.connections.insert((binding.place.flow.remote, key.clone()));
+            self.connections
+                .insert((binding.place.flow.remote, key.clone()));
         }
         self.ends.insert((binding.expires, key.clone()));
         self.bound.insert(key, binding);
@@ -139,7 +190,8 @@ impl Bindings {
         if let Some(old) = self.bound.remove(key) {
             self.digest = self.digest.wrapping_sub(digest(key, &old));
             self.ends.remove(&(old.expires, key.clone()));
-            self.connections.remove(&(old.place.flow.remote, key.clone()));
+            self.connections
+                .remove(&(old.place.flow.remote, key.clone()));
             self.leave(key, &old.place);
             for at in sources(&old.place) {
                 self.sources.remove(at, &key.0.0);
@@ -148,17 +200,25 @@ impl Bindings {
     }
 
     fn leave(&mut self, key: &Key, place: &Place) {
-        let Some(target) = place.asked_at() else { return };
-        let is_last =
-            self.asked.get_mut(&target).is_some_and(|keys| keys.remove(key).is_some() && keys.is_empty());
+        let Some(target) = place.asked_at() else {
+            return;
+        };
+        let is_last = self
+            .asked
+            .get_mut(&target)
+            .is_some_and(|keys| keys.remove(key).is_some() && keys.is_empty());
         if is_last {
             self.asked.remove(&target);
         }
     }
 
     fn retain(&mut self, mut keep: impl FnMut(&Key, &Binding) -> bool) {
-        let gone: Vec<_> =
-            self.bound.iter().filter(|(key, it)| !keep(key, it)).map(|(key, _)| key.clone()).collect();
+        let gone: Vec<_> = self
+            .bound
+            .iter()
+            .filter(|(key, it)| !keep(key, it))
+            .map(|(key, _)| key.clone())
+            .collect();
         gone.iter().for_each(|key| self.remove(key));
     }
 }
@@ -178,13 +238,19 @@ impl State {
 
     /// All unexpired bindings, by trunk and account.
     pub fn bindings(&self) -> impl Iterator<Item = (&Name, u8, &Arc<Binding>)> {
-        self.bindings.iter().filter(|(_, _, binding)| binding.expires > self.time)
+        self.bindings
+            .iter()
+            .filter(|(_, _, binding)| binding.expires > self.time)
     }
 
     /// The newest binding that can be reached only over its connection from this address (RFC 5626 §5.3).
     ///
     /// A NAT may use one port towards several homes. If that leaves the trunk in doubt, there is none.
-    pub fn binding_connected_from(&self, transport: Transport, remote: SocketAddr) -> Option<&Arc<Binding>> {
+    pub fn binding_connected_from(
+        &self,
+        transport: Transport,
+        remote: SocketAddr,
+    ) -> Option<&Arc<Binding>> {
         let matching = || {
             self.bindings
                 .connections
@@ -195,7 +261,9 @@ impl State {
         };
         let (trunk, newest) = matching().max_by_key(|(_, binding)| binding.refreshed())?;
         matching()
-            .all(|(other, binding)| other == trunk || binding.place.flow.local == newest.place.flow.local)
+            .all(|(other, binding)| {
+                other == trunk || binding.place.flow.local == newest.place.flow.local
+            })
             .then_some(newest)
     }
 
@@ -218,9 +286,15 @@ impl State {
         if !self.take_proof(&register.proof) {
             return Registered::Replayed;
         }
-        let accounts = self.resources.trunks.get(&register.trunk).map(|trunk| &trunk.accounts);
+        let accounts = self
+            .resources
+            .trunks
+            .get(&register.trunk)
+            .map(|trunk| &trunk.accounts);
         let index = usize::from(register.account).checked_sub(1);
-        let account = accounts.zip(index).and_then(|(accounts, at)| accounts.get(at));
+        let account = accounts
+            .zip(index)
+            .and_then(|(accounts, at)| accounts.get(at));
         if account.is_none_or(|account| account.username != register.username) {
             return Registered::Unknown;
         }
@@ -229,12 +303,13 @@ impl State {
         let is_concerned = |it: &Binding| match &register.change {
             Rebind::Query => false,
             Rebind::Put(_) | Rebind::Remove(_) | Rebind::Clear => true,
-            Rebind::Each(updates) => updates.iter().any(|update| concerns(update, &register.call_id, it)),
+            Rebind::Each(updates) => updates
+                .iter()
+                .any(|update| concerns(update, &register.call_id, it)),
         };
-        if known
-            .iter()
-            .any(|it| is_concerned(it) && it.call_id == register.call_id && it.cseq >= register.cseq)
-        {
+        if known.iter().any(|it| {
+            is_concerned(it) && it.call_id == register.call_id && it.cseq >= register.cseq
+        }) {
             return Registered::OutOfOrder;
         }
         let (added, others) = (
@@ -249,7 +324,12 @@ impl State {
     }
 
     /// The bindings that a REGISTER creates or refreshes.
-    fn added(&self, node: NodeId, register: &Register, known: &[Arc<Binding>]) -> Vec<Arc<Binding>> {
+    fn added(
+        &self,
+        node: NodeId,
+        register: &Register,
+        known: &[Arc<Binding>],
+    ) -> Vec<Arc<Binding>> {
         let bound = |place: &Place, device| {
             Arc::new(Binding {
                 username: register.username.clone(),
@@ -267,10 +347,14 @@ impl State {
             Rebind::Query | Rebind::Remove(_) | Rebind::Clear => return Vec::new(),
         };
         let mut added: Vec<Arc<Binding>> = Vec::new();
-        for (update, place) in updates.iter().filter_map(|it| Some((it, it.place.as_ref()?))) {
+        for (update, place) in updates
+            .iter()
+            .filter_map(|it| Some((it, it.place.as_ref()?)))
+        {
             let has = |all: &[Arc<Binding>], id| all.iter().any(|it| it.device.id == id);
-            let refreshed =
-                known.iter().find(|it| concerns(update, &register.call_id, it) && !has(&added, it.device.id));
+            let refreshed = known
+                .iter()
+                .find(|it| concerns(update, &register.call_id, it) && !has(&added, it.device.id));
             let id = refreshed.map(|it| it.device.id).unwrap_or_else(|| {
                 let mut mixer = Mixer::new(b'd');
                 mixer.bytes(update.contact.as_bytes());
@@ -281,7 +365,13 @@ impl State {
                 }
                 id
             });
-            added.push(bound(place, Device { id, ..update.device.clone() }));
+            added.push(bound(
+                place,
+                Device {
+                    id,
+                    ..update.device.clone()
+                },
+            ));
         }
         added
     }
@@ -293,14 +383,23 @@ impl State {
         mut added: Vec<Arc<Binding>>,
         mut others: Vec<Arc<Binding>>,
     ) {
-        let limit = self.resources.trunks.get(trunk).map_or(1, |it| usize::from(it.access.bindings.max(1)));
+        let limit = self
+            .resources
+            .trunks
+            .get(trunk)
+            .map_or(1, |it| usize::from(it.access.bindings.max(1)));
         added.truncate(limit);
         others.sort_by_key(|it| Reverse(it.refreshed()));
         others.truncate(limit - added.len());
         let mut gone = self.bindings.of(trunk, account);
         gone.retain(|it| others.iter().all(|other| other.device.id != it.device.id));
-        gone.iter().for_each(|it| self.bindings.remove(&((trunk.clone(), account), it.device.id)));
-        added.into_iter().for_each(|it| self.bindings.put((trunk.clone(), account), it));
+        gone.iter().for_each(|it| {
+            self.bindings
+                .remove(&((trunk.clone(), account), it.device.id))
+        });
+        added
+            .into_iter()
+            .for_each(|it| self.bindings.put((trunk.clone(), account), it));
         gone.iter().for_each(|it| self.leave_health(&it.place));
     }
 
@@ -316,13 +415,23 @@ impl State {
     pub(super) fn follow_accounts(&mut self, old: &Trunk) {
         let new = self.resources.trunks.get(&old.name).cloned();
         for (was, number) in old.accounts.iter().zip(1u8..) {
-            let is = new.as_ref().and_then(|it| it.accounts.get(usize::from(number) - 1));
+            let is = new
+                .as_ref()
+                .and_then(|it| it.accounts.get(usize::from(number) - 1));
             if is.is_none_or(|is| {
-                is.username != was.username || (is.password != was.password && self.version().records_moves())
+                is.username != was.username
+                    || (is.password != was.password && self.version().records_moves())
             }) {
                 self.unbind(&old.name, number, None);
-            } else if new.as_ref().is_some_and(|new| new.access.bindings < old.access.bindings) {
-                self.rebind((&old.name, number), Vec::new(), self.bindings.of(&old.name, number));
+            } else if new
+                .as_ref()
+                .is_some_and(|new| new.access.bindings < old.access.bindings)
+            {
+                self.rebind(
+                    (&old.name, number),
+                    Vec::new(),
+                    self.bindings.of(&old.name, number),
+                );
             }
         }
     }
@@ -340,7 +449,9 @@ impl State {
         let taken = self.proofs.take(proof, self.time);
         if taken {
             let mut mixer = Mixer::new(b'p');
-            [proof.issued.0, proof.salt, u64::from(proof.nc)].into_iter().for_each(|n| mixer.number(n));
+            [proof.issued.0, proof.salt, u64::from(proof.nc)]
+                .into_iter()
+                .for_each(|n| mixer.number(n));
             self.history = self.history.wrapping_add(mixer.finish());
         }
         taken
@@ -350,7 +461,10 @@ impl State {
 /// The source of a REGISTER. A connection comes from an ephemeral port, so the port at which its device listens counts too.
 fn sources(place: &Place) -> impl Iterator<Item = SocketAddr> {
     let source = place.flow.remote;
-    let listening = SocketAddr::new(source.ip(), place.port.unwrap_or(place.transport.default_port()));
+    let listening = SocketAddr::new(
+        source.ip(),
+        place.port.unwrap_or(place.transport.default_port()),
+    );
     std::iter::once(source).chain((place.flow.transport != Transport::Udp).then_some(listening))
 }
 
@@ -369,8 +483,11 @@ fn concerns(update: &ContactUpdate, call_id: &str, binding: &Binding) -> bool {
         (Some(new), Some(known)) => new == known && (is_same_uri || update.place.is_some()),
         // Devices behind different NATs may have the same private address.
         _ => {
-            let Place { behind_nat, flow, .. } = &binding.place;
-            is_same_uri && (!behind_nat || flow.remote.ip() == update.source || binding.call_id == call_id)
+            let Place {
+                behind_nat, flow, ..
+            } = &binding.place;
+            is_same_uri
+                && (!behind_nat || flow.remote.ip() == update.source || binding.call_id == call_id)
         }
     }
 }
@@ -380,12 +497,23 @@ fn digest(((trunk, account), _): &Key, binding: &Binding) -> u64 {
     mixer.bytes(trunk.as_bytes());
     mixer.bytes(binding.call_id.as_bytes());
     mixer.bytes(binding.place.contact.as_bytes());
-    [u64::from(*account), u64::from(binding.cseq), binding.expires.0]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
+    [
+        u64::from(*account),
+        u64::from(binding.cseq),
+        binding.expires.0,
+    ]
+    .into_iter()
+    .for_each(|n| mixer.number(n));
     if binding.device != Device::default() {
         mixer.number(u64::from(binding.device.id) << 16 | u64::from(binding.device.q));
-        mixer.bytes(binding.device.instance.as_deref().unwrap_or_default().as_bytes());
+        mixer.bytes(
+            binding
+                .device
+                .instance
+                .as_deref()
+                .unwrap_or_default()
+                .as_bytes(),
+        );
     }
     mixer.finish()
 }

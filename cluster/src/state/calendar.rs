@@ -128,10 +128,13 @@ impl Calendar {
         if !self.is_kept() || since < self.kept_since {
             return None;
         }
-        let reported =
-            self.outages.iter().map(|outage| (outage.after, Duration::from_millis(outage.length_ms)));
+        let reported = self
+            .outages
+            .iter()
+            .map(|outage| (outage.after, Duration::from_millis(outage.length_ms)));
         let outages = reported.chain([(self.settled_until, unreported)]);
-        let billed = outages.filter(|(after, length)| since <= *after && *length < BILLED_OUTAGE_MAX);
+        let billed =
+            outages.filter(|(after, length)| since <= *after && *length < BILLED_OUTAGE_MAX);
         Some(now.since(since) + billed.map(|(_, length)| length).sum::<Duration>())
     }
 
@@ -140,7 +143,10 @@ impl Calendar {
         if self.is_settled(term) {
             self.settled_until = now;
         }
-        if self.unmeasured.is_some_and(|outage| now.since(outage.until) > CORRECTED_WITHIN) {
+        if self
+            .unmeasured
+            .is_some_and(|outage| now.since(outage.until) > CORRECTED_WITHIN)
+        {
             self.unmeasured = None;
             self.counted.clear();
         }
@@ -155,7 +161,9 @@ impl Calendar {
 
     /// Whether the last entry of a tenant's journal is from before a setback that may be undone.
     pub(super) fn protects_last_entry(&self, tenant: &Name) -> bool {
-        self.setback.as_ref().is_some_and(|setback| !setback.entries.contains_key(tenant))
+        self.setback
+            .as_ref()
+            .is_some_and(|setback| !setback.entries.contains_key(tenant))
     }
 
     /// Notes that a tenant's journal has one more entry.
@@ -182,14 +190,18 @@ impl Calendar {
                 if self.outages.len() == OUTAGES_MAX {
                     self.outages.pop_front();
                 }
-                self.outages.push_back(Outage { after: self.settled_until, length_ms: lost_ms });
+                self.outages.push_back(Outage {
+                    after: self.settled_until,
+                    length_ms: lost_ms,
+                });
             }
             self.lost_ms = self.lost_ms.saturating_add(lost_ms);
             misdated.calls = self.counted.clone();
             if self.is_settled(report.term) {
                 self.unmeasured = None;
             } else if let Some(earlier) = &mut self.unmeasured {
-                earlier.offset_before_ms = earlier.offset_before_ms.saturating_add_unsigned(lost_ms);
+                earlier.offset_before_ms =
+                    earlier.offset_before_ms.saturating_add_unsigned(lost_ms);
             }
         }
         if self.unmeasured.is_none() {
@@ -208,24 +220,37 @@ impl Calendar {
             return 0;
         }
         if self.is_settled(report.term) {
-            let Some(outage) = self.unmeasured else { return 0 };
-            return u64::try_from(report.offset_ms.saturating_sub(outage.offset_before_ms)).unwrap_or(0);
+            let Some(outage) = self.unmeasured else {
+                return 0;
+            };
+            return u64::try_from(report.offset_ms.saturating_sub(outage.offset_before_ms))
+                .unwrap_or(0);
         }
         if report.offset_ms < self.offset_ms.saturating_sub(BEHIND_MS_MIN) {
-            self.unmeasured.get_or_insert(Unmeasured { until: now, offset_before_ms: self.offset_ms });
+            self.unmeasured.get_or_insert(Unmeasured {
+                until: now,
+                offset_before_ms: self.offset_ms,
+            });
         }
         report.lost_ms
     }
 
     /// Follows a change of the offset. If it undoes a setback, returns the journal entries that were made since.
     fn follow_leap(&mut self, offset_ms: i64, now: ClusterTime) -> BTreeMap<Name, u32> {
-        if self.setback.as_ref().is_some_and(|setback| now.since(setback.at) > SETBACK_MAX) {
+        if self
+            .setback
+            .as_ref()
+            .is_some_and(|setback| now.since(setback.at) > SETBACK_MAX)
+        {
             self.setback = None;
         }
         let reaches = |earlier_ms: i64| offset_ms >= earlier_ms.saturating_sub(LEAP_MS_MIN);
         let step_ms = offset_ms.saturating_sub(self.offset_ms);
         if step_ms > LEAP_MS_MIN {
-            if let Some(undone) = self.setback.take_if(|setback| reaches(setback.offset_before_ms)) {
+            if let Some(undone) = self
+                .setback
+                .take_if(|setback| reaches(setback.offset_before_ms))
+            {
                 return undone.entries;
             }
             if self.setback.is_none() {
@@ -234,8 +259,11 @@ impl Calendar {
         } else if step_ms < -LEAP_MS_MIN && self.setback.is_none() {
             let is_correction = self.offset_before_leap_ms.take().is_some_and(reaches);
             if !is_correction {
-                self.setback =
-                    Some(Setback { at: now, offset_before_ms: self.offset_ms, entries: BTreeMap::new() });
+                self.setback = Some(Setback {
+                    at: now,
+                    offset_before_ms: self.offset_ms,
+                    entries: BTreeMap::new(),
+                });
             }
         }
         BTreeMap::new()
@@ -276,8 +304,20 @@ mod tests {
         Name::new("acme").expect("it is a name")
     }
 
-    fn report(calendar: &mut Calendar, term: u64, offset_ms: i64, lost_ms: u64, at_ms: u64) -> Misdated {
-        let report = CalendarReport { term, offset_ms, lost_ms, is_agreed: true, is_billed: true };
+    fn report(
+        calendar: &mut Calendar,
+        term: u64,
+        offset_ms: i64,
+        lost_ms: u64,
+        at_ms: u64,
+    ) -> Misdated {
+        let report = CalendarReport {
+            term,
+            offset_ms,
+            lost_ms,
+            is_agreed: true,
+            is_billed: true,
+        };
         calendar.apply(&report, ClusterTime(at_ms))
     }
 
@@ -289,8 +329,14 @@ mod tests {
         assert_eq!(calendar.with_outages(ClusterTime(20)), ClusterTime(20));
         calendar.note_call(1, &Scope::Trunk(name()));
         calendar.note_call(2, &Scope::Trunk(name()));
-        assert_eq!(report(&mut calendar, 2, 16_000, 7_000, 30).calls, [(Scope::Trunk(name()), 1)].into());
-        assert_eq!(report(&mut calendar, 2, 16_000, 7_000, 40), Misdated::default());
+        assert_eq!(
+            report(&mut calendar, 2, 16_000, 7_000, 30).calls,
+            [(Scope::Trunk(name()), 1)].into()
+        );
+        assert_eq!(
+            report(&mut calendar, 2, 16_000, 7_000, 40),
+            Misdated::default()
+        );
         assert_eq!(calendar.with_outages(ClusterTime(40)), ClusterTime(7_040));
         assert_eq!(calendar.date(ClusterTime(40)), WallTime(16_040));
     }
@@ -302,10 +348,17 @@ mod tests {
         calendar.advance(1, ClusterTime(2_000));
         calendar.advance(2, ClusterTime(2_500));
         report(&mut calendar, 2, 6_000, 6_000, 3_000);
-        report(&mut calendar, 3, DAY_MS + 6_000, DAY_MS.unsigned_abs(), 4_000);
+        report(
+            &mut calendar,
+            3,
+            DAY_MS + 6_000,
+            DAY_MS.unsigned_abs(),
+            4_000,
+        );
         let billed = |since_ms, unreported_ms| {
             let unreported = Duration::from_millis(unreported_ms);
-            let billed = calendar.billed_between(ClusterTime(since_ms), ClusterTime(5_000), unreported);
+            let billed =
+                calendar.billed_between(ClusterTime(since_ms), ClusterTime(5_000), unreported);
             billed.map(|time| time.as_millis())
         };
         assert_eq!(billed(999, 0), None);
@@ -322,14 +375,23 @@ mod tests {
         report(&mut calendar, 2, -365 * DAY_MS, 0, 2_000);
         calendar.note_call(2, &Scope::Trunk(name()));
         report(&mut calendar, 3, -365 * DAY_MS + 500, 500, 3_000);
-        assert_eq!(report(&mut calendar, 3, 2 * DAY_MS, 0, 20_000).calls, [(Scope::Trunk(name()), 1)].into());
+        assert_eq!(
+            report(&mut calendar, 3, 2 * DAY_MS, 0, 20_000).calls,
+            [(Scope::Trunk(name()), 1)].into()
+        );
         report(&mut calendar, 3, 5 * DAY_MS, 0, 30_000);
-        assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
+        assert_eq!(
+            calendar.with_outages(ClusterTime(0)),
+            ClusterTime(2 * DAY_MS.unsigned_abs())
+        );
 
         report(&mut calendar, 4, 0, 0, 40_000);
         calendar.advance(4, ClusterTime(3_700_000));
         report(&mut calendar, 4, 9 * DAY_MS, 0, 3_700_000);
-        assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
+        assert_eq!(
+            calendar.with_outages(ClusterTime(0)),
+            ClusterTime(2 * DAY_MS.unsigned_abs())
+        );
     }
 
     #[test]
@@ -340,8 +402,14 @@ mod tests {
         assert!(calendar.protects_last_entry(&name()));
         calendar.note_entry(&name());
         assert!(!calendar.protects_last_entry(&name()));
-        assert_eq!(report(&mut calendar, 1, -100 * DAY_MS, 0, 3), Misdated::default());
-        assert_eq!(report(&mut calendar, 1, -1_000, 0, 4).entries, [(name(), 1)].into());
+        assert_eq!(
+            report(&mut calendar, 1, -100 * DAY_MS, 0, 3),
+            Misdated::default()
+        );
+        assert_eq!(
+            report(&mut calendar, 1, -1_000, 0, 4).entries,
+            [(name(), 1)].into()
+        );
     }
 
     #[test]
@@ -351,6 +419,9 @@ mod tests {
         report(&mut calendar, 1, 365 * DAY_MS, 0, 2);
         report(&mut calendar, 1, DAY_MS, 0, 3);
         calendar.note_entry(&name());
-        assert_eq!(report(&mut calendar, 1, 400 * DAY_MS, 0, 4), Misdated::default());
+        assert_eq!(
+            report(&mut calendar, 1, 400 * DAY_MS, 0, 4),
+            Misdated::default()
+        );
     }
 }

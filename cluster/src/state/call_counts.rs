@@ -33,7 +33,11 @@ impl LiveCallCounts {
             let counts = |(tenant, is_answered): &(Option<Name>, bool)| {
                 *is_answered == wanted && is_meant(tenant.as_ref())
             };
-            self.by_tenant.iter().filter(|(key, _)| counts(key)).map(|(_, count)| count).sum()
+            self.by_tenant
+                .iter()
+                .filter(|(key, _)| counts(key))
+                .map(|(_, count)| count)
+                .sum()
         })
     }
 

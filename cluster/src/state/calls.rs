@@ -69,15 +69,22 @@ impl Calls {
         id: CallId,
         change: impl FnOnce(&mut CallRecord),
     ) -> Option<&Arc<CallRecord>> {
-        debug_assert!(self.records.contains_key(&id), "{id} changes and has no record");
+        debug_assert!(
+            self.records.contains_key(&id),
+            "{id} changes and has no record"
+        );
         let record = self.records.get_mut(&id)?;
         let before = digest::of_call(record);
         let (home, was_answered) = (record.home, LiveCall::Full(record).answered_at().is_some());
         self.queues.remove(LiveCall::Full(record));
         change(Arc::make_mut(record));
         self.queues.add(LiveCall::Full(record));
-        self.call_counts.update(LiveCall::Full(record), home, was_answered);
-        self.digest = self.digest.wrapping_sub(before).wrapping_add(digest::of_call(record));
+        self.call_counts
+            .update(LiveCall::Full(record), home, was_answered);
+        self.digest = self
+            .digest
+            .wrapping_sub(before)
+            .wrapping_add(digest::of_call(record));
         Some(record)
     }
 
@@ -112,15 +119,18 @@ impl Calls {
     pub(super) fn answer_summary(&mut self, id: CallId, at: WallTime) -> Option<&Arc<CallSummary>> {
         let summary = self.summaries.get_mut(&id)?;
         let was_answered = Arc::make_mut(summary).answered_at.replace(at).is_some();
-        self.call_counts.update(LiveCall::Summary(summary), summary.home, was_answered);
+        self.call_counts
+            .update(LiveCall::Summary(summary), summary.home, was_answered);
         Some(summary)
     }
 
     /// The trunks to which a call from this number is up.
     pub(super) fn callees_of(&self, caller: &str) -> Vec<Name> {
         let caller = SmolStr::new(caller.trim_start_matches('+'));
-        let rows =
-            self.callers.range((caller.clone(), Name::least())..).take_while(|((it, _), _)| *it == caller);
+        let rows = self
+            .callers
+            .range((caller.clone(), Name::least())..)
+            .take_while(|((it, _), _)| *it == caller);
         rows.map(|((_, trunk), _)| trunk.clone()).collect()
     }
 
@@ -128,7 +138,9 @@ impl Calls {
     pub(super) fn is_consistent(&self) -> bool {
         let mut again = Calls::default();
         self.live().iter().for_each(|call| again.count(call));
-        again.call_counts == self.call_counts && again.callers == self.callers && again.queues == self.queues
+        again.call_counts == self.call_counts
+            && again.callers == self.callers
+            && again.queues == self.queues
     }
 
     fn count(&mut self, call: LiveCall<'_>) {
@@ -142,8 +154,13 @@ impl Calls {
     fn uncount(&mut self, call: LiveCall<'_>) {
         self.call_counts.remove(call);
         self.queues.remove(call);
-        let Some(key) = caller_and_callee(call) else { return };
-        debug_assert!(self.callers.contains_key(&key), "the index has the caller of every live call");
+        let Some(key) = caller_and_callee(call) else {
+            return;
+        };
+        debug_assert!(
+            self.callers.contains_key(&key),
+            "the index has the caller of every live call"
+        );
         match self.callers.get_mut(&key) {
             Some(count @ 2..) => *count -= 1,
             _ => drop(self.callers.remove(&key)),
@@ -155,13 +172,19 @@ impl Calls {
 fn caller_and_callee(call: LiveCall<'_>) -> Option<(SmolStr, Name)> {
     let (number, callee) = match call {
         LiveCall::Full(record) => {
-            let caller = Some(&record.admit.caller).filter(|it| !it.private && it.restricted_to.is_none())?;
+            let caller = Some(&record.admit.caller)
+                .filter(|it| !it.private && it.restricted_to.is_none())?;
             (&caller.number, &record.attempts.first()?.party)
         }
         // A summary has From as it was received, and only a gateway is trusted with that.
-        LiveCall::Summary(summary) => {
-            summary.caller.trunk().is_none().then_some((&summary.from, &summary.callee))?
-        }
+        LiveCall::Summary(summary) => summary
+            .caller
+            .trunk()
+            .is_none()
+            .then_some((&summary.from, &summary.callee))?,
     };
-    Some((number.trim_start_matches('+').into(), callee.trunk()?.clone()))
+    Some((
+        number.trim_start_matches('+').into(),
+        callee.trunk()?.clone(),
+    ))
 }

@@ -16,7 +16,10 @@ pub(super) struct Cdrs {
 impl Cdrs {
     /// Those of a snapshot.
     pub(super) fn restored(made: u64) -> Cdrs {
-        Cdrs { made, kept: BTreeMap::new() }
+        Cdrs {
+            made,
+            kept: BTreeMap::new(),
+        }
     }
 
     /// Takes one from a snapshot.
@@ -39,7 +42,11 @@ impl Cdrs {
 
     /// Lets those up to a number go.
     pub(super) fn release(&mut self, up_to: u64) {
-        while let Some(first) = self.kept.first_entry().filter(|first| *first.key() <= up_to) {
+        while let Some(first) = self
+            .kept
+            .first_entry()
+            .filter(|first| *first.key() <= up_to)
+        {
             first.remove();
         }
     }
@@ -53,6 +60,8 @@ impl Cdrs {
     }
 
     pub(super) fn from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Cdr>)> {
-        self.kept.range(number..).map(|(number, cdr)| (*number, cdr))
+        self.kept
+            .range(number..)
+            .map(|(number, cdr)| (*number, cdr))
     }
 }

@@ -25,7 +25,10 @@ impl Certificate {
 
     /// The number of updates, and the latest value.
     pub(super) fn read(&self) -> (u64, SharedCertificate) {
-        (self.notes, serde_json::from_str(&self.text).unwrap_or_default())
+        (
+            self.notes,
+            serde_json::from_str(&self.text).unwrap_or_default(),
+        )
     }
 
     /// Applies an update, provided that it is based on the latest one.

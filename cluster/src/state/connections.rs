@@ -20,7 +20,13 @@ impl Connections {
     }
 
     pub(super) fn insert(&mut self, home: HomeId, connection: Connection) {
-        if self.by_home.entry(home).or_default().insert(connection).is_none() {
+        if self
+            .by_home
+            .entry(home)
+            .or_default()
+            .insert(connection)
+            .is_none()
+        {
             self.digest = self.digest.wrapping_add(digest(home, connection));
         }
     }
@@ -40,7 +46,9 @@ impl Connections {
     }
 
     fn remove(&mut self, home: HomeId, connection: Connection) {
-        let Some(connections) = self.by_home.get_mut(&home) else { return };
+        let Some(connections) = self.by_home.get_mut(&home) else {
+            return;
+        };
         if connections.remove(&connection).is_some() {
             self.digest = self.digest.wrapping_sub(digest(home, connection));
         }

@@ -13,17 +13,30 @@ pub(super) fn debug_assert_call(state: &State, id: CallId) {
     }
     let record = state.calls.records().get(&id);
     let summary = state.calls.summaries().get(&id);
-    debug_assert!(record.is_none() || summary.is_none(), "{id} is in the main group and in a shard");
+    debug_assert!(
+        record.is_none() || summary.is_none(),
+        "{id} is in the main group and in a shard"
+    );
     let (key, slots) = match (record, summary) {
         (Some(record), _) => (&record.admit.key, &record.slots[..]),
         (None, Some(summary)) => (&summary.key, &summary.slots[..]),
         (None, None) => {
-            debug_assert!(!state.balances.has_reservation(id), "{id} has ended and keeps its reservation");
+            debug_assert!(
+                !state.balances.has_reservation(id),
+                "{id} has ended and keeps its reservation"
+            );
             return;
         }
     };
-    debug_assert_eq!(state.invites.call(key), Some(id), "a retransmitted INVITE finds its call");
+    debug_assert_eq!(
+        state.invites.call(key),
+        Some(id),
+        "a retransmitted INVITE finds its call"
+    );
     for slot in slots {
-        debug_assert!(state.slots.is_held(id, slot), "{id} lists {slot:?} and does not hold it");
+        debug_assert!(
+            state.slots.is_held(id, slot),
+            "{id} lists {slot:?} and does not hold it"
+        );
     }
 }

@@ -19,7 +19,9 @@ impl DeletedParties {
     /// Keeps the parties of live calls that a change from `before` to `after` has deleted.
     pub(super) fn follow(&mut self, calls: &LiveCalls, before: &Resources, after: &Resources) {
         // One change either deletes resources or puts them.
-        if after.trunks.len() >= before.trunks.len() && after.gateways.len() >= before.gateways.len() {
+        if after.trunks.len() >= before.trunks.len()
+            && after.gateways.len() >= before.gateways.len()
+        {
             return;
         }
         self.keep(calls, before, after);
@@ -29,8 +31,12 @@ impl DeletedParties {
     pub(super) fn keep(&mut self, calls: &LiveCalls, before: &Resources, after: &Resources) {
         for call in calls.iter() {
             for party in parties(call) {
-                let Some(resource) = PartyResource::find(before, party) else { continue };
-                if PartyResource::find(after, party).is_some_and(|new| new.tenant() == resource.tenant()) {
+                let Some(resource) = PartyResource::find(before, party) else {
+                    continue;
+                };
+                if PartyResource::find(after, party)
+                    .is_some_and(|new| new.tenant() == resource.tenant())
+                {
                     continue;
                 }
                 let kept = self.0.entry(call.id()).or_default();
@@ -63,7 +69,9 @@ fn parties(call: LiveCall<'_>) -> impl Iterator<Item = &Party> {
         LiveCall::Full(record) => [
             record.party(Side::Ingress),
             // A flow may be calling a target.
-            record.party(Side::Egress).or_else(|| Some(&record.attempts.last()?.party)),
+            record
+                .party(Side::Egress)
+                .or_else(|| Some(&record.attempts.last()?.party)),
         ],
         LiveCall::Summary(summary) => [Some(&summary.caller), Some(&summary.callee)],
     };

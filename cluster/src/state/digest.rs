@@ -30,7 +30,9 @@ impl Mixer {
     pub(super) fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         let (words, part) = bytes.as_chunks::<8>();
-        words.iter().for_each(|word| self.number(u64::from_le_bytes(*word)));
+        words
+            .iter()
+            .for_each(|word| self.number(u64::from_le_bytes(*word)));
         if !part.is_empty() {
             let mut word = [0; 8];
             word.iter_mut().zip(part).for_each(|(to, from)| *to = *from);
@@ -63,7 +65,12 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
     mixer.number(record.slots.len() as u64);
     mixer.number(record.ringing_at.map_or(0, |at| at.0 as u64));
     let moments = &record.moments;
-    let moments = [moments.attempt, moments.answered, moments.ingress, moments.egress];
+    let moments = [
+        moments.attempt,
+        moments.answered,
+        moments.ingress,
+        moments.egress,
+    ];
     moments.into_iter().for_each(|at| mixer.number(at.0));
     for mark in &record.marks {
         let (kind, source) = match mark.count {
@@ -78,10 +85,13 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
     if let Some(ivr) = &record.ivr {
         mixer.bytes(ivr.flow.as_bytes());
         mixer.bytes(ivr.typed.as_bytes());
-        let place = u64::from(ivr.step) << 32 | u64::from(ivr.tries) << 16 | u64::from(ivr.flows) << 1;
+        let place =
+            u64::from(ivr.step) << 32 | u64::from(ivr.tries) << 16 | u64::from(ivr.flows) << 1;
         mixer.number(place | u64::from(ivr.connecting));
         mixer.number(ivr.since.0);
-        ivr.queue.iter().for_each(|place| mixer.number(place.since.0));
+        ivr.queue
+            .iter()
+            .for_each(|place| mixer.number(place.since.0));
     }
     if let Some(services) = &record.services {
         mixer.number(
@@ -110,17 +120,30 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
 /// The digest of the fields of a node that determine the placement of homes.
 pub(super) fn of_node(id: NodeId, node: &Node) -> u64 {
     let mut mixer = Mixer::new(b'n');
-    [id.0, u64::from(node.incarnation.0), node.nonce, node.since.0].into_iter().for_each(|n| mixer.number(n));
+    [
+        id.0,
+        u64::from(node.incarnation.0),
+        node.nonce,
+        node.since.0,
+    ]
+    .into_iter()
+    .for_each(|n| mixer.number(n));
     mixer.number(
         u64::from(node.supports) << 8
             | u64::from(node.exhausted) << 5
             | u64::from(node.alive) << 4
             | node.drained.map_or(0, |it| it as u64 + 1),
     );
-    node.region.iter().chain(&node.floating).for_each(|name| mixer.bytes(name.as_bytes()));
+    node.region
+        .iter()
+        .chain(&node.floating)
+        .for_each(|name| mixer.bytes(name.as_bytes()));
     if node.seat != NodePlacement::default() {
         mixer.number(u64::from(node.seat.weight.get()));
-        node.seat.zone.iter().for_each(|zone| mixer.bytes(zone.as_bytes()));
+        node.seat
+            .zone
+            .iter()
+            .for_each(|zone| mixer.bytes(zone.as_bytes()));
     }
     mixer.finish()
 }
@@ -130,7 +153,9 @@ pub(super) fn of_home(id: HomeId, home: &Home) -> u64 {
     let mut mixer = Mixer::new(b'h');
     mixer.bytes(home.name.as_bytes());
     let holder = home.holder.map_or(u64::MAX, |node| node.0);
-    [u64::from(id.0), holder, home.epoch.0, home.moved_at.0].into_iter().for_each(|n| mixer.number(n));
+    [u64::from(id.0), holder, home.epoch.0, home.moved_at.0]
+        .into_iter()
+        .for_each(|n| mixer.number(n));
     match home.floating() {
         None => mixer.number(0),
         Some(spec) => spec.nodes.iter().for_each(|node| mixer.number(node.0)),

@@ -23,13 +23,19 @@ impl EmergencyCallers {
 
     /// Whether a trunk has had an emergency call within the callback period.
     pub(super) fn contains(&self, trunk: &Name, now: ClusterTime) -> bool {
-        self.last_call.get(trunk).is_some_and(|at| now.since(*at) < CALLBACK_PERIOD)
+        self.last_call
+            .get(trunk)
+            .is_some_and(|at| now.since(*at) < CALLBACK_PERIOD)
     }
 
     /// Records an emergency call, and removes the trunks whose period is over.
     pub(super) fn note(&mut self, trunk: &Name, now: ClusterTime) {
-        let expired: Vec<Name> =
-            self.last_call.keys().filter(|name| !self.contains(name, now)).cloned().collect();
+        let expired: Vec<Name> = self
+            .last_call
+            .keys()
+            .filter(|name| !self.contains(name, now))
+            .cloned()
+            .collect();
         for name in &expired {
             self.remove(name);
         }
@@ -85,7 +91,10 @@ mod tests {
 
         callers.note(&cafe, minute(70));
         assert_eq!(callers.digest(), digest(&cafe, minute(70)));
-        assert_eq!(callers.into_rows().collect::<Vec<_>>(), [(cafe, minute(70))]);
+        assert_eq!(
+            callers.into_rows().collect::<Vec<_>>(),
+            [(cafe, minute(70))]
+        );
     }
 
     #[test]

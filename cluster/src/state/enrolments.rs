@@ -17,7 +17,9 @@ use super::State;
 use super::digest::Mixer;
 use super::placement::score;
 use crate::command::Refused;
-use crate::enrolment::{OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate};
+use crate::enrolment::{
+    OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
+};
 
 /// The maximum number of former Contacts to unregister; older ones are left to expire.
 const FORMER_MAX: usize = 4;
@@ -46,7 +48,10 @@ impl OutboundRegistrations {
 
     /// The ways that they took.
     pub(super) fn ways(&self) -> Vec<Led> {
-        self.all.iter().filter_map(|(key, it)| Some((key.clone(), it.way.clone()?))).collect()
+        self.all
+            .iter()
+            .filter_map(|(key, it)| Some((key.clone(), it.way.clone()?)))
+            .collect()
     }
 
     /// Puts the ways of a snapshot back; nothing, if one belongs to none of these.
@@ -62,14 +67,23 @@ impl OutboundRegistrations {
         let is_wanted = |(gateway, account): &Key, it: &OutboundRegistration| {
             username(resources, gateway, *account).is_some_and(|name| *name == it.username)
         };
-        let gone: Vec<Key> =
-            self.all.iter().filter(|(key, it)| !is_wanted(key, it)).map(|(key, _)| key.clone()).collect();
+        let gone: Vec<Key> = self
+            .all
+            .iter()
+            .filter(|(key, it)| !is_wanted(key, it))
+            .map(|(key, _)| key.clone())
+            .collect();
         gone.iter().for_each(|key| self.set(key, None));
     }
 
     /// Whether the digest is that of its enrolments.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.all.iter().map(|(key, it)| digest(key, it)).fold(0, u64::wrapping_add)
+        self.digest
+            == self
+                .all
+                .iter()
+                .map(|(key, it)| digest(key, it))
+                .fold(0, u64::wrapping_add)
     }
 
     fn set(&mut self, key: &Key, to: Option<OutboundRegistration>) {
@@ -97,7 +111,10 @@ impl State {
 
     /// Registrations of ours, by gateway and account.
     pub fn enrolments(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &OutboundRegistration)> {
-        self.enrolments.all.iter().map(|((gateway, account), it)| (gateway, *account, it))
+        self.enrolments
+            .all
+            .iter()
+            .map(|((gateway, account), it)| (gateway, *account, it))
     }
 
     /// The registration that leads to a target of a gateway's now, and its way: that of this home before another's.
@@ -109,7 +126,11 @@ impl State {
     ) -> Option<(&OutboundRegistration, &RegistrationRoute)> {
         // A key is made for the look-up: few gateways register.
         let accounts = (gateway.clone(), 0)..=(gateway.clone(), u8::MAX);
-        self.nearest(self.enrolments.all.range(accounts).map(|(_, it)| it), home, |it| it == target)
+        self.nearest(
+            self.enrolments.all.range(accounts).map(|(_, it)| it),
+            home,
+            |it| it == target,
+        )
     }
 
     /// The same, whichever gateway has such a target.
@@ -137,7 +158,9 @@ impl State {
     /// Whether the carrier's calls can arrive by a registration: its last REGISTER has succeeded, the binding has not
     /// expired, and a node holds its home.
     pub fn is_registered(&self, registration: &OutboundRegistration, now: ClusterTime) -> bool {
-        let is_held = self.home(registration.home).is_some_and(|home| home.holder.is_some());
+        let is_held = self
+            .home(registration.home)
+            .is_some_and(|home| home.holder.is_some());
         registration.is_bound(now) && registration.status == Some(200) && is_held
     }
 
@@ -157,26 +180,43 @@ impl State {
         let mut taken: Vec<NodeId> = Vec::with_capacity(chosen.len());
         // Those that are made now come before those whose home has moved, perhaps to where another is made.
         for is_made in [true, false] {
-            for (place, account) in chosen.iter_mut().zip(1u8..).filter(|(place, _)| place.is_none()) {
+            for (place, account) in chosen
+                .iter_mut()
+                .zip(1u8..)
+                .filter(|(place, _)| place.is_none())
+            {
                 let known = self.enrolment(&gateway.name, account);
-                let Some(known) = known.filter(|it| self.is_claimed(it) == is_made) else { continue };
-                let holds =
-                    |seat: &&Candidate| seat.homes.contains(&known.home) && !taken.contains(&seat.node);
+                let Some(known) = known.filter(|it| self.is_claimed(it) == is_made) else {
+                    continue;
+                };
+                let holds = |seat: &&Candidate| {
+                    seat.homes.contains(&known.home) && !taken.contains(&seat.node)
+                };
                 if let Some(seat) = seats.iter().find(holds) {
                     *place = Some(known.home);
                     taken.push(seat.node);
                 }
             }
         }
-        for (place, account) in chosen.iter_mut().zip(1u8..).filter(|(place, _)| place.is_none()) {
+        for (place, account) in chosen
+            .iter_mut()
+            .zip(1u8..)
+            .filter(|(place, _)| place.is_none())
+        {
             let best = seats.iter().min_by_key(|seat| {
                 let key = [gateway.name.as_bytes(), &[account]].concat();
-                (taken.contains(&seat.node), Reverse(score(b'r', &key, seat.node)), seat.node)
+                (
+                    taken.contains(&seat.node),
+                    Reverse(score(b'r', &key, seat.node)),
+                    seat.node,
+                )
             });
             let Some(seat) = best else { continue };
             taken.push(seat.node);
             let known = self.enrolment(&gateway.name, account).map(|it| it.home);
-            *place = known.filter(|home| seat.homes.contains(home)).or_else(|| seat.homes.first().copied());
+            *place = known
+                .filter(|home| seat.homes.contains(home))
+                .or_else(|| seat.homes.first().copied());
         }
         chosen
     }
@@ -201,38 +241,65 @@ impl State {
                 by_node.entry(holder).or_default().push(*id);
             }
         }
-        by_node.into_iter().map(|(node, homes)| Candidate { node, homes }).collect()
+        by_node
+            .into_iter()
+            .map(|(node, homes)| Candidate { node, homes })
+            .collect()
     }
 
     /// The nodes that count and stay, each with its homes: first those that move with their bindings when it dies.
     fn all_seats(&self) -> Vec<Candidate> {
         let seat = |node: NodeId| {
-            let held = || self.roster.homes().iter().filter(move |(_, home)| home.holder == Some(node));
+            let held = || {
+                self.roster
+                    .homes()
+                    .iter()
+                    .filter(move |(_, home)| home.holder == Some(node))
+            };
             let floating = held().filter(|(_, home)| home.floating().is_some());
             let fixed = held().filter(|(_, home)| home.floating().is_none());
-            Candidate { node, homes: floating.chain(fixed).map(|(id, _)| *id).collect() }
+            Candidate {
+                node,
+                homes: floating.chain(fixed).map(|(id, _)| *id).collect(),
+            }
         };
         let alive = |drained: bool| {
-            let nodes =
-                self.roster.nodes().iter().filter(move |(_, it)| it.alive && it.drained.is_some() == drained);
-            nodes.map(|(node, _)| seat(*node)).filter(|seat| !seat.homes.is_empty())
+            let nodes = self
+                .roster
+                .nodes()
+                .iter()
+                .filter(move |(_, it)| it.alive && it.drained.is_some() == drained);
+            nodes
+                .map(|(node, _)| seat(*node))
+                .filter(|seat| !seat.homes.is_empty())
         };
         let staying: Vec<Candidate> = alive(false).collect();
         // A node that is about to go is better than none.
-        if staying.is_empty() { alive(true).collect() } else { staying }
+        if staying.is_empty() {
+            alive(true).collect()
+        } else {
+            staying
+        }
     }
 
-    pub(super) fn enrol(&mut self, node: NodeId, enrol: &RegistrationUpdate) -> Result<(), Refused> {
+    pub(super) fn enrol(
+        &mut self,
+        node: NodeId,
+        enrol: &RegistrationUpdate,
+    ) -> Result<(), Refused> {
         if !self.version().enrols() || !self.holds(node, enrol.home, enrol.epoch) {
             return Err(Refused::Stale);
         }
         let key = (enrol.gateway.clone(), enrol.account);
         let known = self.enrolments.all.get(&key);
         let next = match &enrol.step {
-            RegistrationStep::Claim { username, contact } => self.claimed(node, enrol, username, contact)?,
+            RegistrationStep::Claim { username, contact } => {
+                self.claimed(node, enrol, username, contact)?
+            }
             step => {
                 let is_its = |it: &&OutboundRegistration| {
-                    self.is_claimed(it) && (it.node, it.home, it.epoch) == (node, enrol.home, enrol.epoch)
+                    self.is_claimed(it)
+                        && (it.node, it.home, it.epoch) == (node, enrol.home, enrol.epoch)
                 };
                 let may = self.version().leads() || !matches!(step, RegistrationStep::Led { .. });
                 let known = known.filter(is_its).filter(|_| may).ok_or(Refused::Stale)?;
@@ -250,13 +317,20 @@ impl State {
         name: &str,
         contact: &str,
     ) -> Result<OutboundRegistration, Refused> {
-        let index = usize::from(enrol.account).checked_sub(1).ok_or(Refused::Stale)?;
-        let gateway = self.resources.gateways.get(&enrol.gateway).ok_or(Refused::Stale)?;
+        let index = usize::from(enrol.account)
+            .checked_sub(1)
+            .ok_or(Refused::Stale)?;
+        let gateway = self
+            .resources
+            .gateways
+            .get(&enrol.gateway)
+            .ok_or(Refused::Stale)?;
         let is_account =
             username(&self.resources, &enrol.gateway, enrol.account).is_some_and(|it| it == name);
         let is_seat = self.seats(gateway).get(index).copied().flatten() == Some(enrol.home);
         let known = self.enrolment(&enrol.gateway, enrol.account);
-        let is_free = known.is_none_or(|it| !self.is_claimed(it) || it.node == node && it.home == enrol.home);
+        let is_free =
+            known.is_none_or(|it| !self.is_claimed(it) || it.node == node && it.home == enrol.home);
         let mut may_claim = is_account && is_seat && is_free;
         if planted("everyone-registers") {
             may_claim = true;
@@ -282,20 +356,38 @@ impl State {
         if known.contact == contact {
             // The same Contact in other hands: what the registrar has still leads there.
             let (epoch, released) = (enrol.epoch, false);
-            return Ok(OutboundRegistration { home: enrol.home, epoch, node, released, ..known.clone() });
+            return Ok(OutboundRegistration {
+                home: enrol.home,
+                epoch,
+                node,
+                released,
+                ..known.clone()
+            });
         }
         let mut former: Vec<String> = known.former.clone();
         former.push(known.contact.clone());
         former.retain(|it| it != contact);
         former.drain(..former.len().saturating_sub(FORMER_MAX));
         // The registrar knows the account by its former Contact still, and its Service-Route is the account's.
-        Ok(OutboundRegistration { former, way: known.way.clone(), ..fresh })
+        Ok(OutboundRegistration {
+            former,
+            way: known.way.clone(),
+            ..fresh
+        })
     }
 
-    fn went_on(&self, known: &OutboundRegistration, step: &RegistrationStep) -> OutboundRegistration {
+    fn went_on(
+        &self,
+        known: &OutboundRegistration,
+        step: &RegistrationStep,
+    ) -> OutboundRegistration {
         let known = known.clone();
         match step {
-            RegistrationStep::Bound { target, expires_s, at } => OutboundRegistration {
+            RegistrationStep::Bound {
+                target,
+                expires_s,
+                at,
+            } => OutboundRegistration {
                 former: Vec::new(),
                 target: Some(target.clone()),
                 status: Some(200),
@@ -317,11 +409,23 @@ impl State {
             }
             RegistrationStep::Failed { target, status, at } => {
                 // RFC 3608 §6.1: a rejection discards the Service-Route. A timeout or a 5xx leaves it in place.
-                let way = known.way.clone().filter(|_| matches!(status, 408 | 500..=599));
+                let way = known
+                    .way
+                    .clone()
+                    .filter(|_| matches!(status, 408 | 500..=599));
                 let (target, status, at) = (Some(target.clone()), Some(*status), Some(*at));
-                OutboundRegistration { target, status, at, way, ..known }
+                OutboundRegistration {
+                    target,
+                    status,
+                    at,
+                    way,
+                    ..known
+                }
             }
-            RegistrationStep::Release => OutboundRegistration { released: true, ..known },
+            RegistrationStep::Release => OutboundRegistration {
+                released: true,
+                ..known
+            },
             // Handled before: a claim is no step of one that is claimed.
             RegistrationStep::Claim { .. } => known,
         }
@@ -330,7 +434,10 @@ impl State {
 
 /// The name of an account that is to be registered.
 fn username<'a>(resources: &'a Resources, gateway: &Name, account: u8) -> Option<&'a String> {
-    let gateway = resources.gateways.get(gateway).filter(|gateway| gateway.register)?;
+    let gateway = resources
+        .gateways
+        .get(gateway)
+        .filter(|gateway| gateway.register)?;
     let index = usize::from(account).checked_sub(1)?;
     Some(&gateway.accounts.get(index)?.username)
 }
@@ -339,16 +446,27 @@ fn digest((gateway, account): &Key, it: &OutboundRegistration) -> u64 {
     let mut mixer = Mixer::new(b'e');
     mixer.bytes(gateway.as_bytes());
     mixer.bytes(it.contact.as_bytes());
-    it.former.iter().for_each(|contact| mixer.bytes(contact.as_bytes()));
+    it.former
+        .iter()
+        .for_each(|contact| mixer.bytes(contact.as_bytes()));
     let flags = u64::from(*account) << 1 | u64::from(it.released);
     let status = it.status.map_or(0, u64::from);
-    [flags, u64::from(it.home.0), it.epoch.0, it.node.0, status, it.expires.0]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
+    [
+        flags,
+        u64::from(it.home.0),
+        it.epoch.0,
+        it.node.0,
+        status,
+        it.expires.0,
+    ]
+    .into_iter()
+    .for_each(|n| mixer.number(n));
     if let Some((way, until)) = &it.way {
         mixer.bytes(way.target.to_string().as_bytes());
         mixer.bytes(way.address.to_string().as_bytes());
-        way.route.iter().for_each(|route| mixer.bytes(route.as_bytes()));
+        way.route
+            .iter()
+            .for_each(|route| mixer.bytes(route.as_bytes()));
         mixer.number(until.0);
     }
     mixer.finish()

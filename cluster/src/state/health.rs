@@ -39,7 +39,12 @@ impl Healths {
 
     /// Whether the digest is that of its targets.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.down.iter().map(|(target, it)| digest(target, it)).fold(0, u64::wrapping_add)
+        self.digest
+            == self
+                .down
+                .iter()
+                .map(|(target, it)| digest(target, it))
+                .fold(0, u64::wrapping_add)
     }
 
     fn set(&mut self, target: &SipTarget, to: Option<Down>) {
@@ -64,13 +69,31 @@ impl State {
     fn asked(&self) -> BTreeMap<SipTarget, ProbedTarget> {
         let named = self.resources.probed().iter();
         let mut asked: BTreeMap<_, _> = named
-            .map(|(target, how)| (target.clone(), ProbedTarget { how: how.clone(), home: None }))
+            .map(|(target, how)| {
+                (
+                    target.clone(),
+                    ProbedTarget {
+                        how: how.clone(),
+                        home: None,
+                    },
+                )
+            })
             .collect();
         for (trunk, _, binding) in self.bindings.iter() {
-            let owner = self.resources.trunks.get(trunk).filter(|it| !it.probe.interval.is_zero());
+            let owner = self
+                .resources
+                .trunks
+                .get(trunk)
+                .filter(|it| !it.probe.interval.is_zero());
             if let (Some(owner), Some(target)) = (owner, binding.place.asked_at()) {
-                let how = Probed { probe: owner.probe.clone(), registrar: None };
-                asked.entry(target).or_insert(ProbedTarget { how, home: Some(binding.place.home) });
+                let how = Probed {
+                    probe: owner.probe.clone(),
+                    registrar: None,
+                };
+                asked.entry(target).or_insert(ProbedTarget {
+                    how,
+                    home: Some(binding.place.home),
+                });
             }
         }
         asked
@@ -79,18 +102,35 @@ impl State {
     /// The same for one target, since many targets change at once when a network fails.
     fn asked_target(&self, target: &SipTarget) -> Option<ProbedTarget> {
         if let Some(how) = self.resources.probed().get(target) {
-            return Some(ProbedTarget { how: how.clone(), home: None });
+            return Some(ProbedTarget {
+                how: how.clone(),
+                home: None,
+            });
         }
         self.bindings.at(target).find_map(|(trunk, binding)| {
-            let owner = self.resources.trunks.get(trunk).filter(|it| !it.probe.interval.is_zero())?;
-            let how = Probed { probe: owner.probe.clone(), registrar: None };
-            Some(ProbedTarget { how, home: Some(binding.place.home) })
+            let owner = self
+                .resources
+                .trunks
+                .get(trunk)
+                .filter(|it| !it.probe.interval.is_zero())?;
+            let how = Probed {
+                probe: owner.probe.clone(),
+                registrar: None,
+            };
+            Some(ProbedTarget {
+                how,
+                home: Some(binding.place.home),
+            })
         })
     }
 
     /// After a change of resources or bindings, drops the failure records of targets that are no longer probed.
     pub(super) fn follow_health(&mut self) {
-        let gone = self.health.down.keys().filter(|target| self.asked_target(target).is_none());
+        let gone = self
+            .health
+            .down
+            .keys()
+            .filter(|target| self.asked_target(target).is_none());
         for target in gone.cloned().collect::<Vec<_>>() {
             self.health.set(&target, None);
         }
@@ -98,7 +138,9 @@ impl State {
 
     /// An account is not there any more.
     pub(super) fn leave_health(&mut self, place: &Place) {
-        let target = place.asked_at().filter(|target| self.down(target).is_some());
+        let target = place
+            .asked_at()
+            .filter(|target| self.down(target).is_some());
         if let Some(target) = target.filter(|target| self.asked_target(target).is_none()) {
             self.health.set(&target, None);
         }
@@ -107,7 +149,11 @@ impl State {
     /// The failure record of a target that is down, regardless of the URI's user part.
     pub fn down(&self, target: &SipTarget) -> Option<&Down> {
         // Nearly always nothing is down, and every call asks.
-        if self.health.is_empty() { None } else { self.health.down.get(&target.peer()) }
+        if self.health.is_empty() {
+            None
+        } else {
+            self.health.down.get(&target.peer())
+        }
     }
 
     /// Every target that is down.
@@ -123,7 +169,10 @@ impl State {
     /// Changes whenever another target may have to be asked, or by another node; see [`State::bindings_version`], too.
     pub fn watch_version(&self) -> (u64, u64) {
         let roster = self.roster.digest().wrapping_add(self.enrolments.digest());
-        (self.resources.probes_version(), roster.wrapping_add(u64::from(self.apply_version)))
+        (
+            self.resources.probes_version(),
+            roster.wrapping_add(u64::from(self.apply_version)),
+        )
     }
 
     /// Changes with every REGISTER of an account.
@@ -138,10 +187,17 @@ impl State {
         }
         let seats = self.seats_free();
         let asked = self.asked().into_iter();
-        asked.filter_map(|(target, how)| self.watch(&seats, target, how)).collect()
+        asked
+            .filter_map(|(target, how)| self.watch(&seats, target, how))
+            .collect()
     }
 
-    fn watch(&self, seats: &[Candidate], target: SipTarget, asked: ProbedTarget) -> Option<Watched> {
+    fn watch(
+        &self,
+        seats: &[Candidate],
+        target: SipTarget,
+        asked: ProbedTarget,
+    ) -> Option<Watched> {
         let home = self.watcher(seats, &target, &asked)?;
         let held = self.home(home)?;
         Some(Watched {
@@ -158,37 +214,63 @@ impl State {
     /// The time of the last REGISTER from a target that has been down since before it.
     fn returned_at(&self, target: &SipTarget) -> Option<WallTime> {
         let since = self.down(target)?.since;
-        self.bindings.at(target).map(|(_, binding)| binding.place.at).max().filter(|at| *at > since)
+        self.bindings
+            .at(target)
+            .map(|(_, binding)| binding.place.at)
+            .max()
+            .filter(|at| *at > since)
     }
 
     /// The home from which a target is probed: the one at which it registered, which may be the only one that its NAT
     /// admits; else the one from which we register there; else one chosen by rendezvous hashing.
-    fn watcher(&self, seats: &[Candidate], target: &SipTarget, asked: &ProbedTarget) -> Option<HomeId> {
+    fn watcher(
+        &self,
+        seats: &[Candidate],
+        target: &SipTarget,
+        asked: &ProbedTarget,
+    ) -> Option<HomeId> {
         let ProbedTarget { how, home } = asked;
         let is_held = |home: &HomeId| self.home(*home).is_some_and(|it| it.holder.is_some());
         if let Some(home) = home.filter(is_held) {
             return Some(home);
         }
-        let registrar = how.registrar.as_ref().and_then(|name| self.resources.gateways.get(name));
-        let registers = registrar.and_then(|gateway| self.seats(gateway).first().copied().flatten());
+        let registrar = how
+            .registrar
+            .as_ref()
+            .and_then(|name| self.resources.gateways.get(name));
+        let registers =
+            registrar.and_then(|gateway| self.seats(gateway).first().copied().flatten());
         registers.or_else(|| {
             let key = target.to_string();
-            let best =
-                seats.iter().min_by_key(|seat| (Reverse(score(b'o', key.as_bytes(), seat.node)), seat.node));
+            let best = seats
+                .iter()
+                .min_by_key(|seat| (Reverse(score(b'o', key.as_bytes(), seat.node)), seat.node));
             best?.homes.first().copied()
         })
     }
 
     pub(super) fn note_health(&mut self, node: NodeId, turned: &Turned) -> Result<(), Refused> {
-        let Turned { target, home, epoch, turn } = turned;
+        let Turned {
+            target,
+            home,
+            epoch,
+            turn,
+        } = turned;
         let is_its = self.apply_version >= FIRST && self.holds(node, *home, *epoch);
-        let how = self.asked_target(target).filter(|_| is_its).ok_or(Refused::Stale)?;
+        let how = self
+            .asked_target(target)
+            .filter(|_| is_its)
+            .ok_or(Refused::Stale)?;
         if self.watcher(&self.seats_free(), target, &how) != Some(*home) {
             return Err(Refused::Stale);
         }
         let to = match *turn {
             Turn::Up => None,
-            Turn::Down { status, at } => Some(Down { status, since: at, node }),
+            Turn::Down { status, at } => Some(Down {
+                status,
+                since: at,
+                node,
+            }),
         };
         self.health.set(target, to);
         Ok(())
@@ -198,6 +280,8 @@ impl State {
 fn digest(target: &SipTarget, it: &Down) -> u64 {
     let mut mixer = Mixer::new(b'o');
     mixer.bytes(target.to_string().as_bytes());
-    [u64::from(it.status), it.since.0 as u64, it.node.0].into_iter().for_each(|n| mixer.number(n));
+    [u64::from(it.status), it.since.0 as u64, it.node.0]
+        .into_iter()
+        .for_each(|n| mixer.number(n));
     mixer.finish()
 }

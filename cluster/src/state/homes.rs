@@ -90,18 +90,34 @@ impl State {
 
     /// Whether a node holds a home in this epoch.
     pub fn holds(&self, node: NodeId, home: HomeId, epoch: Epoch) -> bool {
-        self.roster.homes().get(&home).is_some_and(|state| state.holder == Some(node) && state.epoch == epoch)
+        self.roster
+            .homes()
+            .get(&home)
+            .is_some_and(|state| state.holder == Some(node) && state.epoch == epoch)
     }
 
     /// The homes that a node holds.
     pub fn held(&self, node: NodeId) -> Vec<Held> {
-        let held = self.roster.homes().iter().filter(|(_, state)| state.holder == Some(node));
-        held.map(|(home, state)| Held { home: *home, name: state.name.clone(), epoch: state.epoch }).collect()
+        let held = self
+            .roster
+            .homes()
+            .iter()
+            .filter(|(_, state)| state.holder == Some(node));
+        held.map(|(home, state)| Held {
+            home: *home,
+            name: state.name.clone(),
+            epoch: state.epoch,
+        })
+        .collect()
     }
 
     /// A home by its name.
     pub fn home_named(&self, name: &Name) -> Option<(HomeId, &Home)> {
-        self.roster.homes().iter().find(|(_, home)| home.name == *name).map(|(id, home)| (*id, home))
+        self.roster
+            .homes()
+            .iter()
+            .find(|(_, home)| home.name == *name)
+            .map(|(id, home)| (*id, home))
     }
 
     pub(super) fn has_calls(&self, home: HomeId) -> bool {
@@ -132,13 +148,21 @@ impl State {
             }
         }
         for name in &boot.homes {
-            let known =
-                self.roster.homes().iter().find(|(_, home)| home.is_fixed_of(id) && home.name == *name);
+            let known = self
+                .roster
+                .homes()
+                .iter()
+                .find(|(_, home)| home.is_fixed_of(id) && home.name == *name);
             let home = match known {
                 Some((home, _)) => *home,
                 None => self.add_home(name, HomeKind::Fixed { of: id }),
             };
-            if self.roster.homes().get(&home).is_some_and(|state| state.holder.is_none()) {
+            if self
+                .roster
+                .homes()
+                .get(&home)
+                .is_some_and(|state| state.holder.is_none())
+            {
                 self.give(home, Some(id), deltas);
             }
         }
@@ -148,9 +172,15 @@ impl State {
     /// A node's own addresses are its own again.
     pub(super) fn take_fixed_homes_back(&mut self, id: NodeId, deltas: &mut Vec<Delta>) {
         let free = |home: &super::Home| home.is_fixed_of(id) && home.holder.is_none();
-        let back: Vec<HomeId> =
-            self.roster.homes().iter().filter(|(_, it)| free(it)).map(|(id, _)| *id).collect();
-        back.into_iter().for_each(|home| self.give(home, Some(id), deltas));
+        let back: Vec<HomeId> = self
+            .roster
+            .homes()
+            .iter()
+            .filter(|(_, it)| free(it))
+            .map(|(id, _)| *id)
+            .collect();
+        back.into_iter()
+            .for_each(|home| self.give(home, Some(id), deltas));
     }
 
     /// Reassigns the homes of a node that is no longer alive.
@@ -163,7 +193,11 @@ impl State {
             let to = self.taker(home, Place::Orphan);
             self.give(home, to, deltas);
             if planted("slots-die-with-their-node") {
-                let calls = self.calls.records().values().filter(|record| record.home == home);
+                let calls = self
+                    .calls
+                    .records()
+                    .values()
+                    .filter(|record| record.home == home);
                 calls.for_each(|record| self.slots.release(record.id, &record.slots));
             }
         }
@@ -181,10 +215,19 @@ impl State {
         if !self.holds(from, home, epoch) {
             return Err(Refused::Stale);
         }
-        let is_fixed = self.roster.homes().get(&home).is_some_and(|state| state.floating().is_none());
+        let is_fixed = self
+            .roster
+            .homes()
+            .get(&home)
+            .is_some_and(|state| state.floating().is_none());
         match self.taker(home, Place::Yielded) {
             Some(to) => self.give(home, Some(to), deltas),
-            None if is_fixed && self.adopters().iter().any(|it| it.node != from && !it.drained) => {
+            None if is_fixed
+                && self
+                    .adopters()
+                    .iter()
+                    .any(|it| it.node != from && !it.drained) =>
+            {
                 self.give(home, None, deltas);
                 self.settle(deltas);
             }
@@ -196,14 +239,22 @@ impl State {
     /// Whether a node that serves has lost its own address: it was resumed while it gave that up. It gets it back by
     /// `Return`.
     pub fn is_homeless(&self, id: NodeId) -> bool {
-        let serves = self.roster.nodes().get(&id).is_some_and(|node| node.alive && node.drained.is_none());
+        let serves = self
+            .roster
+            .nodes()
+            .get(&id)
+            .is_some_and(|node| node.alive && node.drained.is_none());
         let lost = |home: &Home| home.is_fixed_of(id) && home.holder.is_none();
         serves && self.apply_version >= FIRST && self.roster.homes().values().any(lost)
     }
 
     /// Finds holders for homes without one, and other homes for the calls of those that stay so.
     pub(super) fn settle(&mut self, deltas: &mut Vec<Delta>) {
-        let free = self.roster.homes().iter().filter(|(_, home)| home.holder.is_none());
+        let free = self
+            .roster
+            .homes()
+            .iter()
+            .filter(|(_, home)| home.holder.is_none());
         let mut free: Vec<HomeId> = free.map(|(id, _)| *id).collect();
         if planted("order-of-hashes") {
             free.sort_by_cached_key(|home| RandomState::new().hash_one(home.0));
@@ -224,14 +275,28 @@ impl State {
     /// Re-homes the calls of lost homes, each to where its id leads: to all survivors, by their weights.
     fn adopt(&mut self, lost: &BTreeSet<HomeId>, deltas: &mut Vec<Delta>) {
         let adopters = self.adopters();
-        let orphans = self.calls.records().values().filter(|record| lost.contains(&record.home));
+        let orphans = self
+            .calls
+            .records()
+            .values()
+            .filter(|record| lost.contains(&record.home));
         let orphans: Vec<_> = orphans.map(|record| (record.id, record.home)).collect();
         for (call, from) in orphans {
-            let region = self.roster.homes().get(&from).and_then(|home| self.region_of(home)).cloned();
-            let Some(to) = Adopter::choose(&adopters, call, region.as_ref()) else { return };
+            let region = self
+                .roster
+                .homes()
+                .get(&from)
+                .and_then(|home| self.region_of(home))
+                .cloned();
+            let Some(to) = Adopter::choose(&adopters, call, region.as_ref()) else {
+                return;
+            };
             let (to, epoch) = (to.home, to.epoch);
             if let Some(record) = self.calls.update(call, |record| record.adopt(to, epoch)) {
-                deltas.push(Delta::Adopted { record: record.clone(), from });
+                deltas.push(Delta::Adopted {
+                    record: record.clone(),
+                    from,
+                });
             }
         }
     }
@@ -240,11 +305,17 @@ impl State {
     pub(super) fn forget_homes(&mut self) {
         let unwanted = |home: &Home| match &home.kind {
             HomeKind::Fixed { of } => !self.roster.nodes().contains_key(of),
-            HomeKind::Floating(spec) => {
-                !self.roster.nodes().values().any(|node| node.floating.contains(&spec.name))
-            }
+            HomeKind::Floating(spec) => !self
+                .roster
+                .nodes()
+                .values()
+                .any(|node| node.floating.contains(&spec.name)),
         };
-        let unwanted = self.roster.homes().iter().filter(|(_, home)| home.holder.is_none() && unwanted(home));
+        let unwanted = self
+            .roster
+            .homes()
+            .iter()
+            .filter(|(_, home)| home.holder.is_none() && unwanted(home));
         let unwanted: Vec<HomeId> = unwanted
             .map(|(id, _)| *id)
             .filter(|home| !self.has_calls(*home) && self.shards.claimed_at(*home).is_none())
@@ -256,7 +327,12 @@ impl State {
     }
 
     fn homes_of(&self, node: NodeId) -> Vec<HomeId> {
-        self.roster.homes().iter().filter(|(_, home)| home.holder == Some(node)).map(|(id, _)| *id).collect()
+        self.roster
+            .homes()
+            .iter()
+            .filter(|(_, home)| home.holder == Some(node))
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     fn add_home(&mut self, name: &Name, kind: HomeKind) -> HomeId {
@@ -271,8 +347,13 @@ impl State {
 
     /// Assigns a home to a node, or to none. Always starts a new epoch.
     fn give(&mut self, id: HomeId, to: Option<NodeId>, deltas: &mut Vec<Delta>) {
-        debug_assert!(self.roster.homes().contains_key(&id), "only an existing home is assigned");
-        let Some(home) = self.roster.homes().get(&id) else { return };
+        debug_assert!(
+            self.roster.homes().contains_key(&id),
+            "only an existing home is assigned"
+        );
+        let Some(home) = self.roster.homes().get(&id) else {
+            return;
+        };
         assert!(
             to.is_none_or(|to| self.roster.nodes().get(&to).is_some_and(|node| node.alive)),
             "only the living hold"
@@ -282,7 +363,12 @@ impl State {
             epoch = home.epoch;
         }
         let moved_at = if from == to { home.moved_at } else { self.time };
-        let home = Home { holder: to, epoch, moved_at, ..home.clone() };
+        let home = Home {
+            holder: to,
+            epoch,
+            moved_at,
+            ..home.clone()
+        };
         self.roster.set_home(id, Some(home));
         let may_be_frozen = self.version().freezes_calls() && self.shards.claimed_at(id).is_some();
         if may_be_frozen && to.is_none() {
@@ -290,11 +376,18 @@ impl State {
             self.shards.hand_over(id);
         }
         let freezes = self.version().freezes_calls() && to.is_some();
-        if from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time, freezes)) || may_be_frozen {
+        if from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time, freezes))
+            || may_be_frozen
+        {
             deltas.push(Delta::Shards);
         }
         if from != to {
-            deltas.push(Delta::HomeMoved { home: id, from, to, epoch });
+            deltas.push(Delta::HomeMoved {
+                home: id,
+                from,
+                to,
+                epoch,
+            });
         }
     }
 }

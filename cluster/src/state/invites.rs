@@ -56,7 +56,9 @@ impl Invites {
             Some(limited) => Outcome::Limited(limited.clone()),
             None if decided.refused == Some(CHALLENGED) => Outcome::Replayed,
             None if planted("refusal-forgotten") => Outcome::Duplicate(decided.call),
-            None => decided.refused.map_or(Outcome::Duplicate(decided.call), Outcome::Refused),
+            None => decided
+                .refused
+                .map_or(Outcome::Duplicate(decided.call), Outcome::Refused),
         })
     }
 
@@ -78,7 +80,12 @@ impl Invites {
 
     /// Notes a decision.
     pub(super) fn decide(&mut self, key: &InviteKey, call: CallId, limited: Option<Limited>) {
-        let decided = Decided { branch: key.branch, call, limited, refused: None };
+        let decided = Decided {
+            branch: key.branch,
+            call,
+            limited,
+            refused: None,
+        };
         if self.decided.insert(key.dialog, decided).is_some() {
             // The one before is forgotten now, and not the new one with it.
             self.leaving.retain(|(_, dialog)| *dialog != key.dialog);
@@ -88,7 +95,10 @@ impl Invites {
     /// Marks a call as ended or refused, to be forgotten after 64·T1. Until then, any node that receives a
     /// retransmission repeats the refusal to a caller that missed it.
     pub(super) fn finish(&mut self, key: &InviteKey, refused: Option<u16>, now: ClusterTime) {
-        debug_assert!(self.decided.contains_key(&key.dialog), "an INVITE is remembered while its call lives");
+        debug_assert!(
+            self.decided.contains_key(&key.dialog),
+            "an INVITE is remembered while its call lives"
+        );
         if let Some(decided) = self.decided.get_mut(&key.dialog) {
             decided.refused = refused;
         }
@@ -108,8 +118,10 @@ impl Invites {
     /// Forgets what is due.
     pub(super) fn forget(&mut self, now: ClusterTime) {
         let is_due = |(at, _): &mut (ClusterTime, u128)| *at <= now;
-        while let Some((_, dialog)) =
-            self.leaving.pop_front_if(is_due).or_else(|| self.placed.pop_front_if(is_due))
+        while let Some((_, dialog)) = self
+            .leaving
+            .pop_front_if(is_due)
+            .or_else(|| self.placed.pop_front_if(is_due))
         {
             self.decided.remove(&dialog);
         }
@@ -117,7 +129,11 @@ impl Invites {
 
     /// The finished ones, for a snapshot; those of live calls follow from their records.
     pub(super) fn into_finished(self) -> impl Iterator<Item = (ClusterTime, u128, Decided)> {
-        let Invites { decided, leaving, placed } = self;
+        let Invites {
+            decided,
+            leaving,
+            placed,
+        } = self;
         leaving
             .into_iter()
             .chain(placed)
@@ -126,8 +142,15 @@ impl Invites {
 
     /// Takes a finished one from a snapshot.
     pub(super) fn restore(&mut self, at: ClusterTime, dialog: u128, decided: Decided) {
-        let key = InviteKey { dialog, branch: decided.branch };
-        let queue = if key.is_placed() { &mut self.placed } else { &mut self.leaving };
+        let key = InviteKey {
+            dialog,
+            branch: decided.branch,
+        };
+        let queue = if key.is_placed() {
+            &mut self.placed
+        } else {
+            &mut self.leaving
+        };
         queue.push_back((at, dialog));
         self.decided.insert(dialog, decided);
     }
@@ -150,8 +173,14 @@ mod tests {
 
     use super::*;
 
-    const FIRST: InviteKey = InviteKey { dialog: 1, branch: 1 };
-    const NEXT: InviteKey = InviteKey { dialog: 1, branch: 2 };
+    const FIRST: InviteKey = InviteKey {
+        dialog: 1,
+        branch: 1,
+    };
+    const NEXT: InviteKey = InviteKey {
+        dialog: 1,
+        branch: 2,
+    };
 
     fn call(number: u64) -> CallId {
         CallId::new(Incarnation(1), number)
@@ -162,14 +191,30 @@ mod tests {
     fn a_refused_invite_leaves_room_for_the_next_of_its_call_id() {
         let (mut invites, at) = (Invites::default(), ClusterTime(0));
         invites.decide(&FIRST, call(1), None);
-        assert_eq!(invites.known(&NEXT, true), Some(Outcome::Merged), "while the first goes on");
+        assert_eq!(
+            invites.known(&NEXT, true),
+            Some(Outcome::Merged),
+            "while the first goes on"
+        );
         invites.finish(&FIRST, Some(486), at);
-        assert_eq!(invites.known(&FIRST, true), Some(Outcome::Refused(486)), "its own copy");
-        assert_eq!(invites.known(&NEXT, false), Some(Outcome::Merged), "before every node knows of it");
+        assert_eq!(
+            invites.known(&FIRST, true),
+            Some(Outcome::Refused(486)),
+            "its own copy"
+        );
+        assert_eq!(
+            invites.known(&NEXT, false),
+            Some(Outcome::Merged),
+            "before every node knows of it"
+        );
         assert_eq!(invites.known(&NEXT, true), None);
         invites.decide(&NEXT, call(2), None);
         invites.forget(at + LINGER);
-        assert_eq!(invites.known(&NEXT, true), Some(Outcome::Duplicate(call(2))), "the first took it along");
+        assert_eq!(
+            invites.known(&NEXT, true),
+            Some(Outcome::Duplicate(call(2))),
+            "the first took it along"
+        );
     }
 
     #[test]

@@ -55,7 +55,10 @@ impl LiveCalls {
 
     /// The tenants whose recordings are paused in a call, or in one that is linked to it.
     pub fn paused_tenants(&self, call: CallId) -> Vec<Option<Name>> {
-        let records = self.linked([call]).into_iter().filter_map(|it| self.records.get(&it.id()));
+        let records = self
+            .linked([call])
+            .into_iter()
+            .filter_map(|it| self.records.get(&it.id()));
         records.flat_map(|record| record.paused_tenants()).collect()
     }
 
@@ -66,13 +69,27 @@ impl LiveCalls {
         limit: usize,
         is_wanted: impl Fn(&LiveCall<'_>) -> bool,
     ) -> Vec<LiveCall<'_>> {
-        let range =
-            (after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded), std::ops::Bound::Unbounded);
-        let records = self.records.range(range).map(|(_, it)| LiveCall::Full(it)).filter(&is_wanted);
-        let summaries = self.summaries.range(range).map(|(_, it)| LiveCall::Summary(it)).filter(&is_wanted);
+        let range = (
+            after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded),
+            std::ops::Bound::Unbounded,
+        );
+        let records = self
+            .records
+            .range(range)
+            .map(|(_, it)| LiveCall::Full(it))
+            .filter(&is_wanted);
+        let summaries = self
+            .summaries
+            .range(range)
+            .map(|(_, it)| LiveCall::Summary(it))
+            .filter(&is_wanted);
         let mut page: Vec<_> = match after {
             Some(_) => records.take(limit).chain(summaries.take(limit)).collect(),
-            None => records.rev().take(limit).chain(summaries.rev().take(limit)).collect(),
+            None => records
+                .rev()
+                .take(limit)
+                .chain(summaries.rev().take(limit))
+                .collect(),
         };
         page.sort_unstable_by_key(|it| it.id());
         if after.is_none() {
@@ -112,7 +129,10 @@ impl<'a> LiveCall<'a> {
     /// The caller and the callee.
     pub fn parties(self) -> (&'a Party, Option<&'a Party>) {
         match self {
-            LiveCall::Full(it) => (&it.admit.party, it.attempts.last().map(|tried| &tried.party)),
+            LiveCall::Full(it) => (
+                &it.admit.party,
+                it.attempts.last().map(|tried| &tried.party),
+            ),
             LiveCall::Summary(it) => (&it.caller, Some(&it.callee)),
         }
     }
@@ -193,7 +213,9 @@ impl<'a> LiveCall<'a> {
     pub fn flow_owner(self) -> Option<&'a Name> {
         match self {
             LiveCall::Full(record) if record.is_in_flow() => Some(&record.ivr.as_ref()?.owner),
-            LiveCall::Summary(summary) if summary.status.as_ref()?.is_in_flow => summary.callee.trunk(),
+            LiveCall::Summary(summary) if summary.status.as_ref()?.is_in_flow => {
+                summary.callee.trunk()
+            }
             _ => None,
         }
     }

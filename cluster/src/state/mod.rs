@@ -250,7 +250,9 @@ impl State {
 
     /// One of them.
     pub fn live_call(&self, id: CallId) -> Option<LiveCall<'_>> {
-        self.call(id).map(|it| LiveCall::Full(it)).or_else(|| self.summary(id).map(LiveCall::Summary))
+        self.call(id)
+            .map(|it| LiveCall::Full(it))
+            .or_else(|| self.summary(id).map(LiveCall::Summary))
     }
 
     /// A call that a shard keeps.
@@ -315,7 +317,9 @@ impl State {
 
     /// The CDRs up to this number are on enough disks, and have left the state.
     pub(crate) fn cdrs_released(&self) -> u64 {
-        self.cdrs().next().map_or(self.cdrs_made(), |(first, _)| first - 1)
+        self.cdrs()
+            .next()
+            .map_or(self.cdrs_made(), |(first, _)| first - 1)
     }
 
     /// The total number of CDRs ever made, which is the number of the last one.
@@ -325,24 +329,39 @@ impl State {
 
     /// The usage of a scope's limits.
     pub fn usage(&self, scope: &Scope) -> Usage {
-        let [second, minute, hour, day, week] =
-            self.windows.get(scope).map_or([0; 5], |windows| windows.counts(self.window_time()));
+        let [second, minute, hour, day, week] = self
+            .windows
+            .get(scope)
+            .map_or([0; 5], |windows| windows.counts(self.window_time()));
         let paid_legs = match scope {
             Scope::Trunk(name) => self.slots.used(&Scope::PaidLegs(name.clone())) as u32,
             Scope::Gateway(_) | Scope::PaidLegs(_) => 0,
         };
-        Usage { concurrent: self.slots.used(scope) as u32, paid_legs, second, minute, hour, day, week }
+        Usage {
+            concurrent: self.slots.used(scope) as u32,
+            paid_legs,
+            second,
+            minute,
+            hour,
+            day,
+            week,
+        }
     }
 
     /// The number of channels in use of each trunk and gateway that has any.
     pub fn slots_used(&self) -> impl Iterator<Item = (&Scope, usize)> {
-        let channels = self.slots.iter().filter(|(scope, _)| !matches!(scope, Scope::PaidLegs(_)));
+        let channels = self
+            .slots
+            .iter()
+            .filter(|(scope, _)| !matches!(scope, Scope::PaidLegs(_)));
         channels.map(|(scope, held)| (scope, held.len()))
     }
 
     /// Every slot that is held.
     pub fn slots(&self) -> impl Iterator<Item = (&Scope, CallId, Side)> {
-        self.slots.iter().flat_map(|(scope, held)| held.iter().map(move |(call, side)| (scope, *call, *side)))
+        self.slots
+            .iter()
+            .flat_map(|(scope, held)| held.iter().map(move |(call, side)| (scope, *call, *side)))
     }
 
     /// The call that this INVITE, or the one that this CANCEL is for, began.
@@ -361,7 +380,9 @@ impl State {
     /// The callers in queues whose turn has come.
     pub fn queue_turns(&self) -> Vec<CallId> {
         let free = |scope: &Scope| {
-            Some((self.resources.concurrent(scope)? as usize).saturating_sub(self.slots.used(scope)))
+            Some(
+                (self.resources.concurrent(scope)? as usize).saturating_sub(self.slots.used(scope)),
+            )
         };
         self.calls.queues().turns(free)
     }
@@ -374,7 +395,9 @@ impl State {
     /// All callers in queues, the longest wait first.
     pub fn queued(&self) -> Vec<(CallId, QueuedCaller)> {
         let callers = self.calls.queues().callers().into_iter();
-        callers.filter_map(|id| Some((id, self.live_call(id)?.queued()?))).collect()
+        callers
+            .filter_map(|id| Some((id, self.live_call(id)?.queued()?)))
+            .collect()
     }
 
     /// The figures of the queues.
@@ -384,7 +407,8 @@ impl State {
 
     /// Whether this exact INVITE was already admitted or refused.
     pub fn has_decided(&self, key: &InviteKey) -> bool {
-        self.known(key).is_some_and(|it| it != record::Outcome::Merged)
+        self.known(key)
+            .is_some_and(|it| it != record::Outcome::Merged)
     }
 
     /// The outcome for an INVITE that was already decided.
@@ -429,7 +453,9 @@ impl State {
 
     /// The latest entries of the audit log, each with its number, the oldest first.
     pub fn deeds(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<Deed>)> {
-        self.audit.from(0).map(|(number, entry)| (number, &entry.deed))
+        self.audit
+            .from(0)
+            .map(|(number, entry)| (number, &entry.deed))
     }
 
     /// The same from a number on, as the files have them.
@@ -454,7 +480,8 @@ impl State {
 
     /// Whether a node that has written the entries up to `durable` has not reported all of them.
     pub(crate) fn lacks_audit_report(&self, node: NodeId, durable: u64) -> bool {
-        self.version().keeps_audit_files() && durable.min(self.audit.made()) > self.audit.durable_at(node)
+        self.version().keeps_audit_files()
+            && durable.min(self.audit.made()) > self.audit.durable_at(node)
     }
 
     /// A tenant's balance.
@@ -469,7 +496,12 @@ impl State {
 
     /// The legs of these calls that are paid for less than `ahead_ms` more: whether money can be set aside for longer, and the
     /// milliseconds that are left.
-    pub fn paid_until(&self, calls: &[CallId], now: ClusterTime, ahead_ms: u64) -> Vec<(CallId, bool, u64)> {
+    pub fn paid_until(
+        &self,
+        calls: &[CallId],
+        now: ClusterTime,
+        ahead_ms: u64,
+    ) -> Vec<(CallId, bool, u64)> {
         let terms = balances::Terms {
             resources: &self.resources,
             calls: &self.calls,
@@ -496,7 +528,8 @@ impl State {
 
     /// What a tenant with a spending cap has been charged in the last hour, and in the last 24 hours.
     pub fn spent(&self, tenant: &Name) -> [trunk::Money; 2] {
-        [spending::HOUR, spending::DAY].map(|minutes| self.balances.spending().within(tenant, minutes))
+        [spending::HOUR, spending::DAY]
+            .map(|minutes| self.balances.spending().within(tenant, minutes))
     }
 
     /// The delivery progress of a sink.
@@ -565,7 +598,10 @@ impl State {
 
     /// The sums over a gateway's attempts within a span of at most an hour, in steps of five minutes.
     pub fn attempt_sums(&self, gateway: &Name, span: std::time::Duration) -> crate::AttemptSums {
-        self.qualities.get(gateway).map(|it| it.sums(self.time, span)).unwrap_or_default()
+        self.qualities
+            .get(gateway)
+            .map(|it| it.sums(self.time, span))
+            .unwrap_or_default()
     }
 
     /// The gateways that have had attempts.
@@ -604,7 +640,9 @@ impl State {
     }
 
     /// The alerts about tenants that are raised. Cheap to clone.
-    pub fn tenant_alerts(&self) -> &imbl::OrdMap<(Name, crate::AlertKind), Arc<crate::billing::TenantAlert>> {
+    pub fn tenant_alerts(
+        &self,
+    ) -> &imbl::OrdMap<(Name, crate::AlertKind), Arc<crate::billing::TenantAlert>> {
         self.billing.raised()
     }
 
@@ -620,7 +658,15 @@ impl State {
 
     /// The number of the last line that there is for a sink: of alerts, or of CDRs.
     pub fn made_for(&self, sink: &Name) -> u64 {
-        let is_for_alerts = self.resources.sinks.get(sink).is_some_and(|it| it.is_for_alerts());
-        if is_for_alerts { self.billing.alerts_made() } else { self.cdrs.made() }
+        let is_for_alerts = self
+            .resources
+            .sinks
+            .get(sink)
+            .is_some_and(|it| it.is_for_alerts());
+        if is_for_alerts {
+            self.billing.alerts_made()
+        } else {
+            self.cdrs.made()
+        }
     }
 }

@@ -61,10 +61,20 @@ impl State {
     /// Whether a batch is the next of its node's stream. Its number counts from here on.
     pub(super) fn accept(&mut self, batch: &Batch) -> Result<(), Verdict> {
         if let ([Command::Boot(boot)], 0) = (batch.commands.as_slice(), batch.incarnation.0) {
-            let known = self.roster.nodes().get(&batch.node).is_some_and(|node| node.nonce == boot.nonce);
-            return if known { Err(Verdict::Repeated) } else { Ok(()) };
+            let known = self
+                .roster
+                .nodes()
+                .get(&batch.node)
+                .is_some_and(|node| node.nonce == boot.nonce);
+            return if known {
+                Err(Verdict::Repeated)
+            } else {
+                Ok(())
+            };
         }
-        let Some(node) = self.roster.nodes().get(&batch.node) else { return Err(Verdict::Fenced) };
+        let Some(node) = self.roster.nodes().get(&batch.node) else {
+            return Err(Verdict::Fenced);
+        };
         if node.incarnation != batch.incarnation {
             return Err(Verdict::Fenced);
         }
@@ -88,7 +98,11 @@ impl State {
     ) -> Result<Booted, Refused> {
         if boot.supports < self.apply_version {
             let (needed, supported) = (self.apply_version, boot.supports);
-            return Err(Refused::TooOld { node: id, needed, supported });
+            return Err(Refused::TooOld {
+                node: id,
+                needed,
+                supported,
+            });
         }
         // Its process may begin anew before it has left the members.
         if self.apply_version >= SECOND && self.removed().contains(&id) {
@@ -105,7 +119,9 @@ impl State {
             cdrs_durable: before.map_or(0, |node| node.cdrs_durable),
             alive: true,
             since: self.time,
-            drained: before.and_then(|node| node.drained).filter(|until| *until == DrainedUntil::Resume),
+            drained: before
+                .and_then(|node| node.drained)
+                .filter(|until| *until == DrainedUntil::Resume),
             region: boot.region.clone(),
             floating: boot.floating.iter().map(|home| home.name.clone()).collect(),
             supports: boot.supports,
@@ -114,18 +130,31 @@ impl State {
         self.roster.set_node(id, Some(node));
         deltas.push(Delta::Booted(id));
         self.boot_homes(id, boot, deltas);
-        Ok(Booted { incarnation, homes: self.held(id) })
+        Ok(Booted {
+            incarnation,
+            homes: self.held(id),
+        })
     }
 
     /// The result of an earlier `Boot` with this nonce, for a process that repeats it.
     pub fn booted(&self, id: NodeId, nonce: u64) -> Option<Booted> {
-        let node = self.roster.nodes().get(&id).filter(|node| node.nonce == nonce)?;
-        Some(Booted { incarnation: node.incarnation, homes: self.held(id) })
+        let node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .filter(|node| node.nonce == nonce)?;
+        Some(Booted {
+            incarnation: node.incarnation,
+            homes: self.held(id),
+        })
     }
 
     /// Whether this incarnation of a node is alive. Only then may a leader grant it a lease.
     pub fn is_alive(&self, node: NodeId, incarnation: Incarnation) -> bool {
-        self.roster.nodes().get(&node).is_some_and(|node| node.alive && node.incarnation == incarnation)
+        self.roster
+            .nodes()
+            .get(&node)
+            .is_some_and(|node| node.alive && node.incarnation == incarnation)
     }
 
     /// A node.
@@ -160,19 +189,34 @@ impl State {
 
     /// Whether the state lacks this seat for a node, and every node supports the command that sets it.
     pub fn lacks_placement(&self, id: NodeId, seat: &NodePlacement) -> bool {
-        self.apply_version >= SECOND && self.roster.nodes().get(&id).is_some_and(|node| node.seat != *seat)
+        self.apply_version >= SECOND
+            && self
+                .roster
+                .nodes()
+                .get(&id)
+                .is_some_and(|node| node.seat != *seat)
     }
 
     /// Sets a node's zone and weight.
     pub(super) fn seat(&mut self, id: NodeId, seat: NodePlacement) -> Result<(), Refused> {
-        let node = self.roster.nodes().get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        let node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .cloned()
+            .ok_or(Refused::UnknownNode(id))?;
         self.roster.set_node(id, Some(Node { seat, ..node }));
         Ok(())
     }
 
     /// Sets whether a node is out of disk, files or memory.
     pub(super) fn set_exhausted(&mut self, id: NodeId, exhausted: bool) -> Result<(), Refused> {
-        let node = self.roster.nodes().get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        let node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .cloned()
+            .ok_or(Refused::UnknownNode(id))?;
         self.roster.set_node(id, Some(Node { exhausted, ..node }));
         Ok(())
     }
@@ -195,13 +239,21 @@ impl State {
 
     /// A node does not count any more; its homes go to others.
     pub(super) fn bury(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let mut node = self.roster.nodes().get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        let mut node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .cloned()
+            .ok_or(Refused::UnknownNode(id))?;
         if node.alive {
             (node.alive, node.since) = (false, self.time);
             self.roster.set_node(id, Some(node));
             deltas.push(Delta::Evicted(id));
             self.orphan_homes(id, deltas);
-            debug_assert!(self.held(id).is_empty(), "the evicted node {id} keeps a home");
+            debug_assert!(
+                self.held(id).is_empty(),
+                "the evicted node {id} keeps a home"
+            );
             if planted("bindings-die-with-their-node") {
                 self.bindings.lose(id);
             }
@@ -211,7 +263,12 @@ impl State {
 
     /// A node that was evicted counts again.
     pub(super) fn revive(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let mut node = self.roster.nodes().get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        let mut node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .cloned()
+            .ok_or(Refused::UnknownNode(id))?;
         if !node.alive {
             (node.alive, node.since) = (true, self.time);
             self.roster.set_node(id, Some(node));
@@ -231,9 +288,17 @@ impl State {
         until: DrainedUntil,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refused> {
-        let mut node = self.roster.nodes().get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
-        let others =
-            self.roster.nodes().iter().any(|(other, it)| *other != id && it.alive && it.drained.is_none());
+        let mut node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .cloned()
+            .ok_or(Refused::UnknownNode(id))?;
+        let others = self
+            .roster
+            .nodes()
+            .iter()
+            .any(|(other, it)| *other != id && it.alive && it.drained.is_none());
         if !others {
             return Err(Refused::LastNode(id));
         }
@@ -248,7 +313,12 @@ impl State {
 
     /// A drained node takes homes again.
     pub(super) fn resume(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let mut node = self.roster.nodes().get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        let mut node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .cloned()
+            .ok_or(Refused::UnknownNode(id))?;
         if node.drained.take().is_some() {
             // It proves itself anew before homes with calls come back.
             node.since = self.time;
@@ -265,20 +335,39 @@ impl State {
 
     /// A node is gone for good.
     pub(super) fn remove(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let node = self.roster.nodes().get(&id).ok_or(Refused::UnknownNode(id))?;
-        if node.alive && self.roster.homes().values().any(|home| home.holder == Some(id)) {
+        let node = self
+            .roster
+            .nodes()
+            .get(&id)
+            .ok_or(Refused::UnknownNode(id))?;
+        if node.alive
+            && self
+                .roster
+                .homes()
+                .values()
+                .any(|home| home.holder == Some(id))
+        {
             return Err(Refused::HoldsHomes(id));
         }
         self.settle(deltas);
         // Calls that a shard has yet to hand over find a home when they come.
-        let has_calls = |home: HomeId| self.calls.records().values().any(|record| record.home == home);
-        let stuck =
-            self.roster.homes().iter().find(|(home, state)| state.is_fixed_of(id) && has_calls(**home));
+        let has_calls = |home: HomeId| {
+            self.calls
+                .records()
+                .values()
+                .any(|record| record.home == home)
+        };
+        let stuck = self
+            .roster
+            .homes()
+            .iter()
+            .find(|(home, state)| state.is_fixed_of(id) && has_calls(**home));
         if let Some((home, _)) = stuck {
             return Err(Refused::NoTaker(*home));
         }
         self.roster.set_node(id, None);
-        self.shards.forget(id, |node| self.roster.nodes().contains_key(node), self.time);
+        self.shards
+            .forget(id, |node| self.roster.nodes().contains_key(node), self.time);
         deltas.push(Delta::Removed(id));
         self.forget_homes();
         // One disk fewer counts.
@@ -297,17 +386,29 @@ impl State {
     }
 
     fn supported(&self) -> u32 {
-        self.roster.nodes().values().map(|node| node.supports).min().unwrap_or(0)
+        self.roster
+            .nodes()
+            .values()
+            .map(|node| node.supports)
+            .min()
+            .unwrap_or(0)
     }
 
     /// Commands mean more from here on.
     pub(super) fn raise_version(&mut self, to: u32) -> Result<(), Refused> {
         let (from, supported) = (self.apply_version, self.supported());
         if to <= from || to > supported {
-            return Err(Refused::Version { from, to, supported });
+            return Err(Refused::Version {
+                from,
+                to,
+                supported,
+            });
         }
         // Applying what it does not understand would part this node from the others.
-        assert!(to <= APPLY_VERSION, "the cluster is at version {to}: this node's program is too old");
+        assert!(
+            to <= APPLY_VERSION,
+            "the cluster is at version {to}: this node's program is too old"
+        );
         self.apply_version = to;
         Ok(())
     }

@@ -32,7 +32,10 @@ impl NonceUses {
         match self.used.get_mut(&(proof.issued, proof.salt)) {
             Some(counts) => counts.take(proof.nc),
             None => {
-                let counts = Counts { top: proof.nc, below: 0 };
+                let counts = Counts {
+                    top: proof.nc,
+                    below: 0,
+                };
                 self.used.insert((proof.issued, proof.salt), counts);
                 while self.used.len() > NONCES_MAX {
                     if let Some(((issued, _), _)) = self.used.pop_first() {
@@ -54,14 +57,22 @@ impl NonceUses {
         if proof.is_stale(now) || self.floor.is_some_and(|floor| proof.issued <= floor) {
             return false;
         }
-        self.used.get(&(proof.issued, proof.salt)).is_none_or(|counts| counts.is_free(proof.nc))
+        self.used
+            .get(&(proof.issued, proof.salt))
+            .is_none_or(|counts| counts.is_free(proof.nc))
     }
 
     /// Forgets nonces that are too old to be used.
     pub(crate) fn forget(&mut self, now: ClusterTime) {
         while let Some(first) = self.used.first_entry() {
             let (issued, salt) = *first.key();
-            if !(Use { issued, salt, nc: 0 }).is_stale(now) {
+            if !(Use {
+                issued,
+                salt,
+                nc: 0,
+            })
+            .is_stale(now)
+            {
                 break;
             }
             first.remove();
@@ -110,7 +121,14 @@ mod tests {
     const NOW: ClusterTime = ClusterTime(1_000_000);
 
     fn once(nonce_uses: &mut NonceUses, salt: u64, nc: u32) -> bool {
-        nonce_uses.take(&Use { issued: NOW, salt, nc }, NOW)
+        nonce_uses.take(
+            &Use {
+                issued: NOW,
+                salt,
+                nc,
+            },
+            NOW,
+        )
     }
 
     #[test]
@@ -134,10 +152,16 @@ mod tests {
         let (mut nonce_uses, mut set) = (NonceUses::default(), std::collections::BTreeSet::new());
         let (mut draw, mut top) = (7u64, 0u32);
         for _ in 0..5_000 {
-            draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            draw = draw
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             let nc = (top + 20).saturating_sub((draw >> 33) as u32 % 80).max(1);
             let near = nc > top || top - nc <= 64;
-            assert_eq!(once(&mut nonce_uses, 1, nc), near && set.insert(nc), "{nc} with {top} the highest");
+            assert_eq!(
+                once(&mut nonce_uses, 1, nc),
+                near && set.insert(nc),
+                "{nc} with {top} the highest"
+            );
             top = top.max(nc);
         }
     }
@@ -151,21 +175,35 @@ mod tests {
         assert_eq!(nonce_uses.len(), 1);
         nonce_uses.forget(later);
         assert_eq!(nonce_uses.len(), 0);
-        assert!(!nonce_uses.take(&Use { issued: NOW, salt: 1, nc: 1 }, later));
+        assert!(!nonce_uses.take(
+            &Use {
+                issued: NOW,
+                salt: 1,
+                nc: 1
+            },
+            later
+        ));
     }
 
     /// I-40: what is forgotten for want of room is refused, not taken twice.
     #[test]
     fn i40_too_many_nonces_make_the_oldest_unusable() {
         let mut nonce_uses = NonceUses::default();
-        let at = |n: u64| Use { issued: ClusterTime(n), salt: n, nc: 1 };
+        let at = |n: u64| Use {
+            issued: ClusterTime(n),
+            salt: n,
+            nc: 1,
+        };
         for n in 0..=NONCES_MAX as u64 {
             assert!(nonce_uses.take(&at(n), ClusterTime(n)));
         }
         let now = ClusterTime(NONCES_MAX as u64);
         assert_eq!(nonce_uses.len(), NONCES_MAX);
         assert!(!nonce_uses.take(&at(0), now), "forgotten");
-        assert!(!nonce_uses.take(&Use { salt: 99, ..at(0) }, now), "as old as one that was forgotten");
+        assert!(
+            !nonce_uses.take(&Use { salt: 99, ..at(0) }, now),
+            "as old as one that was forgotten"
+        );
         assert!(nonce_uses.take(&Use { salt: 99, ..at(1) }, now));
     }
 }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use record::{Admit, AdmittedOwners, AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, Tried};
+use record::{
+    Admit, AdmittedOwners, AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, Tried,
+};
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Resources, TenantId};
 
@@ -28,12 +30,19 @@ impl Owners {
 
     /// The id of the tenant that a call knows by this name, if it has been deleted during the call.
     pub fn deleted_tenant(&self, call: CallId, name: &Name) -> Option<TenantId> {
-        self.former.0.get(&call.original())?.tenants.iter().find(|id| id.name() == name).cloned()
+        self.former
+            .0
+            .get(&call.original())?
+            .tenants
+            .iter()
+            .find(|id| id.name() == name)
+            .cloned()
     }
 
     /// The id of the tenant that a call knows by this name.
     pub fn tenant(&self, call: CallId, name: &Name) -> TenantId {
-        self.deleted_tenant(call, name).unwrap_or_else(|| self.resources.last_tenant_id(name))
+        self.deleted_tenant(call, name)
+            .unwrap_or_else(|| self.resources.last_tenant_id(name))
     }
 
     /// The tenant of one of a call's trunks.
@@ -47,13 +56,21 @@ impl Owners {
 
     /// The trunks of a call that exist, and have passed from its tenant to another during it.
     pub fn handed_over(&self, call: CallId) -> Vec<Name> {
-        let trunks = self.former.0.get(&call.original()).into_iter().flat_map(|former| &former.trunks);
+        let trunks = self
+            .former
+            .0
+            .get(&call.original())
+            .into_iter()
+            .flat_map(|former| &former.trunks);
         let has_passed = |(trunk, owner): &&(Name, Option<TenantId>)| {
             owner.is_some()
                 && self.resources.trunks.contains_key(trunk)
                 && self.resources.tenant_id_of_trunk(trunk) != *owner
         };
-        trunks.filter(has_passed).map(|(trunk, _)| trunk.clone()).collect()
+        trunks
+            .filter(has_passed)
+            .map(|(trunk, _)| trunk.clone())
+            .collect()
     }
 
     /// The tenant that a call is billed to.
@@ -81,7 +98,11 @@ impl Owners {
 
     /// The calls of deleted tenants.
     pub fn orphans(&self) -> impl Iterator<Item = CallId> {
-        self.former.0.iter().filter(|(_, former)| !former.tenants.is_empty()).map(|(call, _)| *call)
+        self.former
+            .0
+            .iter()
+            .filter(|(_, former)| !former.tenants.is_empty())
+            .map(|(call, _)| *call)
     }
 
     /// Gives a CDR the id of its tenant, and the owners of its parts. A refused call and a call of a shard have no `record`.
@@ -91,10 +112,15 @@ impl Owners {
             Some(record) => self.of_record(cdr, record),
             None => self.of_single_callee(cdr, tenant.as_ref()),
         };
-        let is_shared =
-            [&owners.caller, &owners.trunk].into_iter().chain(&owners.attempts).any(|owner| *owner != tenant)
-                || !owners.called.is_empty()
-                || owners.events.iter().any(|(owner, _)| Some(owner) != tenant.as_ref());
+        let is_shared = [&owners.caller, &owners.trunk]
+            .into_iter()
+            .chain(&owners.attempts)
+            .any(|owner| *owner != tenant)
+            || !owners.called.is_empty()
+            || owners
+                .events
+                .iter()
+                .any(|(owner, _)| Some(owner) != tenant.as_ref());
         let later_tenant = tenant.filter(|id| !id.is_first());
         // That of a shard is shared with the log, and is copied only if it changes.
         if is_shared || later_tenant.is_some() {
@@ -120,8 +146,14 @@ impl Owners {
         for called in &mut owners.called {
             called.missed = missed(record, cdr, &owners.attempts, &called.id);
         }
-        for (name, event) in record.services.iter().flat_map(|services| &services.tenant_events) {
-            owners.events.push((self.tenant(record.id, name), event.clone()));
+        for (name, event) in record
+            .services
+            .iter()
+            .flat_map(|services| &services.tenant_events)
+        {
+            owners
+                .events
+                .push((self.tenant(record.id, name), event.clone()));
         }
         owners
     }
@@ -148,7 +180,11 @@ impl Owners {
             Some(trunk) if cdr.direction != trunk::Direction::Out => self.of_trunk(cdr.id, trunk),
             _ => caller.clone(),
         };
-        CdrOwners { caller, trunk, ..CdrOwners::default() }
+        CdrOwners {
+            caller,
+            trunk,
+            ..CdrOwners::default()
+        }
     }
 }
 
@@ -159,16 +195,32 @@ fn missed(
     attempts: &[Option<TenantId>],
     tenant: &TenantId,
 ) -> Option<AttemptEnd> {
-    let mut own = record.attempts.iter().zip(attempts).filter(|(_, owner)| owner.as_ref() == Some(tenant));
-    let has_last = attempts.last().is_some_and(|owner| owner.as_ref() == Some(tenant));
-    let has_flow =
-        own.clone().any(|(tried, _)| ["flow:", "stream:"].iter().any(|scheme| tried.uri.starts_with(scheme)));
+    let mut own = record
+        .attempts
+        .iter()
+        .zip(attempts)
+        .filter(|(_, owner)| owner.as_ref() == Some(tenant));
+    let has_last = attempts
+        .last()
+        .is_some_and(|owner| owner.as_ref() == Some(tenant));
+    let has_flow = own.clone().any(|(tried, _)| {
+        ["flow:", "stream:"]
+            .iter()
+            .any(|scheme| tried.uri.starts_with(scheme))
+    });
     if has_flow || (has_last && !record.is_in_flow()) {
         return None;
     }
     let (last, _) = own.next_back()?;
     // An attempt that still rings at the end of the call is cancelled.
-    Some(last.ended.filter(|end| end.status >= 300).unwrap_or(AttemptEnd { status: 487, at: cdr.ended_at }))
+    Some(
+        last.ended
+            .filter(|end| end.status >= 300)
+            .unwrap_or(AttemptEnd {
+                status: 487,
+                at: cdr.ended_at,
+            }),
+    )
 }
 
 fn add_called(owners: &mut CdrOwners, owner: Option<TenantId>, trunk: &Name) {
@@ -176,7 +228,11 @@ fn add_called(owners: &mut CdrOwners, owner: Option<TenantId>, trunk: &Name) {
         && owners.caller.as_ref() != Some(&owner)
         && owners.called.iter().all(|called| called.id != owner)
     {
-        owners.called.push(CalledTenant { id: owner, trunk: trunk.clone(), missed: None });
+        owners.called.push(CalledTenant {
+            id: owner,
+            trunk: trunk.clone(),
+            missed: None,
+        });
     }
 }
 
@@ -199,17 +255,28 @@ impl FormerOwners {
         for call in calls.iter() {
             let mut former = self.0.get(&call.id()).cloned().unwrap_or_default();
             for trunk in trunks(call) {
-                let Some(old) = before.trunks.get(trunk) else { continue };
-                let has_left = after.trunks.get(trunk).is_none_or(|new| new.tenant != old.tenant);
+                let Some(old) = before.trunks.get(trunk) else {
+                    continue;
+                };
+                let has_left = after
+                    .trunks
+                    .get(trunk)
+                    .is_none_or(|new| new.tenant != old.tenant);
                 if has_left && former.trunks.iter().all(|(name, _)| name != trunk) {
-                    former.trunks.push((trunk.clone(), before.tenant_id_of_trunk(trunk)));
+                    former
+                        .trunks
+                        .push((trunk.clone(), before.tenant_id_of_trunk(trunk)));
                 }
             }
             // A tenant is deleted only after its trunks.
-            let of_trunks = former.trunks.iter().filter_map(|(_, owner)| Some(owner.as_ref()?.name()));
+            let of_trunks = former
+                .trunks
+                .iter()
+                .filter_map(|(_, owner)| Some(owner.as_ref()?.name()));
             for name in call.tenant().into_iter().chain(of_trunks) {
                 // A call may have begun as its tenant was deleted, or before the ids were kept.
-                let has_changed = before.tenants.contains_key(name) != after.tenants.contains_key(name);
+                let has_changed =
+                    before.tenants.contains_key(name) != after.tenants.contains_key(name);
                 if has_changed && former.tenants.iter().all(|id| id.name() != name) {
                     former.tenants.push(before.last_tenant_id(name));
                 }
@@ -222,15 +289,32 @@ impl FormerOwners {
 
     /// Keeps the owners that a call had at its admission, if they changed before that was applied.
     pub(super) fn note_admission(&mut self, call: CallId, admit: &Admit, resources: &Resources) {
-        let Some(admitted) = &admit.facts.owners else { return };
-        let trunks = admit.party.trunk().into_iter().chain(AdmittedOwners::trunks_of(&admit.plan));
-        self.note(call, admitted, admit.plan.tenant.as_ref(), trunks, resources);
+        let Some(admitted) = &admit.facts.owners else {
+            return;
+        };
+        let trunks = admit
+            .party
+            .trunk()
+            .into_iter()
+            .chain(AdmittedOwners::trunks_of(&admit.plan));
+        self.note(
+            call,
+            admitted,
+            admit.plan.tenant.as_ref(),
+            trunks,
+            resources,
+        );
     }
 
     /// The same for a call that the main group has no record of: it was refused, or was in a shard.
     pub(super) fn note_cdr(&mut self, cdr: &Cdr, resources: &Resources) {
-        let Some(admitted) = &cdr.facts.owners else { return };
-        let trunks = cdr.trunk.iter().chain(cdr.callee.as_ref().map(|callee| &callee.trunk));
+        let Some(admitted) = &cdr.facts.owners else {
+            return;
+        };
+        let trunks = cdr
+            .trunk
+            .iter()
+            .chain(cdr.callee.as_ref().map(|callee| &callee.trunk));
         self.note(cdr.id, admitted, cdr.tenant.as_ref(), trunks, resources);
     }
 
@@ -246,7 +330,10 @@ impl FormerOwners {
             return;
         }
         let mut former = self.0.get(&call).cloned().unwrap_or_default();
-        let mut tenants: Vec<TenantId> = tenant.map(|name| admitted.tenant(name)).into_iter().collect();
+        let mut tenants: Vec<TenantId> = tenant
+            .map(|name| admitted.tenant(name))
+            .into_iter()
+            .collect();
         for trunk in trunks {
             let owner = admitted.of_trunk(trunk, tenant);
             if owner != resources.tenant_id_of_trunk(trunk) {
@@ -266,7 +353,11 @@ impl FormerOwners {
 
     /// Whether a call has a trunk that has left its owner.
     pub(super) fn has_left(&self, call: CallId, trunk: &Name) -> bool {
-        let mut trunks = self.0.get(&call).into_iter().flat_map(|former| &former.trunks);
+        let mut trunks = self
+            .0
+            .get(&call)
+            .into_iter()
+            .flat_map(|former| &former.trunks);
         trunks.any(|(name, owner)| name == trunk && owner.is_some())
     }
 
@@ -289,10 +380,20 @@ impl FormerOwners {
 /// The trunks that a call has had a leg to, or has planned one to.
 fn trunks(call: LiveCall<'_>) -> Vec<&Name> {
     let (caller, callee) = call.parties();
-    let mut trunks: Vec<&Name> = caller.trunk().into_iter().chain(callee.and_then(Party::trunk)).collect();
+    let mut trunks: Vec<&Name> = caller
+        .trunk()
+        .into_iter()
+        .chain(callee.and_then(Party::trunk))
+        .collect();
     if let LiveCall::Full(record) = call {
         trunks.extend(record.called_trunks());
-        trunks.extend(record.services.iter().flat_map(|services| &services.parties).map(|(name, _)| name));
+        trunks.extend(
+            record
+                .services
+                .iter()
+                .flat_map(|services| &services.parties)
+                .map(|(name, _)| name),
+        );
         for target in &record.admit.plan.targets {
             trunks.extend(target.party.trunk());
             trunks.extend(target.forwarded.as_ref().map(|forwarded| &forwarded.trunk));

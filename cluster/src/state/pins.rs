@@ -48,14 +48,21 @@ impl Pins {
                 }
                 let tariff = old.map(|it| it.excerpt(number, canonical, matching));
                 if tariff != new.map(|it| it.excerpt(number, canonical, matching)) {
-                    self.0.entry(id).or_default().push(Pin { scope, number: number.to_owned(), tariff });
+                    self.0.entry(id).or_default().push(Pin {
+                        scope,
+                        number: number.to_owned(),
+                        tariff,
+                    });
                 }
             }
         }
     }
 
     fn get(&self, id: CallId, scope: &Scope, number: &str) -> Option<&Pin> {
-        self.0.get(&id)?.iter().find(|pin| pin.scope == *scope && pin.number == number)
+        self.0
+            .get(&id)?
+            .iter()
+            .find(|pin| pin.scope == *scope && pin.number == number)
     }
 
     /// The tariff of a trunk or gateway that counts for a call to a number.
@@ -66,7 +73,8 @@ impl Pins {
         number: &str,
         resources: &'a Resources,
     ) -> Option<&'a Tariff> {
-        self.get(id, scope, number).map_or_else(|| resources.tariff_of(scope), |pin| pin.tariff.as_ref())
+        self.get(id, scope, number)
+            .map_or_else(|| resources.tariff_of(scope), |pin| pin.tariff.as_ref())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -100,11 +108,18 @@ fn rated_by(
         LiveCall::Summary(it) => (it.called(), None, None),
         LiveCall::Full(it) => (
             (
-                it.admit.facts.rated(it.admit.plan.direction, it.admit.started_at).to,
+                it.admit
+                    .facts
+                    .rated(it.admit.plan.direction, it.admit.started_at)
+                    .to,
                 it.admit.facts.canonical(),
             ),
-            it.admit.billed_on().map(|(trunk, _)| Scope::Trunk(trunk.clone())),
-            it.attempts.last().and_then(|tried| tried.forwarded.as_deref()),
+            it.admit
+                .billed_on()
+                .map(|(trunk, _)| Scope::Trunk(trunk.clone())),
+            it.attempts
+                .last()
+                .and_then(|tried| tried.forwarded.as_deref()),
         ),
     };
     let called_trunks = match call {
@@ -113,12 +128,17 @@ fn rated_by(
         }
         _ => None,
     };
-    let called_trunks = called_trunks.into_iter().flatten().map(|trunk| Scope::Trunk(trunk.clone()));
+    let called_trunks = called_trunks
+        .into_iter()
+        .flatten()
+        .map(|trunk| Scope::Trunk(trunk.clone()));
     let callee = callee.map(Party::scope);
     let leg = forwarded.into_iter().flat_map({
         let callee = callee.clone();
         move |by| {
-            let scopes = [Some(Scope::Trunk(by.trunk.clone())), callee.clone()].into_iter().flatten();
+            let scopes = [Some(Scope::Trunk(by.trunk.clone())), callee.clone()]
+                .into_iter()
+                .flatten();
             scopes.map(move |scope| (id.forwarded(), scope, (by.rated_number(), by.canonical())))
         }
     });

@@ -20,23 +20,41 @@ impl PlacedChannel {
             return None;
         }
         let trunk = admit.party.trunk()?;
-        let slot = Slot { scope: Scope::Trunk(trunk.clone()), side: Side::Egress };
+        let slot = Slot {
+            scope: Scope::Trunk(trunk.clone()),
+            side: Side::Egress,
+        };
         let is_outside = placed.party(record::Side::Egress)?.trunk() != Some(trunk);
         let target = admit.plan.targets.first()?;
         let leads_to_trunk = target.party.trunk() == Some(trunk) || target.slots.contains(&slot);
-        (is_outside && leads_to_trunk && placed.slots.contains(&slot))
-            .then_some(PlacedChannel { call: placed.id, slot })
+        (is_outside && leads_to_trunk && placed.slots.contains(&slot)).then_some(PlacedChannel {
+            call: placed.id,
+            slot,
+        })
     }
 
     /// Takes the channel from the placed call. The new call keeps it through look-ups and failover, but not in a queue.
     pub(super) fn pass_to(&self, admit: &mut Admit, state: &mut State, deltas: &mut Vec<Delta>) {
-        for target in admit.plan.targets.iter_mut().filter(|target| target.flow().is_none()) {
+        for target in admit
+            .plan
+            .targets
+            .iter_mut()
+            .filter(|target| target.flow().is_none())
+        {
             if !target.slots.contains(&self.slot) {
                 target.slots.push(self.slot.clone());
             }
         }
-        state.slots.release(self.call, std::slice::from_ref(&self.slot));
-        let record = state.calls.update(self.call, |record| record.give_up(&self.slot));
-        deltas.push(Delta::Call(record.expect("a call that holds a slot has a record").clone()));
+        state
+            .slots
+            .release(self.call, std::slice::from_ref(&self.slot));
+        let record = state
+            .calls
+            .update(self.call, |record| record.give_up(&self.slot));
+        deltas.push(Delta::Call(
+            record
+                .expect("a call that holds a slot has a record")
+                .clone(),
+        ));
     }
 }

@@ -39,12 +39,22 @@ pub(super) struct Adopter {
 
 impl Adopter {
     /// Chooses the adopter of a call whose home is lost.
-    pub(super) fn choose<'a>(all: &'a [Adopter], call: CallId, region: Option<&Name>) -> Option<&'a Adopter> {
+    pub(super) fn choose<'a>(
+        all: &'a [Adopter],
+        call: CallId,
+        region: Option<&Name>,
+    ) -> Option<&'a Adopter> {
         let class = |adopter: &Adopter| {
-            (adopter.is_impaired, adopter.drained, is_foreign(region, adopter.region.as_ref()))
+            (
+                adopter.is_impaired,
+                adopter.drained,
+                is_foreign(region, adopter.region.as_ref()),
+            )
         };
         let draw = |it: &Adopter| score(b'c', &call.0.to_le_bytes(), it.node);
-        let first = all.iter().min_by_key(|it| (class(it), std::cmp::Reverse(draw(it)), it.node))?;
+        let first = all
+            .iter()
+            .min_by_key(|it| (class(it), std::cmp::Reverse(draw(it)), it.node))?;
         let equals = || all.iter().filter(|it| class(it) == class(first));
         if equals().all(|it| it.weight == first.weight) {
             return Some(first);
@@ -66,11 +76,23 @@ struct Shares<'a> {
 
 impl<'a> Shares<'a> {
     fn beside(state: &'a State, id: HomeId) -> Shares<'a> {
-        let region = state.roster.homes().get(&id).and_then(|home| state.region_of(home));
-        let mut shares = Shares { region, by_node: BTreeMap::new(), by_zone: BTreeMap::new() };
-        let others =
-            state.roster.homes().iter().filter(|(other, home)| **other != id && home.floating().is_some());
-        for (holder, node) in others.filter_map(|(_, home)| state.roster.nodes().get_key_value(&home.holder?))
+        let region = state
+            .roster
+            .homes()
+            .get(&id)
+            .and_then(|home| state.region_of(home));
+        let mut shares = Shares {
+            region,
+            by_node: BTreeMap::new(),
+            by_zone: BTreeMap::new(),
+        };
+        let others = state
+            .roster
+            .homes()
+            .iter()
+            .filter(|(other, home)| **other != id && home.floating().is_some());
+        for (holder, node) in
+            others.filter_map(|(_, home)| state.roster.nodes().get_key_value(&home.holder?))
         {
             *shares.by_node.entry(*holder).or_default() += 1;
             *shares.by_zone.entry(node.seat.zone.as_ref()).or_default() += 1;
@@ -81,7 +103,11 @@ impl<'a> Shares<'a> {
     /// The lower, the better.
     fn rank(&self, id: NodeId, node: &Node) -> (bool, u64, u64) {
         let then = self.by_node.get(&id).copied().unwrap_or(0) + 1;
-        let in_zone = self.by_zone.get(&node.seat.zone.as_ref()).copied().unwrap_or(0);
+        let in_zone = self
+            .by_zone
+            .get(&node.seat.zone.as_ref())
+            .copied()
+            .unwrap_or(0);
         (
             is_foreign(self.region, node.region.as_ref()),
             (then << 32) / u64::from(node.seat.weight.get()),
@@ -96,57 +122,84 @@ impl State {
     /// time, since the state's time stands still in an idle cluster.
     pub fn next_yield(&self, node: NodeId, now: ClusterTime) -> Option<HomeId> {
         let state = self.roster.nodes().get(&node).filter(|state| state.alive)?;
-        let held = || self.roster.homes().iter().filter(move |(_, home)| home.holder == Some(node));
+        let held = || {
+            self.roster
+                .homes()
+                .iter()
+                .filter(move |(_, home)| home.holder == Some(node))
+        };
         let floating = held().filter(|(_, home)| home.floating().is_some());
-        let due = floating.map(|(id, _)| *id).find(|home| self.should_yield(node, state, *home, now));
+        let due = floating
+            .map(|(id, _)| *id)
+            .find(|home| self.should_yield(node, state, *home, now));
         due.or_else(|| {
-            let others = self.adopters().iter().any(|it| it.node != node && !it.drained);
+            let others = self
+                .adopters()
+                .iter()
+                .any(|it| it.node != node && !it.drained);
             let drains = state.drained.is_some() && others;
-            held().find(|(_, home)| drains && home.is_fixed_of(node)).map(|(id, _)| *id)
+            held()
+                .find(|(_, home)| drains && home.is_fixed_of(node))
+                .map(|(id, _)| *id)
         })
     }
 
     /// The home at a node's own address, if a node that can carry calls would adopt its calls.
     pub fn own_home_to_evacuate(&self, node: NodeId) -> Option<HomeId> {
-        let is_better = |adopter: &Adopter| adopter.node != node && !adopter.drained && !adopter.is_impaired;
+        let is_better =
+            |adopter: &Adopter| adopter.node != node && !adopter.drained && !adopter.is_impaired;
         if !self.version().avoids_impaired_nodes() || !self.adopters().iter().any(is_better) {
             return None;
         }
         let mut homes = self.roster.homes().iter();
-        homes.find(|(_, home)| home.holder == Some(node) && home.is_fixed_of(node)).map(|(id, _)| *id)
+        homes
+            .find(|(_, home)| home.holder == Some(node) && home.is_fixed_of(node))
+            .map(|(id, _)| *id)
     }
 
     /// The first node that can take homes and adopt calls.
     pub fn first_able_node(&self) -> Option<NodeId> {
         let mut nodes = self.roster.nodes().iter();
-        nodes.find(|(_, node)| node.alive && !node.exhausted && node.drained.is_none()).map(|(id, _)| *id)
+        nodes
+            .find(|(_, node)| node.alive && !node.exhausted && node.drained.is_none())
+            .map(|(id, _)| *id)
     }
 
     /// Whether a node's hold-down would move a floating home away from it, or leave one without a taker.
     pub fn needs_for_homes(&self, node: NodeId) -> bool {
-        self.roster.homes().iter().any(|(id, home)| match home.floating().and(home.holder) {
-            Some(holder) if holder == node => {
-                self.roster.nodes().keys().any(|other| *other != node && self.can_hold(*other, *id))
-            }
-            Some(holder) => {
-                let is_leaving = self
+        self.roster
+            .homes()
+            .iter()
+            .any(|(id, home)| match home.floating().and(home.holder) {
+                Some(holder) if holder == node => self
                     .roster
                     .nodes()
-                    .get(&holder)
-                    .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
-                let is_only_taker = self.can_hold(node, *id)
-                    && self.taker(*id, Place::Yielded).is_none_or(|taker| taker == node);
-                is_leaving && is_only_taker
-            }
-            None => false,
-        })
+                    .keys()
+                    .any(|other| *other != node && self.can_hold(*other, *id)),
+                Some(holder) => {
+                    let is_leaving = self
+                        .roster
+                        .nodes()
+                        .get(&holder)
+                        .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
+                    let is_only_taker = self.can_hold(node, *id)
+                        && self
+                            .taker(*id, Place::Yielded)
+                            .is_none_or(|taker| taker == node);
+                    is_leaving && is_only_taker
+                }
+                None => false,
+            })
     }
 
     /// The pending moves of floating homes, if nothing else changes. Nodes yield in any order, so among equals another
     /// home may move in the end.
     pub fn moves_ahead(&self) -> BTreeMap<HomeId, NodeId> {
         // Without calls no move waits.
-        let mut then = State { roster: self.roster.clone(), ..State::default() };
+        let mut then = State {
+            roster: self.roster.clone(),
+            ..State::default()
+        };
         let mut is_moving = true;
         while std::mem::take(&mut is_moving) {
             for id in self.roster.homes().keys() {
@@ -155,9 +208,17 @@ impl State {
                     .homes()
                     .get(id)
                     .and_then(|home| then.roster.nodes().get_key_value(&home.holder?));
-                if holder.is_some_and(|(holder, node)| then.should_yield(*holder, node, *id, self.time)) {
+                if holder
+                    .is_some_and(|(holder, node)| then.should_yield(*holder, node, *id, self.time))
+                {
                     let holder = then.taker(*id, Place::Yielded);
-                    then.roster.set_home(*id, then.home(*id).map(|home| Home { holder, ..home.clone() }));
+                    then.roster.set_home(
+                        *id,
+                        then.home(*id).map(|home| Home {
+                            holder,
+                            ..home.clone()
+                        }),
+                    );
                     is_moving = true;
                 }
             }
@@ -168,7 +229,9 @@ impl State {
             .iter()
             .zip(self.roster.homes().values())
             .filter(|((_, then), now)| then.holder != now.holder);
-        moved.filter_map(|((id, home), _)| Some((*id, home.holder?))).collect()
+        moved
+            .filter_map(|((id, home), _)| Some((*id, home.holder?)))
+            .collect()
     }
 
     /// The node that delivers CDRs to a sink: the one that did last, as long as it can, or else one chosen by
@@ -184,14 +247,18 @@ impl State {
     }
 
     fn should_yield(&self, holder: NodeId, state: &Node, id: HomeId, now: ClusterTime) -> bool {
-        let Some(taker) = self.taker(id, Place::Yielded) else { return false };
+        let Some(taker) = self.taker(id, Place::Yielded) else {
+            return false;
+        };
         if state.drained.is_some() || state.exhausted || !self.can_hold(holder, id) {
             if planted("drained-keeps-its-homes") {
                 return false;
             }
             return true;
         }
-        let Some(to) = self.roster.nodes().get(&taker) else { return false };
+        let Some(to) = self.roster.nodes().get(&taker) else {
+            return false;
+        };
         let shares = Shares::beside(self, id);
         // Each such move makes the shares more even, so that none is ever undone by the next.
         if shares.rank(taker, to) >= shares.rank(holder, state) {
@@ -203,15 +270,22 @@ impl State {
 
     /// The node that should take a home.
     pub(super) fn taker(&self, id: HomeId, place: Place) -> Option<NodeId> {
-        let home = self.roster.homes().get(&id).filter(|home| home.floating().is_some())?;
+        let home = self
+            .roster
+            .homes()
+            .get(&id)
+            .filter(|home| home.floating().is_some())?;
         let able = self.roster.nodes().iter().filter(|(node, state)| {
             let other = home.holder != Some(**node);
             state.alive && other && self.can_hold(**node, id)
         });
-        let able =
-            able.filter(|(_, state)| place == Place::Orphan || (state.drained.is_none() && !state.exhausted));
+        let able = able.filter(|(_, state)| {
+            place == Place::Orphan || (state.drained.is_none() && !state.exhausted)
+        });
         let shares = Shares::beside(self, id);
-        let lost_by = home.holder.filter(|_| place == Place::Orphan && self.version().freezes_calls());
+        let lost_by = home
+            .holder
+            .filter(|_| place == Place::Orphan && self.version().freezes_calls());
         let best = able.min_by_key(|(node, state)| {
             let score = score(b'h', home.name.as_bytes(), **node);
             (
@@ -229,8 +303,10 @@ impl State {
 
     /// Whether a node could hold a home, were it alive.
     pub(super) fn can_hold(&self, node: NodeId, home: HomeId) -> bool {
-        let (Some(state), Some(home)) = (self.roster.nodes().get(&node), self.roster.homes().get(&home))
-        else {
+        let (Some(state), Some(home)) = (
+            self.roster.nodes().get(&node),
+            self.roster.homes().get(&home),
+        ) else {
             return false;
         };
         match &home.kind {
@@ -246,8 +322,15 @@ impl State {
     pub(super) fn adopters(&self) -> Vec<Adopter> {
         let alive = self.roster.nodes().iter().filter(|(_, state)| state.alive);
         let adopters = alive.filter_map(|(node, state)| {
-            let held = || self.roster.homes().iter().filter(|(_, home)| home.holder == Some(*node));
-            let (home, held) = held().find(|(_, home)| home.is_fixed_of(*node)).or_else(|| held().next())?;
+            let held = || {
+                self.roster
+                    .homes()
+                    .iter()
+                    .filter(|(_, home)| home.holder == Some(*node))
+            };
+            let (home, held) = held()
+                .find(|(_, home)| home.is_fixed_of(*node))
+                .or_else(|| held().next())?;
             let (drained, region) = (state.drained.is_some(), state.region.clone());
             Some(Adopter {
                 node: *node,
@@ -271,7 +354,11 @@ impl State {
     }
 
     fn last_move(&self) -> ClusterTime {
-        let floating = self.roster.homes().values().filter(|home| home.floating().is_some());
+        let floating = self
+            .roster
+            .homes()
+            .values()
+            .filter(|home| home.floating().is_some());
         floating.map(|home| home.moved_at).max().unwrap_or_default()
     }
 }
@@ -306,6 +393,9 @@ mod tests {
         assert_ne!(score(b'c', b"ams-1", NodeId(1)), scores[0]);
     }
 
-    const GOLDEN: [u64; 3] =
-        [8_379_118_959_583_374_845, 16_837_731_565_986_382_171, 5_932_957_113_521_344_192];
+    const GOLDEN: [u64; 3] = [
+        8_379_118_959_583_374_845,
+        16_837_731_565_986_382_171,
+        5_932_957_113_521_344_192,
+    ];
 }

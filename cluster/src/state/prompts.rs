@@ -59,7 +59,12 @@ impl Prompts {
 
     /// The prompt that a flow plays for a tenant: its own, else the shared one.
     pub fn played(&self, tenant: Option<&str>, name: &str) -> Option<&Prompt> {
-        let of = |tenant| self.get(&PromptKey { tenant, name: name.to_owned() });
+        let of = |tenant| {
+            self.get(&PromptKey {
+                tenant,
+                name: name.to_owned(),
+            })
+        };
         of(tenant.and_then(|it| Name::new(it).ok())).or_else(|| of(None))
     }
 
@@ -69,11 +74,18 @@ impl Prompts {
     }
 
     /// Whether so many samples may be stored under a key, in place of what it has. A second that has begun counts whole.
-    pub(crate) fn has_room(&self, key: &PromptKey, samples: usize, has_shares: bool) -> Result<(), Refused> {
+    pub(crate) fn has_room(
+        &self,
+        key: &PromptKey,
+        samples: usize,
+        has_shares: bool,
+    ) -> Result<(), Refused> {
         let others = || self.iter().filter(|(other, _)| *other != key);
         let seconds = |(_, it): (&PromptKey, &Prompt)| it.samples().div_ceil(RATE);
-        let tenants = others().filter(|(other, _)| key.tenant.is_some() && other.tenant == key.tenant);
-        let (tenant_s, all_s): (usize, usize) = (tenants.map(seconds).sum(), others().map(seconds).sum());
+        let tenants =
+            others().filter(|(other, _)| key.tenant.is_some() && other.tenant == key.tenant);
+        let (tenant_s, all_s): (usize, usize) =
+            (tenants.map(seconds).sum(), others().map(seconds).sum());
         let share_s = if has_shares && key.tenant.is_some() {
             let free_s = Prompts::ALL_S_MAX.saturating_sub(all_s);
             Share::THREE_QUARTERS.limit(tenant_s as u64, free_s as u64) as usize
@@ -84,11 +96,22 @@ impl Prompts {
             ("one prompt", 0, Prompts::ONE_S_MAX),
             ("a tenant's prompts", tenant_s, Prompts::TENANT_S_MAX),
             ("the cluster's prompts", all_s, Prompts::ALL_S_MAX),
-            ("a tenant's prompts in this nearly full cluster", tenant_s, share_s),
+            (
+                "a tenant's prompts in this nearly full cluster",
+                tenant_s,
+                share_s,
+            ),
         ];
         let length_s = samples.div_ceil(RATE);
-        match limits.into_iter().find(|(_, used_s, max_s)| used_s + length_s > *max_s) {
-            Some((what, _, max_s)) => Err(Refused::PromptTooLong { length_s, what, max_s }),
+        match limits
+            .into_iter()
+            .find(|(_, used_s, max_s)| used_s + length_s > *max_s)
+        {
+            Some((what, _, max_s)) => Err(Refused::PromptTooLong {
+                length_s,
+                what,
+                max_s,
+            }),
             None => Ok(()),
         }
     }
@@ -96,9 +119,17 @@ impl Prompts {
     /// Takes one piece, after those before it.
     pub(super) fn put(&mut self, piece: &Piece) {
         let before = self.take(&piece.key);
-        let empty = UploadedAudio { digest: 0, pieces: Vec::new() };
-        let new = piece.uploaded_at.map(|uploaded_at| Prompt { uploaded_at, audio: empty });
-        let Some(mut prompt) = new.or(before) else { return };
+        let empty = UploadedAudio {
+            digest: 0,
+            pieces: Vec::new(),
+        };
+        let new = piece.uploaded_at.map(|uploaded_at| Prompt {
+            uploaded_at,
+            audio: empty,
+        });
+        let Some(mut prompt) = new.or(before) else {
+            return;
+        };
         let mut mixer = Mixer::new(b'p');
         mixer.number(prompt.audio.digest);
         mixer.bytes(&piece.audio);
@@ -116,14 +147,20 @@ impl Prompts {
 
     /// Deletes the prompts of tenants that do not exist.
     pub(super) fn follow(&mut self, resources: &Resources) {
-        let orphans: Vec<PromptKey> =
-            self.all.keys().filter(|key| !key.has_owner(resources)).cloned().collect();
+        let orphans: Vec<PromptKey> = self
+            .all
+            .keys()
+            .filter(|key| !key.has_owner(resources))
+            .cloned()
+            .collect();
         orphans.iter().for_each(|key| drop(self.take(key)));
     }
 
     /// The pieces that make all prompts again.
     pub(super) fn into_pieces(self) -> impl Iterator<Item = Piece> + Send {
-        self.all.into_iter().flat_map(|(key, it)| Piece::all(key, it.uploaded_at, it.audio.pieces))
+        self.all
+            .into_iter()
+            .flat_map(|(key, it)| Piece::all(key, it.uploaded_at, it.audio.pieces))
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -134,7 +171,9 @@ impl Prompts {
 impl PromptKey {
     /// Whether it is shared, or its tenant exists.
     pub(crate) fn has_owner(&self, resources: &Resources) -> bool {
-        self.tenant.as_ref().is_none_or(|it| resources.tenants.contains_key(it))
+        self.tenant
+            .as_ref()
+            .is_none_or(|it| resources.tenants.contains_key(it))
     }
 }
 
@@ -162,12 +201,23 @@ impl Piece {
         uploaded_at: WallTime,
         mu_law: &[u8],
     ) -> impl Iterator<Item = Piece> + Send + use<> {
-        Piece::all(key, uploaded_at, mu_law.chunks(PIECE_BYTES).map(Arc::from).collect())
+        Piece::all(
+            key,
+            uploaded_at,
+            mu_law.chunks(PIECE_BYTES).map(Arc::from).collect(),
+        )
     }
 
-    fn all(key: PromptKey, at: WallTime, pieces: Vec<Arc<[u8]>>) -> impl Iterator<Item = Piece> + Send {
-        let piece =
-            move |(place, audio)| Piece { key: key.clone(), uploaded_at: (place == 0).then_some(at), audio };
+    fn all(
+        key: PromptKey,
+        at: WallTime,
+        pieces: Vec<Arc<[u8]>>,
+    ) -> impl Iterator<Item = Piece> + Send {
+        let piece = move |(place, audio)| Piece {
+            key: key.clone(),
+            uploaded_at: (place == 0).then_some(at),
+            audio,
+        };
         pieces.into_iter().enumerate().map(piece)
     }
 
@@ -195,7 +245,10 @@ mod tests {
     use crate::state::{Restore, State};
 
     fn key(tenant: Option<&str>, name: &str) -> PromptKey {
-        PromptKey { tenant: tenant.and_then(|it| Name::new(it).ok()), name: name.to_owned() }
+        PromptKey {
+            tenant: tenant.and_then(|it| Name::new(it).ok()),
+            name: name.to_owned(),
+        }
     }
 
     fn put(prompts: &mut Prompts, key: PromptKey, audio: &[u8]) {
@@ -211,8 +264,14 @@ mod tests {
         put(&mut prompts, key(Some("bakery"), "closed"), &[3; 3]);
         let played = |tenant, name| prompts.played(tenant, name).map(Prompt::samples);
         assert_eq!(played(Some("bakery"), "hello"), Some(40_000));
-        assert_eq!([played(Some("garage"), "hello"), played(None, "hello")], [Some(1); 2]);
-        assert_eq!([played(Some("garage"), "closed"), played(None, "closed")], [None; 2]);
+        assert_eq!(
+            [played(Some("garage"), "hello"), played(None, "hello")],
+            [Some(1); 2]
+        );
+        assert_eq!(
+            [played(Some("garage"), "closed"), played(None, "closed")],
+            [None; 2]
+        );
 
         prompts.follow(&Resources::default());
         assert_eq!(prompts.iter().count(), 1);
@@ -225,23 +284,45 @@ mod tests {
         let mut prompts = Prompts::default();
         let lasting = |seconds| {
             let pieces = vec![Arc::from([0; RATE].as_slice()); seconds];
-            Prompt { uploaded_at: WallTime(0), audio: UploadedAudio { digest: 0, pieces } }
+            Prompt {
+                uploaded_at: WallTime(0),
+                audio: UploadedAudio { digest: 0, pieces },
+            }
         };
-        let refused = |prompts: &Prompts, key, samples| match prompts.has_room(&key, samples, true) {
+        let refused = |prompts: &Prompts, key, samples| match prompts.has_room(&key, samples, true)
+        {
             Err(Refused::PromptTooLong { max_s, .. }) => Some(max_s),
             _ => None,
         };
         prompts.all.insert(key(Some("bakery"), "a"), lasting(600));
-        assert_eq!(refused(&prompts, key(None, "b"), 600 * 8_000 + 1), Some(600));
-        assert_eq!(refused(&prompts, key(Some("bakery"), "b"), 300 * 8_000), None);
-        assert_eq!(refused(&prompts, key(Some("bakery"), "b"), 300 * 8_000 + 1), Some(900));
-        assert_eq!(refused(&prompts, key(Some("bakery"), "a"), 600 * 8_000), None);
+        assert_eq!(
+            refused(&prompts, key(None, "b"), 600 * 8_000 + 1),
+            Some(600)
+        );
+        assert_eq!(
+            refused(&prompts, key(Some("bakery"), "b"), 300 * 8_000),
+            None
+        );
+        assert_eq!(
+            refused(&prompts, key(Some("bakery"), "b"), 300 * 8_000 + 1),
+            Some(900)
+        );
+        assert_eq!(
+            refused(&prompts, key(Some("bakery"), "a"), 600 * 8_000),
+            None
+        );
         for n in 0..22 {
             prompts.all.insert(key(None, &n.to_string()), lasting(600));
         }
         // 600 s are left, of which a tenant gets three quarters, and the next one three quarters of the rest.
-        assert_eq!(refused(&prompts, key(Some("garage"), "a"), 451 * 8_000), Some(450));
-        assert_eq!(prompts.has_room(&key(Some("garage"), "a"), 600 * 8_000, false), Ok(()));
+        assert_eq!(
+            refused(&prompts, key(Some("garage"), "a"), 451 * 8_000),
+            Some(450)
+        );
+        assert_eq!(
+            prompts.has_room(&key(Some("garage"), "a"), 600 * 8_000, false),
+            Ok(())
+        );
         prompts.all.insert(key(Some("garage"), "a"), lasting(450));
         assert_eq!(refused(&prompts, key(Some("garage"), "b"), 1), Some(450));
         assert_eq!(refused(&prompts, key(Some("cafe"), "a"), 112 * 8_000), None);
@@ -251,7 +332,10 @@ mod tests {
 
     #[test]
     fn prompts_are_in_the_digest_in_snapshots_and_in_backups() {
-        let empty = State { apply_version: crate::APPLY_VERSION, ..State::default() };
+        let empty = State {
+            apply_version: crate::APPLY_VERSION,
+            ..State::default()
+        };
         let (mut state, mut other) = (empty.clone(), empty);
         let audio: Vec<u8> = (0..70_000u32).map(|n| (n % 251) as u8).collect();
         put(&mut state.prompts, key(None, "hello"), &audio);
@@ -260,13 +344,25 @@ mod tests {
 
         let snapshot: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
         let (_, joined) = State::from_snapshot(&snapshot).unwrap();
-        assert_eq!(joined.prompts.played(None, "hello").unwrap().audio().pieces.concat(), audio);
+        assert_eq!(
+            joined
+                .prompts
+                .played(None, "hello")
+                .unwrap()
+                .audio()
+                .pieces
+                .concat(),
+            audio
+        );
         assert_eq!(joined.prompts, state.prompts);
 
-        for item in
-            Restore::read(&state.backup().flatten().collect::<Vec<_>>()).unwrap().into_items(state.version())
+        for item in Restore::read(&state.backup().flatten().collect::<Vec<_>>())
+            .unwrap()
+            .into_items(state.version())
         {
-            let crate::state::Item::Kept(kept) = item else { panic!("there is no resource") };
+            let crate::state::Item::Kept(kept) = item else {
+                panic!("there is no resource")
+            };
             other.put_back(&kept);
         }
         assert_eq!(other.prompts, state.prompts);

@@ -47,7 +47,12 @@ impl Qualities {
     }
 
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.all.iter().map(|(name, it)| digest(name, it)).fold(0, u64::wrapping_add)
+        self.digest
+            == self
+                .all
+                .iter()
+                .map(|(name, it)| digest(name, it))
+                .fold(0, u64::wrapping_add)
     }
 
     pub(super) fn into_rows(self) -> impl Iterator<Item = (Name, Arc<GatewayQuality>)> {
@@ -77,11 +82,18 @@ impl Qualities {
     }
 
     fn note(&mut self, note: &Note<'_>, resources: &Resources, now: ClusterTime) {
-        let Some(gateway) = resources.gateways.get(note.gateway) else { return };
-        let trunk = note.trunk.filter(|_| gateway.quality.is_on()).and_then(|it| resources.trunks.get(it));
+        let Some(gateway) = resources.gateways.get(note.gateway) else {
+            return;
+        };
+        let trunk = note
+            .trunk
+            .filter(|_| gateway.quality.is_on())
+            .and_then(|it| resources.trunks.get(it));
         self.update(&gateway.name, |row| {
             row.count(now, &note.sums);
-            let Some(customer) = trunk.map(|it| it.tenant.as_ref().unwrap_or(&it.name)) else { return };
+            let Some(customer) = trunk.map(|it| it.tenant.as_ref().unwrap_or(&it.name)) else {
+                return;
+            };
             for evidence in note.evidence.into_iter().flatten() {
                 row.judge(&gateway.quality, customer, evidence, (note.began, now));
             }
@@ -92,7 +104,10 @@ impl Qualities {
         let before = self.all.get(gateway).map_or(0, |it| digest(gateway, it));
         let row = Arc::make_mut(self.all.entry(gateway.clone()).or_default());
         change(row);
-        self.digest = self.digest.wrapping_sub(before).wrapping_add(digest(gateway, row));
+        self.digest = self
+            .digest
+            .wrapping_sub(before)
+            .wrapping_add(digest(gateway, row));
     }
 }
 
@@ -117,20 +132,36 @@ impl<'a> Counter<'a> {
     /// Counts the answer of a callee to a call of `trunk`.
     pub(super) fn count_answer(&mut self, callee: &Party, trunk: Option<&Name>) {
         if let Party::Gateway { name: gateway } = callee {
-            let sums = AttemptSums { attempts: 1, answered: 1, ..AttemptSums::default() };
-            let note =
-                Note { gateway, trunk, began: self.time, sums, evidence: [Some(Evidence::Answered), None] };
+            let sums = AttemptSums {
+                attempts: 1,
+                answered: 1,
+                ..AttemptSums::default()
+            };
+            let note = Note {
+                gateway,
+                trunk,
+                began: self.time,
+                sums,
+                evidence: [Some(Evidence::Answered), None],
+            };
             self.qualities.note(&note, self.resources, self.time);
         }
     }
 
     /// Counts a call of the main group that `node` has just confirmed.
     pub(super) fn count_confirmed(&mut self, record: &CallRecord, node: NodeId) {
-        let Some(last) = record.attempts.last().filter(|_| !record.is_in_flow()) else { return };
-        let (Party::Gateway { name: answerer }, Some(answer)) = (&last.party, last.ended) else { return };
+        let Some(last) = record.attempts.last().filter(|_| !record.is_in_flow()) else {
+            return;
+        };
+        let (Party::Gateway { name: answerer }, Some(answer)) = (&last.party, last.ended) else {
+            return;
+        };
         self.count_answer(
             &last.party,
-            last.forwarded.as_ref().map(|it| &it.trunk).or(record.admit.party.trunk()),
+            last.forwarded
+                .as_ref()
+                .map(|it| &it.trunk)
+                .or(record.admit.party.trunk()),
         );
         if record.attempts.iter().all(|it| it.party == last.party) {
             return;
@@ -154,9 +185,13 @@ impl<'a> Counter<'a> {
 
     /// Counts what was not counted at the answer.
     pub(super) fn count_ended(&mut self, cdr: &Cdr) {
-        let answer = cdr.gateway_attempts().last().filter(|it| it.result == AttemptResult::Answered);
-        let attempts =
-            cdr.gateway_attempts().filter(|it| answer.is_none_or(|answer| answer.gateway == it.gateway));
+        let answer = cdr
+            .gateway_attempts()
+            .last()
+            .filter(|it| it.result == AttemptResult::Answered);
+        let attempts = cdr
+            .gateway_attempts()
+            .filter(|it| answer.is_none_or(|answer| answer.gateway == it.gateway));
         attempts.for_each(|it| self.count_attempt(cdr, &it));
     }
 
@@ -171,31 +206,48 @@ impl<'a> Counter<'a> {
             durations: u64::from(is_answered),
             duration_ms: attempt.duration_ms,
         };
-        let age_ms = u64::try_from(cdr.ended_at.0.saturating_sub(attempt.started_at.0)).unwrap_or(0);
+        let age_ms =
+            u64::try_from(cdr.ended_at.0.saturating_sub(attempt.started_at.0)).unwrap_or(0);
         let began = ClusterTime(self.time.0.saturating_sub(age_ms));
-        let note =
-            Note { gateway: attempt.gateway, trunk: attempt.trunk, began, sums, evidence: evidence(attempt) };
+        let note = Note {
+            gateway: attempt.gateway,
+            trunk: attempt.trunk,
+            began,
+            sums,
+            evidence: evidence(attempt),
+        };
         self.qualities.note(&note, self.resources, self.time);
     }
 }
 
 /// What an attempt shows about ASR and PDD. A call is judged by its last attempt at a gateway.
 fn evidence(attempt: &GatewayAttempt<'_>) -> [Option<Evidence>; 2] {
-    let failure = if attempt.is_reached_elsewhere { Evidence::FailedAlone } else { Evidence::Failed };
+    let failure = if attempt.is_reached_elsewhere {
+        Evidence::FailedAlone
+    } else {
+        Evidence::Failed
+    };
 
     let delay = match attempt.delay_ms {
         // Announcements of wrong numbers may be slow.
         _ if attempt.result == AttemptResult::Rejected => None,
         Some(ms) => Some(Evidence::Delay(Duration::from_millis(ms))),
-        None => attempt.silence_ms.map(|ms| Evidence::Silence(Duration::from_millis(ms))),
+        None => attempt
+            .silence_ms
+            .map(|ms| Evidence::Silence(Duration::from_millis(ms))),
     };
-    [(attempt.result == AttemptResult::Failed).then_some(failure), delay]
-        .map(|it| it.filter(|_| !attempt.is_repeated))
+    [
+        (attempt.result == AttemptResult::Failed).then_some(failure),
+        delay,
+    ]
+    .map(|it| it.filter(|_| !attempt.is_repeated))
 }
 
 fn digest(gateway: &Name, row: &GatewayQuality) -> u64 {
     let mut mixer = Mixer::new(b'q');
     mixer.bytes(gateway.as_bytes());
-    row.fingerprint().into_iter().for_each(|number| mixer.number(number));
+    row.fingerprint()
+        .into_iter()
+        .for_each(|number| mixer.number(number));
     mixer.finish()
 }

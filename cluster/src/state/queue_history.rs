@@ -49,9 +49,20 @@ impl QueueHistory {
         since: WallTime,
         until: WallTime,
     ) -> impl Iterator<Item = (&QueueInterval, &QueueFigures)> {
-        let least = QueueId { trunk: trunk::Name::least(), flow: trunk::Name::least(), step: 0 };
-        let first = QueueInterval { start: QueueHistory::interval_of(since), tenant: None, queue: least };
-        let rows = self.rows.range(first..).take_while(move |(interval, _)| interval.start < until);
+        let least = QueueId {
+            trunk: trunk::Name::least(),
+            flow: trunk::Name::least(),
+            step: 0,
+        };
+        let first = QueueInterval {
+            start: QueueHistory::interval_of(since),
+            tenant: None,
+            queue: least,
+        };
+        let rows = self
+            .rows
+            .range(first..)
+            .take_while(move |(interval, _)| interval.start < until);
         rows.map(|(interval, row)| (interval, &row.figures))
     }
 
@@ -69,7 +80,9 @@ impl QueueHistory {
         }
         // Each CDR drops a few, so that none has much to do after a long pause.
         for _ in 0..=cdr.queues.iter().len() {
-            let Some((oldest, row)) = self.rows.get_min() else { break };
+            let Some((oldest, row)) = self.rows.get_min() else {
+                break;
+            };
             if now.since(row.updated) <= QueueHistory::KEPT {
                 break;
             }
@@ -141,7 +154,10 @@ impl QueueFigures {
 
     fn count(&mut self, visit: &QueueVisit) {
         let Some(outcome) = visit.outcome else { return };
-        let mut single = QueueFigures { longest_wait_ms: visit.wait_ms, ..QueueFigures::default() };
+        let mut single = QueueFigures {
+            longest_wait_ms: visit.wait_ms,
+            ..QueueFigures::default()
+        };
         single.visits[outcome as usize] = 1;
         single.wait_ms[outcome as usize] = visit.wait_ms;
         if outcome == QueueOutcome::Answered {

@@ -27,18 +27,26 @@ impl Queues {
         let Some(caller) = call.queued() else { return };
         *self.lengths.entry(caller.queue).or_default() += 1;
         for scope in caller.scopes {
-            self.by_scope.entry(scope).or_default().insert((caller.since, call.id()), caller.has_channel);
+            self.by_scope
+                .entry(scope)
+                .or_default()
+                .insert((caller.since, call.id()), caller.has_channel);
         }
     }
 
     pub(super) fn remove(&mut self, call: LiveCall<'_>) {
         let Some(caller) = call.queued() else { return };
-        debug_assert!(self.lengths.contains_key(&caller.queue), "a queue counts each of its callers");
+        debug_assert!(
+            self.lengths.contains_key(&caller.queue),
+            "a queue counts each of its callers"
+        );
         if let Some(length @ 2..) = self.lengths.remove(&caller.queue) {
             self.lengths.insert(caller.queue, length - 1);
         }
         for scope in &caller.scopes {
-            let Some(callers) = self.by_scope.get_mut(scope) else { continue };
+            let Some(callers) = self.by_scope.get_mut(scope) else {
+                continue;
+            };
             callers.remove(&(caller.since, call.id()));
             if callers.is_empty() {
                 self.by_scope.remove(scope);
@@ -49,7 +57,10 @@ impl Queues {
     /// The refusal of a further caller, if a queue has its `max_length`.
     pub(super) fn refuses(&self, queue: &QueueId, resources: &Resources) -> Option<Limited> {
         let length = *self.lengths.get(queue)?;
-        let max_length = resources.flows.get(&queue.flow)?.max_length(usize::from(queue.step))?;
+        let max_length = resources
+            .flows
+            .get(&queue.flow)?
+            .max_length(usize::from(queue.step))?;
         (length >= max_length).then(|| Limited {
             kind: LimitedBy::Concurrent,
             scope: queue.flow.clone(),
@@ -64,15 +75,22 @@ impl Queues {
         if planted("queue-in-any-order") {
             return 0;
         }
-        let Some(callers) = self.by_scope.get(scope) else { return 0 };
+        let Some(callers) = self.by_scope.get(scope) else {
+            return 0;
+        };
         let limit = resources.concurrent(scope).unwrap_or(0) as usize;
-        let before = callers.range((Bound::Unbounded, rank.map_or(Bound::Unbounded, Bound::Excluded)));
+        let before = callers.range((
+            Bound::Unbounded,
+            rank.map_or(Bound::Unbounded, Bound::Excluded),
+        ));
         before.filter(|(_, rings)| !**rings).take(limit).count() as u32
     }
 
     /// Whether a caller waits for a channel of a limit.
     pub(super) fn is_awaited(&self, scope: &Scope) -> bool {
-        self.by_scope.get(scope).is_some_and(|callers| callers.values().rev().any(|rings| !rings))
+        self.by_scope
+            .get(scope)
+            .is_some_and(|callers| callers.values().rev().any(|rings| !rings))
     }
 
     /// The callers whose turn has come. `free` gives the free channels of a limit; without a limit, one caller is served at a time.

@@ -76,8 +76,12 @@ impl Rights {
 
 fn exists(principal: &Principal, tokens: &Tokens, users: &Users) -> bool {
     match principal {
-        Principal::User(name, made_at) => users.get(name).is_some_and(|user| user.made_at == *made_at),
-        Principal::Token(name, made_at) => tokens.get(name).is_some_and(|token| token.made_at == *made_at),
+        Principal::User(name, made_at) => {
+            users.get(name).is_some_and(|user| user.made_at == *made_at)
+        }
+        Principal::Token(name, made_at) => tokens
+            .get(name)
+            .is_some_and(|token| token.made_at == *made_at),
     }
 }
 

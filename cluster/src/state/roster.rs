@@ -25,8 +25,17 @@ impl Roster {
         incarnations: BTreeMap<Incarnation, NodeId>,
         homes_made: u32,
     ) -> Roster {
-        let roster = Roster { nodes, homes, incarnations, homes_made, digest: 0 };
-        Roster { digest: roster.digest_again(), ..roster }
+        let roster = Roster {
+            nodes,
+            homes,
+            incarnations,
+            homes_made,
+            digest: 0,
+        };
+        Roster {
+            digest: roster.digest_again(),
+            ..roster
+        }
     }
 
     pub(super) fn nodes(&self) -> &BTreeMap<NodeId, Node> {
@@ -52,7 +61,12 @@ impl Roster {
 
     /// Assigns the next incarnation to a node.
     pub(super) fn next_incarnation(&mut self, node: NodeId) -> Incarnation {
-        let incarnation = Incarnation(self.incarnations.last_key_value().map_or(0, |(last, _)| last.0) + 1);
+        let incarnation = Incarnation(
+            self.incarnations
+                .last_key_value()
+                .map_or(0, |(last, _)| last.0)
+                + 1,
+        );
         self.incarnations.insert(incarnation, node);
         incarnation
     }
@@ -71,7 +85,9 @@ impl Roster {
 
     /// Records that a node has CDRs up to this number on disk, which is not part of the digest.
     pub(super) fn raise_cdrs_durable(&mut self, node: NodeId, up_to: u64) {
-        self.nodes.entry(node).and_modify(|node| node.cdrs_durable = node.cdrs_durable.max(up_to));
+        self.nodes
+            .entry(node)
+            .and_modify(|node| node.cdrs_durable = node.cdrs_durable.max(up_to));
     }
 
     /// Adds, replaces or removes a node.
@@ -88,12 +104,21 @@ impl Roster {
     pub(super) fn is_consistent(&self) -> bool {
         let is_alive = |node: &NodeId| self.nodes.get(node).is_some_and(|node| node.alive);
         self.digest == self.digest_again()
-            && self.homes.values().all(|home| home.holder.as_ref().is_none_or(is_alive))
+            && self
+                .homes
+                .values()
+                .all(|home| home.holder.as_ref().is_none_or(is_alive))
     }
 
     fn digest_again(&self) -> u64 {
-        let nodes = self.nodes.iter().map(|(id, node)| digest::of_node(*id, node));
-        let homes = self.homes.iter().map(|(id, home)| digest::of_home(*id, home));
+        let nodes = self
+            .nodes
+            .iter()
+            .map(|(id, node)| digest::of_node(*id, node));
+        let homes = self
+            .homes
+            .iter()
+            .map(|(id, home)| digest::of_home(*id, home));
         nodes.chain(homes).fold(0, u64::wrapping_add)
     }
 }
@@ -110,5 +135,7 @@ fn set<K: Ord + Copy, V>(
         Some(row) => rows.insert(key, row),
         None => rows.remove(&key),
     };
-    *digest = digest.wrapping_sub(before.map_or(0, |row| of(key, &row))).wrapping_add(after);
+    *digest = digest
+        .wrapping_sub(before.map_or(0, |row| of(key, &row)))
+        .wrapping_add(after);
 }

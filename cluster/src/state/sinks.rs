@@ -29,12 +29,20 @@ impl Sinks {
 
     /// Begins with sinks that are new, for each of which `made` lines exist, and forgets those that are gone.
     pub(super) fn follow(&mut self, resources: &Resources, made: impl Fn(&Name) -> u64) {
-        let gone: Vec<Name> =
-            self.all.keys().filter(|name| !resources.sinks.contains_key(*name)).cloned().collect();
+        let gone: Vec<Name> = self
+            .all
+            .keys()
+            .filter(|name| !resources.sinks.contains_key(*name))
+            .cloned()
+            .collect();
         gone.iter().for_each(|name| self.set(name, None));
         for (name, sink) in &resources.sinks {
             if !self.all.contains_key(name) {
-                let delivered = if sink.start == Start::Next { made(name) } else { 0 };
+                let delivered = if sink.start == Start::Next {
+                    made(name)
+                } else {
+                    0
+                };
                 self.begin(name, resources.version, delivered);
             }
         }
@@ -44,7 +52,14 @@ impl Sinks {
     pub(super) fn begin(&mut self, name: &Name, born: u64, delivered: u64) {
         self.set(
             name,
-            Some(SinkProgress { born, delivered, node: None, errors: 0, fails: false, error: None }),
+            Some(SinkProgress {
+                born,
+                delivered,
+                node: None,
+                errors: 0,
+                fails: false,
+                error: None,
+            }),
         );
     }
 
@@ -57,7 +72,11 @@ impl Sinks {
         report: &SinkReport,
     ) -> Result<(), Refused> {
         let SinkReport { sink, born, step } = report;
-        let known = self.all.get(sink).filter(|it| it.born == *born).ok_or(Refused::Stale)?;
+        let known = self
+            .all
+            .get(sink)
+            .filter(|it| it.born == *born)
+            .ok_or(Refused::Stale)?;
         let mut now = known.clone();
         match step {
             // The sink has the records, whichever node reports it.
@@ -80,7 +99,12 @@ impl Sinks {
 
     /// Whether the digest is that of its sinks.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.all.iter().map(|(name, it)| digest(name, it)).fold(0, u64::wrapping_add)
+        self.digest
+            == self
+                .all
+                .iter()
+                .map(|(name, it)| digest(name, it))
+                .fold(0, u64::wrapping_add)
     }
 
     pub(super) fn set(&mut self, name: &Name, to: Option<SinkProgress>) {
@@ -98,6 +122,8 @@ fn digest(name: &Name, it: &SinkProgress) -> u64 {
     let mut mixer = Mixer::new(b'k');
     mixer.bytes(name.as_bytes());
     let node = it.node.map_or(0, |node| node.0);
-    [it.born, it.delivered, node, it.errors, u64::from(it.fails)].into_iter().for_each(|n| mixer.number(n));
+    [it.born, it.delivered, node, it.errors, u64::from(it.fails)]
+        .into_iter()
+        .for_each(|n| mixer.number(n));
     mixer.finish()
 }

@@ -41,10 +41,14 @@ impl Slots {
                 limit = limit.saturating_sub(1);
             }
             let mine = held.iter().filter(|own| own.scope == slot.scope).count();
-            let then = wanted.iter().filter(|other| other.scope == slot.scope).count();
+            let then = wanted
+                .iter()
+                .filter(|other| other.scope == slot.scope)
+                .count();
             let others = self.used(&slot.scope) - mine + lent(&slot.scope) as usize;
             // Of two slots in one scope, the new one determines which side is reported as full: caller or callee.
-            (then > mine && !held.contains(slot) && others + then > limit as usize).then_some((slot, limit))
+            (then > mine && !held.contains(slot) && others + then > limit as usize)
+                .then_some((slot, limit))
         })
     }
 
@@ -53,7 +57,11 @@ impl Slots {
         for slot in slots {
             let before = match self.by_scope.get_mut(&slot.scope) {
                 Some(holders) => holders.insert((call, slot.side)),
-                None => self.by_scope.entry(slot.scope.clone()).or_default().insert((call, slot.side)),
+                None => self
+                    .by_scope
+                    .entry(slot.scope.clone())
+                    .or_default()
+                    .insert((call, slot.side)),
             };
             assert!(before.is_none(), "{call} takes a slot that it holds");
             self.digest = self.digest.wrapping_add(digest(call, slot));
@@ -82,12 +90,18 @@ impl Slots {
 
     /// The calls that hold the slots of a scope, once for each slot.
     pub(super) fn holders(&self, scope: &Scope) -> impl Iterator<Item = CallId> {
-        self.by_scope.get(scope).into_iter().flatten().map(|(call, _)| *call)
+        self.by_scope
+            .get(scope)
+            .into_iter()
+            .flatten()
+            .map(|(call, _)| *call)
     }
 
     /// Whether a call holds a slot.
     pub(super) fn is_held(&self, call: CallId, slot: &Slot) -> bool {
-        self.by_scope.get(&slot.scope).is_some_and(|holders| holders.contains(&(call, slot.side)))
+        self.by_scope
+            .get(&slot.scope)
+            .is_some_and(|holders| holders.contains(&(call, slot.side)))
     }
 
     /// Every scope with held slots, and their holders.

@@ -13,8 +13,8 @@ use trunk::{Draft, Kind, Name, Resource, Resources, Row, Scope, Word};
 use super::digest::Mixer;
 use super::roster::Roster;
 use super::{
-    APPLY_VERSION, Home, LiveCall, Node, Shards, State, access, audit, balances, bindings, cdrs, certificate,
-    enrolments, health, invites, nonce_uses, sinks, stage, windows,
+    APPLY_VERSION, Home, LiveCall, Node, Shards, State, access, audit, balances, bindings, cdrs,
+    certificate, enrolments, health, invites, nonce_uses, sinks, stage, windows,
 };
 use crate::command::NodePlacement;
 use crate::registration::{Binding, Device};
@@ -136,21 +136,38 @@ struct Head {
 
 impl State {
     /// The chunks of a snapshot of this state, made one by one as they are asked for.
-    pub fn into_snapshot(mut self, label: Vec<u8>) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
+    pub fn into_snapshot(
+        mut self,
+        label: Vec<u8>,
+    ) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
         let digest = self.digest();
 
-        let stage = self.stage.take().map(|stage| (stage, self.resources.clone()));
+        let stage = self
+            .stage
+            .take()
+            .map(|stage| (stage, self.resources.clone()));
         let stage = stage.into_iter().flat_map(|(stage, live)| {
-            std::iter::once(Section::Stage(stage.head())).chain(stage.into_items(live).map(Section::Staged))
+            std::iter::once(Section::Stage(stage.head()))
+                .chain(stage.into_items(live).map(Section::Staged))
         });
         let is_old = !self.version().has_numbered_fields();
-        let audit =
-            (self.version().keeps_audit_files() && self.audit.made() > 0).then(|| self.audit.section());
+        let audit = (self.version().keeps_audit_files() && self.audit.made() > 0)
+            .then(|| self.audit.section());
         let old = is_old.then(|| old_resources(&self.resources)).flatten();
-        let tables = old.is_none().then(|| self.take_tables()).into_iter().flatten();
-        let (resources, sinks, routes) =
-            old.unwrap_or_else(|| (v2::Resources::empty(self.resources.version), Vec::new(), Vec::new()));
-        let sinks = (!self.resources.sinks.is_empty()).then(|| Section::Sinks(sinks, Box::new(self.sinks)));
+        let tables = old
+            .is_none()
+            .then(|| self.take_tables())
+            .into_iter()
+            .flatten();
+        let (resources, sinks, routes) = old.unwrap_or_else(|| {
+            (
+                v2::Resources::empty(self.resources.version),
+                Vec::new(),
+                Vec::new(),
+            )
+        });
+        let sinks =
+            (!self.resources.sinks.is_empty()).then(|| Section::Sinks(sinks, Box::new(self.sinks)));
         let routes = Some(routes).filter(|routes| !routes.is_empty());
         let seats = node_sections(self.roster.nodes());
         let head = Head {
@@ -168,8 +185,15 @@ impl State {
             bindings: self.bindings,
             proofs: self.proofs,
         };
-        let finished = self.invites.into_finished().map(|(at, dialog, it)| Section::Invite(at, dialog, it));
-        let cdrs: Vec<_> = self.cdrs.iter().flat_map(|(n, cdr)| cdr_sections(n, cdr, is_old)).collect();
+        let finished = self
+            .invites
+            .into_finished()
+            .map(|(at, dialog, it)| Section::Invite(at, dialog, it));
+        let cdrs: Vec<_> = self
+            .cdrs
+            .iter()
+            .flat_map(|(n, cdr)| cdr_sections(n, cdr, is_old))
+            .collect();
         let ways = Some(self.enrolments.ways()).filter(|ways| !ways.is_empty());
         let enrolments = Some(self.enrolments).filter(|enrolments| !enrolments.is_empty());
         let health = Some(self.health).filter(|health| !health.is_empty());
@@ -182,36 +206,90 @@ impl State {
             .chain(enrolments.map(Box::new).map(Section::OutboundRegistrations))
             .chain(ways.map(Section::RegistrationRoutes))
             .chain(health.map(Box::new).map(Section::Health))
-            .chain(self.qualities.into_rows().map(|(gateway, it)| Section::Quality(gateway, it)))
-            .chain(self.queue_history.into_rows().map(|(key, row)| Section::QueueInterval(key, row.into())))
+            .chain(
+                self.qualities
+                    .into_rows()
+                    .map(|(gateway, it)| Section::Quality(gateway, it)),
+            )
+            .chain(
+                self.queue_history
+                    .into_rows()
+                    .map(|(key, row)| Section::QueueInterval(key, row.into())),
+            )
             .chain(balances.map(Box::new).map(Section::Balances))
             .chain(spent.map(|(tenant, it)| Section::Spent(tenant, it)))
-            .chain(self.pins.into_rows().map(|(call, pins)| Section::Pins(call, pins)))
+            .chain(
+                self.pins
+                    .into_rows()
+                    .map(|(call, pins)| Section::Pins(call, pins)),
+            )
             .chain(access.map(Box::new).map(Section::Access))
             .chain(audit.map(Box::new).map(Section::Audit))
             .chain(certificate.map(Box::new).map(Section::Certificate))
             .chain(self.billing.into_parts().map(Section::Billing))
             .chain(self.prompts.into_pieces().map(Section::Prompt))
             .chain(self.users.into_rows().map(Section::User))
-            .chain(self.rights.into_rows().map(|(principal, right)| Section::Right(principal, right)))
-            .chain(self.emergency_callers.into_rows().map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))
-            .chain(self.connections.into_rows().map(|(home, ends)| Section::Connection(home, ends)))
+            .chain(
+                self.rights
+                    .into_rows()
+                    .map(|(principal, right)| Section::Right(principal, right)),
+            )
+            .chain(
+                self.emergency_callers
+                    .into_rows()
+                    .map(|(trunk, at)| Section::EmergencyCaller(trunk, at)),
+            )
+            .chain(
+                self.connections
+                    .into_rows()
+                    .map(|(home, ends)| Section::Connection(home, ends)),
+            )
             .chain(
                 self.deleted_parties
                     .into_rows()
                     .map(|(call, parties)| Section::DeletedParties(call, parties)),
             )
-            .chain(self.resources.former_tenants.clone().into_rows().map(Section::FormerTenant))
-            .chain(self.former_owners.into_rows().map(|(call, former)| Section::FormerOwners(call, former)))
-            .chain(Some(self.calendar).filter(super::Calendar::is_kept).map(Box::new).map(Section::Calendar))
+            .chain(
+                self.resources
+                    .former_tenants
+                    .clone()
+                    .into_rows()
+                    .map(Section::FormerTenant),
+            )
+            .chain(
+                self.former_owners
+                    .into_rows()
+                    .map(|(call, former)| Section::FormerOwners(call, former)),
+            )
+            .chain(
+                Some(self.calendar)
+                    .filter(super::Calendar::is_kept)
+                    .map(Box::new)
+                    .map(Section::Calendar),
+            )
             .chain(seats)
-            .chain(Some(self.shards).filter(|it| *it != Shards::default()).map(Box::new).map(Section::Shards))
+            .chain(
+                Some(self.shards)
+                    .filter(|it| *it != Shards::default())
+                    .map(Box::new)
+                    .map(Section::Shards),
+            )
             .chain(sinks)
             .chain(routes.map(Section::OldRoutes))
             .chain(
-                self.calls.records().clone().into_iter().flat_map(move |(_, it)| call_sections(it, is_old)),
+                self.calls
+                    .records()
+                    .clone()
+                    .into_iter()
+                    .flat_map(move |(_, it)| call_sections(it, is_old)),
             )
-            .chain(self.calls.summaries().clone().into_iter().map(|(_, summary)| summary_section(summary)))
+            .chain(
+                self.calls
+                    .summaries()
+                    .clone()
+                    .into_iter()
+                    .map(|(_, summary)| summary_section(summary)),
+            )
             .chain(cdrs)
             .chain(finished)
             .chain(stage)
@@ -222,17 +300,31 @@ impl State {
     /// Takes out what grows with the resources, as sections of bounded size.
     fn take_tables(&mut self) -> impl Iterator<Item = Section> + Send + use<> {
         let resources = self.resources.clone();
-        let rows = Kind::ALL.iter().flat_map(move |kind| resources.clone().each(*kind, "")).flat_map(Row::of);
-        let windows = std::mem::take(&mut self.windows).into_rows().map(|(scope, windows)| match scope {
-            Scope::Gateway(name) => Section::GatewayWindows(name, Box::new(windows)),
-            Scope::Trunk(name) | Scope::PaidLegs(name) => Section::Windows(name, Box::new(windows)),
-        });
+        let rows = Kind::ALL
+            .iter()
+            .flat_map(move |kind| resources.clone().each(*kind, ""))
+            .flat_map(Row::of);
+        let windows = std::mem::take(&mut self.windows)
+            .into_rows()
+            .map(|(scope, windows)| match scope {
+                Scope::Gateway(name) => Section::GatewayWindows(name, Box::new(windows)),
+                Scope::Trunk(name) | Scope::PaidLegs(name) => {
+                    Section::Windows(name, Box::new(windows))
+                }
+            });
         let bindings = self
             .bindings
             .take_all()
             .map(|(key, binding)| Section::Binding(key, binding.device.clone(), binding));
-        let blocked = self.resources.blocklists.beyond(Default::default()).map(Row::Blocklist);
-        rows.chain(blocked).map(Section::Row).chain(windows).chain(bindings)
+        let blocked = self
+            .resources
+            .blocklists
+            .beyond(Default::default())
+            .map(Row::Blocklist);
+        rows.chain(blocked)
+            .map(Section::Row)
+            .chain(windows)
+            .chain(bindings)
     }
 
     /// Reads a snapshot and its label. Any bytes may be given.
@@ -262,16 +354,24 @@ impl State {
                 }
                 Section::Call(record) => state.take_call(record).ok_or(damaged)?,
                 Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
-                Section::OldCall(record) => state.take_call(record.into_live().into()).ok_or(damaged)?,
+                Section::OldCall(record) => {
+                    state.take_call(record.into_live().into()).ok_or(damaged)?
+                }
                 Section::OldCdr(number, cdr) => state.cdrs.restore(number, cdr.into_live().into()),
                 Section::OldPrice(number, price) => {
                     state.cdrs.price(number, price.into_live()).ok_or(damaged)?
                 }
                 Section::OldMarks(call, marks) => {
-                    _ = state.calls.update(call, |it| it.marks = marks).ok_or(damaged)?
+                    _ = state
+                        .calls
+                        .update(call, |it| it.marks = marks)
+                        .ok_or(damaged)?
                 }
                 Section::OldIvr(call, ivr) => {
-                    _ = state.calls.update(call, |it| it.ivr = Some(ivr.into_live())).ok_or(damaged)?
+                    _ = state
+                        .calls
+                        .update(call, |it| it.ivr = Some(ivr.into_live()))
+                        .ok_or(damaged)?
                 }
                 Section::Invite(until, dialog, it) => state.invites.restore(until, dialog, it),
                 Section::OutboundRegistrations(enrolments) => state.enrolments = *enrolments,
@@ -298,9 +398,13 @@ impl State {
                     put_all(&mut draft, all, |it| Resource::Sink(Box::new(it))).ok_or(damaged)?;
                     state.sinks = *progress;
                 }
-                Section::OldRoutes(all) => put_all(&mut draft, all, Resource::Route).ok_or(damaged)?,
+                Section::OldRoutes(all) => {
+                    put_all(&mut draft, all, Resource::Route).ok_or(damaged)?
+                }
                 Section::Row(row) => draft.put(row).map_err(|_| damaged)?,
-                Section::Windows(trunk, windows) => state.windows.put(Scope::Trunk(trunk), *windows),
+                Section::Windows(trunk, windows) => {
+                    state.windows.put(Scope::Trunk(trunk), *windows)
+                }
                 Section::GatewayWindows(gateway, windows) => {
                     state.windows.put(Scope::Gateway(gateway), *windows)
                 }
@@ -308,10 +412,15 @@ impl State {
                     state.bindings.put(key, Binding::with_device(&it, device))
                 }
                 Section::Stage(head) => {
-                    state.stage = Some(Box::new(stage::Stage::new(head, &draft.clone().into_unchecked())))
+                    state.stage = Some(Box::new(stage::Stage::new(
+                        head,
+                        &draft.clone().into_unchecked(),
+                    )))
                 }
                 Section::Staged(item) => state.take_staged(item, &draft).ok_or(damaged)?,
-                Section::NodePlacement(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
+                Section::NodePlacement(node, seat) => {
+                    state.seat(node, seat).map_err(|_| damaged)?
+                }
                 Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
                 Section::Prompt(piece) => state.prompts.put(&piece),
                 Section::Shards(shards) => state.shards = *shards,
@@ -322,7 +431,11 @@ impl State {
                 }
                 Section::End => return label.take().map(ControlFlow::Break).ok_or(damaged),
             }
-            if has_memory() { Ok(ControlFlow::Continue(())) } else { Err(SnapshotError::Memory) }
+            if has_memory() {
+                Ok(ControlFlow::Continue(()))
+            } else {
+                Err(SnapshotError::Memory)
+            }
         })?;
         let mut resources = draft.into_unchecked();
         resources.former_tenants = former_tenants;
@@ -404,47 +517,91 @@ impl State {
             && self.tokens.is_consistent()
             && self.audit.is_consistent()
             && self.certificate.is_consistent()
-            && self.calls.records().values().all(|record| self.roster.homes().contains_key(&record.home))
+            && self
+                .calls
+                .records()
+                .values()
+                .all(|record| self.roster.homes().contains_key(&record.home))
     }
 }
 
 /// The fields of nodes that the head leaves out.
 fn node_sections(nodes: &BTreeMap<NodeId, Node>) -> Vec<Section> {
-    let seated = nodes.iter().filter(|(_, node)| node.seat != NodePlacement::default());
-    let exhausted = nodes.iter().filter(|(_, node)| node.exhausted).map(|(id, _)| Section::Exhausted(*id));
-    seated.map(|(id, node)| Section::NodePlacement(*id, node.seat.clone())).chain(exhausted).collect()
+    let seated = nodes
+        .iter()
+        .filter(|(_, node)| node.seat != NodePlacement::default());
+    let exhausted = nodes
+        .iter()
+        .filter(|(_, node)| node.exhausted)
+        .map(|(id, _)| Section::Exhausted(*id));
+    seated
+        .map(|(id, node)| Section::NodePlacement(*id, node.seat.clone()))
+        .chain(exhausted)
+        .collect()
 }
 
 fn old_resources(live: &Resources) -> Option<(v2::Resources, Vec<v2::Sink>, Vec<v2::Route>)> {
-    let sinks = live.sinks.values().map(|it| v2::Sink::of(it)).collect::<Option<_>>()?;
-    let routes = live.routes.values().map(|it| v2::Route::of(it)).collect::<Option<_>>()?;
+    let sinks = live
+        .sinks
+        .values()
+        .map(|it| v2::Sink::of(it))
+        .collect::<Option<_>>()?;
+    let routes = live
+        .routes
+        .values()
+        .map(|it| v2::Route::of(it))
+        .collect::<Option<_>>()?;
     Some((v2::Resources::of(live)?, sinks, routes))
 }
 
-fn put_all<T: Frozen>(draft: &mut Draft, all: Vec<T>, resource: fn(T::Live) -> Resource) -> Option<()> {
-    all.into_iter().try_for_each(|it| draft.put(Row::Resource(resource(it.into_live()))).ok())
+fn put_all<T: Frozen>(
+    draft: &mut Draft,
+    all: Vec<T>,
+    resource: fn(T::Live) -> Resource,
+) -> Option<()> {
+    all.into_iter()
+        .try_for_each(|it| draft.put(Row::Resource(resource(it.into_live()))).ok())
 }
 
 fn call_sections(record: Arc<CallRecord>, is_old: bool) -> impl Iterator<Item = Section> {
     let old = || {
-        let marks = (!record.marks.is_empty()).then(|| Section::OldMarks(record.id, record.marks.clone()));
+        let marks =
+            (!record.marks.is_empty()).then(|| Section::OldMarks(record.id, record.marks.clone()));
         let ivr = Option::of(&record.ivr)?.map(|ivr| Section::OldIvr(record.id, ivr));
-        Some([Some(Section::OldCall(Box::new(v2::CallRecord::of(&record)?))), marks, ivr])
+        Some([
+            Some(Section::OldCall(Box::new(v2::CallRecord::of(&record)?))),
+            marks,
+            ivr,
+        ])
     };
-    is_old.then(old).flatten().unwrap_or([Some(Section::Call(record)), None, None]).into_iter().flatten()
+    is_old
+        .then(old)
+        .flatten()
+        .unwrap_or([Some(Section::Call(record)), None, None])
+        .into_iter()
+        .flatten()
 }
 
 fn summary_section(summary: Arc<CallSummary>) -> Section {
     match summary.status.clone() {
-        Some(status) => Section::CallSummaryWithStatus(Box::new(Arc::unwrap_or_clone(summary)), status),
+        Some(status) => {
+            Section::CallSummaryWithStatus(Box::new(Arc::unwrap_or_clone(summary)), status)
+        }
         None => Section::CallSummary(summary),
     }
 }
 
-fn cdr_sections(number: u64, cdr: &Arc<Cdr>, is_old: bool) -> impl Iterator<Item = Section> + use<> {
+fn cdr_sections(
+    number: u64,
+    cdr: &Arc<Cdr>,
+    is_old: bool,
+) -> impl Iterator<Item = Section> + use<> {
     let old = || {
         let price = Option::of(&cdr.price)?.map(|price| Section::OldPrice(number, price));
-        Some([Some(Section::OldCdr(number, Box::new(v2::Cdr::of(cdr)?))), price])
+        Some([
+            Some(Section::OldCdr(number, Box::new(v2::Cdr::of(cdr)?))),
+            price,
+        ])
     };
     is_old
         .then(old)

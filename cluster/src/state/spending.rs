@@ -45,9 +45,18 @@ impl Spending {
 
     /// The charges of the current minute and of so many before it.
     pub(super) fn within(&self, tenant: &Name, minutes: u64) -> Money {
-        let Some(spent) = self.tenants.get(tenant) else { return Money(0) };
-        let first = spent.minutes.partition_point(|(at, _)| at + minutes < self.minute);
-        Money(spent.minutes.get(first).map_or(0, |(_, before)| spent.total.wrapping_sub(*before)))
+        let Some(spent) = self.tenants.get(tenant) else {
+            return Money(0);
+        };
+        let first = spent
+            .minutes
+            .partition_point(|(at, _)| at + minutes < self.minute);
+        Money(
+            spent
+                .minutes
+                .get(first)
+                .map_or(0, |(_, before)| spent.total.wrapping_sub(*before)),
+        )
     }
 
     pub(super) fn remove(&mut self, tenant: &Name) {

@@ -72,7 +72,12 @@ pub(super) struct Head {
 
 impl Stage {
     pub(super) fn new(head: Head, resources: &Resources) -> Stage {
-        Stage { head, draft: Draft::of(resources), kept: Vector::new(), accounts: OrdSet::new() }
+        Stage {
+            head,
+            draft: Draft::of(resources),
+            kept: Vector::new(),
+            accounts: OrdSet::new(),
+        }
     }
 
     pub(super) fn head(&self) -> Head {
@@ -105,10 +110,19 @@ impl Stage {
     /// The items that make this stage again from the resources.
     pub(super) fn into_items(self, live: Arc<Resources>) -> impl Iterator<Item = Item> + Send {
         let draft = Arc::new(self.draft.resources().clone());
-        let blocked = draft.blocklists.beyond(live.blocklists.clone()).map(Row::Blocklist);
-        let all = Kind::ALL.iter().flat_map(move |kind| draft.clone().each(*kind, ""));
+        let blocked = draft
+            .blocklists
+            .beyond(live.blocklists.clone())
+            .map(Row::Blocklist);
+        let all = Kind::ALL
+            .iter()
+            .flat_map(move |kind| draft.clone().each(*kind, ""));
         let changed = all.filter(move |it| live.get(it.kind(), it.name()).as_ref() != Some(it));
-        changed.flat_map(Row::of).chain(blocked).map(Item::Row).chain(self.kept.into_iter().map(Item::Kept))
+        changed
+            .flat_map(Row::of)
+            .chain(blocked)
+            .map(Item::Row)
+            .chain(self.kept.into_iter().map(Item::Kept))
     }
 
     /// Makes a change of a block list in the draft too.
@@ -118,9 +132,17 @@ impl Stage {
     }
 
     /// Makes in the draft what has made `after` of `before`. Gives `false` if the stage has changed or names that resource.
-    fn follow(&mut self, (kind, name): (Kind, &str), before: &Resources, after: &Resources) -> bool {
-        let (old, new, staged) =
-            (before.get(kind, name), after.get(kind, name), self.draft.resources().get(kind, name));
+    fn follow(
+        &mut self,
+        (kind, name): (Kind, &str),
+        before: &Resources,
+        after: &Resources,
+    ) -> bool {
+        let (old, new, staged) = (
+            before.get(kind, name),
+            after.get(kind, name),
+            self.draft.resources().get(kind, name),
+        );
         match new {
             _ if old == new || staged == new => true,
             _ if staged != old => false,
@@ -150,7 +172,11 @@ impl Staging<'_> {
                 return Outcome::Refused(Refused::Busy);
             }
             (StageOrder::Begin(_), None) => {
-                let head = Head { owner, expires, digest: Mixer::new(b'S').finish() };
+                let head = Head {
+                    owner,
+                    expires,
+                    digest: Mixer::new(b'S').finish(),
+                };
                 (Box::new(Stage::new(head, &self.state.resources)), None)
             }
             (_, None) => return Outcome::Refused(Refused::Stale),
@@ -179,10 +205,19 @@ impl Staging<'_> {
 
     /// Discards a stage whose proposer has stopped sending chunks, or has restarted.
     pub(super) fn expire(&mut self) {
-        let State { stage, roster, time, .. } = &mut *self.state;
+        let State {
+            stage,
+            roster,
+            time,
+            ..
+        } = &mut *self.state;
         let is_over = |stage: &mut Box<Stage>| {
             let (node, life, _) = stage.head.owner;
-            stage.head.expires <= *time || roster.nodes().get(&node).is_none_or(|it| it.incarnation != life)
+            stage.head.expires <= *time
+                || roster
+                    .nodes()
+                    .get(&node)
+                    .is_none_or(|it| it.incarnation != life)
         };
         if let Some(stage) = stage.take_if(is_over) {
             self.discard(&stage);
@@ -195,8 +230,12 @@ impl Staging<'_> {
         mut changed: impl Iterator<Item = (Kind, &'a str)>,
         before: &Resources,
     ) {
-        let State { stage, resources, .. } = &mut *self.state;
-        if let Some(stage) = stage.take_if(|stage| !changed.all(|it| stage.follow(it, before, resources))) {
+        let State {
+            stage, resources, ..
+        } = &mut *self.state;
+        if let Some(stage) =
+            stage.take_if(|stage| !changed.all(|it| stage.follow(it, before, resources)))
+        {
             self.discard(&stage);
         }
     }
@@ -209,7 +248,9 @@ impl Staging<'_> {
         while !bytes.is_empty() {
             let (item, used) =
                 codec::decode_prefix(bytes).map_err(|_| Outcome::Refused(Refused::DamagedChunk))?;
-            stage.take(item, &self.state.resources).map_err(|error| Outcome::Put(Err(error)))?;
+            stage
+                .take(item, &self.state.resources)
+                .map_err(|error| Outcome::Put(Err(error)))?;
             bytes = bytes.get(used..).unwrap_or_default();
         }
         Ok(())
@@ -218,8 +259,12 @@ impl Staging<'_> {
     fn activate(&mut self, stage: &Stage, condition: Activation) -> Outcome {
         let before = self.state.resources.clone();
         match condition {
-            Activation::At(seen) if seen != before.version => return Outcome::Refused(Refused::Stale),
-            Activation::IfEmpty if !self.state.is_empty() => return Outcome::Refused(Refused::NotEmpty),
+            Activation::At(seen) if seen != before.version => {
+                return Outcome::Refused(Refused::Stale);
+            }
+            Activation::IfEmpty if !self.state.is_empty() => {
+                return Outcome::Refused(Refused::NotEmpty);
+            }
             Activation::Always | Activation::At(_) | Activation::IfEmpty => {}
         }
         let mut resources = match stage.draft.finish() {
@@ -233,14 +278,19 @@ impl Staging<'_> {
         }
         self.state.resources = Arc::new(resources);
         stage.kept.iter().for_each(|kept| self.state.put_back(kept));
-        let trunks = stage.accounts.iter().map(|name| (Kind::Trunk, name.as_str()));
-        self.state.resources_changed(&before, trunks, &stage.head.digest, self.deltas);
+        let trunks = stage
+            .accounts
+            .iter()
+            .map(|name| (Kind::Trunk, name.as_str()));
+        self.state
+            .resources_changed(&before, trunks, &stage.head.digest, self.deltas);
         self.deltas.push(Delta::Retired(before));
         Outcome::Done
     }
 
     fn discard(&mut self, stage: &Stage) {
-        self.deltas.push(Delta::Retired(Arc::new(stage.draft.resources().clone())));
+        self.deltas
+            .push(Delta::Retired(Arc::new(stage.draft.resources().clone())));
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use machine::museum::planted;
 use record::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, IvrState, Limited,
-    LimitedBy, NodeId, Phase, QueueId, Refuse,
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, IvrState,
+    Limited, LimitedBy, NodeId, Phase, QueueId, Refuse,
 };
 use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target};
 
@@ -41,34 +41,62 @@ impl Step<'_> {
             return false;
         }
         match command {
-            CallCommand::Admit(admit) if !admit.emergency && self.state.known(&admit.key).is_none() => {
-                let waits = admit.proof.is_some_and(|proof| self.escrow().free_nonce(&proof));
-                let Ok(target) = self.decide(admit, Grants::AreBack) else { return waits };
+            CallCommand::Admit(admit)
+                if !admit.emergency && self.state.known(&admit.key).is_none() =>
+            {
+                let waits = admit
+                    .proof
+                    .is_some_and(|proof| self.escrow().free_nonce(&proof));
+                let Ok(target) = self.decide(admit, Grants::AreBack) else {
+                    return waits;
+                };
                 let chosen = admit.plan.targets.get(usize::from(target));
                 let forwarders = forwarders(admit, target);
                 let slots = record::slots_for(&admit.plan, target);
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
                 let waits = waits | chosen.is_some_and(|it| self.recalls_money_for(admit, it));
                 let call = admit.facts.rated(admit.plan.direction, admit.started_at);
-                let is_short =
-                    admit.billed_on().is_some_and(|(trunk, _)| self.escrow().free_money(trunk, call));
+                let is_short = admit
+                    .billed_on()
+                    .is_some_and(|(trunk, _)| self.escrow().free_money(trunk, call));
                 self.escrow().make_room(&tokens) || is_short || waits
             }
-            CallCommand::Refuse(refuse) => refuse.proof.is_some_and(|proof| self.escrow().free_nonce(&proof)),
-            CallCommand::Change(Change::Attempt(attempt)) => self.recalls_for(attempt) == Some(true),
+            CallCommand::Refuse(refuse) => refuse
+                .proof
+                .is_some_and(|proof| self.escrow().free_nonce(&proof)),
+            CallCommand::Change(Change::Attempt(attempt)) => {
+                self.recalls_for(attempt) == Some(true)
+            }
             CallCommand::Change(Change::Proof(proof)) => self.escrow().free_nonce(proof),
             CallCommand::Admit(_) | CallCommand::Change(_) | CallCommand::InShard(_) => false,
         }
     }
 
     fn recalls_for(&mut self, attempt: &Attempt) -> Option<bool> {
-        let record = self.state.calls.records().get(&self.call).filter(|it| !it.admit.emergency)?.clone();
+        let record = self
+            .state
+            .calls
+            .records()
+            .get(&self.call)
+            .filter(|it| !it.admit.emergency)?
+            .clone();
         let admit = attempt.admit(&record.admit);
-        let at =
-            self.first_free(&admit, attempt.from_target, Some((&record, attempt)), Grants::AreBack).ok()?;
-        let (target, wanted) = (admit.plan.targets.get(usize::from(at))?, record::slots_for(&admit.plan, at));
-        let mut tokens =
-            tokens_for(wanted.iter().filter(|it| !record.slots.contains(it)), record.uncounted(target));
+        let at = self
+            .first_free(
+                &admit,
+                attempt.from_target,
+                Some((&record, attempt)),
+                Grants::AreBack,
+            )
+            .ok()?;
+        let (target, wanted) = (
+            admit.plan.targets.get(usize::from(at))?,
+            record::slots_for(&admit.plan, at),
+        );
+        let mut tokens = tokens_for(
+            wanted.iter().filter(|it| !record.slots.contains(it)),
+            record.uncounted(target),
+        );
         if let Some(gateway) = self.newly_called(at, target, Some((&record, attempt))) {
             tokens.entry(gateway).or_insert(1);
         }
@@ -78,24 +106,37 @@ impl Step<'_> {
 
     /// Recalls the money of the trunk that pays for a leg to this target, if it is short.
     fn recalls_money_for(&mut self, admit: &Admit, target: &Target) -> bool {
-        target.forwarded.as_deref().is_some_and(|by| self.escrow().free_money(&by.trunk, rated(admit, by)))
+        target
+            .forwarded
+            .as_deref()
+            .is_some_and(|by| self.escrow().free_money(&by.trunk, rated(admit, by)))
     }
 
     fn escrow(&mut self) -> Escrow<'_> {
-        Escrow { state: self.state, deltas: self.deltas }
+        Escrow {
+            state: self.state,
+            deltas: self.deltas,
+        }
     }
 
     fn lent(&self, scope: &Scope, grants: Grants) -> u32 {
         if planted("lent-room-used") {
             return 0;
         }
-        if grants == Grants::Count { self.state.shards.lent(scope) } else { 0 }
+        if grants == Grants::Count {
+            self.state.shards.lent(scope)
+        } else {
+            0
+        }
     }
 
     /// The channels of a scope that are kept for the callers in queues before this call.
     fn kept(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
         let rank = record.and_then(|record| Some((record.queue()?.since, record.id)));
-        self.state.calls.queues().ahead(scope, rank, &self.state.resources)
+        self.state
+            .calls
+            .queues()
+            .ahead(scope, rank, &self.state.resources)
     }
 
     /// Decides it.
@@ -118,8 +159,19 @@ impl Step<'_> {
     fn admit(&mut self, epoch: Epoch, admit: &Arc<Admit>) -> record::Outcome {
         if self.state.calls.summaries().contains_key(&self.call) {
             // Its shard has admitted it, but its node has not received that outcome.
-            let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), 0, self.state.time);
-            Ledger { state: self.state, deltas: self.deltas }.take_over(Arc::new(record));
+            let record = CallRecord::admitted(
+                self.call,
+                self.home,
+                epoch,
+                admit.clone(),
+                0,
+                self.state.time,
+            );
+            Ledger {
+                state: self.state,
+                deltas: self.deltas,
+            }
+            .take_over(Arc::new(record));
             return record::Outcome::Target(0);
         }
         let mut known = self.state.known(&admit.key);
@@ -132,7 +184,10 @@ impl Step<'_> {
         if self.state.calls.records().contains_key(&self.call) {
             return record::Outcome::Duplicate(self.call);
         }
-        let replayed = admit.proof.as_ref().is_some_and(|proof| !self.state.take_proof(proof));
+        let replayed = admit
+            .proof
+            .as_ref()
+            .is_some_and(|proof| !self.state.take_proof(proof));
         // An emergency call is put through (I-27), perhaps long before it could be recorded.
         if replayed && !admit.emergency {
             let mut may_be_repeated = self.may_come_from_a_shard(admit);
@@ -140,11 +195,15 @@ impl Step<'_> {
                 may_be_repeated = false;
             }
             if may_be_repeated {
-                self.state.invites.challenge(&admit.key, self.call, self.state.time);
+                self.state
+                    .invites
+                    .challenge(&admit.key, self.call, self.state.time);
             }
             return record::Outcome::Replayed;
         }
-        self.state.former_owners.note_admission(self.call, admit, &self.state.resources);
+        self.state
+            .former_owners
+            .note_admission(self.call, admit, &self.state.resources);
         let decided = self.decide(admit, Grants::Count).and_then(|target| {
             self.set_aside(admit)?;
             self.first_paid(admit, target, None)
@@ -152,9 +211,12 @@ impl Step<'_> {
         let target = match decided {
             Ok(target) => target,
             Err(limited) => {
-                let cdr = Cdr::limited(self.call, admit, &limited, &self.state.resources, self.node);
+                let cdr =
+                    Cdr::limited(self.call, admit, &limited, &self.state.resources, self.node);
                 self.state.keep_cdr(Arc::new(cdr), None, self.deltas);
-                self.state.invites.decide(&admit.key, self.call, Some(limited.clone()));
+                self.state
+                    .invites
+                    .decide(&admit.key, self.call, Some(limited.clone()));
                 self.state.invites.finish(&admit.key, None, self.state.time);
                 return record::Outcome::Limited(limited);
             }
@@ -183,7 +245,11 @@ impl Step<'_> {
         let record = Arc::new(record);
         self.deltas.push(Delta::Call(record.clone()));
         self.state.calls.insert(record);
-        Escrow { state: self.state, deltas: self.deltas }.grant_quota_for(self.node, admit);
+        Escrow {
+            state: self.state,
+            deltas: self.deltas,
+        }
+        .grant_quota_for(self.node, admit);
         record::Outcome::Target(target)
     }
 
@@ -191,7 +257,9 @@ impl Step<'_> {
     /// continues with another INVITE, so that call must not ring when it is handed over.
     fn may_come_from_a_shard(&self, admit: &Admit) -> bool {
         self.state.shards.claimed_at(self.home).is_some()
-            && admit.proof.is_some_and(|proof| borrower(self.state, &proof).is_some())
+            && admit
+                .proof
+                .is_some_and(|proof| borrower(self.state, &proof).is_some())
     }
 
     /// The first target with room under all limits, or the limit that refuses the call.
@@ -200,11 +268,17 @@ impl Step<'_> {
             return Ok(0);
         }
         // Callbacks are bounded by the slots that they hold, so one that takes none stays under the rate limits.
-        let takes_slot =
-            |scope: &Scope| record::slots_for(&admit.plan, 0).iter().any(|slot| slot.scope == *scope);
+        let takes_slot = |scope: &Scope| {
+            record::slots_for(&admit.plan, 0)
+                .iter()
+                .any(|slot| slot.scope == *scope)
+        };
         let exempt = self.called_back(admit).filter(takes_slot);
-        let mut windows =
-            admit.plan.windows.iter().filter(|name| exempt.as_ref().map(Scope::name) != Some(*name));
+        let mut windows = admit
+            .plan
+            .windows
+            .iter()
+            .filter(|name| exempt.as_ref().map(Scope::name) != Some(*name));
         match windows.find_map(|name| self.window_full(&Scope::Trunk(name.clone()), grants)) {
             Some(limited) => Err(limited),
             None => self.first_free(admit, 0, None, grants),
@@ -217,12 +291,26 @@ impl Step<'_> {
         if admit.facts.psap_callback.is_none() || !self.state.version().admits_callbacks() {
             return None;
         }
-        let scope = Scope::Trunk(self.state.resources.number(&admit.plan.called)?.trunk.clone()?);
+        let scope = Scope::Trunk(
+            self.state
+                .resources
+                .number(&admit.plan.called)?
+                .trunk
+                .clone()?,
+        );
         let is_other_callback = |call: &CallId| {
             *call != self.call
-                && self.state.call(*call).is_some_and(|record| record.admit.facts.psap_callback.is_some())
+                && self
+                    .state
+                    .call(*call)
+                    .is_some_and(|record| record.admit.facts.psap_callback.is_some())
         };
-        let others = self.state.slots.holders(&scope).filter(is_other_callback).count();
+        let others = self
+            .state
+            .slots
+            .holders(&scope)
+            .filter(is_other_callback)
+            .count();
         (others < CALLBACKS_MAX).then_some(scope)
     }
 
@@ -238,7 +326,9 @@ impl Step<'_> {
 
     /// Money for the first minute of a call.
     fn set_aside(&mut self, admit: &Admit) -> Result<(), Limited> {
-        let Some((trunk, _)) = admit.billed_on() else { return Ok(()) };
+        let Some((trunk, _)) = admit.billed_on() else {
+            return Ok(());
+        };
         if admit.emergency || admit.facts.is_exempt() {
             return Ok(());
         }
@@ -247,14 +337,23 @@ impl Step<'_> {
             return Ok(());
         }
         let call = admit.facts.rated(admit.plan.direction, admit.started_at);
-        self.state.balances.reserve(self.call, trunk, call, None, &self.state.resources)
+        self.state
+            .balances
+            .reserve(self.call, trunk, call, None, &self.state.resources)
     }
 
     /// The first target from `free` on whose payer has money, which is set aside; `free` has room under all limits.
-    fn first_paid(&mut self, admit: &Admit, mut free: u16, ongoing: Ongoing<'_>) -> Result<u16, Limited> {
+    fn first_paid(
+        &mut self,
+        admit: &Admit,
+        mut free: u16,
+        ongoing: Ongoing<'_>,
+    ) -> Result<u16, Limited> {
         let record = ongoing.map(|(record, _)| record);
         loop {
-            let Err(unpaid) = self.set_aside_for_forwarding(admit, free, record) else { return Ok(free) };
+            let Err(unpaid) = self.set_aside_for_forwarding(admit, free, record) else {
+                return Ok(free);
+            };
             match self.first_free(admit, free.saturating_add(1), ongoing, Grants::Count) {
                 Ok(next) if next > free && self.state.version().bills_forwards() => free = next,
                 _ => return Err(unpaid),
@@ -273,18 +372,35 @@ impl Step<'_> {
         if is_per_leg {
             self.state.balances.release(id);
         }
-        let target = admit.plan.targets.get(usize::from(target)).filter(|_| !admit.emergency);
-        let Some(by) = target.and_then(|it| it.forwarded.as_deref()) else { return Ok(()) };
+        let target = admit
+            .plan
+            .targets
+            .get(usize::from(target))
+            .filter(|_| !admit.emergency);
+        let Some(by) = target.and_then(|it| it.forwarded.as_deref()) else {
+            return Ok(());
+        };
         if by.rating.as_deref() == Some(&Rating::Exempt) {
             return Ok(());
         }
         // The former tenant is billed for this leg, as for one of a deleted trunk.
-        if self.state.owners().handed_over(self.call).contains(&by.trunk) {
+        if self
+            .state
+            .owners()
+            .handed_over(self.call)
+            .contains(&by.trunk)
+        {
             return Ok(());
         }
         let in_flow = record.filter(|it| !is_per_leg && matches!(it.phase, Phase::Answered { .. }));
         let answered = in_flow.map(|it| it.moments.answered);
-        self.state.balances.reserve(id, &by.trunk, rated(admit, by), answered, &self.state.resources)
+        self.state.balances.reserve(
+            id,
+            &by.trunk,
+            rated(admit, by),
+            answered,
+            &self.state.resources,
+        )
     }
 
     /// The window of a trunk or gateway that has no room for another call.
@@ -307,8 +423,10 @@ impl Step<'_> {
 
     /// The gateway whose windows count an attempt at the target with the index `at`.
     fn newly_called(&self, at: u16, target: &Target, ongoing: Ongoing<'_>) -> Option<Scope> {
-        let is_gateway = target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
-        let is_counted = ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
+        let is_gateway =
+            target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
+        let is_counted =
+            ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
         (is_gateway && !is_counted && !self.state.resources.gate().is_emergency_leg(target))
             .then(|| target.party.scope())
     }
@@ -322,18 +440,31 @@ impl Step<'_> {
         grants: Grants,
     ) -> Result<u16, Limited> {
         let record = ongoing.map(|(record, _)| record);
-        let passed = if record.is_none() { PlacedChannel::passing_to(self.state, admit) } else { None };
+        let passed = if record.is_none() {
+            PlacedChannel::passing_to(self.state, admit)
+        } else {
+            None
+        };
         let passed = passed.map(|channel| channel.slot);
         let held = record.map_or(passed.as_slice(), |record| &record.slots);
         let called_back = self.called_back(admit);
         let mut first = None;
-        for (at, target) in admit.plan.targets.iter().enumerate().skip(usize::from(from)) {
+        for (at, target) in admit
+            .plan
+            .targets
+            .iter()
+            .enumerate()
+            .skip(usize::from(from))
+        {
             let Ok(at) = u16::try_from(at) else { break };
             let mut wanted = record::slots_for(&admit.plan, at);
             wanted.retain(|slot| called_back.as_ref() != Some(&slot.scope));
-            let full = self.state.slots.first_full(&self.state.resources, &wanted, held, |scope| {
-                self.lent(scope, grants) + self.kept(scope, record)
-            });
+            let full = self
+                .state
+                .slots
+                .first_full(&self.state.resources, &wanted, held, |scope| {
+                    self.lent(scope, grants) + self.kept(scope, record)
+                });
             let full = full.map(|(slot, limit)| slot_limited(slot, limit));
             // A call that a trunk forwards counts in its windows, too.
             let attempts = record.map_or(&[][..], |record| &record.attempts);
@@ -369,17 +500,30 @@ impl Step<'_> {
     fn refuse(&mut self, refuse: &Refuse) -> record::Outcome {
         if self.state.known(&refuse.key).is_none() {
             // Used or not, it is refused; but it proves nothing a second time.
-            let _ = refuse.proof.as_ref().is_none_or(|proof| self.state.take_proof(proof));
-            self.state.keep_cdr(Arc::new(Cdr::refused(self.call, refuse, self.node)), None, self.deltas);
+            let _ = refuse
+                .proof
+                .as_ref()
+                .is_none_or(|proof| self.state.take_proof(proof));
+            self.state.keep_cdr(
+                Arc::new(Cdr::refused(self.call, refuse, self.node)),
+                None,
+                self.deltas,
+            );
             self.state.invites.decide(&refuse.key, self.call, None);
-            self.state.invites.finish(&refuse.key, Some(refuse.status), self.state.time);
+            self.state
+                .invites
+                .finish(&refuse.key, Some(refuse.status), self.state.time);
         }
         record::Outcome::Done
     }
 
     fn change(&mut self, change: &Change) -> record::Outcome {
-        let Some(record) =
-            self.state.calls.records().get(&self.call).filter(|record| record.home == self.home)
+        let Some(record) = self
+            .state
+            .calls
+            .records()
+            .get(&self.call)
+            .filter(|record| record.home == self.home)
         else {
             return record::Outcome::Stale;
         };
@@ -421,31 +565,56 @@ impl Step<'_> {
     }
 
     /// Records a call's step in a flow. Joining a full queue is refused.
-    fn change_ivr(&mut self, record: &CallRecord, ivr: &IvrState, change: &Change) -> record::Outcome {
+    fn change_ivr(
+        &mut self,
+        record: &CallRecord,
+        ivr: &IvrState,
+        change: &Change,
+    ) -> record::Outcome {
         let queue = QueueId::of(ivr);
-        let has_place =
-            record.ivr.as_ref().is_some_and(|before| before.queue.is_some() && QueueId::of(before) == queue);
+        let has_place = record
+            .ivr
+            .as_ref()
+            .is_some_and(|before| before.queue.is_some() && QueueId::of(before) == queue);
         if ivr.queue.is_some()
             && !has_place
             && self.state.version().limits_queues()
-            && let Some(limited) = self.state.calls.queues().refuses(&queue, &self.state.resources)
+            && let Some(limited) = self
+                .state
+                .calls
+                .queues()
+                .refuses(&queue, &self.state.resources)
         {
             if ivr.queued_at.is_some() {
-                let noted = self.state.calls.update(self.call, |record| record.queues.note_full_queue(ivr));
+                let noted = self
+                    .state
+                    .calls
+                    .update(self.call, |record| record.queues.note_full_queue(ivr));
                 self.deltas.extend(noted.cloned().map(Delta::Call));
             }
             return record::Outcome::Limited(limited);
         }
-        self.state.slots.release(self.call, &record.slots_released_in(ivr));
+        self.state
+            .slots
+            .release(self.call, &record.slots_released_in(ivr));
         self.update(change, None);
         record::Outcome::Done
     }
 
     /// The call is answered. A forwarded leg costs from its own answer on, which may come long after that of a flow.
     fn start_charging(&mut self) {
-        debug_assert!(self.state.call(self.call).is_some(), "an answered call has a record");
-        let Some(record) = self.state.calls.records().get(&self.call) else { return };
-        let (answered, in_flow, leg) = (record.moments.answered, record.is_in_flow(), self.call.forwarded());
+        debug_assert!(
+            self.state.call(self.call).is_some(),
+            "an answered call has a record"
+        );
+        let Some(record) = self.state.calls.records().get(&self.call) else {
+            return;
+        };
+        let (answered, in_flow, leg) = (
+            record.moments.answered,
+            record.is_in_flow(),
+            self.call.forwarded(),
+        );
         self.state.balances.answered(self.call, answered);
         match (self.state.version().bills_forwards(), in_flow) {
             (false, _) => self.state.balances.answered(leg, answered),
@@ -454,12 +623,22 @@ impl Step<'_> {
         }
     }
 
-    fn attempt(&mut self, record: &CallRecord, attempt: &Attempt, change: &Change) -> record::Outcome {
+    fn attempt(
+        &mut self,
+        record: &CallRecord,
+        attempt: &Attempt,
+        change: &Change,
+    ) -> record::Outcome {
         if matches!(record.phase, Phase::Answered { .. }) && record.ivr.is_none() {
             return record::Outcome::Stale;
         }
         let admit = attempt.admit(&record.admit);
-        let free = self.first_free(&admit, attempt.from_target, Some((record, attempt)), Grants::Count);
+        let free = self.first_free(
+            &admit,
+            attempt.from_target,
+            Some((record, attempt)),
+            Grants::Count,
+        );
         let paid = free.and_then(|target| self.first_paid(&admit, target, Some((record, attempt))));
         let target = match paid {
             Ok(target) => target,
@@ -475,16 +654,28 @@ impl Step<'_> {
             granted = None;
         }
         if let Some(granted) = granted {
-            self.state.count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
-            if !admit.emergency && self.newly_called(target, granted, Some((record, attempt))).is_some() {
+            self.state
+                .count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
+            if !admit.emergency
+                && self
+                    .newly_called(target, granted, Some((record, attempt)))
+                    .is_some()
+            {
                 self.state.count_callee(&granted.party);
             }
         }
         // One atomic step: no other call can take the slot in between, and none is held twice.
         let wanted = record::slots_for(&admit.plan, target);
-        let mut given: Vec<Slot> =
-            record.slots.iter().filter(|slot| !wanted.contains(slot)).cloned().collect();
-        let taken: Vec<Slot> = wanted.into_iter().filter(|slot| !record.slots.contains(slot)).collect();
+        let mut given: Vec<Slot> = record
+            .slots
+            .iter()
+            .filter(|slot| !wanted.contains(slot))
+            .cloned()
+            .collect();
+        let taken: Vec<Slot> = wanted
+            .into_iter()
+            .filter(|slot| !record.slots.contains(slot))
+            .collect();
         if planted("slot-leaked-by-failover") {
             given.clear();
         }
@@ -496,7 +687,10 @@ impl Step<'_> {
 
     fn update(&mut self, change: &Change, granted: Option<u16>) {
         let now = self.state.time;
-        if let Some(record) = self.state.calls.update(self.call, |record| record.apply(change, granted, now))
+        if let Some(record) = self
+            .state
+            .calls
+            .update(self.call, |record| record.apply(change, granted, now))
         {
             self.deltas.push(Delta::Call(record.clone()));
         }
@@ -511,7 +705,12 @@ impl Step<'_> {
         }
         let Admit { plan, caller, .. } = &*record.admit;
         let own = record.attempts.last().and_then(|it| {
-            self.state.resources.replaced_caller(&plan.called, &it.party, it.forwarded.as_deref(), caller)
+            self.state.resources.replaced_caller(
+                &plan.called,
+                &it.party,
+                it.forwarded.as_deref(),
+                caller,
+            )
         });
         if let Some(own) = own.filter(|_| !cdr.facts.is_withheld()) {
             cdr.facts.presented = Some(own.number);
@@ -526,17 +725,21 @@ impl Step<'_> {
             self.state.slots.release(self.call, &record.slots);
         }
         let refused = matches!(record.phase, Phase::Ringing { .. }).then_some(end.status);
-        self.state.invites.finish(&record.admit.key, refused, self.state.time);
+        self.state
+            .invites
+            .finish(&record.admit.key, refused, self.state.time);
 
         self.deltas.push(Delta::CallEnded(record.clone()));
         if planted("cdr-twice") && record.attempts.len() > 1 {
-            self.state.keep_cdr(Arc::new(cdr.clone()), Some(record), self.deltas);
+            self.state
+                .keep_cdr(Arc::new(cdr.clone()), Some(record), self.deltas);
         }
         let mut forwarding = Cdr::forwarding(record, &cdr, self.state.version().bills_forwards());
         if planted("cdr-missing-of-cancelled") && end.status == 487 {
             return;
         }
-        self.state.keep_cdr(Arc::new(cdr), Some(record), self.deltas);
+        self.state
+            .keep_cdr(Arc::new(cdr), Some(record), self.deltas);
         if planted("forwarding-unbilled") {
             forwarding = None;
         }
@@ -546,7 +749,8 @@ impl Step<'_> {
                 let latest = forwarding.answered_at.unwrap_or(forwarding.ended_at);
                 forwarding.started_at = forwarding.started_at.min(latest);
             }
-            self.state.keep_cdr(Arc::new(forwarding), Some(record), self.deltas);
+            self.state
+                .keep_cdr(Arc::new(forwarding), Some(record), self.deltas);
         }
         self.state.former_owners.remove(self.call);
     }
@@ -557,7 +761,11 @@ impl Step<'_> {
             return;
         }
         let exempt = self.called_back(&record.admit).or(passed);
-        for slot in record.slots.iter().filter(|slot| exempt.as_ref() != Some(&slot.scope)) {
+        for slot in record
+            .slots
+            .iter()
+            .filter(|slot| exempt.as_ref() != Some(&slot.scope))
+        {
             let used = self.state.slots.used(&slot.scope);
             let limit = self.state.resources.concurrent(&slot.scope);
             assert!(
@@ -572,7 +780,11 @@ impl Step<'_> {
 /// The trunks whose windows count a call that is admitted to this target, beside those of its plan.
 fn forwarders(admit: &Admit, target: u16) -> Vec<Name> {
     let target = admit.plan.targets.get(usize::from(target));
-    target.into_iter().flat_map(|it| record::uncounted(&admit.plan, &[], it)).cloned().collect()
+    target
+        .into_iter()
+        .flat_map(|it| record::uncounted(&admit.plan, &[], it))
+        .cloned()
+        .collect()
 }
 
 fn rated<'a>(admit: &'a Admit, by: &'a Forwarded) -> Rated<'a> {

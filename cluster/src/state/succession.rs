@@ -17,11 +17,17 @@ impl Succession<'_> {
     /// Follows a change of the resources. `trunks` has the former state of at least those that are deleted or have another tenant.
     pub(super) fn follow(&mut self, before: &Resources, trunks: &[&Trunk]) {
         let after = self.state.resources.clone();
-        let has_left = |old: &&Trunk| after.trunks.get(&old.name).is_none_or(|new| new.tenant != old.tenant);
+        let has_left = |old: &&Trunk| {
+            after
+                .trunks
+                .get(&old.name)
+                .is_none_or(|new| new.tenant != old.tenant)
+        };
         let trunks: Vec<&Trunk> = trunks.iter().copied().filter(has_left).collect();
         // Only a deletion removes a tenant.
         let has_deleted_tenants = after.tenants.len() < before.tenants.len();
-        let has_reused_names = after.tenants.len() > before.tenants.len() && after.later_tenant().is_some();
+        let has_reused_names =
+            after.tenants.len() > before.tenants.len() && after.later_tenant().is_some();
         if !self.state.version().separates_tenants()
             || (trunks.is_empty() && !has_deleted_tenants && !has_reused_names)
         {
@@ -41,9 +47,15 @@ impl Succession<'_> {
             }
         }
         if has_deleted_tenants {
-            for name in before.tenants.keys().filter(|name| !after.tenants.contains_key(*name)) {
+            for name in before
+                .tenants
+                .keys()
+                .filter(|name| !after.tenants.contains_key(*name))
+            {
                 Bookkeeper::of(self.state).clear_alerts(name);
-                Arc::make_mut(&mut self.state.resources).former_tenants.retire(name);
+                Arc::make_mut(&mut self.state.resources)
+                    .former_tenants
+                    .retire(name);
             }
         }
     }
@@ -59,12 +71,23 @@ impl Succession<'_> {
     /// Retires the ids of the tenants that were deleted before version 16. They are known by their journals, or by
     /// the entries that the audit log still has.
     pub(super) fn retire_deleted_tenants(&mut self) -> bool {
-        let audited = self.state.deeds().filter_map(|(_, deed)| deed.tenant.as_ref());
+        let audited = self
+            .state
+            .deeds()
+            .filter_map(|(_, deed)| deed.tenant.as_ref());
         let is_deleted = |name: &&Name| !self.state.resources.tenants.contains_key(*name);
-        let deleted: BTreeSet<Name> =
-            self.state.journals().keys().chain(audited).filter(is_deleted).cloned().collect();
+        let deleted: BTreeSet<Name> = self
+            .state
+            .journals()
+            .keys()
+            .chain(audited)
+            .filter(is_deleted)
+            .cloned()
+            .collect();
         for name in &deleted {
-            Arc::make_mut(&mut self.state.resources).former_tenants.retire(name);
+            Arc::make_mut(&mut self.state.resources)
+                .former_tenants
+                .retire(name);
         }
         !deleted.is_empty()
     }

@@ -9,7 +9,13 @@ use crate::command::Refused;
 /// Checks that one more token is within a tenant's share.
 pub(crate) fn check_token_share(state: &State, tenant: &Name) -> Result<(), Refused> {
     let owners = state.tokens().map(|token| token.tenant.as_ref());
-    check_share(state, tenant, "tokens", owners, Tokens::capacity(state.version()))
+    check_share(
+        state,
+        tenant,
+        "tokens",
+        owners,
+        Tokens::capacity(state.version()),
+    )
 }
 
 /// Checks that one more user is within a tenant's share.
@@ -38,5 +44,9 @@ fn check_share<'a>(
     if free == 0 || Share::THREE_QUARTERS.allows(held as u64, 1, free as u64) {
         return Ok(());
     }
-    Err(Refused::ShareUsed { tenant: tenant.clone(), held, what })
+    Err(Refused::ShareUsed {
+        tenant: tenant.clone(),
+        held,
+        what,
+    })
 }

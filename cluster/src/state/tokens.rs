@@ -21,7 +21,11 @@ pub(super) struct Tokens {
 impl Tokens {
     /// The maximum number of tokens.
     pub(super) fn capacity(version: Version) -> usize {
-        if version.has_many_tokens() { 20_000 } else { 1_000 }
+        if version.has_many_tokens() {
+            20_000
+        } else {
+            1_000
+        }
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -64,7 +68,9 @@ impl Tokens {
 
     /// Returns whether there was a token of this name.
     pub(super) fn withdraw(&mut self, name: &Name) -> bool {
-        let Some(token) = self.by_name.remove(name) else { return false };
+        let Some(token) = self.by_name.remove(name) else {
+            return false;
+        };
         self.by_secret.remove(&token.digest);
         self.digest = self.digest.wrapping_sub(of_token(&token));
         true
@@ -73,7 +79,11 @@ impl Tokens {
     /// Withdraws the tokens of deleted tenants: a later tenant may have the same name.
     pub(super) fn follow(&mut self, resources: &Resources) {
         for token in self.by_name.clone().values() {
-            if token.tenant.as_ref().is_some_and(|tenant| !resources.tenants.contains_key(tenant)) {
+            if token
+                .tenant
+                .as_ref()
+                .is_some_and(|tenant| !resources.tenants.contains_key(tenant))
+            {
                 self.withdraw(&token.name);
             }
         }
@@ -96,7 +106,12 @@ fn of_token(token: &Token) -> u64 {
     let mut mixer = Mixer::new(b't');
     mixer.bytes(token.name.as_bytes());
     mixer.bytes(&token.digest);
-    mixer.bytes(token.tenant.as_ref().map_or(&[], |tenant| tenant.as_bytes()));
+    mixer.bytes(
+        token
+            .tenant
+            .as_ref()
+            .map_or(&[], |tenant| tenant.as_bytes()),
+    );
     mixer.number(token.role as u64);
     mixer.number(token.ends_at.map_or(0, |at| at.0 as u64));
     mixer.finish()

@@ -15,7 +15,8 @@ impl Version {
         if self.has_libpq_sslmode() {
             return sink.clone();
         }
-        sink.with_require_as_verify_full().map_or_else(|| sink.clone(), Arc::new)
+        sink.with_require_as_verify_full()
+            .map_or_else(|| sink.clone(), Arc::new)
     }
 
     /// The sinks that need another text to verify their servers at the present program's version.
@@ -23,7 +24,10 @@ impl Version {
         if self.has_libpq_sslmode() {
             return Vec::new();
         }
-        let sinks = resources.sinks.values().filter_map(|sink| sink.with_require_as_verify_full());
+        let sinks = resources
+            .sinks
+            .values()
+            .filter_map(|sink| sink.with_require_as_verify_full());
         sinks.map(|sink| Resource::Sink(Box::new(sink))).collect()
     }
 }

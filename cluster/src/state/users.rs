@@ -46,7 +46,10 @@ impl Users {
     /// The session with this digest, and its user. It may have expired.
     pub fn session(&self, digest: &[u8; 32]) -> Option<(&User, Session)> {
         let row = self.rows.get(self.owners.get(digest)?)?;
-        Some((&row.user, *row.sessions.iter().find(|it| it.digest == *digest)?))
+        Some((
+            &row.user,
+            *row.sessions.iter().find(|it| it.digest == *digest)?,
+        ))
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -60,11 +63,20 @@ impl Users {
     /// The users without their sessions, for a backup.
     pub(super) fn at_rest(&self) -> Users {
         let mut rest = Users::default();
-        self.iter().for_each(|user| rest.put(Arc::new(Row { user: user.clone(), sessions: Vec::new() })));
+        self.iter().for_each(|user| {
+            rest.put(Arc::new(Row {
+                user: user.clone(),
+                sessions: Vec::new(),
+            }))
+        });
         rest
     }
 
-    pub(super) fn order(&mut self, order: &UserOrder, resources: &Resources) -> Result<(), Refused> {
+    pub(super) fn order(
+        &mut self,
+        order: &UserOrder,
+        resources: &Resources,
+    ) -> Result<(), Refused> {
         match order {
             UserOrder::Create(user) => self.create(user, resources),
             UserOrder::Delete(name) => self.take(name).map(drop),
@@ -85,7 +97,10 @@ impl Users {
                 row.sessions.push(*session);
             }),
             UserOrder::Use(digest, at) => self.change_owner(digest, |row| {
-                let live = row.sessions.iter_mut().filter(|it| it.digest == *digest && it.ends_at() > *at);
+                let live = row
+                    .sessions
+                    .iter_mut()
+                    .filter(|it| it.digest == *digest && it.ends_at() > *at);
                 live.for_each(|it| it.used_at = it.used_at.max(*at));
             }),
             UserOrder::SignOut(digest) => {
@@ -96,19 +111,34 @@ impl Users {
 
     /// Removes the users of deleted tenants: a later tenant may have the same name.
     pub(super) fn follow(&mut self, resources: &Resources) {
-        let is_left = |user: &User| user.tenant.as_ref().is_none_or(|it| resources.tenants.contains_key(it));
-        self.clone().iter().filter(|user| !is_left(user)).for_each(|user| drop(self.take(&user.name)));
+        let is_left = |user: &User| {
+            user.tenant
+                .as_ref()
+                .is_none_or(|it| resources.tenants.contains_key(it))
+        };
+        self.clone()
+            .iter()
+            .filter(|user| !is_left(user))
+            .for_each(|user| drop(self.take(&user.name)));
     }
 
     /// Adds a row whose name is not taken.
     pub(super) fn put(&mut self, row: Arc<Row>) {
         self.digest = self.digest.wrapping_add(row.digest());
-        self.owners.extend(row.sessions.iter().map(|it| (it.digest, row.user.name.clone())));
+        self.owners.extend(
+            row.sessions
+                .iter()
+                .map(|it| (it.digest, row.user.name.clone())),
+        );
         self.rows.insert(row.user.name.clone(), row);
     }
 
     fn create(&mut self, user: &User, resources: &Resources) -> Result<(), Refused> {
-        if let Some(tenant) = user.tenant.as_ref().filter(|it| !resources.tenants.contains_key(*it)) {
+        if let Some(tenant) = user
+            .tenant
+            .as_ref()
+            .filter(|it| !resources.tenants.contains_key(*it))
+        {
             return Err(Refused::UnknownTenant(tenant.clone()));
         }
         if self.rows.contains_key(&user.name) {
@@ -117,14 +147,22 @@ impl Users {
         if self.rows.len() >= USERS_MAX {
             return Err(Refused::TooManyUsers(USERS_MAX));
         }
-        self.put(Arc::new(Row { user: user.clone(), sessions: Vec::new() }));
+        self.put(Arc::new(Row {
+            user: user.clone(),
+            sessions: Vec::new(),
+        }));
         Ok(())
     }
 
     fn take(&mut self, name: &str) -> Result<Arc<Row>, Refused> {
-        let row = self.rows.remove(name).ok_or_else(|| Refused::UnknownUser(name.to_owned()))?;
+        let row = self
+            .rows
+            .remove(name)
+            .ok_or_else(|| Refused::UnknownUser(name.to_owned()))?;
         self.digest = self.digest.wrapping_sub(row.digest());
-        row.sessions.iter().for_each(|it| drop(self.owners.remove(&it.digest)));
+        row.sessions
+            .iter()
+            .for_each(|it| drop(self.owners.remove(&it.digest)));
         Ok(row)
     }
 
@@ -135,7 +173,11 @@ impl Users {
         Ok(())
     }
 
-    fn change_owner(&mut self, session: &[u8; 32], change: impl FnOnce(&mut Row)) -> Result<(), Refused> {
+    fn change_owner(
+        &mut self,
+        session: &[u8; 32],
+        change: impl FnOnce(&mut Row),
+    ) -> Result<(), Refused> {
         let name = self.owners.get(session).cloned().ok_or(Refused::Stale)?;
         self.change(&name, change)
     }

@@ -157,7 +157,11 @@ gates! {
 impl Version {
     /// How the rate of a call is chosen.
     pub const fn matching(self) -> Matching {
-        if self.0 >= FIFTH { Matching::ByForm } else { Matching::Specific }
+        if self.0 >= FIFTH {
+            Matching::ByForm
+        } else {
+            Matching::Specific
+        }
     }
 
     /// Whether there can be resources of this kind.

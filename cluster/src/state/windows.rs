@@ -33,7 +33,11 @@ impl AllWindows {
 
     /// Forgets the gateways that a change of the resources has deleted.
     pub(super) fn follow_gateways(&mut self, before: &Resources, after: &Resources) {
-        for name in before.gateways.keys().filter(|name| !after.gateways.contains_key(*name)) {
+        for name in before
+            .gateways
+            .keys()
+            .filter(|name| !after.gateways.contains_key(*name))
+        {
             self.remove(&Scope::Gateway(name.clone()));
         }
     }
@@ -48,7 +52,9 @@ impl AllWindows {
 
     /// Counts the last calls of a scope at `now` instead.
     pub(super) fn recount(&mut self, scope: &Scope, limits: &Limits, calls: u32, now: ClusterTime) {
-        let Some(windows) = self.0.get_mut(scope) else { return };
+        let Some(windows) = self.0.get_mut(scope) else {
+            return;
+        };
         for _ in 0..calls {
             windows.remove_last();
         }
@@ -63,12 +69,20 @@ impl AllWindows {
 
     /// The form of releases before version 14, which count no calls of gateways.
     pub(super) fn into_trunks(self) -> BTreeMap<Name, Windows> {
-        let trunks = self.into_rows().filter(|(scope, _)| matches!(scope, Scope::Trunk(_)));
-        trunks.map(|(scope, windows)| (scope.name().clone(), windows)).collect()
+        let trunks = self
+            .into_rows()
+            .filter(|(scope, _)| matches!(scope, Scope::Trunk(_)));
+        trunks
+            .map(|(scope, windows)| (scope.name().clone(), windows))
+            .collect()
     }
 
     pub(super) fn of_trunks(rows: BTreeMap<Name, Windows>) -> AllWindows {
-        AllWindows(rows.into_iter().map(|(trunk, windows)| (Scope::Trunk(trunk), windows)).collect())
+        AllWindows(
+            rows.into_iter()
+                .map(|(trunk, windows)| (Scope::Trunk(trunk), windows))
+                .collect(),
+        )
     }
 }
 
@@ -97,7 +111,13 @@ pub(super) struct Exceeded {
 impl Windows {
     /// For how many more calls all of them have room.
     pub(super) fn room(&self, now: ClusterTime, limits: &Limits) -> u32 {
-        let limits = [limits.per_second, limits.per_minute, limits.per_hour, limits.per_day, limits.per_week];
+        let limits = [
+            limits.per_second,
+            limits.per_minute,
+            limits.per_hour,
+            limits.per_day,
+            limits.per_week,
+        ];
         if limits == [None; 5] {
             return u32::MAX;
         }
@@ -109,7 +129,12 @@ impl Windows {
     }
 
     /// The first window that has no room for another call, counting the `lent` calls that shards may admit.
-    pub(super) fn exceeded(&self, now: ClusterTime, limits: &Limits, lent: u32) -> Option<Exceeded> {
+    pub(super) fn exceeded(
+        &self,
+        now: ClusterTime,
+        limits: &Limits,
+        lent: u32,
+    ) -> Option<Exceeded> {
         let mut second_ms = SECOND;
         if planted("second-too-short") {
             second_ms /= 10;
@@ -132,7 +157,11 @@ impl Windows {
             };
             if let Some(leaves) = leaves {
                 let retry_after_s = (leaves - now.0).div_ceil(1000).clamp(1, 60) as u32;
-                return Some(Exceeded { kind, limit, retry_after_s });
+                return Some(Exceeded {
+                    kind,
+                    limit,
+                    retry_after_s,
+                });
             }
         }
         let longer = [
@@ -140,14 +169,16 @@ impl Windows {
             (limits.per_day, &self.day, DAY, LimitedBy::Day),
             (limits.per_week, &self.week, WEEK, LimitedBy::Week),
         ];
-        longer.into_iter().find_map(|(limit, buckets, shape, kind)| {
-            let limit = limit?;
-            (buckets.count(now, shape) >= limit.saturating_sub(lent)).then_some(Exceeded {
-                kind,
-                limit,
-                retry_after_s: 0,
+        longer
+            .into_iter()
+            .find_map(|(limit, buckets, shape, kind)| {
+                let limit = limit?;
+                (buckets.count(now, shape) >= limit.saturating_sub(lent)).then_some(Exceeded {
+                    kind,
+                    limit,
+                    retry_after_s: 0,
+                })
             })
-        })
     }
 
     /// Counts an admitted call.
@@ -186,8 +217,9 @@ impl Windows {
 
     /// Calls in the second and the minute (as far as their limits make us look), hour, day and week.
     pub(super) fn counts(&self, now: ClusterTime) -> [u32; 5] {
-        let within =
-            |ms: u64| (self.minute.len() - self.minute.partition_point(|at| at.0 + ms <= now.0)) as u32;
+        let within = |ms: u64| {
+            (self.minute.len() - self.minute.partition_point(|at| at.0 + ms <= now.0)) as u32
+        };
         [
             within(SECOND),
             within(MINUTE),
@@ -216,11 +248,19 @@ impl Buckets {
     }
 
     fn count(&self, now: ClusterTime, shape: Shape) -> u32 {
-        self.0.iter().filter(|(bucket, _)| shape.counts(*bucket, now)).map(|(_, calls)| calls).sum()
+        self.0
+            .iter()
+            .filter(|(bucket, _)| shape.counts(*bucket, now))
+            .map(|(_, calls)| calls)
+            .sum()
     }
 
     fn add(&mut self, now: ClusterTime, shape: Shape) {
-        while self.0.front().is_some_and(|(bucket, _)| !shape.counts(*bucket, now)) {
+        while self
+            .0
+            .front()
+            .is_some_and(|(bucket, _)| !shape.counts(*bucket, now))
+        {
             self.0.pop_front();
         }
         let bucket = now.0 / shape.bucket_ms;
@@ -246,16 +286,29 @@ impl Shape {
 
 const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60_000;
-const HOUR: Shape = Shape { bucket_ms: 60_000, window_ms: 3_600_000 };
-const DAY: Shape = Shape { bucket_ms: 900_000, window_ms: 86_400_000 };
-const WEEK: Shape = Shape { bucket_ms: 3_600_000, window_ms: 604_800_000 };
+const HOUR: Shape = Shape {
+    bucket_ms: 60_000,
+    window_ms: 3_600_000,
+};
+const DAY: Shape = Shape {
+    bucket_ms: 900_000,
+    window_ms: 86_400_000,
+};
+const WEEK: Shape = Shape {
+    bucket_ms: 3_600_000,
+    window_ms: 604_800_000,
+};
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn limits(minute: Option<u32>, hour: Option<u32>) -> Limits {
-        Limits { per_minute: minute, per_hour: hour, ..Limits::default() }
+        Limits {
+            per_minute: minute,
+            per_hour: hour,
+            ..Limits::default()
+        }
     }
 
     #[test]
@@ -265,7 +318,13 @@ mod tests {
         windows.count(ClusterTime(1_000), &limits);
         assert_eq!(windows.exceeded(ClusterTime(1_000), &limits, 0), None);
         windows.count(ClusterTime(31_000), &limits);
-        let full = |s| Some(Exceeded { kind: LimitedBy::Minute, limit: 2, retry_after_s: s });
+        let full = |s| {
+            Some(Exceeded {
+                kind: LimitedBy::Minute,
+                limit: 2,
+                retry_after_s: s,
+            })
+        };
         assert_eq!(windows.exceeded(ClusterTime(31_000), &limits, 0), full(30));
         assert_eq!(windows.exceeded(ClusterTime(60_999), &limits, 0), full(1));
         // The first call is a minute old: it has left.
@@ -277,17 +336,26 @@ mod tests {
 
     #[test]
     fn the_second_slides_exactly_beside_the_minute() {
-        let limits = Limits { per_second: Some(2), ..limits(Some(3), None) };
+        let limits = Limits {
+            per_second: Some(2),
+            ..limits(Some(3), None)
+        };
         let mut windows = Windows::default();
         windows.count(ClusterTime(1_000), &limits);
         windows.count(ClusterTime(1_600), &limits);
-        let full = Some(Exceeded { kind: LimitedBy::Second, limit: 2, retry_after_s: 1 });
+        let full = Some(Exceeded {
+            kind: LimitedBy::Second,
+            limit: 2,
+            retry_after_s: 1,
+        });
         assert_eq!(windows.exceeded(ClusterTime(1_999), &limits, 0), full);
         assert_eq!(windows.exceeded(ClusterTime(2_000), &limits, 0), None);
         assert_eq!(windows.room(ClusterTime(2_000), &limits), 1);
         windows.count(ClusterTime(2_000), &limits);
         assert_eq!(
-            windows.exceeded(ClusterTime(9_000), &limits, 0).map(|full| full.kind),
+            windows
+                .exceeded(ClusterTime(9_000), &limits, 0)
+                .map(|full| full.kind),
             Some(LimitedBy::Minute)
         );
     }
@@ -299,9 +367,16 @@ mod tests {
         (0..1000).for_each(|_| windows.count(ClusterTime(5), &none));
         assert_eq!(windows.exceeded(ClusterTime(5), &none, 0), None);
         let zero = limits(Some(0), None);
-        assert_eq!(Windows::default().exceeded(ClusterTime(5), &zero, 0).map(|e| e.retry_after_s), Some(60));
         assert_eq!(
-            Windows::default().exceeded(ClusterTime(5), &limits(None, Some(0)), 0).map(|e| e.kind),
+            Windows::default()
+                .exceeded(ClusterTime(5), &zero, 0)
+                .map(|e| e.retry_after_s),
+            Some(60)
+        );
+        assert_eq!(
+            Windows::default()
+                .exceeded(ClusterTime(5), &limits(None, Some(0)), 0)
+                .map(|e| e.kind),
             Some(LimitedBy::Hour)
         );
     }
@@ -324,9 +399,14 @@ mod tests {
         for minute in 0..20_000 {
             windows.count(ClusterTime(minute * 60_000), &limits);
         }
-        assert!(windows.hour.0.len() <= 61 && windows.day.0.len() <= 97 && windows.week.0.len() <= 169);
+        assert!(
+            windows.hour.0.len() <= 61 && windows.day.0.len() <= 97 && windows.week.0.len() <= 169
+        );
         assert!(windows.minute.len() <= 10);
         // 20,000 minutes are more than a week: 168 hours and the one under way.
-        assert_eq!(windows.counts(ClusterTime(19_999 * 60_000))[2..], [61, 96 * 15 + 5, 168 * 60 + 20]);
+        assert_eq!(
+            windows.counts(ClusterTime(19_999 * 60_000))[2..],
+            [61, 96 * 15 + 5, 168 * 60 + 20]
+        );
     }
 }

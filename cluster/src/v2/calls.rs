@@ -8,8 +8,8 @@ use bytes::Bytes;
 use dialog::{LocalCseq, Peer, Provisionals, Role, Session};
 use machine::{ClusterTime, WallTime};
 use record::{
-    AttemptEnd, Attestation, CallId, Epoch, Flow, HangupBy, HomeId, InviteKey, LegQuality, Mark, Moments,
-    NodeId, Ports, Side, Verstat,
+    AttemptEnd, Attestation, CallId, Epoch, Flow, HangupBy, HomeId, InviteKey, LegQuality, Mark,
+    Moments, NodeId, Ports, Side, Verstat,
 };
 use serde::{Deserialize, Serialize};
 use trunk::settings::IdentityHeader;
@@ -164,11 +164,19 @@ impl Frozen for FullRecord {
     type Live = Arc<record::CallRecord>;
 
     fn of(live: &Self::Live) -> Option<FullRecord> {
-        Some(FullRecord(Box::new(CallRecord::of(live)?), live.marks.clone(), Frozen::of(&live.ivr)?))
+        Some(FullRecord(
+            Box::new(CallRecord::of(live)?),
+            live.marks.clone(),
+            Frozen::of(&live.ivr)?,
+        ))
     }
 
     fn into_live(self) -> Self::Live {
-        Arc::new(record::CallRecord { marks: self.1, ivr: self.2.into_live(), ..*self.0.into_live() })
+        Arc::new(record::CallRecord {
+            marks: self.1,
+            ivr: self.2.into_live(),
+            ..*self.0.into_live()
+        })
     }
 }
 
@@ -186,10 +194,19 @@ struct Redirected {
 }
 
 impl Frozen for Redirect {
-    type Live = (Option<Box<trunk::Redirected>>, Option<Box<trunk::Forwarded>>);
+    type Live = (
+        Option<Box<trunk::Redirected>>,
+        Option<Box<trunk::Forwarded>>,
+    );
 
     fn of((redirected, forwarded): &Self::Live) -> Option<Redirect> {
-        let Some(trunk::Redirected { server, rule, hops, headers, .. }) = redirected.as_deref().cloned()
+        let Some(trunk::Redirected {
+            server,
+            rule,
+            hops,
+            headers,
+            ..
+        }) = redirected.as_deref().cloned()
         else {
             return forwarded.is_none().then_some(Redirect(None));
         };
@@ -203,12 +220,27 @@ impl Frozen for Redirect {
     }
 
     fn into_live(self) -> Self::Live {
-        let Some(Redirected { server, rule, hops, headers, forwarded }) = self.0.map(|it| *it) else {
+        let Some(Redirected {
+            server,
+            rule,
+            hops,
+            headers,
+            forwarded,
+        }) = self.0.map(|it| *it)
+        else {
             return (None, None);
         };
-        let reauthorized = forwarded.as_ref().is_some_and(|by| by.trunk.as_str() == rule);
+        let reauthorized = forwarded
+            .as_ref()
+            .is_some_and(|by| by.trunk.as_str() == rule);
         (
-            Some(Box::new(trunk::Redirected { server, rule, hops, headers, reauthorized })),
+            Some(Box::new(trunk::Redirected {
+                server,
+                rule,
+                hops,
+                headers,
+                reauthorized,
+            })),
             forwarded.into_live(),
         )
     }
@@ -250,16 +282,18 @@ impl Frozen for Tags {
     type Live = (Option<String>, Option<String>);
 
     fn of((caller, callee): &Self::Live) -> Option<Tags> {
-        let both =
-            callee.as_ref().map(|callee| format!("{}\u{1f}{callee}", caller.as_deref().unwrap_or_default()));
+        let both = callee
+            .as_ref()
+            .map(|callee| format!("{}\u{1f}{callee}", caller.as_deref().unwrap_or_default()));
         Some(Tags(both.or_else(|| caller.clone())))
     }
 
     fn into_live(self) -> Self::Live {
         match self.0.as_deref().and_then(|both| both.split_once('\u{1f}')) {
-            Some((caller, callee)) => {
-                ((!caller.is_empty()).then(|| caller.to_owned()), Some(callee.to_owned()))
-            }
+            Some((caller, callee)) => (
+                (!caller.is_empty()).then(|| caller.to_owned()),
+                Some(callee.to_owned()),
+            ),
             None => (self.0, None),
         }
     }

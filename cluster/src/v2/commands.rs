@@ -14,7 +14,9 @@ use super::{Frozen, frozen, frozen_enum, unchanged};
 use crate::command::{self as live, Batch, Boot, DrainedUntil, Encoding, NodePlacement};
 use crate::shard::{Admitted, Nonce, Order, ShardId};
 use crate::state::{Bound, Restore, Windows};
-use crate::{AccessOrder, BalanceOrder, CertificateNote, Register, RegistrationUpdate, SinkReport, Turned};
+use crate::{
+    AccessOrder, BalanceOrder, CertificateNote, Register, RegistrationUpdate, SinkReport, Turned,
+};
 
 unchanged! {
     AccessOrder, Admitted, BalanceOrder, Boot, CertificateNote, DrainedUntil, RegistrationUpdate, Incarnation, Kind, Nonce, OldRestore,
@@ -59,13 +61,19 @@ impl OldRestore {
     /// The command that an older program would propose for a backup; `None` if that could not read the backup.
     pub fn of_backup(backup: &Restore) -> Option<OldRestore> {
         let resources = Resources::of(backup.resources())?;
-        Some(OldRestore { resources, windows: backup.windows.clone(), bindings: backup.bindings.clone() })
+        Some(OldRestore {
+            resources,
+            windows: backup.windows.clone(),
+            bindings: backup.bindings.clone(),
+        })
     }
 }
 
 /// Whether these commands have a positional form.
 pub(crate) fn holds(commands: &[live::Command]) -> bool {
-    commands.iter().all(|command| Command::of(command).is_some())
+    commands
+        .iter()
+        .all(|command| Command::of(command).is_some())
 }
 
 /// A batch is positional, and ends with a list of commands. Commands with numbered fields stand behind the length
@@ -73,8 +81,9 @@ pub(crate) fn holds(commands: &[live::Command]) -> bool {
 impl Serialize for Batch {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let head = (self.node, self.incarnation, self.seq, self.shard);
-        let old =
-            (self.encoding == Encoding::Positional).then(|| Vec::<Command>::of(&self.commands)).flatten();
+        let old = (self.encoding == Encoding::Positional)
+            .then(|| Vec::<Command>::of(&self.commands))
+            .flatten();
         match old {
             Some(commands) => (head, commands).serialize(serializer),
             None => (head, NUMBERED, &self.commands).serialize(serializer),
@@ -105,12 +114,23 @@ impl<'de> serde::de::Visitor<'de> for BatchVisitor {
             let commands = (0..length).map(|_| next(&mut values).map(Command::into_live));
             (Encoding::Positional, commands.collect::<Result<_, _>>()?)
         };
-        Ok(Batch { node, incarnation, seq, shard, encoding, commands })
+        Ok(Batch {
+            node,
+            incarnation,
+            seq,
+            shard,
+            encoding,
+            commands,
+        })
     }
 }
 
-fn next<'de, T: Deserialize<'de>, A: serde::de::SeqAccess<'de>>(values: &mut A) -> Result<T, A::Error> {
-    values.next_element()?.ok_or_else(|| serde::de::Error::custom("the batch ends early"))
+fn next<'de, T: Deserialize<'de>, A: serde::de::SeqAccess<'de>>(
+    values: &mut A,
+) -> Result<T, A::Error> {
+    values
+        .next_element()?
+        .ok_or_else(|| serde::de::Error::custom("the batch ends early"))
 }
 
 const NUMBERED: u64 = u32::MAX as u64;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use trunk::{
-    Destination, Draft, FalloutVia, FlowValue, Kind, Money, Name, RouteOrder, Row, Secret, SipTarget, Start,
-    TargetSpec, Word as _,
+    Destination, Draft, FalloutVia, FlowValue, Kind, Money, Name, RouteOrder, Row, Secret,
+    SipTarget, Start, TargetSpec, Word as _,
 };
 
 use super::settings::Settings;
@@ -23,7 +23,9 @@ impl Frozen for Resource {
     type Live = trunk::Resource;
 
     fn of(live: &trunk::Resource) -> Option<Resource> {
-        Any::of(live).filter(|old| old.clone().into_live() == *live).map(Resource)
+        Any::of(live)
+            .filter(|old| old.clone().into_live() == *live)
+            .map(Resource)
     }
 
     fn into_live(self) -> trunk::Resource {
@@ -190,11 +192,17 @@ impl Frozen for Prefix {
     type Live = (trunk::SmolStr, bool);
 
     fn of((prefix, incoming): &Self::Live) -> Option<Prefix> {
-        Some(Prefix(if *incoming { format!("<{prefix}").into() } else { prefix.clone() }))
+        Some(Prefix(if *incoming {
+            format!("<{prefix}").into()
+        } else {
+            prefix.clone()
+        }))
     }
 
     fn into_live(self) -> Self::Live {
-        self.0.strip_prefix('<').map_or_else(|| (self.0.clone(), false), |prefix| (prefix.into(), true))
+        self.0
+            .strip_prefix('<')
+            .map_or_else(|| (self.0.clone(), false), |prefix| (prefix.into(), true))
     }
 }
 
@@ -232,7 +240,10 @@ pub(crate) struct Resources {
 impl Resources {
     /// The head of a snapshot whose resources follow row by row.
     pub(crate) fn empty(version: u64) -> Resources {
-        Resources { version, ..Resources::default() }
+        Resources {
+            version,
+            ..Resources::default()
+        }
     }
 }
 

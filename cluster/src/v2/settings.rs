@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use trunk::settings::{
-    self as live, AfterProgress, AuthMethod, DigestAlgorithm, DisplayName, Dtmf, EmbeddedHeaders, HandBack,
-    HostPattern, IdentityHeader, IpNet, MediaMode, Nat, NumberFormat, OnBadPrefix, OnForeign, PortRange, Qop,
-    Refresh, Reinvite, SessionTimer, Srtp, StatusPattern, StirPolicy, Trace, UnsupportedMethod, Untrusted,
+    self as live, AfterProgress, AuthMethod, DigestAlgorithm, DisplayName, Dtmf, EmbeddedHeaders,
+    HandBack, HostPattern, IdentityHeader, IpNet, MediaMode, Nat, NumberFormat, OnBadPrefix,
+    OnForeign, PortRange, Qop, Refresh, Reinvite, SessionTimer, Srtp, StatusPattern, StirPolicy,
+    Trace, UnsupportedMethod, Untrusted,
 };
 use trunk::{Name, TargetSpec, Transport};
 
@@ -88,7 +89,11 @@ impl Frozen for Digests {
             DigestAlgorithm::Md5 => Demand::Md5,
             DigestAlgorithm::Sha256 => Demand::Sha256,
         });
-        Some(Digests(algorithms.chain((*qop == Qop::Required).then_some(Demand::Qop)).collect()))
+        Some(Digests(
+            algorithms
+                .chain((*qop == Qop::Required).then_some(Demand::Qop))
+                .collect(),
+        ))
     }
 
     fn into_live(self) -> Self::Live {
@@ -97,7 +102,14 @@ impl Frozen for Digests {
             Demand::Sha256 => Some(DigestAlgorithm::Sha256),
             Demand::Qop => None,
         });
-        (algorithms.collect(), if self.0.contains(&Demand::Qop) { Qop::Required } else { Qop::Optional })
+        (
+            algorithms.collect(),
+            if self.0.contains(&Demand::Qop) {
+                Qop::Required
+            } else {
+                Qop::Optional
+            },
+        )
     }
 }
 
@@ -162,7 +174,11 @@ impl Frozen for Headers {
             (Trace::Memory, Some(tag)) => Tag::Only(tag),
             (trace, tag) => Tag::Traced(trace, tag),
         };
-        Some(Headers { drop: headers.drop.clone(), add: headers.add.clone(), tag })
+        Some(Headers {
+            drop: headers.drop.clone(),
+            add: headers.add.clone(),
+            tag,
+        })
     }
 
     fn into_live(self) -> Self::Live {

@@ -29,15 +29,24 @@ fn deed(number: u64, tenant: &str) -> Deed {
 async fn note(cluster: &Cluster, numbers: RangeInclusive<u64>, tenant: &str) {
     let deeds: Vec<Deed> = numbers.map(|number| deed(number, tenant)).collect();
     for some in deeds.chunks(10) {
-        cluster.note(Some(name(tenant)), some.to_vec()).await.unwrap().unwrap();
+        cluster
+            .note(Some(name(tenant)), some.to_vec())
+            .await
+            .unwrap()
+            .unwrap();
     }
 }
 
 /// The numbers of the entries that a node lists for a tenant, or for the provider.
 fn listed(cluster: &Cluster, tenant: Option<&str>, after: Option<u64>, limit: usize) -> Vec<u64> {
-    let owner = tenant.map(|tenant| cluster.read(|state| state.resources().tenant_id(&name(tenant))));
+    let owner =
+        tenant.map(|tenant| cluster.read(|state| state.resources().tenant_id(&name(tenant))));
     let entries = cluster.audit_log(owner.as_ref(), after, limit).unwrap();
-    assert!(entries.iter().all(|entry| entry.name == entry.seq.to_string()));
+    assert!(
+        entries
+            .iter()
+            .all(|entry| entry.name == entry.seq.to_string())
+    );
     entries.iter().map(|entry| entry.seq).collect()
 }
 
@@ -52,7 +61,12 @@ async fn found(supports: u32, count: u64) -> Nodes {
     })
     .await;
     pause(2_000).await;
-    nodes.node(1).put(vec![tenant("shop"), tenant("cafe")]).await.unwrap().unwrap();
+    nodes
+        .node(1)
+        .put(vec![tenant("shop"), tenant("cafe")])
+        .await
+        .unwrap()
+        .unwrap();
     nodes
 }
 
@@ -64,15 +78,31 @@ fn a_busy_tenant_displaces_no_entry_at_any_node_also_at_one_that_was_away() {
         let away = leader % 3 + 1;
         nodes.kill(away);
         note(nodes.node(leader), 1..=2, "cafe").await;
-        assert_eq!(listed(nodes.node(leader), Some("cafe"), None, 9), [1, 2], "before they are written");
+        assert_eq!(
+            listed(nodes.node(leader), Some("cafe"), None, 9),
+            [1, 2],
+            "before they are written"
+        );
         for thousands in 0..8 {
-            note(nodes.node(leader), 3 + 1_000 * thousands..=1_002 + 1_000 * thousands, "shop").await;
+            note(
+                nodes.node(leader),
+                3 + 1_000 * thousands..=1_002 + 1_000 * thousands,
+                "shop",
+            )
+            .await;
             pause(600).await;
         }
-        assert_eq!(nodes.node(leader).read(|state| state.deeds().count()), 1_000);
+        assert_eq!(
+            nodes.node(leader).read(|state| state.deeds().count()),
+            1_000
+        );
 
         nodes.start(away).await;
-        assert_eq!(all(nodes.node(away)), [0; 0], "a reader waits for what came in no log entry");
+        assert_eq!(
+            all(nodes.node(away)),
+            [0; 0],
+            "a reader waits for what came in no log entry"
+        );
         pause(10_000).await;
         for id in 1..=3 {
             nodes.kill(id);
@@ -107,15 +137,27 @@ fn the_entries_of_release_0_4_are_kept_through_an_upgrade() {
             nodes.kill(id);
             // That release has written no files.
             let disk = &nodes.disks[&id];
-            for file in disk.list().unwrap().iter().filter(|file| file.name.starts_with("audit-")) {
+            for file in disk
+                .list()
+                .unwrap()
+                .iter()
+                .filter(|file| file.name.starts_with("audit-"))
+            {
                 disk.set_file(&file.name, None);
             }
             nodes.start(id).await;
             let kept = listed(nodes.node(id), Some("shop"), Some(0), usize::MAX);
-            assert!(kept.ends_with(&(501..=1_500).collect::<Vec<_>>()), "{id}: {:?}", kept.first());
+            assert!(
+                kept.ends_with(&(501..=1_500).collect::<Vec<_>>()),
+                "{id}: {:?}",
+                kept.first()
+            );
         }
         pause(3_000).await;
-        assert_eq!(nodes.node(1).read(State::apply_version), cluster::APPLY_VERSION);
+        assert_eq!(
+            nodes.node(1).read(State::apply_version),
+            cluster::APPLY_VERSION
+        );
         note(nodes.node(1), 1_501..=3_000, "cafe").await;
         pause(1_000).await;
         // No reader waits for a dead node to say that it lacks the entries that were dropped.
@@ -132,16 +174,31 @@ fn a_later_tenant_of_a_name_gets_no_entry_of_the_former() {
         let nodes = found(cluster::APPLY_VERSION, 1).await;
         let node = nodes.node(1);
         note(node, 1..=1, "shop").await;
-        node.delete(Kind::Tenant, "shop".to_owned()).await.unwrap().unwrap();
+        node.delete(Kind::Tenant, "shop".to_owned())
+            .await
+            .unwrap()
+            .unwrap();
         note(node, 2..=2, "shop").await;
         node.put(vec![tenant("shop")]).await.unwrap().unwrap();
         note(node, 3..=3, "shop").await;
-        node.note(None, vec![deed(4, "shop")]).await.unwrap().unwrap();
+        node.note(None, vec![deed(4, "shop")])
+            .await
+            .unwrap()
+            .unwrap();
         for _before_and_after_the_write in 0..2 {
             assert_eq!(listed(node, Some("shop"), None, 9), [3, 4]);
-            assert_eq!(node.audit_log(Some(&TenantId::first(&name("shop"))), None, 9).unwrap().len(), 1);
-            let authors: Vec<_> =
-                node.audit_log(None, Some(2), 9).unwrap().iter().map(|entry| entry.is_by_tenant).collect();
+            assert_eq!(
+                node.audit_log(Some(&TenantId::first(&name("shop"))), None, 9)
+                    .unwrap()
+                    .len(),
+                1
+            );
+            let authors: Vec<_> = node
+                .audit_log(None, Some(2), 9)
+                .unwrap()
+                .iter()
+                .map(|entry| entry.is_by_tenant)
+                .collect();
             assert_eq!(authors, [Some(true), Some(false)]);
             pause(1_000).await;
         }
@@ -153,10 +210,17 @@ fn a_tenant_that_release_0_4_has_deleted_is_known_by_its_entries() {
     let mut crew = Crew::empty(3, &[]);
     assert_eq!(crew.say(1, Command::RaiseVersion(15)), Outcome::Done);
     crew.say(1, Command::PutResources(vec![tenant("cafe")]));
-    crew.say(1, Command::Access(Box::new(AccessOrder::Note(vec![deed(1, "shop"), deed(2, "cafe")]))));
+    crew.say(
+        1,
+        Command::Access(Box::new(AccessOrder::Note(vec![
+            deed(1, "shop"),
+            deed(2, "cafe"),
+        ]))),
+    );
     assert_eq!(crew.say(1, Command::RaiseVersion(16)), Outcome::Done);
     crew.say(1, Command::PutResources(vec![tenant("shop")]));
-    let ids = ["cafe", "shop"].map(|tenant| crew.state.resources().tenant_id(&name(tenant)).to_string());
+    let ids =
+        ["cafe", "shop"].map(|tenant| crew.state.resources().tenant_id(&name(tenant)).to_string());
     assert_eq!(ids, ["cafe@1", "shop@2"]);
 }
 
@@ -169,14 +233,21 @@ fn retention_removes_the_files_of_old_entries() {
             note(node, 1 + 100 * hundreds..=100 + 100 * hundreds, "shop").await;
             pause(600).await;
         }
-        let aged = |days: u64| Retention { age: Some(Duration::from_secs(days * 86_400)), bytes: None };
+        let aged = |days: u64| Retention {
+            age: Some(Duration::from_secs(days * 86_400)),
+            bytes: None,
+        };
         node.tend_cdrs(aged(36_500));
         assert_eq!(all(node).len(), 1_500);
         // The entries are from 1970.
         node.tend_cdrs(aged(1));
         pause(100).await;
         let left = all(node);
-        assert!(left[0] > 1_000 && left.last() == Some(&1_500), "{:?}", left.first());
+        assert!(
+            left[0] > 1_000 && left.last() == Some(&1_500),
+            "{:?}",
+            left.first()
+        );
     });
 }
 
@@ -189,7 +260,10 @@ fn retention_removes_a_few_old_entries_too() {
         pause(600).await;
         assert_eq!(all(node), [1, 2, 3]);
         for _ in 0..4 {
-            node.tend_cdrs(Retention { age: Some(Duration::from_secs(86_400)), bytes: None });
+            node.tend_cdrs(Retention {
+                age: Some(Duration::from_secs(86_400)),
+                bytes: None,
+            });
             pause(600).await;
         }
         note(node, 4..=4, "shop").await;
@@ -205,14 +279,25 @@ fn entries_stay_in_the_state_and_its_snapshots_until_two_nodes_have_written_them
     crew.say(1, Command::PutResources(vec![tenant("shop")]));
     let mut first_after = |node, order| {
         crew.say(node, Command::Access(Box::new(order)));
-        let snapshot: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+        let snapshot: Vec<u8> = crew
+            .state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect();
         let (_, copy) = State::from_snapshot(&snapshot).unwrap();
-        assert_eq!((copy.digest(), copy.full_digest()), (crew.state.digest(), crew.state.full_digest()));
+        assert_eq!(
+            (copy.digest(), copy.full_digest()),
+            (crew.state.digest(), crew.state.full_digest())
+        );
         assert!(copy.is_consistent());
         copy.deeds().next().map(|(number, _)| number)
     };
     let deeds = (1..=1_500).map(|number| deed(number, "shop")).collect();
-    assert_eq!(first_after(1, AccessOrder::NoteBy(Some(name("shop")), deeds)), Some(1));
+    assert_eq!(
+        first_after(1, AccessOrder::NoteBy(Some(name("shop")), deeds)),
+        Some(1)
+    );
     assert_eq!(first_after(1, AccessOrder::AuditDurable(1_500)), Some(1));
     assert_eq!(first_after(2, AccessOrder::AuditDurable(300)), Some(301));
     assert_eq!(first_after(3, AccessOrder::AuditDurable(1_500)), Some(501));

@@ -1,6 +1,8 @@
 //! Backups: what outlives a cluster comes back into an empty one, and into no other.
 
-use cluster::{Command, Outcome, Place, Rebind, Refused, Register, Registered, Restore, SnapshotError};
+use cluster::{
+    Command, Outcome, Place, Rebind, Refused, Register, Registered, Restore, SnapshotError,
+};
 use machine::{ClusterTime, WallTime};
 use record::HomeId;
 use trunk::settings::{Qop, Refresh};
@@ -30,7 +32,11 @@ fn restore(backup: &Restore) -> Command {
 }
 
 fn put(crew: &mut Crew) {
-    let account = Account { username: "alice".to_owned(), password: Secret::given("x"), auth_username: None };
+    let account = Account {
+        username: "alice".to_owned(),
+        password: Secret::given("x"),
+        auth_username: None,
+    };
     let line = trunk("line", |it| {
         it.settings.limits.per_day = Some(30);
         it.accounts = vec![account];
@@ -56,9 +62,21 @@ fn register(home: HomeId) -> Register {
         at: WallTime(0),
     };
     let (username, call_id) = ("alice".to_owned(), "c1".to_owned());
-    let proof = auth::Use { issued: ClusterTime(1_000_000), salt: 5, nc: 1 };
+    let proof = auth::Use {
+        issued: ClusterTime(1_000_000),
+        salt: 5,
+        nc: 1,
+    };
     let change = Rebind::Put(Box::new(place));
-    Register { trunk: name("line"), account: 1, username, call_id, cseq: 7, proof, change }
+    Register {
+        trunk: name("line"),
+        account: 1,
+        username,
+        call_id,
+        cseq: 7,
+        proof,
+        change,
+    }
 }
 
 #[test]
@@ -75,29 +93,42 @@ fn what_outlives_a_cluster_comes_back_into_an_empty_one() {
     let day = |crew: &Crew| crew.state.usage(&Scope::Trunk(name("t"))).day;
     assert_eq!((day(&before), day(&after)), (3, 3));
     let binding = after.state.binding(&name("line"), 1).unwrap();
-    assert_eq!((binding.place.home, &*binding.place.contact), (after.home("f1").0, "sip:alice@192.0.2.9"));
+    assert_eq!(
+        (binding.place.home, &*binding.place.contact),
+        (after.home("f1").0, "sip:alice@192.0.2.9")
+    );
     // Calls ended with their nodes.
-    assert_eq!((after.state.calls().len(), after.state.cdrs().len()), (0, 0));
+    assert_eq!(
+        (after.state.calls().len(), after.state.cdrs().len()),
+        (0, 0)
+    );
     assert!(after.state.is_consistent());
 }
 
 #[test]
 fn an_account_whose_home_is_unknown_or_whose_time_is_over_is_not_registered() {
     let before = busy();
-    let backup = || restore(&Restore::read(&before.state.backup().flatten().collect::<Vec<u8>>()).unwrap());
+    let backup =
+        || restore(&Restore::read(&before.state.backup().flatten().collect::<Vec<u8>>()).unwrap());
     let mut elsewhere = Crew::empty(1, &[floating("other", &[])]);
     assert_eq!(elsewhere.say(1, backup()), Outcome::Done);
     let mut late = Crew::empty(1, &[floating("f1", &[])]);
     late.pass(601_000);
     assert_eq!(late.say(1, backup()), Outcome::Done);
-    assert_eq!(elsewhere.state.bindings().count() + late.state.bindings().count(), 0);
+    assert_eq!(
+        elsewhere.state.bindings().count() + late.state.bindings().count(),
+        0
+    );
 }
 
 #[test]
 fn a_cluster_that_holds_something_is_not_restored() {
     let backup = Restore::read(&busy().state.backup().flatten().collect::<Vec<u8>>()).unwrap();
     let mut crew = Crew::new(1);
-    assert_eq!(crew.say(1, restore(&backup)), Outcome::Refused(Refused::NotEmpty));
+    assert_eq!(
+        crew.say(1, restore(&backup)),
+        Outcome::Refused(Refused::NotEmpty)
+    );
     assert_ne!(crew.state.resources().trunks.len(), 0);
     assert!(!crew.state.resources().trunks.contains_key(&name("line")));
 }
@@ -105,17 +136,27 @@ fn a_cluster_that_holds_something_is_not_restored() {
 #[test]
 fn other_bytes_are_no_backup() {
     let state = busy().state;
-    let snapshot: Vec<u8> = state.clone().into_snapshot(b"raft".to_vec()).flatten().collect();
+    let snapshot: Vec<u8> = state
+        .clone()
+        .into_snapshot(b"raft".to_vec())
+        .flatten()
+        .collect();
     assert_eq!(Restore::read(&snapshot), Err(SnapshotError::Magic));
     let backup = state.backup().flatten().collect::<Vec<u8>>();
-    assert_eq!(Restore::read(&backup[..backup.len() - 1]), Err(SnapshotError::Short));
+    assert_eq!(
+        Restore::read(&backup[..backup.len() - 1]),
+        Err(SnapshotError::Short)
+    );
     let mut other = backup.clone();
     other[8] = 99;
     assert_eq!(Restore::read(&other), Err(SnapshotError::Version(99)));
     let mut damaged = backup;
     let last = damaged.len() - 1;
     damaged[last] ^= 1;
-    assert!(matches!(Restore::read(&damaged), Err(SnapshotError::Damaged(_))));
+    assert!(matches!(
+        Restore::read(&damaged),
+        Err(SnapshotError::Damaged(_))
+    ));
 }
 
 #[test]
@@ -130,8 +171,9 @@ fn a_version_that_knows_no_stage_says_so() {
 
 #[test]
 fn a_key_that_older_programs_cannot_read_waits_until_there_are_none() {
-    let dials =
-        trunk("t", |t| t.settings.identity.dial_prefixes = [("0".to_owned(), "+31".to_owned())].into());
+    let dials = trunk("t", |t| {
+        t.settings.identity.dial_prefixes = [("0".to_owned(), "+31".to_owned())].into()
+    });
     let counts = trunk("t", |t| t.settings.access.qop = Qop::Required);
     let refreshes = trunk("t", |t| t.settings.timers.refresh = Refresh::Reinvite);
     let keys = [
@@ -141,14 +183,23 @@ fn a_key_that_older_programs_cannot_read_waits_until_there_are_none() {
         (
             "timers.progress",
             14,
-            trunk("t", |t| t.settings.timers.progress = Some(std::time::Duration::from_secs(8))),
+            trunk("t", |t| {
+                t.settings.timers.progress = Some(std::time::Duration::from_secs(8))
+            }),
         ),
     ];
     for (key, since, newer) in keys {
         let mut crew = Crew::new(1);
         assert_eq!(crew.say(1, Command::RaiseVersion(since - 1)), Outcome::Done);
-        let refused = crew.state.version().can_read(std::slice::from_ref(&newer)).unwrap_err();
-        assert!(refused.to_string().contains(&format!("trunk t has {key}")), "{refused}");
+        let refused = crew
+            .state
+            .version()
+            .can_read(std::slice::from_ref(&newer))
+            .unwrap_err();
+        assert!(
+            refused.to_string().contains(&format!("trunk t has {key}")),
+            "{refused}"
+        );
         assert_eq!(crew.state.version().can_read(&[trunk("t", |_| {})]), Ok(()));
         assert_eq!(crew.say(1, Command::RaiseVersion(since)), Outcome::Done);
         assert_eq!(crew.state.version().can_read(&[newer]), Ok(()));
@@ -158,5 +209,8 @@ fn a_key_that_older_programs_cannot_read_waits_until_there_are_none() {
 #[test]
 fn reading_a_backup_ends_when_memory_runs_out() {
     let bytes: Vec<u8> = Crew::new(1).state.backup().flatten().collect();
-    assert_eq!(Restore::read_while(&bytes, &mut || false), Err(cluster::SnapshotError::Memory));
+    assert_eq!(
+        Restore::read_while(&bytes, &mut || false),
+        Err(cluster::SnapshotError::Memory)
+    );
 }

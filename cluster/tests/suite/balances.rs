@@ -55,10 +55,19 @@ impl House {
     fn new(nodes: u64, credit: Option<&str>, tariff: Resource) -> House {
         let mut crew = Crew::empty(nodes, &[]);
         assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
-        let line = trunk("t", |t| (t.tenant, t.tariff) = (Some(name("house")), Some(name("nl"))));
+        let line = trunk("t", |t| {
+            (t.tenant, t.tariff) = (Some(name("house")), Some(name("nl")))
+        });
         let set = vec![tenant(credit), tariff, line, gateway("g", None)];
-        assert!(matches!(crew.say(1, Command::PutResources(set)), Outcome::Put(Ok(_))));
-        House { crew, calls: 0, now: 0 }
+        assert!(matches!(
+            crew.say(1, Command::PutResources(set)),
+            Outcome::Put(Ok(_))
+        ));
+        House {
+            crew,
+            calls: 0,
+            now: 0,
+        }
     }
 
     /// A call begins at a node.
@@ -69,7 +78,15 @@ impl House {
         let call = CallId::new(Incarnation(1), self.calls);
         let (home, _, epoch) = self.crew.home(&format!("n{node}"));
         let command = CallCommand::Admit(admit.into());
-        match self.crew.say(node, Command::Call { call, home, epoch: Epoch(epoch), command }) {
+        match self.crew.say(
+            node,
+            Command::Call {
+                call,
+                home,
+                epoch: Epoch(epoch),
+                command,
+            },
+        ) {
             Outcome::Call(outcome) => (call, outcome),
             outcome => panic!("{outcome:?}"),
         }
@@ -84,10 +101,19 @@ impl House {
     /// Proposes a command for the call from the holder of its home; `false` if there is none.
     fn change(&mut self, call: CallId, command: CallCommand) -> bool {
         let state = &self.crew.state;
-        let home = state.call(call).and_then(|record| Some((record.home, state.home(record.home)?.clone())));
+        let home = state
+            .call(call)
+            .and_then(|record| Some((record.home, state.home(record.home)?.clone())));
         let Some((id, home)) = home else { return false };
-        let Some(NodeId(node)) = home.holder else { return false };
-        let command = Command::Call { call, home: id, epoch: home.epoch, command };
+        let Some(NodeId(node)) = home.holder else {
+            return false;
+        };
+        let command = Command::Call {
+            call,
+            home: id,
+            epoch: home.epoch,
+            command,
+        };
         self.crew.say(node, command) == Outcome::Call(Call::Done)
     }
 
@@ -112,27 +138,55 @@ impl House {
     }
 
     fn say(&mut self, command: Command) -> Outcome {
-        let node = self.crew.state.nodes().find(|(_, it)| it.alive).unwrap().0.0;
+        let node = self
+            .crew
+            .state
+            .nodes()
+            .find(|(_, it)| it.alive)
+            .unwrap()
+            .0
+            .0;
         self.crew.say(node, command)
     }
 
     fn pay(&mut self, id: &str, amount: &str, currency: &str) -> Outcome {
-        let payment = Payment { id: id.to_owned(), amount: Sum::parse(amount).unwrap(), at: self.wall() };
+        let payment = Payment {
+            id: id.to_owned(),
+            amount: Sum::parse(amount).unwrap(),
+            at: self.wall(),
+        };
         let (tenant, currency) = (name("house"), currency.to_owned());
-        self.say(Command::Balance(Box::new(BalanceOrder::Pay { tenant, currency, payment })))
+        self.say(Command::Balance(Box::new(BalanceOrder::Pay {
+            tenant,
+            currency,
+            payment,
+        })))
     }
 
     /// The upkeep that nodes perform for their calls four times a second.
     fn tend(&mut self) {
-        let ending = self.crew.state.paid_until(&live_ids(&self.crew.state), self.crew.state.time(), 30_000);
-        let renewed = ending.iter().filter(|(_, has_more, _)| *has_more).map(|(id, ..)| *id).collect();
+        let ending =
+            self.crew
+                .state
+                .paid_until(&live_ids(&self.crew.state), self.crew.state.time(), 30_000);
+        let renewed = ending
+            .iter()
+            .filter(|(_, has_more, _)| *has_more)
+            .map(|(id, ..)| *id)
+            .collect();
         self.say(Command::Balance(Box::new(BalanceOrder::Renew(renewed))));
-        let over = ending.into_iter().filter(|(_, has_more, left_ms)| !has_more && *left_ms <= 500);
+        let over = ending
+            .into_iter()
+            .filter(|(_, has_more, left_ms)| !has_more && *left_ms <= 500);
         over.for_each(|(call, ..)| self.hang_up(call));
     }
 
     fn balance(&self) -> Balance {
-        self.crew.state.balance(&name("house")).cloned().unwrap_or_default()
+        self.crew
+            .state
+            .balance(&name("house"))
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// The balance and what is set aside.
@@ -143,13 +197,23 @@ impl House {
 
     /// The sum of all records.
     fn billed(&self) -> i64 {
-        let amounts = self.crew.state.cdrs().filter_map(|(_, cdr)| cdr.price.as_ref()?.amount);
+        let amounts = self
+            .crew
+            .state
+            .cdrs()
+            .filter_map(|(_, cdr)| cdr.price.as_ref()?.amount);
         amounts.map(|amount| i64::try_from(amount.0).unwrap()).sum()
     }
 }
 
 fn refused(kind: LimitedBy, scope: &str) -> Call {
-    Call::Limited(record::Limited { kind, scope: name(scope), limit: 0, egress: false, retry_after_s: 0 })
+    Call::Limited(record::Limited {
+        kind,
+        scope: name(scope),
+        limit: 0,
+        egress: false,
+        retry_after_s: 0,
+    })
 }
 
 fn figures(balance: &str, reserved: &str) -> (String, String) {
@@ -167,7 +231,11 @@ fn the_last_money_is_for_one_call_and_free_again_when_that_is_not_answered() {
     assert_eq!(house.pay("1", "0.10", "EUR"), Outcome::Done);
     let first = house.admitted();
     assert_eq!(house.figures(), figures("0.1", "0.06"));
-    assert_eq!(house.call(2, NUMBER).1, refused(LimitedBy::Credit, "house"), "at any node");
+    assert_eq!(
+        house.call(2, NUMBER).1,
+        refused(LimitedBy::Credit, "house"),
+        "at any node"
+    );
     house.hang_up(first);
     assert_eq!(house.figures(), figures("0.1", "0"));
     let second = house.admitted();
@@ -176,7 +244,10 @@ fn the_last_money_is_for_one_call_and_free_again_when_that_is_not_answered() {
     house.hang_up(second);
     assert_eq!(house.figures(), figures("0.04", "0"));
     // Nothing is set aside for a number that can't be paid, and none is called.
-    assert_eq!(house.call(1, "+32201234567").1, refused(LimitedBy::Unpriced, "t"));
+    assert_eq!(
+        house.call(1, "+32201234567").1,
+        refused(LimitedBy::Unpriced, "t")
+    );
     assert_eq!(house.figures(), figures("0.04", "0"));
 }
 
@@ -190,7 +261,11 @@ fn a_call_goes_on_as_long_as_there_is_money_and_no_longer() {
     house.answer(call);
     house.pass(29_000);
     house.tend();
-    assert_eq!(house.figures(), figures("0.05", "0.07"), "more than half a minute is left");
+    assert_eq!(
+        house.figures(),
+        figures("0.05", "0.07"),
+        "more than half a minute is left"
+    );
     house.pass(6_000);
     house.tend();
     // 90 s, all that there is.
@@ -217,7 +292,10 @@ fn a_call_of_a_tenant_that_has_no_limit_any_more_goes_on() {
     house.tend();
     assert!(house.crew.state.call(call).is_some());
     house.hang_up(call);
-    assert_eq!((house.figures(), house.billed()), (figures("0.01", "0"), 20_000));
+    assert_eq!(
+        (house.figures(), house.billed()),
+        (figures("0.01", "0"), 20_000)
+    );
 }
 
 /// The call's end is recorded an hour late: the excess is not charged.
@@ -231,7 +309,11 @@ fn a_call_never_costs_more_than_there_is() {
     house.hang_up(call);
     assert_eq!(house.figures(), figures("0", "0"));
     let (_, cdr) = house.crew.state.cdrs().last().unwrap();
-    assert_eq!(cdr.price.as_ref().unwrap().amount, Some(money("0.1")), "the record has what was taken");
+    assert_eq!(
+        cdr.price.as_ref().unwrap().amount,
+        Some(money("0.1")),
+        "the record has what was taken"
+    );
     assert_eq!(cdr.events, ["balance-used-up"]);
 }
 
@@ -240,8 +322,19 @@ fn an_emergency_call_needs_no_money() {
     let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
     let (home, _, epoch) = house.crew.home("n1");
     let call = CallId::new(Incarnation(1), 77);
-    let command = CallCommand::Admit(record::Admit { emergency: true, ..admit(77, "t", &["g"]) }.into());
-    let outcome = house.say(Command::Call { call, home, epoch: Epoch(epoch), command });
+    let command = CallCommand::Admit(
+        record::Admit {
+            emergency: true,
+            ..admit(77, "t", &["g"])
+        }
+        .into(),
+    );
+    let outcome = house.say(Command::Call {
+        call,
+        home,
+        epoch: Epoch(epoch),
+        command,
+    });
     assert_eq!(outcome, Outcome::Call(Call::Target(0)));
 }
 
@@ -253,19 +346,42 @@ fn a_payment_counts_once_and_an_id_is_for_one_payment() {
     }
     assert_eq!(house.figures().0, "50");
     let (id, paid) = ("INV-1".to_owned(), "50 EUR".to_owned());
-    assert_eq!(house.pay("INV-1", "60", "EUR"), Outcome::Refused(Refused::PaidOtherwise { id, paid }));
-    let other = Refused::OtherCurrency { tenant: name("house"), currency: "EUR".to_owned() };
+    assert_eq!(
+        house.pay("INV-1", "60", "EUR"),
+        Outcome::Refused(Refused::PaidOtherwise { id, paid })
+    );
+    let other = Refused::OtherCurrency {
+        tenant: name("house"),
+        currency: "EUR".to_owned(),
+    };
     assert_eq!(house.pay("INV-2", "60", "USD"), Outcome::Refused(other));
-    let too_much = Refused::NotThere { tenant: name("house"), free: money("50") };
-    assert_eq!(house.pay("back-1", "-50.01", "EUR"), Outcome::Refused(too_much));
+    let too_much = Refused::NotThere {
+        tenant: name("house"),
+        free: money("50"),
+    };
+    assert_eq!(
+        house.pay("back-1", "-50.01", "EUR"),
+        Outcome::Refused(too_much)
+    );
     assert_eq!(house.pay("back-1", "-50", "EUR"), Outcome::Done);
     // A balance without money can change its currency.
     assert_eq!(house.pay("INV-2", "60", "USD"), Outcome::Done);
     assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::Unpriced, "t"));
-    let payment = Payment { id: "1".to_owned(), amount: Sum(1), at: WallTime(0) };
-    let order = BalanceOrder::Pay { tenant: name("nobody"), currency: "EUR".to_owned(), payment };
+    let payment = Payment {
+        id: "1".to_owned(),
+        amount: Sum(1),
+        at: WallTime(0),
+    };
+    let order = BalanceOrder::Pay {
+        tenant: name("nobody"),
+        currency: "EUR".to_owned(),
+        payment,
+    };
     let unknown = Refused::UnknownTenant(name("nobody"));
-    assert_eq!(house.say(Command::Balance(Box::new(order))), Outcome::Refused(unknown));
+    assert_eq!(
+        house.say(Command::Balance(Box::new(order))),
+        Outcome::Refused(unknown)
+    );
 }
 
 /// The twin: a tenant without credit pays later, and nothing is kept of its calls.
@@ -289,17 +405,33 @@ fn snapshots_and_backups_keep_balances() {
     let bytes: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
     let (_, copy) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(copy.balance(&name("house")), state.balance(&name("house")));
-    assert_eq!(copy.paid_until(&live_ids(&copy), copy.time(), 60_000).len(), 1);
-    assert_eq!((copy.digest(), copy.full_digest()), (state.digest(), state.full_digest()));
+    assert_eq!(
+        copy.paid_until(&live_ids(&copy), copy.time(), 60_000).len(),
+        1
+    );
+    assert_eq!(
+        (copy.digest(), copy.full_digest()),
+        (state.digest(), state.full_digest())
+    );
     assert!(copy.is_consistent());
 
     let backup = Restore::read(&state.backup().flatten().collect::<Vec<u8>>()).unwrap();
-    let [(of, kept)] = backup.balances() else { panic!("{:?}", backup.balances()) };
-    assert_eq!((kept.money.to_string(), kept.reserved), ("50".to_owned(), Money(0)), "its calls are over");
+    let [(of, kept)] = backup.balances() else {
+        panic!("{:?}", backup.balances())
+    };
+    assert_eq!(
+        (kept.money.to_string(), kept.reserved),
+        ("50".to_owned(), Money(0)),
+        "its calls are over"
+    );
     let restore = Command::Balance(Box::new(BalanceOrder::Restore(of.clone(), kept.clone())));
     let mut other = House::new(1, Some("1"), tariff([1, 1], "0.06", "0"));
     assert_eq!(other.say(restore.clone()), Outcome::Done);
-    assert_eq!(other.pay("INV-1", "50", "EUR"), Outcome::Done, "it was paid in the other cluster");
+    assert_eq!(
+        other.pay("INV-1", "50", "EUR"),
+        Outcome::Done,
+        "it was paid in the other cluster"
+    );
     assert_eq!(other.figures(), figures("50", "0"));
     assert_eq!(other.say(restore), Outcome::Refused(Refused::NotEmpty));
 }
@@ -402,37 +534,75 @@ fn a_forwarded_leg_is_paid_by_its_trunk_or_passed_over() {
             windows: vec![name("t")],
         };
         (admit.plan.targets[0].forwarded, admit.started_at) = (Some(Box::new(payer)), house.wall());
-        let (call, (home, _, epoch)) = (CallId::new(Incarnation(1), house.calls), house.crew.home("n1"));
+        let (call, (home, _, epoch)) = (
+            CallId::new(Incarnation(1), house.calls),
+            house.crew.home("n1"),
+        );
         let command = CallCommand::Admit(admit.into());
-        (call, house.say(Command::Call { call, home, epoch: Epoch(epoch), command }))
+        (
+            call,
+            house.say(Command::Call {
+                call,
+                home,
+                epoch: Epoch(epoch),
+                command,
+            }),
+        )
     };
-    assert_eq!(forward(&mut house, &["g"]).1, Outcome::Call(refused(LimitedBy::Credit, "house")));
-    assert_eq!(forward(&mut house, &["g", "g"]).1, Outcome::Call(Call::Target(1)));
+    assert_eq!(
+        forward(&mut house, &["g"]).1,
+        Outcome::Call(refused(LimitedBy::Credit, "house"))
+    );
+    assert_eq!(
+        forward(&mut house, &["g", "g"]).1,
+        Outcome::Call(Call::Target(1))
+    );
     house.pay("1", "0.10", "EUR");
     let (call, outcome) = forward(&mut house, &["g"]);
-    assert_eq!((outcome, house.figures()), (Outcome::Call(Call::Target(0)), figures("0.1", "0.06")));
-    assert_eq!(house.crew.state.usage(&trunk::Scope::Trunk(name("t"))).day, 1);
+    assert_eq!(
+        (outcome, house.figures()),
+        (Outcome::Call(Call::Target(0)), figures("0.1", "0.06"))
+    );
+    assert_eq!(
+        house.crew.state.usage(&trunk::Scope::Trunk(name("t"))).day,
+        1
+    );
     house.answer(call);
     house.pass(10_000);
     house.hang_up(call);
-    assert_eq!((house.figures(), house.billed()), (figures("0.04", "0"), 60_000));
+    assert_eq!(
+        (house.figures(), house.billed()),
+        (figures("0.04", "0"), 60_000)
+    );
 }
 
 impl House {
     /// One node at the newest version.
     fn of_today(credit: Option<&str>, tariff: Resource) -> House {
         let mut house = House::new(1, credit, tariff);
-        assert_eq!(house.say(Command::RaiseVersion(cluster::APPLY_VERSION)), Outcome::Done);
+        assert_eq!(
+            house.say(Command::RaiseVersion(cluster::APPLY_VERSION)),
+            Outcome::Done
+        );
         house
     }
 
     fn put(&mut self, resource: Resource) {
-        assert!(matches!(self.say(Command::PutResources(vec![resource])), Outcome::Put(Ok(_))));
+        assert!(matches!(
+            self.say(Command::PutResources(vec![resource])),
+            Outcome::Put(Ok(_))
+        ));
     }
 
     /// Continues from a snapshot of the state.
     fn reload(&mut self) {
-        let bytes: Vec<u8> = self.crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+        let bytes: Vec<u8> = self
+            .crew
+            .state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect();
         let (_, copy) = State::from_snapshot(&bytes).expect("it is whole");
         assert_eq!(copy.full_digest(), self.crew.state.full_digest());
         self.crew.state = copy;
@@ -455,7 +625,12 @@ impl House {
 
 fn capped(per_hour: &str, per_day: &str) -> Resource {
     let (cap_per_hour, cap_per_day) = (Some(money(per_hour)), Some(money(per_day)));
-    Resource::Tenant(Tenant { name: name("house"), cap_per_hour, cap_per_day, ..Tenant::default() })
+    Resource::Tenant(Tenant {
+        name: name("house"),
+        cap_per_hour,
+        cap_per_day,
+        ..Tenant::default()
+    })
 }
 
 #[test]
@@ -472,7 +647,11 @@ fn a_call_keeps_its_rate_when_the_tariff_changes() {
         house.talk(early, 100);
         house.hang_up(ringing);
         assert_eq!(house.figures(), (balance.to_owned(), "0".to_owned()));
-        let billed = house.crew.state.cdrs().map(|(_, cdr)| cdr.price.as_ref().unwrap().billed_s);
+        let billed = house
+            .crew
+            .state
+            .cdrs()
+            .map(|(_, cdr)| cdr.price.as_ref().unwrap().billed_s);
         assert_eq!(billed.collect::<Vec<_>>(), [Some(100), Some(100)]);
     }
 }
@@ -486,19 +665,39 @@ fn caps_count_the_last_hour_and_the_last_24_hours() {
     let call = house.answered();
     house.talk(call, 110);
     assert_eq!(house.billed(), 1_000_000, "it was ended after 100 s");
-    assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::CapPerHour, "house"));
+    assert_eq!(
+        house.call(1, NUMBER).1,
+        refused(LimitedBy::CapPerHour, "house")
+    );
     house.pass(59 * MINUTE);
     house.reload();
-    assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::CapPerHour, "house"));
+    assert_eq!(
+        house.call(1, NUMBER).1,
+        refused(LimitedBy::CapPerHour, "house")
+    );
     house.pass(2 * MINUTE);
     let call = house.answered();
-    assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::CapPerDay, "house"), "the rest is reserved");
+    assert_eq!(
+        house.call(1, NUMBER).1,
+        refused(LimitedBy::CapPerDay, "house"),
+        "the rest is reserved"
+    );
     house.talk(call, 60);
     assert_eq!(house.billed(), 1_500_000);
     house.pass(22 * 60 * MINUTE);
-    assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::CapPerDay, "house"));
+    assert_eq!(
+        house.call(1, NUMBER).1,
+        refused(LimitedBy::CapPerDay, "house")
+    );
     house.pass(60 * MINUTE);
-    assert_eq!(house.crew.state.spent(&name("house")), [money("0"), money("0.5")]);
+    assert_eq!(
+        house.crew.state.spent(&name("house")),
+        [money("0"), money("0.5")]
+    );
     house.admitted();
-    assert_eq!(house.balance().money, Sum(0), "without credit nothing is taken from a balance");
+    assert_eq!(
+        house.balance().money,
+        Sum(0),
+        "without credit nothing is taken from a balance"
+    );
 }

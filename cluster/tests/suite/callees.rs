@@ -16,27 +16,56 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
         (it.tenant, it.settings.limits.concurrent) = (Some(name("barn")), Some(concurrent))
     });
     bench.put(vec![
-        Resource::Tenant(Tenant { name: name("barn"), ..Tenant::default() }),
+        Resource::Tenant(Tenant {
+            name: name("barn"),
+            ..Tenant::default()
+        }),
         trunk("shop", |_| ()),
         yard,
     ]);
     let mut call = admit(1, "shop", &[]);
     let slots = vec![slot(Scope::Trunk(name("yard")), Side::Egress)];
-    call.plan.targets =
-        vec![Target { party: Party::Trunk { name: name("yard"), account: None }, slots, ..target("g") }];
+    call.plan.targets = vec![Target {
+        party: Party::Trunk {
+            name: name("yard"),
+            account: None,
+        },
+        slots,
+        ..target("g")
+    }];
     (call.caller.private, call.facts.presented) = (is_private, Some("+31207654321".to_owned()));
     bench.admit(call);
     bench.call(1, confirm(1_800_000_001_000));
     bench.call(1, end(200, 1_800_000_002_000));
-    let lines: Vec<Value> = bench.state.cdrs().map(|(number, cdr)| to_json(number, cdr)).collect();
-    let [line] = lines.as_slice() else { panic!("{lines:?}") };
-    json!([line["sip_status"], line["callee_tenant"], line["callee_trunk"], line["callee_caller_id"]])
+    let lines: Vec<Value> = bench
+        .state
+        .cdrs()
+        .map(|(number, cdr)| to_json(number, cdr))
+        .collect();
+    let [line] = lines.as_slice() else {
+        panic!("{lines:?}")
+    };
+    json!([
+        line["sip_status"],
+        line["callee_tenant"],
+        line["callee_trunk"],
+        line["callee_caller_id"]
+    ])
 }
 
 #[test]
 fn the_record_names_the_called_trunk_and_the_caller_id_that_it_was_shown() {
-    assert_eq!(callee(14, 1, false), json!([200, "barn", "yard", "+31207654321"]));
-    assert_eq!(callee(14, 1, true), json!([200, "barn", "yard", "anonymous"]));
-    assert_eq!(callee(14, 0, false), json!([486, "barn", "yard", "+31207654321"]));
+    assert_eq!(
+        callee(14, 1, false),
+        json!([200, "barn", "yard", "+31207654321"])
+    );
+    assert_eq!(
+        callee(14, 1, true),
+        json!([200, "barn", "yard", "anonymous"])
+    );
+    assert_eq!(
+        callee(14, 0, false),
+        json!([486, "barn", "yard", "+31207654321"])
+    );
     assert_eq!(callee(13, 1, false), json!([200, null, null, null]));
 }

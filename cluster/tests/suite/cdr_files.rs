@@ -11,7 +11,11 @@ use crate::support::{Bench, MemDisk, admit, confirm, end, gateway, trunk};
 
 fn made(n: u64) -> Bench {
     let mut bench = Bench::new();
-    bench.put(vec![trunk("t", |_| ()), trunk("u", |_| ()), gateway("g", None)]);
+    bench.put(vec![
+        trunk("t", |_| ()),
+        trunk("u", |_| ()),
+        gateway("g", None),
+    ]);
     for call in 1..=n {
         bench.admit(admit(call, if call % 4 == 0 { "u" } else { "t" }, &["g"]));
         bench.call(call, confirm(1_800_000_001_000));
@@ -41,7 +45,10 @@ fn settled(
 
 /// Numbers of the CDRs that are wanted.
 fn find(projection: &Arc<Projection>, filter: &CdrFilter) -> Vec<u64> {
-    let (mut search, mut found) = (projection.search(filter, Arc::new(|_| Vec::new())), Vec::new());
+    let (mut search, mut found) = (
+        projection.search(filter, Arc::new(|_| Vec::new())),
+        Vec::new(),
+    );
     while let Some(lines) = search.step().unwrap() {
         found.extend(seqs(lines));
     }
@@ -51,7 +58,11 @@ fn find(projection: &Arc<Projection>, filter: &CdrFilter) -> Vec<u64> {
 fn seqs(lines: Vec<u8>) -> Vec<u64> {
     let text = String::from_utf8(lines).unwrap();
     assert!(text.is_empty() || text.ends_with("}\n"));
-    let number = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["seq"].as_u64().unwrap();
+    let number = |line| {
+        serde_json::from_str::<serde_json::Value>(line).unwrap()["seq"]
+            .as_u64()
+            .unwrap()
+    };
     text.lines().map(number).collect()
 }
 
@@ -59,11 +70,11 @@ fn lines(disk: &MemDisk) -> Vec<u64> {
     let mut seqs = Vec::new();
     for file in disk.list().unwrap() {
         let text = String::from_utf8(disk.file(&file.name).unwrap()).unwrap();
-        seqs.extend(
-            text.lines().map(|line| {
-                serde_json::from_str::<serde_json::Value>(line).unwrap()["seq"].as_u64().unwrap()
-            }),
-        );
+        seqs.extend(text.lines().map(|line| {
+            serde_json::from_str::<serde_json::Value>(line).unwrap()["seq"]
+                .as_u64()
+                .unwrap()
+        }));
     }
     seqs
 }
@@ -94,7 +105,10 @@ fn every_cdr_is_in_the_files_exactly_once_wherever_a_crash_comes() {
                 let before = projection.durable();
                 disk = disk.crash(&mut rng);
                 projection = open(&disk);
-                assert!(projection.durable() >= before, "seed {seed}: a durable CDR is gone");
+                assert!(
+                    projection.durable() >= before,
+                    "seed {seed}: a durable CDR is gone"
+                );
             }
         }
         while projection.durable() < 24 {
@@ -105,7 +119,10 @@ fn every_cdr_is_in_the_files_exactly_once_wherever_a_crash_comes() {
         files = files.max(disk.list().unwrap().len());
         torn += disk.counts().torn;
     }
-    assert!(torn > 100 && files > 2, "{torn} writes were torn, {files} files at most");
+    assert!(
+        torn > 100 && files > 2,
+        "{torn} writes were torn, {files} files at most"
+    );
 }
 
 /// One byte of the third line of nine is wrong. Only that line is lost, and it is kept aside; at the next start all is well.
@@ -115,19 +132,31 @@ fn a_damaged_line_costs_no_other() {
     let disk = MemDisk::default();
     let projection = Projection::open(Arc::new(disk.clone()), 1 << 20);
     let projection = settled(&disk, projection);
-    bench.state.cdrs().for_each(|(number, cdr)| projection.add(number, cdr));
+    bench
+        .state
+        .cdrs()
+        .for_each(|(number, cdr)| projection.add(number, cdr));
     projection.flush();
     disk.settle();
     let file = disk.list().unwrap()[0].name.clone();
     let mut bytes = disk.file(&file).unwrap();
-    let third = 1 + bytes.iter().enumerate().filter(|(_, byte)| **byte == b'\n').nth(1).unwrap().0;
+    let third = 1 + bytes
+        .iter()
+        .enumerate()
+        .filter(|(_, byte)| **byte == b'\n')
+        .nth(1)
+        .unwrap()
+        .0;
     assert!(bytes[third..].starts_with(b"{\"seq\":3,"));
     bytes[third + 2] ^= 4;
     disk.set_file(&file, Some(bytes));
     for _ in 0..2 {
         let projection = open(&disk);
         assert_eq!(projection.durable(), 9);
-        assert_eq!(find(&projection, &CdrFilter::default()), [1, 2, 4, 5, 6, 7, 8, 9]);
+        assert_eq!(
+            find(&projection, &CdrFilter::default()),
+            [1, 2, 4, 5, 6, 7, 8, 9]
+        );
     }
     let aside = disk.file("damaged-4-cdrs-000000000001.jsonl").unwrap();
     assert!(aside.starts_with(b"{\"weq\":3,") && aside.ends_with(b"}\n"));
@@ -139,7 +168,10 @@ fn a_full_disk_delays_cdrs_and_loses_none() {
     let disk = MemDisk::default();
     let projection = open(&disk);
     disk.limit(1000);
-    bench.state.cdrs().for_each(|(number, cdr)| projection.add(number, cdr));
+    bench
+        .state
+        .cdrs()
+        .for_each(|(number, cdr)| projection.add(number, cdr));
     for _ in 0..3 {
         projection.flush();
         disk.settle();
@@ -165,18 +197,28 @@ fn who_reads_on_after_the_last_number_gets_every_durable_cdr_once() {
     }
     projection.flush();
     // Number 20 is on its way to the disk.
-    assert_eq!(seqs(projection.after(0, 1 << 20).unwrap()), (1..=19).collect::<Vec<_>>());
+    assert_eq!(
+        seqs(projection.after(0, 1 << 20).unwrap()),
+        (1..=19).collect::<Vec<_>>()
+    );
     disk.settle();
     for max in [1, 2_500, 1 << 20] {
         let (mut seen, mut calls) = (Vec::new(), 0);
-        while let Some(last) = Some(seqs(projection.after(seen.last().copied().unwrap_or(0), max).unwrap()))
-            .filter(|more| !more.is_empty())
+        while let Some(last) = Some(seqs(
+            projection
+                .after(seen.last().copied().unwrap_or(0), max)
+                .unwrap(),
+        ))
+        .filter(|more| !more.is_empty())
         {
             seen.extend(last);
             calls += 1;
         }
         assert_eq!(seen, (1..=20).collect::<Vec<_>>());
-        assert!((max > 1 || calls == 20) && (max < 1 << 20 || calls == 1), "{max}: {calls}");
+        assert!(
+            (max > 1 || calls == 20) && (max < 1 << 20 || calls == 1),
+            "{max}: {calls}"
+        );
     }
     assert_eq!(projection.after(u64::MAX, 1).unwrap(), b"");
 }
@@ -194,33 +236,113 @@ fn cdrs_are_found_by_trunk_call_id_time_and_number() {
     let find = |filter: CdrFilter| find(&projection, &filter);
     let text = |text: &str| Some(text.to_owned());
     assert_eq!(find(CdrFilter::default()).len(), 20);
-    assert_eq!(find(CdrFilter { limit: Some(3), ..CdrFilter::default() }), [18, 19, 20]);
-    assert_eq!(find(CdrFilter { trunk: text("u"), ..CdrFilter::default() }), [4, 8, 12, 16, 20]);
-    assert_eq!(find(CdrFilter { call_id: text("call-7@example.com"), ..CdrFilter::default() }), [7]);
+    assert_eq!(
+        find(CdrFilter {
+            limit: Some(3),
+            ..CdrFilter::default()
+        }),
+        [18, 19, 20]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            trunk: text("u"),
+            ..CdrFilter::default()
+        }),
+        [4, 8, 12, 16, 20]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            call_id: text("call-7@example.com"),
+            ..CdrFilter::default()
+        }),
+        [7]
+    );
     let id = bench.id(9).to_string();
-    assert_eq!(find(CdrFilter { call_id: Some(id), ..CdrFilter::default() }), [9]);
+    assert_eq!(
+        find(CdrFilter {
+            call_id: Some(id),
+            ..CdrFilter::default()
+        }),
+        [9]
+    );
     let call_id = text("egress-call-id@example.net");
-    assert_eq!(find(CdrFilter { call_id, limit: Some(1), ..CdrFilter::default() }), [20]);
+    assert_eq!(
+        find(CdrFilter {
+            call_id,
+            limit: Some(1),
+            ..CdrFilter::default()
+        }),
+        [20]
+    );
     // Call n ends n ms after the second, and is in none of the hours that end before.
     let at = |ms: i64| Some(WallTime(1_800_000_002_000 + ms));
-    assert_eq!(find(CdrFilter { since: at(18), ..CdrFilter::default() }), [18, 19, 20]);
-    assert_eq!(find(CdrFilter { since: at(3), until: at(5), ..CdrFilter::default() }), [3, 4]);
-    assert_eq!(find(CdrFilter { until: at(5), limit: Some(2), ..CdrFilter::default() }), [3, 4]);
-    assert_eq!(find(CdrFilter { since: at(3), limit: Some(2), ..CdrFilter::default() }), [3, 4]);
-    assert_eq!(find(CdrFilter { after: Some(17), ..CdrFilter::default() }), [18, 19, 20]);
-    assert_eq!(find(CdrFilter { status: Some((400, 499)), ..CdrFilter::default() }), [] as [u64; 0]);
+    assert_eq!(
+        find(CdrFilter {
+            since: at(18),
+            ..CdrFilter::default()
+        }),
+        [18, 19, 20]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            since: at(3),
+            until: at(5),
+            ..CdrFilter::default()
+        }),
+        [3, 4]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            until: at(5),
+            limit: Some(2),
+            ..CdrFilter::default()
+        }),
+        [3, 4]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            since: at(3),
+            limit: Some(2),
+            ..CdrFilter::default()
+        }),
+        [3, 4]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            after: Some(17),
+            ..CdrFilter::default()
+        }),
+        [18, 19, 20]
+    );
+    assert_eq!(
+        find(CdrFilter {
+            status: Some((400, 499)),
+            ..CdrFilter::default()
+        }),
+        [] as [u64; 0]
+    );
 }
 
 /// Calls that have ended: call n is from +3120765 and n with four digits, to +31201234567, every fifth ends with 486.
 fn ended(n: u64) -> Bench {
     let mut bench = Bench::new();
-    bench.put(vec![trunk("t", |_| ()), trunk("u", |_| ()), gateway("g", None)]);
+    bench.put(vec![
+        trunk("t", |_| ()),
+        trunk("u", |_| ()),
+        gateway("g", None),
+    ]);
     for call in 1..=n {
         let mut admit = admit(call, if call % 4 == 0 { "u" } else { "t" }, &["g"]);
         admit.facts.from = format!("+3120765{call:04}");
         admit.facts.to = "+31201234567".to_owned();
         bench.admit(admit);
-        bench.call(call, end(if call % 5 == 0 { 486 } else { 487 }, 1_800_000_002_000 + call as i64));
+        bench.call(
+            call,
+            end(
+                if call % 5 == 0 { 486 } else { 487 },
+                1_800_000_002_000 + call as i64,
+            ),
+        );
     }
     bench
 }
@@ -246,17 +368,91 @@ fn an_index_finds_what_reading_everything_finds() {
     let at = |ms: i64| Some(WallTime(1_800_000_002_000 + ms));
     let all = CdrFilter::default;
     let cases = [
-        (CdrFilter { number: text("020 765 0007"), ..all() }, vec![7]),
-        (CdrFilter { number: text("+31207650041"), ..all() }, vec![]),
-        (CdrFilter { number: text("0031201234567"), limit: Some(3), ..all() }, vec![38, 39, 40]),
-        (CdrFilter { call_id: text("call-12@example.com"), ..all() }, vec![12]),
-        (CdrFilter { status: Some((486, 486)), trunk: text("u"), ..all() }, vec![20, 40]),
-        (CdrFilter { status: Some((400, 499)), trunk: text("u"), since: at(30), ..all() }, vec![32, 36, 40]),
-        (CdrFilter { trunk: text("u"), after: Some(5), limit: Some(2), ..all() }, vec![8, 12]),
-        (CdrFilter { trunk: text("u"), until: at(20), limit: Some(2), ..all() }, vec![12, 16]),
-        (CdrFilter { trunk: text("v"), ..all() }, vec![]),
-        (CdrFilter { tenant: trunk::TenantId::parse("t"), ..all() }, vec![]),
-        (CdrFilter { since: at(39), ..all() }, vec![39, 40]),
+        (
+            CdrFilter {
+                number: text("020 765 0007"),
+                ..all()
+            },
+            vec![7],
+        ),
+        (
+            CdrFilter {
+                number: text("+31207650041"),
+                ..all()
+            },
+            vec![],
+        ),
+        (
+            CdrFilter {
+                number: text("0031201234567"),
+                limit: Some(3),
+                ..all()
+            },
+            vec![38, 39, 40],
+        ),
+        (
+            CdrFilter {
+                call_id: text("call-12@example.com"),
+                ..all()
+            },
+            vec![12],
+        ),
+        (
+            CdrFilter {
+                status: Some((486, 486)),
+                trunk: text("u"),
+                ..all()
+            },
+            vec![20, 40],
+        ),
+        (
+            CdrFilter {
+                status: Some((400, 499)),
+                trunk: text("u"),
+                since: at(30),
+                ..all()
+            },
+            vec![32, 36, 40],
+        ),
+        (
+            CdrFilter {
+                trunk: text("u"),
+                after: Some(5),
+                limit: Some(2),
+                ..all()
+            },
+            vec![8, 12],
+        ),
+        (
+            CdrFilter {
+                trunk: text("u"),
+                until: at(20),
+                limit: Some(2),
+                ..all()
+            },
+            vec![12, 16],
+        ),
+        (
+            CdrFilter {
+                trunk: text("v"),
+                ..all()
+            },
+            vec![],
+        ),
+        (
+            CdrFilter {
+                tenant: trunk::TenantId::parse("t"),
+                ..all()
+            },
+            vec![],
+        ),
+        (
+            CdrFilter {
+                since: at(39),
+                ..all()
+            },
+            vec![39, 40],
+        ),
     ];
     let check = |projection: &Arc<Projection>, how: &str| {
         for (filter, expected) in &cases {
@@ -286,7 +482,11 @@ fn an_index_finds_what_reading_everything_finds() {
 fn a_cdr_is_found_as_soon_as_it_is_in_a_file_that_still_grows() {
     let disk = MemDisk::default();
     let projection = open(&disk);
-    let numbered = |number: String, limit| CdrFilter { number: Some(number), limit, ..CdrFilter::default() };
+    let numbered = |number: String, limit| CdrFilter {
+        number: Some(number),
+        limit,
+        ..CdrFilter::default()
+    };
     for (number, cdr) in ended(20).state.cdrs() {
         let its_own = numbered(format!("+3120765{number:04}"), Some(10));
         assert_eq!(find(&projection, &its_own), [] as [u64; 0]);
@@ -295,7 +495,10 @@ fn a_cdr_is_found_as_soon_as_it_is_in_a_file_that_still_grows() {
         disk.settle();
         assert_eq!(find(&projection, &its_own), [number]);
         let newest: Vec<u64> = (number.saturating_sub(1).max(1)..=number).collect();
-        assert_eq!(find(&projection, &numbered("020 123 4567".to_owned(), Some(2))), newest);
+        assert_eq!(
+            find(&projection, &numbered("020 123 4567".to_owned(), Some(2))),
+            newest
+        );
     }
 }
 
@@ -306,23 +509,56 @@ fn old_files_go_whole_once_nobody_needs_them_and_leave_no_gap() {
         disk.settle();
     }
     let first = |projection: &Arc<Projection>| seqs(projection.after(0, 1).unwrap())[0];
-    let second =
-        disk.list().unwrap().iter().filter(|file| file.name.ends_with(".jsonl")).nth(1).unwrap().name.clone();
-    let second: u64 = second.trim_start_matches("cdrs-").trim_end_matches(".jsonl").parse().unwrap();
-    let (day, all) = (Duration::from_secs(86_400), Retention { age: None, bytes: Some(0) });
-    let aged = Retention { age: Some(day), bytes: None };
+    let second = disk
+        .list()
+        .unwrap()
+        .iter()
+        .filter(|file| file.name.ends_with(".jsonl"))
+        .nth(1)
+        .unwrap()
+        .name
+        .clone();
+    let second: u64 = second
+        .trim_start_matches("cdrs-")
+        .trim_end_matches(".jsonl")
+        .parse()
+        .unwrap();
+    let (day, all) = (
+        Duration::from_secs(86_400),
+        Retention {
+            age: None,
+            bytes: Some(0),
+        },
+    );
+    let aged = Retention {
+        age: Some(day),
+        bytes: None,
+    };
     let ended = 1_800_000_002_000 + second as i64 - 1;
     // Kept for ever; younger than a day; not on two disks; not delivered.
-    assert_eq!(projection.remove_oldest(WallTime(i64::MAX / 2), 40, Retention::default()), None);
-    assert_eq!(projection.remove_oldest(WallTime(ended + 86_400_000), 40, aged), None);
+    assert_eq!(
+        projection.remove_oldest(WallTime(i64::MAX / 2), 40, Retention::default()),
+        None
+    );
+    assert_eq!(
+        projection.remove_oldest(WallTime(ended + 86_400_000), 40, aged),
+        None
+    );
     assert_eq!(projection.remove_oldest(WallTime(0), second - 2, all), None);
     projection.set_delivered(second - 2);
     assert_eq!(projection.remove_oldest(WallTime(0), 40, all), None);
     projection.set_delivered(40);
-    assert_eq!(projection.remove_oldest(WallTime(ended + 86_400_001), 40, aged), Some(second - 1));
+    assert_eq!(
+        projection.remove_oldest(WallTime(ended + 86_400_001), 40, aged),
+        Some(second - 1)
+    );
     disk.settle();
     assert_eq!(
-        (first(&projection), disk.file("cdrs-000000000001.jsonl"), disk.file("cdrs-000000000001.index")),
+        (
+            first(&projection),
+            disk.file("cdrs-000000000001.jsonl"),
+            disk.file("cdrs-000000000001.index")
+        ),
         (second, None, None)
     );
     // A sequential reader does not wait, since there is no gap.
@@ -331,7 +567,13 @@ fn old_files_go_whole_once_nobody_needs_them_and_leave_no_gap() {
     while projection.remove_oldest(WallTime(0), 40, all).is_some() {}
     disk.settle();
     let left = disk.list().unwrap();
-    assert_eq!(left.iter().filter(|file| file.name.ends_with(".jsonl")).count(), 1, "{left:?}");
+    assert_eq!(
+        left.iter()
+            .filter(|file| file.name.ends_with(".jsonl"))
+            .count(),
+        1,
+        "{left:?}"
+    );
     assert_eq!(find(&open(&disk), &CdrFilter::default()).last(), Some(&40));
 }
 
@@ -339,14 +581,23 @@ fn old_files_go_whole_once_nobody_needs_them_and_leave_no_gap() {
 fn a_file_that_was_to_go_when_the_node_ended_goes_after_the_next_start() {
     let (disk, projection) = called(40);
     let before = disk.copy();
-    let all = Retention { age: None, bytes: Some(0) };
+    let all = Retention {
+        age: None,
+        bytes: Some(0),
+    };
     let last = projection.remove_oldest(WallTime(0), 40, all).unwrap();
     disk.settle();
     // It ended between the note and the removal.
     before.set_file("cdrs-removed", disk.file("cdrs-removed"));
     let projection = open(&before);
-    assert_eq!(projection.remove_oldest(WallTime(0), 0, Retention::default()), Some(last));
-    assert_eq!(projection.remove_oldest(WallTime(0), 0, Retention::default()), None);
+    assert_eq!(
+        projection.remove_oldest(WallTime(0), 0, Retention::default()),
+        Some(last)
+    );
+    assert_eq!(
+        projection.remove_oldest(WallTime(0), 0, Retention::default()),
+        None
+    );
 }
 
 #[test]
@@ -354,7 +605,12 @@ fn a_line_has_the_contracts_fields_in_its_order() {
     let bench = made(1);
     let (number, cdr) = bench.state.cdrs().next().unwrap();
     let line = to_json(number, cdr);
-    let fields: Vec<&str> = line.as_object().unwrap().keys().map(String::as_str).collect();
+    let fields: Vec<&str> = line
+        .as_object()
+        .unwrap()
+        .keys()
+        .map(String::as_str)
+        .collect();
     let contract = "seq id linked_id call_id_a call_id_b tenant trunk account direction from to asserted \
         presented_caller_id cnam diversion charge_number isup_oli jip attestation verstat tag tag_answer \
         node_start node_end started_at ringing_at answered_at ended_at duration_ms sip_status reason hangup_by \

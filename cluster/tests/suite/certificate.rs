@@ -5,7 +5,10 @@ use cluster::{CertificateNote, Command, Outcome, Refused, SharedCertificate, Sta
 use crate::homes::Crew;
 
 fn note(follows: u64, chain: &str) -> Command {
-    let shared = SharedCertificate { chain: chain.to_owned(), ..SharedCertificate::default() };
+    let shared = SharedCertificate {
+        chain: chain.to_owned(),
+        ..SharedCertificate::default()
+    };
     let text = serde_json::to_string(&shared).unwrap();
     Command::Certificate(Box::new(CertificateNote { follows, text }))
 }
@@ -20,7 +23,10 @@ fn chain(state: &State) -> (u64, String) {
 fn who_has_not_read_the_last_note_is_refused() {
     let mut crew = Crew::new(2);
     assert_eq!(crew.say(1, note(0, "first")), Outcome::Done);
-    assert_eq!(crew.say(2, note(0, "second")), Outcome::Refused(Refused::Stale));
+    assert_eq!(
+        crew.say(2, note(0, "second")),
+        Outcome::Refused(Refused::Stale)
+    );
     assert_eq!(chain(&crew.state), (1, "first".to_owned()));
     assert_eq!(crew.say(2, note(1, "second")), Outcome::Done);
     assert_eq!(chain(&crew.state), (2, "second".to_owned()));
@@ -32,11 +38,23 @@ fn a_snapshot_keeps_the_certificate_and_a_backup_does_not() {
     let mut crew = Crew::new(1);
     assert_eq!(crew.say(1, note(0, "-----BEGIN")), Outcome::Done);
     let read = |bytes: Vec<u8>| State::from_snapshot(&bytes).unwrap().1;
-    let again = read(crew.state.clone().into_snapshot(Vec::new()).flatten().collect());
+    let again = read(
+        crew.state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect(),
+    );
     assert_eq!(chain(&again), (1, "-----BEGIN".to_owned()));
-    assert_eq!((again.digest(), again.full_digest()), (crew.state.digest(), crew.state.full_digest()));
+    assert_eq!(
+        (again.digest(), again.full_digest()),
+        (crew.state.digest(), crew.state.full_digest())
+    );
     // Another cluster has another secret, and could not read its key.
-    assert_eq!(chain(&read(crew.state.backup().flatten().collect())), (0, String::new()));
+    assert_eq!(
+        chain(&read(crew.state.backup().flatten().collect())),
+        (0, String::new())
+    );
 }
 
 /// Unknown fields of a later version do not invalidate the known ones.

@@ -8,7 +8,10 @@ use crate::homes::{Crew, floating};
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
 fn connection(port: u16) -> Connection {
-    Connection { local: ([192, 0, 2, 10], 5060).into(), remote: ([198, 51, 100, 1], port).into() }
+    Connection {
+        local: ([192, 0, 2, 10], 5060).into(),
+        remote: ([198, 51, 100, 1], port).into(),
+    }
 }
 
 /// An update of the home `sip` in its current epoch.
@@ -28,12 +31,31 @@ fn the_connections_of_a_home_outlive_its_holder_and_a_snapshot() {
     let mut crew = Crew::with_homes(3, &[floating("sip", &[])]);
     let (home, holder, _) = crew.home("sip");
     let holder = holder.unwrap();
-    let ports = |state: &State| state.connections(home).map(|row| row.remote.port()).collect::<Vec<_>>();
-    assert_eq!(crew.say(holder, update(&crew, &[1], &[])), STALE, "format 15 has no such table");
+    let ports = |state: &State| {
+        state
+            .connections(home)
+            .map(|row| row.remote.port())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        crew.say(holder, update(&crew, &[1], &[])),
+        STALE,
+        "format 15 has no such table"
+    );
     assert_eq!(crew.say(holder, Command::RaiseVersion(16)), Outcome::Done);
-    assert_eq!(crew.say(holder, update(&crew, &[1, 2, 3], &[])), Outcome::Done);
-    assert_eq!(crew.say(holder, update(&crew, &[3, 4], &[2, 9])), Outcome::Done);
-    assert_eq!(crew.say(holder % 3 + 1, update(&crew, &[5], &[])), STALE, "only the holder reports");
+    assert_eq!(
+        crew.say(holder, update(&crew, &[1, 2, 3], &[])),
+        Outcome::Done
+    );
+    assert_eq!(
+        crew.say(holder, update(&crew, &[3, 4], &[2, 9])),
+        Outcome::Done
+    );
+    assert_eq!(
+        crew.say(holder % 3 + 1, update(&crew, &[5], &[])),
+        STALE,
+        "only the holder reports"
+    );
 
     let of_former_epoch = update(&crew, &[], &[1]);
     crew.evict(holder);
@@ -41,7 +63,15 @@ fn the_connections_of_a_home_outlive_its_holder_and_a_snapshot() {
     assert_eq!(crew.say(successor, of_former_epoch), STALE);
     assert_eq!(ports(&crew.state), [1, 3, 4]);
 
-    let bytes: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let bytes: Vec<u8> = crew
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     let (_, read) = State::from_snapshot(&bytes).unwrap();
-    assert_eq!((ports(&read), read.digest()), (vec![1, 3, 4], crew.state.digest()));
+    assert_eq!(
+        (ports(&read), read.digest()),
+        (vec![1, 3, 4], crew.state.digest())
+    );
 }

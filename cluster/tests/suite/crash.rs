@@ -8,7 +8,9 @@ use cluster::{CdrFilter, Cluster, Command, Outcome, State, Urgency};
 use machine::Rng;
 use record::{CallCommand, CallId, Change};
 
-use crate::support::{MemDisk, World, admit, config, confirm, end, gateway, pause, trunk, virtually};
+use crate::support::{
+    MemDisk, World, admit, config, confirm, end, gateway, pause, trunk, virtually,
+};
 
 /// Calls under way, placed and ended at random.
 async fn load(cluster: &Cluster, rng: &mut Rng, next: &mut u64, steps: u64) {
@@ -25,8 +27,14 @@ async fn load(cluster: &Cluster, rng: &mut Rng, next: &mut u64, steps: u64) {
                 (id, CallCommand::Admit(admit(id.0, "t", &["g"]).into()))
             }
         };
-        let urgency = if command.is_urgent() { Urgency::Urgent } else { Urgency::Lazy };
-        cluster.proposer().propose(held.home, held.epoch, id, command, urgency);
+        let urgency = if command.is_urgent() {
+            Urgency::Urgent
+        } else {
+            Urgency::Lazy
+        };
+        cluster
+            .proposer()
+            .propose(held.home, held.epoch, id, command, urgency);
         pause(rng.below(6)).await;
     }
 }
@@ -35,7 +43,9 @@ async fn load(cluster: &Cluster, rng: &mut Rng, next: &mut u64, steps: u64) {
 async fn replayed(disk: &MemDisk) -> State {
     let world = World::new(disk.copy(), 1);
     let seams = &world.seams;
-    let log = cluster::log::Log::open(seams.disk.clone(), seams.clock.clone(), 128 << 10, 1).await.unwrap();
+    let log = cluster::log::Log::open(seams.disk.clone(), seams.clock.clone(), 128 << 10, 1)
+        .await
+        .unwrap();
     let mut state = State::default();
     for (_, payload) in log.read(0, u64::MAX).unwrap() {
         if let Some((1, batch)) = payload.split_first() {
@@ -55,7 +65,9 @@ struct Promised {
 impl Promised {
     fn hear(&mut self, world: &World) {
         for (command, outcome) in &world.heard.lock().unwrap().outcomes {
-            let Command::Call { call, command, .. } = command else { continue };
+            let Command::Call { call, command, .. } = command else {
+                continue;
+            };
             match (command, outcome) {
                 (CallCommand::Admit(_), Outcome::Call(record::Outcome::Target(_))) => {
                     self.admitted.insert(*call);
@@ -84,13 +96,20 @@ fn every_acknowledged_command_exists_after_200_crashes_and_cdrs_are_single() {
             let cluster = world.open(configuration).await;
             assert_eq!(u64::from(cluster.booted().incarnation.0), lives);
             if lives == 1 {
-                cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+                cluster
+                    .put(vec![trunk("t", |_| ()), gateway("g", None)])
+                    .await
+                    .unwrap()
+                    .unwrap();
             }
             cluster.read(|state| {
                 assert!(state.is_consistent());
                 let live: BTreeSet<CallId> = state.calls().map(|call| call.id).collect();
                 for call in promised.admitted.difference(&promised.ended) {
-                    assert!(live.contains(call) || state.cdrs_made() > 0, "{call} was admitted and is gone");
+                    assert!(
+                        live.contains(call) || state.cdrs_made() > 0,
+                        "{call} was admitted and is gone"
+                    );
                 }
                 assert!(promised.ended.is_disjoint(&live), "an ended call is back");
             });
@@ -110,24 +129,40 @@ fn every_acknowledged_command_exists_after_200_crashes_and_cdrs_are_single() {
             disk = world.crash(&mut rng);
         }
         assert!(disk.counts().torn > 50, "{:?}", disk.counts());
-        assert!(promised.ended.len() > 300, "{} calls ended", promised.ended.len());
+        assert!(
+            promised.ended.len() > 300,
+            "{} calls ended",
+            promised.ended.len()
+        );
     });
 }
 
 fn check_cdrs(cluster: &Cluster, promised: &Promised) {
     let cdrs = cluster.cdrs(&CdrFilter::default()).unwrap();
-    let seqs: Vec<u64> = cdrs.iter().map(|cdr| cdr["seq"].as_u64().unwrap()).collect();
-    assert_eq!(seqs, (1..=cluster.read(State::cdrs_made)).collect::<Vec<_>>());
+    let seqs: Vec<u64> = cdrs
+        .iter()
+        .map(|cdr| cdr["seq"].as_u64().unwrap())
+        .collect();
+    assert_eq!(
+        seqs,
+        (1..=cluster.read(State::cdrs_made)).collect::<Vec<_>>()
+    );
     let ids: Vec<&str> = cdrs.iter().map(|cdr| cdr["id"].as_str().unwrap()).collect();
     let single: BTreeSet<&str> = ids.iter().copied().collect();
     assert_eq!(single.len(), ids.len(), "a call has two CDRs");
     let live = cluster.read(|state| state.calls().map(|call| call.id).collect::<BTreeSet<_>>());
     for call in &promised.admitted {
         let has_cdr = single.contains(call.to_string().as_str());
-        assert!(has_cdr != live.contains(call), "{call} is up and has a CDR, or neither");
+        assert!(
+            has_cdr != live.contains(call),
+            "{call} is up and has a CDR, or neither"
+        );
     }
     for call in &promised.ended {
-        assert!(single.contains(call.to_string().as_str()), "{call} ended without a CDR");
+        assert!(
+            single.contains(call.to_string().as_str()),
+            "{call} ended without a CDR"
+        );
     }
 }
 
@@ -140,7 +175,11 @@ fn the_state_is_what_the_log_says() {
             let world = World::new(disk, life);
             let cluster = world.open(config()).await;
             if life == 1 {
-                cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+                cluster
+                    .put(vec![trunk("t", |_| ()), gateway("g", None)])
+                    .await
+                    .unwrap()
+                    .unwrap();
             }
             load(&cluster, &mut rng, &mut next, 25).await;
             pause(500).await;
@@ -160,7 +199,11 @@ fn a_crash_between_append_and_sync_leaves_the_batch_whole_or_not_at_all() {
         for seed in 0..40 {
             let world = World::new(MemDisk::default(), seed);
             let cluster = world.open(config()).await;
-            cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+            cluster
+                .put(vec![trunk("t", |_| ()), gateway("g", None)])
+                .await
+                .unwrap()
+                .unwrap();
             pause(500).await;
             // From here on the disk performs nothing.
             world.disk.on_submit(Arc::new(|_| ()));
@@ -168,10 +211,16 @@ fn a_crash_between_append_and_sync_leaves_the_batch_whole_or_not_at_all() {
             for n in 1..=3 {
                 let id = CallId::new(cluster.booted().incarnation, n);
                 let command = CallCommand::Admit(admit(id.0, "t", &["g"]).into());
-                cluster.proposer().propose(held.home, held.epoch, id, command, Urgency::Urgent);
+                cluster
+                    .proposer()
+                    .propose(held.home, held.epoch, id, command, Urgency::Urgent);
             }
             pause(20).await;
-            assert_eq!(world.heard.lock().unwrap().outcomes.len(), 3, "boot, resources, version");
+            assert_eq!(
+                world.heard.lock().unwrap().outcomes.len(),
+                3,
+                "boot, resources, version"
+            );
             drop(cluster);
             let world = World::new(world.crash(&mut Rng::from_u64(seed)), seed + 1000);
             match world.open(config()).await.read(|state| state.calls().len()) {

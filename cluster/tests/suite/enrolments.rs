@@ -1,7 +1,8 @@
 //! Outbound registrations in the replicated state: their homes, their owners, and what is retained.
 
 use cluster::{
-    Command, DrainedUntil, Outcome, Refused, RegistrationRoute, RegistrationStep, RegistrationUpdate, State,
+    Command, DrainedUntil, Outcome, Refused, RegistrationRoute, RegistrationStep,
+    RegistrationUpdate, State,
 };
 use machine::WallTime;
 use record::{Epoch, HomeId, NodeId};
@@ -25,7 +26,9 @@ fn carrier(register: bool) -> Gateway {
 
 /// Nodes with a carrier, at a version that knows registrations of ours.
 fn crew(nodes: u64, homes: usize) -> Crew {
-    let homes: Vec<_> = (1..=homes).map(|n| floating(&format!("f{n}"), &[])).collect();
+    let homes: Vec<_> = (1..=homes)
+        .map(|n| floating(&format!("f{n}"), &[]))
+        .collect();
     let mut crew = Crew::with_homes(nodes, &homes);
     put(&mut crew, true);
     assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
@@ -35,7 +38,10 @@ fn crew(nodes: u64, homes: usize) -> Crew {
 fn put(crew: &mut Crew, register: bool) {
     let set = vec![Resource::Gateway(Box::new(carrier(register)))];
     let by = crew.state.nodes().find(|(_, it)| it.alive).unwrap().0.0;
-    assert!(matches!(crew.say(by, Command::PutResources(set)), Outcome::Put(Ok(_))));
+    assert!(matches!(
+        crew.say(by, Command::PutResources(set)),
+        Outcome::Put(Ok(_))
+    ));
 }
 
 /// The homes of both accounts, and their holders.
@@ -43,7 +49,10 @@ fn seats(crew: &Crew) -> Vec<(HomeId, u64)> {
     let gateway = crew.state.resources().gateways[&name("carrier")].clone();
     let seats = crew.state.seats(&gateway);
     let held = |home: HomeId| (home, crew.state.home(home).unwrap().holder.unwrap().0);
-    seats.into_iter().map(|home| held(home.expect("somebody lives"))).collect()
+    seats
+        .into_iter()
+        .map(|home| held(home.expect("somebody lives")))
+        .collect()
 }
 
 fn nodes(crew: &Crew) -> Vec<u64> {
@@ -63,11 +72,18 @@ fn enrol(crew: &Crew, account: u8, home: HomeId, step: RegistrationStep) -> Comm
 
 fn claim(account: u8, home: HomeId) -> RegistrationStep {
     let username = ["one", "two"][usize::from(account) - 1].to_owned();
-    RegistrationStep::Claim { username, contact: format!("sip:{account}@home-{}", home.0) }
+    RegistrationStep::Claim {
+        username,
+        contact: format!("sip:{account}@home-{}", home.0),
+    }
 }
 
 fn bound() -> RegistrationStep {
-    RegistrationStep::Bound { target: "sip:192.0.2.1".to_owned(), expires_s: 60, at: WallTime(1) }
+    RegistrationStep::Bound {
+        target: "sip:192.0.2.1".to_owned(),
+        expires_s: 60,
+        at: WallTime(1),
+    }
 }
 
 /// Both claimed where they should be, and bound.
@@ -136,7 +152,10 @@ fn a_second_node_takes_one_of_two_and_a_drained_one_gives_its_own() {
     assert_eq!(crew.say(1, release), Outcome::Done);
     assert_eq!(crew.say(node, takes), Outcome::Done);
 
-    let drain = Command::Drain { node: NodeId(1), until: DrainedUntil::Resume };
+    let drain = Command::Drain {
+        node: NodeId(1),
+        until: DrainedUntil::Resume,
+    };
     assert_eq!(crew.say(2, drain), Outcome::Done);
     assert_eq!(nodes(&crew), [2, 2]);
     assert_eq!(crew.say(2, Command::Resume(NodeId(1))), Outcome::Done);
@@ -193,7 +212,10 @@ fn a_home_that_moves_takes_its_registration_along() {
 fn a_claim_wants_the_account_and_the_seat() {
     let mut crew = crew(3, 0);
     let (home, node) = seats(&crew)[0];
-    let wrong = RegistrationStep::Claim { username: "two".to_owned(), contact: "sip:x".to_owned() };
+    let wrong = RegistrationStep::Claim {
+        username: "two".to_owned(),
+        contact: "sip:x".to_owned(),
+    };
     let command = enrol(&crew, 1, home, wrong);
     assert_eq!(crew.say(node, command), STALE);
     for account in [0, 3] {
@@ -223,12 +245,20 @@ fn led(route: &str) -> RegistrationStep {
         address: "192.0.2.1:5060".parse().unwrap(),
         route: vec![route.to_owned()],
     };
-    RegistrationStep::Led { way: Box::new(way), expires_s: 60, at: WallTime(1) }
+    RegistrationStep::Led {
+        way: Box::new(way),
+        expires_s: 60,
+        at: WallTime(1),
+    }
 }
 
 /// Which of our accounts leads to the carrier from a home, and by which Route.
 fn way(state: &State, home: HomeId) -> Option<(&str, &str)> {
-    let (it, way) = state.way(&name("carrier"), &SipTarget::parse("sip:192.0.2.1").unwrap(), home)?;
+    let (it, way) = state.way(
+        &name("carrier"),
+        &SipTarget::parse("sip:192.0.2.1").unwrap(),
+        home,
+    )?;
     Some((it.username.as_str(), way.route[0].as_str()))
 }
 
@@ -236,7 +266,9 @@ fn way(state: &State, home: HomeId) -> Option<(&str, &str)> {
 fn calls_take_the_way_of_a_registration_until_it_ends() {
     let mut crew = crew(2, 0);
     settle(&mut crew);
-    let [(first, one), (second, two)] = seats(&crew)[..] else { panic!("two accounts") };
+    let [(first, one), (second, two)] = seats(&crew)[..] else {
+        panic!("two accounts")
+    };
     let say = |crew: &mut Crew, node, account, home, step| {
         let command = enrol(crew, account, home, step);
         crew.say(node, command)
@@ -247,24 +279,43 @@ fn calls_take_the_way_of_a_registration_until_it_ends() {
     assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
     assert!(crew.state.version().leads() && way(&crew.state, first).is_none());
     assert_eq!(say(&mut crew, one, 1, first, led("r1")), Outcome::Done);
-    assert_eq!(way(&crew.state, second), Some(("one", "r1")), "better than none");
+    assert_eq!(
+        way(&crew.state, second),
+        Some(("one", "r1")),
+        "better than none"
+    );
     assert_eq!(say(&mut crew, two, 2, second, led("r2")), Outcome::Done);
     assert_eq!(
         (way(&crew.state, first), way(&crew.state, second)),
         (Some(("one", "r1")), Some(("two", "r2")))
     );
     let elsewhere = SipTarget::parse("sip:192.0.2.2").unwrap();
-    assert!(crew.state.way(&name("carrier"), &elsewhere, first).is_none());
+    assert!(
+        crew.state
+            .way(&name("carrier"), &elsewhere, first)
+            .is_none()
+    );
 
     // A snapshot has it.
-    let bytes: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let bytes: Vec<u8> = crew
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert!(read.is_consistent() && way(&read, first) == way(&crew.state, first));
-    assert_eq!((read.digest(), read.full_digest()), (crew.state.digest(), crew.state.full_digest()));
+    assert_eq!(
+        (read.digest(), read.full_digest()),
+        (crew.state.digest(), crew.state.full_digest())
+    );
 
     // A timeout keeps the Service-Route; a rejection discards it.
-    let failed =
-        |status| RegistrationStep::Failed { target: "sip:192.0.2.1".to_owned(), status, at: WallTime(2) };
+    let failed = |status| RegistrationStep::Failed {
+        target: "sip:192.0.2.1".to_owned(),
+        status,
+        at: WallTime(2),
+    };
     assert_eq!(say(&mut crew, two, 2, second, failed(408)), Outcome::Done);
     assert_eq!(way(&crew.state, second), Some(("two", "r2")));
     assert_eq!(say(&mut crew, two, 2, second, failed(403)), Outcome::Done);
@@ -272,7 +323,10 @@ fn calls_take_the_way_of_a_registration_until_it_ends() {
 
     // A dead node's successor uses the same route before it has registered, and none after the binding expires.
     assert_eq!(crew.evict(one), Outcome::Done);
-    assert_eq!(say(&mut crew, two, 1, second, claim(1, second)), Outcome::Done);
+    assert_eq!(
+        say(&mut crew, two, 1, second, claim(1, second)),
+        Outcome::Done
+    );
     assert_eq!(way(&crew.state, second), Some(("one", "r1")));
     crew.pass(61_000);
     assert_eq!(crew.say(two, Command::Tick), Outcome::Done);
@@ -283,15 +337,32 @@ fn calls_take_the_way_of_a_registration_until_it_ends() {
 #[test]
 fn a_snapshot_keeps_registrations_and_says_nothing_where_there_are_none() {
     let mut crew = crew(2, 0);
-    let snapshot = |state: &State| state.clone().into_snapshot(Vec::new()).flatten().collect::<Vec<u8>>();
+    let snapshot = |state: &State| {
+        state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect::<Vec<u8>>()
+    };
     let empty = snapshot(&crew.state);
     settle(&mut crew);
     let bytes = snapshot(&crew.state);
     assert!(bytes.len() > empty.len());
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert!(read.is_consistent());
-    assert_eq!((read.digest(), read.full_digest()), (crew.state.digest(), crew.state.full_digest()));
-    let known = |state: &State| state.enrolments().map(|(_, n, it)| (n, it.clone())).collect::<Vec<_>>();
+    assert_eq!(
+        (read.digest(), read.full_digest()),
+        (crew.state.digest(), crew.state.full_digest())
+    );
+    let known = |state: &State| {
+        state
+            .enrolments()
+            .map(|(_, n, it)| (n, it.clone()))
+            .collect::<Vec<_>>()
+    };
     assert_eq!(known(&read), known(&crew.state));
-    assert_eq!(State::from_snapshot(&empty).unwrap().1.enrolments().len(), 0);
+    assert_eq!(
+        State::from_snapshot(&empty).unwrap().1.enrolments().len(),
+        0
+    );
 }

@@ -25,20 +25,42 @@ struct Scene {
 impl Scene {
     async fn new(candidates: &[u64], supports: u32) -> Scene {
         let settings = |it: &mut Nodes| {
-            (it.shard_size, it.supports, it.floating) = (3, supports, vec![floating("f", candidates)]);
+            (it.shard_size, it.supports, it.floating) =
+                (3, supports, vec![floating("f", candidates)]);
         };
         let nodes = Nodes::found_with(7, 9, settings).await;
         pause(3_000).await;
-        nodes.node(1).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
-        let home = read(&nodes, |state| state.homes().find(|(_, it)| it.floating().is_some()).unwrap().0);
-        let mut scene = Scene { nodes, home, calls: Vec::new() };
+        nodes
+            .node(1)
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
+        let home = read(&nodes, |state| {
+            state
+                .homes()
+                .find(|(_, it)| it.floating().is_some())
+                .unwrap()
+                .0
+        });
+        let mut scene = Scene {
+            nodes,
+            home,
+            calls: Vec::new(),
+        };
         let (nodes, holder) = (&scene.nodes, scene.holder().unwrap());
         let place = async |number: u64| {
             pause(number * 5).await;
             let id = CallId::new(nodes.node(holder).booted().incarnation, number);
             let admit = CallCommand::Admit(admit(number, "t", &["g"]).into());
-            assert_eq!(ask_at(nodes, holder, home, id, admit).await, Said::Target(0));
-            assert_eq!(ask_at(nodes, holder, home, id, confirm(1_800_000_001_000)).await, Said::Done);
+            assert_eq!(
+                ask_at(nodes, holder, home, id, admit).await,
+                Said::Target(0)
+            );
+            assert_eq!(
+                ask_at(nodes, holder, home, id, confirm(1_800_000_001_000)).await,
+                Said::Done
+            );
             id
         };
         scene.calls = join_all((0..CALLS as u64).map(place)).await;
@@ -48,7 +70,9 @@ impl Scene {
     }
 
     fn holder(&self) -> Option<u64> {
-        read(&self.nodes, |state| state.home(self.home)?.holder.map(|it| it.0))
+        read(&self.nodes, |state| {
+            state.home(self.home)?.holder.map(|it| it.0)
+        })
     }
 
     /// Kills the holder, and returns the next once that can carry the calls.
@@ -57,7 +81,9 @@ impl Scene {
         for _ in 0..3_000 {
             pause(1).await;
             let mut all = self.nodes.up.iter();
-            if let Some((id, _)) = all.find(|(_, (_, it))| it.shards().has_read_frozen_calls(self.home)) {
+            if let Some((id, _)) =
+                all.find(|(_, (_, it))| it.shards().has_read_frozen_calls(self.home))
+            {
                 return *id;
             }
         }
@@ -66,7 +92,13 @@ impl Scene {
 
     /// The calls whose records a node has.
     fn known_to(&self, node: u64) -> BTreeSet<CallId> {
-        self.nodes.node(node).shards().records(self.home).iter().map(|it| it.id).collect()
+        self.nodes
+            .node(node)
+            .shards()
+            .records(self.home)
+            .iter()
+            .map(|it| it.id)
+            .collect()
     }
 
     /// Checks that the main group has this many calls, each counted once, and that no shard has any.
@@ -77,7 +109,8 @@ impl Scene {
             assert!(state.shards().claimed_at(self.home).is_none() && State::is_consistent(state));
         });
         for node in self.nodes.all() {
-            node.shards().read(|id, _, state| assert_eq!(state.calls().len(), 0, "shard {id}"));
+            node.shards()
+                .read(|id, _, state| assert_eq!(state.calls().len(), 0, "shard {id}"));
         }
         self.nodes.agree().await;
     }
@@ -92,7 +125,10 @@ fn the_next_holder_has_all_calls_before_the_main_group_has_any() {
             let taker = scene.fail_over().await;
             assert_eq!(scene.known_to(taker), scene.calls.iter().copied().collect());
             assert_eq!(kept(&scene.nodes), before);
-            assert_eq!(scene.nodes.net.sent(Purpose::Snapshot) == frames, is_replica);
+            assert_eq!(
+                scene.nodes.net.sent(Purpose::Snapshot) == frames,
+                is_replica
+            );
             pause(2_000).await;
             scene.assert_moved(CALLS).await;
         });
@@ -104,12 +140,27 @@ fn a_frozen_call_ends_before_its_turn_to_move_and_leaves_one_record() {
     virtually(|| async {
         let mut scene = Scene::new(&[7, 5], cluster::APPLY_VERSION).await;
         let (taker, last) = (scene.fail_over().await, scene.calls[CALLS - 1]);
-        let said = ask_at(&scene.nodes, taker, scene.home, last, end(200, 1_800_000_061_000)).await;
+        let said = ask_at(
+            &scene.nodes,
+            taker,
+            scene.home,
+            last,
+            end(200, 1_800_000_061_000),
+        )
+        .await;
         assert_eq!((said, kept(&scene.nodes).1 > 256), (Said::Done, true));
         assert!(!scene.known_to(taker).contains(&last));
         pause(2_000).await;
         scene.assert_moved(CALLS - 1).await;
-        assert_eq!(scene.nodes.node(1).cdrs(&CdrFilter::default()).unwrap().len(), 1);
+        assert_eq!(
+            scene
+                .nodes
+                .node(1)
+                .cdrs(&CdrFilter::default())
+                .unwrap()
+                .len(),
+            1
+        );
     });
 }
 
@@ -125,7 +176,10 @@ fn a_holder_that_dies_halfway_leaves_all_calls_to_the_next_or_to_the_main_group(
             assert!(kept(&scene.nodes).1 > 0);
             if candidates.len() == 3 {
                 let second = scene.fail_over().await;
-                assert_eq!((second != first, scene.known_to(second).len()), (true, CALLS));
+                assert_eq!(
+                    (second != first, scene.known_to(second).len()),
+                    (true, CALLS)
+                );
             } else {
                 scene.nodes.kill(first);
             }
@@ -143,9 +197,15 @@ fn a_holder_that_reaches_no_replica_gets_the_calls_through_the_main_group() {
         let taker = 15 - dead;
         assert!(scene.nodes.leader().await <= 3);
         scene.nodes.kill(dead);
-        [dead - 2, dead - 1].into_iter().for_each(|replica| scene.nodes.net.separate(taker, replica));
+        [dead - 2, dead - 1]
+            .into_iter()
+            .for_each(|replica| scene.nodes.net.separate(taker, replica));
         pause(4_000).await;
-        assert!(read(&scene.nodes, |state| state.home(scene.home).unwrap().holder == Some(NodeId(taker))));
+        assert!(read(&scene.nodes, |state| state
+            .home(scene.home)
+            .unwrap()
+            .holder
+            == Some(NodeId(taker))));
         assert_eq!(scene.known_to(taker).len(), CALLS);
         scene.assert_moved(CALLS).await;
     });
@@ -159,7 +219,13 @@ fn before_version_14_the_shard_hands_the_calls_over_at_once() {
         let dead = scene.holder().unwrap();
         scene.nodes.kill(dead);
         while scene.holder() == Some(dead) || kept(&scene.nodes).1 > 0 {
-            assert!(!scene.nodes.node(15 - dead).shards().has_read_frozen_calls(scene.home));
+            assert!(
+                !scene
+                    .nodes
+                    .node(15 - dead)
+                    .shards()
+                    .has_read_frozen_calls(scene.home)
+            );
             pause(1).await;
         }
         pause(1_000).await;

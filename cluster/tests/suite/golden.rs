@@ -3,20 +3,20 @@
 
 use cluster::codec::{DecodeError, decode_entry, encode_entry};
 use cluster::{
-    AccessOrder, Balance, BalanceOrder, Batch, Boot, CertificateNote, Command, Deed, DrainedUntil, Edit,
-    FloatingHome, Payment, Place, Rebind, Register, RegistrationRoute, RegistrationStep, RegistrationUpdate,
-    Restore, Role, SinkReport, SinkStep, Stamped, State, Token, Turn, Turned,
+    AccessOrder, Balance, BalanceOrder, Batch, Boot, CertificateNote, Command, Deed, DrainedUntil,
+    Edit, FloatingHome, Payment, Place, Rebind, Register, RegistrationRoute, RegistrationStep,
+    RegistrationUpdate, Restore, Role, SinkReport, SinkStep, Stamped, State, Token, Turn, Turned,
 };
 use machine::{ClusterTime, WallTime};
 use proptest::prelude::*;
 use record::{
-    AttemptEnd, CallCommand, CallId, Change, Details, Epoch, Facts, Flow, HomeId, Incarnation, NodeId,
-    Refuse, Side, Update,
+    AttemptEnd, CallCommand, CallId, Change, Details, Epoch, Facts, Flow, HomeId, Incarnation,
+    NodeId, Refuse, Side, Update,
 };
 use trunk::settings::{NumberFormat, PortRange, Refresh, Trace};
 use trunk::{
-    BodyFormat, Destination, Host, Kind, Money, Resource, Sasl, Sink, SipTarget, Start, Sum, Tenant,
-    Transport,
+    BodyFormat, Destination, Host, Kind, Money, Resource, Sasl, Sink, SipTarget, Start, Sum,
+    Tenant, Transport,
 };
 
 use crate::support::{admit, confirm, dialog, end, gateway, leg, name, trunk};
@@ -30,7 +30,10 @@ fn entry(commands: Vec<Command>) -> Stamped {
         encoding: cluster::Encoding::Positional,
         commands,
     };
-    Stamped { time: ClusterTime(4), batch }
+    Stamped {
+        time: ClusterTime(4),
+        batch,
+    }
 }
 
 fn bytes(command: Command) -> Vec<u8> {
@@ -80,37 +83,65 @@ fn refused(started_at: WallTime) -> Refuse {
 /// Larger ones by length and CRC32C.
 fn large(command: CallCommand) -> (usize, u32) {
     let (call, home, epoch) = (CallId(5), HomeId(6), Epoch(7));
-    let out = bytes(Command::Call { call, home, epoch, command });
+    let out = bytes(Command::Call {
+        call,
+        home,
+        epoch,
+        command,
+    });
     (out.len(), crc32c::crc32c(&out))
 }
 
 #[test]
 fn commands_of_the_cluster() {
     let (homes, supports) = (vec![name("h")], 2);
-    let boot = Boot { nonce: 9, name: "a".to_owned(), homes, supports, ..Boot::default() };
+    let boot = Boot {
+        nonce: 9,
+        name: "a".to_owned(),
+        homes,
+        supports,
+        ..Boot::default()
+    };
     // No floating homes, no region, supports version 2.
-    small(Command::Boot(boot.clone()), &[0, 9, 1, b'a', 1, 1, b'h', 0, 0, 2]);
+    small(
+        Command::Boot(boot.clone()),
+        &[0, 9, 1, b'a', 1, 1, b'h', 0, 0, 2],
+    );
     let home = FloatingHome {
         name: name("f"),
         address: "192.0.2.10".parse().unwrap(),
         sip: vec![(Transport::Udp, 60), (Transport::Tcp, 5060)],
-        media_ports: PortRange { first: 10, last: 20 },
+        media_ports: PortRange {
+            first: 10,
+            last: 20,
+        },
         nodes: vec![NodeId(1), NodeId(3)],
         region: Some(name("eu")),
     };
     let (region, supports) = (Some(name("r")), 7);
     small(
-        Command::Boot(Boot { floating: vec![home], region, supports, ..boot }),
+        Command::Boot(Boot {
+            floating: vec![home],
+            region,
+            supports,
+            ..boot
+        }),
         &[
             &[0, 9, 1, b'a', 1, 1, b'h', 1][..],
             // Its name; 192.0.2.10; UDP port 60, TCP port 5060; 10 to 20; nodes 1 and 3; in eu.
-            &[1, b'f', 0, 192, 0, 2, 10, 2, 0, 60, 1, 251, 196, 19, 10, 20, 2, 1, 3, 1, 2, b'e', b'u'],
+            &[
+                1, b'f', 0, 192, 0, 2, 10, 2, 0, 60, 1, 251, 196, 19, 10, 20, 2, 1, 3, 1, 2, b'e',
+                b'u',
+            ],
             &[1, 1, b'r', 7],
         ]
         .concat(),
     );
     small(
-        Command::DeleteResource { kind: Kind::Gateway, name: "g".to_owned() },
+        Command::DeleteResource {
+            kind: Kind::Gateway,
+            name: "g".to_owned(),
+        },
         &[3, Kind::Gateway as u8, 1, b'g'],
     );
     small(Command::CdrsDurable(300), &[4, 251, 44, 1]);
@@ -121,42 +152,73 @@ fn commands_of_the_cluster() {
 
 #[test]
 fn an_identity_is_stored_as_it_was_before_there_were_dial_prefixes() {
-    let stored = |change: fn(&mut trunk::Trunk)| bytes(Command::PutResources(vec![trunk("t", change)]));
-    let has = |stored: Vec<u8>, expected: &[u8]| stored.windows(expected.len()).any(|part| part == expected);
+    let stored =
+        |change: fn(&mut trunk::Trunk)| bytes(Command::PutResources(vec![trunk("t", change)]));
+    let has = |stored: Vec<u8>, expected: &[u8]| {
+        stored.windows(expected.len()).any(|part| part == expected)
+    };
     // Pai, Rpid and From; nothing; From and Pai; Replace. Then the form, and Pass, no, no, Auto, yes.
     let before = [3, 0, 1, 2, 0, 2, 2, 0, 0];
     let after = [1, 0, 0, 0, 1];
     assert!(has(stored(|_| {}), &[&before[..], &[0], &after].concat()));
     let strict = stored(|t| t.settings.identity.number_format = NumberFormat::PlusE164);
     assert!(has(strict, &[&before[..], &[2], &after].concat()));
-    let dials = stored(|t| t.settings.identity.dial_prefixes = [("0".to_owned(), "+31".to_owned())].into());
-    assert!(has(dials, &[&before[..], &[3, 0, 1, 1, b'0', 3, b'+', b'3', b'1'], &after].concat()));
-    let sent = stored(|t| t.settings.identity.sent_prefixes = [("+".to_owned(), "00".to_owned())].into());
+    let dials =
+        stored(|t| t.settings.identity.dial_prefixes = [("0".to_owned(), "+31".to_owned())].into());
+    assert!(has(
+        dials,
+        &[
+            &before[..],
+            &[3, 0, 1, 1, b'0', 3, b'+', b'3', b'1'],
+            &after
+        ]
+        .concat()
+    ));
+    let sent =
+        stored(|t| t.settings.identity.sent_prefixes = [("+".to_owned(), "00".to_owned())].into());
     // The form, nothing that is dialled, and what is sent.
-    assert!(has(sent, &[&before[..], &[4, 0, 0, 1, 1, b'+', 2, b'0', b'0'], &after].concat()));
+    assert!(has(
+        sent,
+        &[&before[..], &[4, 0, 0, 1, 1, b'+', 2, b'0', b'0'], &after].concat()
+    ));
 }
 
 #[test]
 fn timers_are_stored_as_they_were_before_there_was_refresh() {
-    let stored = |change: fn(&mut trunk::Trunk)| bytes(Command::PutResources(vec![trunk("t", change)]));
-    let has = |stored: Vec<u8>, expected: &[u8]| stored.windows(expected.len()).any(|part| part == expected);
+    let stored =
+        |change: fn(&mut trunk::Trunk)| bytes(Command::PutResources(vec![trunk("t", change)]));
+    let has = |stored: Vec<u8>, expected: &[u8]| {
+        stored.windows(expected.len()).any(|part| part == expected)
+    };
     // 1800 = 7 * 256 + 8 s, 90 s, 60 s and 4 s, the last two with nanoseconds.
     let after = [251, 8, 7, 90, 60, 0, 4, 0];
-    assert!(has(stored(|_| {}), &[&[1][..], &after].concat()), "optional");
+    assert!(
+        has(stored(|_| {}), &[&[1][..], &after].concat()),
+        "optional"
+    );
     let reinvited = stored(|t| t.settings.timers.refresh = Refresh::Reinvite);
-    assert!(has(reinvited, &[&[3, 1][..], &after].concat()), "by re-INVITE, optional");
+    assert!(
+        has(reinvited, &[&[3, 1][..], &after].concat()),
+        "by re-INVITE, optional"
+    );
 }
 
 #[test]
 fn a_tag_is_stored_as_it_was_before_there_was_trace() {
     let has = |tag: Option<String>, trace, expected: &[u8]| {
         let stored = bytes(Command::PutResources(vec![trunk("t", |t| {
-            t.settings.headers.add.insert("X".to_owned(), "y".to_owned());
+            t.settings
+                .headers
+                .add
+                .insert("X".to_owned(), "y".to_owned());
             (t.settings.headers.tag, t.settings.trace) = (tag, trace);
         })]));
         // Nothing is dropped, X: y is added.
         let expected = [&[0, 1, 1, b'X', 1, b'y'], expected].concat();
-        assert!(stored.windows(expected.len()).any(|part| part == expected), "{expected:?}");
+        assert!(
+            stored.windows(expected.len()).any(|part| part == expected),
+            "{expected:?}"
+        );
     };
     let tag = || Some("z".to_owned());
     has(None, Trace::Memory, &[0]);
@@ -175,13 +237,24 @@ fn facts_are_stored_as_they_were_before_there_were_details() {
             details: details.map(Box::new),
             ..Facts::default()
         };
-        let refuse = Refuse { facts, ..refused(WallTime(8)) };
+        let refuse = Refuse {
+            facts,
+            ..refused(WallTime(8))
+        };
         let (call, home, epoch) = (CallId(5), HomeId(6), Epoch(7));
         let command = CallCommand::Refuse(Box::new(refuse));
-        let stored = bytes(Command::Call { call, home, epoch, command });
+        let stored = bytes(Command::Call {
+            call,
+            home,
+            epoch,
+            command,
+        });
         // Its Call-ID; neither numbers nor diversions. Then who pays, no tag and no warning.
         let expected = [&[1, b'c', 0, 0, 0, 0, 0], expected, &[0, 0]].concat();
-        assert!(stored.windows(expected.len()).any(|part| part == expected), "{stored:?}");
+        assert!(
+            stored.windows(expected.len()).any(|part| part == expected),
+            "{stored:?}"
+        );
     };
     has(None, None, &[0]);
     has(Some("n"), None, &[1, 1, b'n']);
@@ -192,19 +265,52 @@ fn facts_are_stored_as_they_were_before_there_were_details() {
         verstat: Some(record::Verstat::Unchecked),
         ..Details::default()
     };
-    has(None, Some(details.clone()), &[2, 0, 1, 1, b'a', 0, 1, 1, b'2', 1, 1, 1, 2]);
-    has(Some("n"), Some(Details::default()), &[2, 1, 1, b'n', 0, 0, 0, 0, 0]);
+    has(
+        None,
+        Some(details.clone()),
+        &[2, 0, 1, 1, b'a', 0, 1, 1, b'2', 1, 1, 1, 2],
+    );
+    has(
+        Some("n"),
+        Some(Details::default()),
+        &[2, 1, 1, b'n', 0, 0, 0, 0, 0],
+    );
 }
 
 #[test]
 fn commands_of_nodes_and_homes() {
     let (node, incarnation) = (NodeId(1), Incarnation(2));
-    small(Command::Evict { node, incarnation, term: 3 }, &[6, 1, 2, 3]);
+    small(
+        Command::Evict {
+            node,
+            incarnation,
+            term: 3,
+        },
+        &[6, 1, 2, 3],
+    );
     small(Command::Leave, &[7]);
     small(Command::Return, &[8]);
-    small(Command::Yield { home: HomeId(6), epoch: Epoch(7) }, &[9, 6, 7]);
-    small(Command::Drain { node, until: DrainedUntil::Boot }, &[10, 1, 0]);
-    small(Command::Drain { node, until: DrainedUntil::Resume }, &[10, 1, 1]);
+    small(
+        Command::Yield {
+            home: HomeId(6),
+            epoch: Epoch(7),
+        },
+        &[9, 6, 7],
+    );
+    small(
+        Command::Drain {
+            node,
+            until: DrainedUntil::Boot,
+        },
+        &[10, 1, 0],
+    );
+    small(
+        Command::Drain {
+            node,
+            until: DrainedUntil::Resume,
+        },
+        &[10, 1, 1],
+    );
     small(Command::Resume(node), &[11, 1]);
     small(Command::Remove(node), &[12, 1]);
     small(Command::RaiseVersion(5), &[13, 5]);
@@ -224,16 +330,31 @@ fn a_restore() {
 #[test]
 fn commands_of_registrations() {
     let register = |change| {
-        let proof = auth::Use { issued: ClusterTime(4), salt: 5, nc: 6 };
+        let proof = auth::Use {
+            issued: ClusterTime(4),
+            salt: 5,
+            nc: 6,
+        };
         let (username, call_id) = ("u".to_owned(), "c".to_owned());
         let trunk = name("t");
-        let register = Register { trunk, account: 1, username, call_id, cseq: 7, proof, change };
+        let register = Register {
+            trunk,
+            account: 1,
+            username,
+            call_id,
+            cseq: 7,
+            proof,
+            change,
+        };
         Command::Register(Box::new(register))
     };
     // Trunk t, account 1, its name, its Call-ID, CSeq 7; a nonce of time 4 and number 5, its sixth use.
     let head = [14, 1, b't', 1, 1, b'u', 1, b'c', 7, 4, 5, 6];
     small(register(Rebind::Query), &[&head[..], &[0]].concat());
-    small(register(Rebind::Remove("s".to_owned())), &[&head[..], &[2, 1, b's']].concat());
+    small(
+        register(Rebind::Remove("s".to_owned())),
+        &[&head[..], &[2, 1, b's']].concat(),
+    );
     small(register(Rebind::Clear), &[&head[..], &[3]].concat());
     let place = Place {
         contact: "s".to_owned(),
@@ -260,7 +381,9 @@ fn commands_of_registrations() {
             // Its Contact; one Path; host h by name, port 60, TCP.
             &[1, 1, b's', 1, 1, b'p', 1, 1, b'h', 1, 60, 1],
             // UDP, ours, theirs, no connection; home 2, behind NAT, 50 s, no name, at 8 (zigzag).
-            &[0, 0, 192, 0, 2, 1, 60, 0, 192, 0, 2, 2, 61, 0, 2, 1, 50, 0, 16],
+            &[
+                0, 0, 192, 0, 2, 1, 60, 0, 192, 0, 2, 2, 61, 0, 2, 1, 50, 0, 16,
+            ],
         ]
         .concat(),
     );
@@ -270,27 +393,56 @@ fn commands_of_registrations() {
 fn commands_of_registrations_of_ours() {
     let enrol = |step| {
         let (gateway, home, epoch) = (name("g"), HomeId(6), Epoch(7));
-        Command::RegistrationUpdate(Box::new(RegistrationUpdate { gateway, account: 1, home, epoch, step }))
+        Command::RegistrationUpdate(Box::new(RegistrationUpdate {
+            gateway,
+            account: 1,
+            home,
+            epoch,
+            step,
+        }))
     };
     // Gateway g, account 1, home 6 in epoch 7.
     let head = [15, 1, b'g', 1, 6, 7];
     let (target, at) = ("t".to_owned(), WallTime(8));
-    let claim = RegistrationStep::Claim { username: "u".to_owned(), contact: "c".to_owned() };
+    let claim = RegistrationStep::Claim {
+        username: "u".to_owned(),
+        contact: "c".to_owned(),
+    };
     small(enrol(claim), &[&head[..], &[0, 1, b'u', 1, b'c']].concat());
-    let bound = RegistrationStep::Bound { target: target.clone(), expires_s: 60, at };
+    let bound = RegistrationStep::Bound {
+        target: target.clone(),
+        expires_s: 60,
+        at,
+    };
     small(enrol(bound), &[&head[..], &[1, 1, b't', 60, 16]].concat());
-    let failed = RegistrationStep::Failed { target, status: 403, at };
-    small(enrol(failed), &[&head[..], &[2, 1, b't', 251, 147, 1, 16]].concat());
-    small(enrol(RegistrationStep::Release), &[&head[..], &[3]].concat());
+    let failed = RegistrationStep::Failed {
+        target,
+        status: 403,
+        at,
+    };
+    small(
+        enrol(failed),
+        &[&head[..], &[2, 1, b't', 251, 147, 1, 16]].concat(),
+    );
+    small(
+        enrol(RegistrationStep::Release),
+        &[&head[..], &[3]].concat(),
+    );
     let way = RegistrationRoute {
         target: SipTarget::parse("sip:h").unwrap(),
         transport: Transport::Tcp,
         address: "192.0.2.1:60".parse().unwrap(),
         route: vec!["r".to_owned()],
     };
-    let led = RegistrationStep::Led { way: Box::new(way), expires_s: 60, at };
+    let led = RegistrationStep::Led {
+        way: Box::new(way),
+        expires_s: 60,
+        at,
+    };
     // No user, the name h, no port, no transport, not `sips:`; TCP to 192.0.2.1 and port 60; one Route; 60 s, at 8.
-    let way = [0, 1, 1, b'h', 0, 0, 0, 1, 0, 192, 0, 2, 1, 60, 1, 1, b'r', 60, 16];
+    let way = [
+        0, 1, 1, b'h', 0, 0, 0, 1, 0, 192, 0, 2, 1, 60, 1, 1, b'r', 60, 16,
+    ];
     small(enrol(led), &[&head[..], &[4], &way].concat());
 }
 
@@ -298,12 +450,23 @@ fn commands_of_registrations_of_ours() {
 fn commands_of_health() {
     let health = |turn| {
         let target = SipTarget::parse("sip:h:5080;transport=tcp").unwrap();
-        Command::Health(Box::new(Turned { target, home: HomeId(6), epoch: Epoch(7), turn }))
+        Command::Health(Box::new(Turned {
+            target,
+            home: HomeId(6),
+            epoch: Epoch(7),
+            turn,
+        }))
     };
     // No user, the name h, port 5080, TCP, not `sips:`; home 6 in epoch 7.
     let head = [17, 0, 1, 1, b'h', 1, 251, 216, 19, 1, 1, 0, 6, 7];
     small(health(Turn::Up), &[&head[..], &[0]].concat());
-    small(health(Turn::Down { status: 200, at: WallTime(8) }), &[&head[..], &[1, 200, 16]].concat());
+    small(
+        health(Turn::Down {
+            status: 200,
+            at: WallTime(8),
+        }),
+        &[&head[..], &[1, 200, 16]].concat(),
+    );
 }
 
 #[test]
@@ -314,8 +477,14 @@ fn sinks_and_what_is_said_of_them() {
     };
     // Sink s, made in version 5 of the resources.
     let head = [18, 1, b's', 5];
-    small(report(SinkStep::Delivered(300)), &[&head[..], &[0, 251, 44, 1]].concat());
-    let failed = SinkStep::Failed { why: "w".to_owned(), at: WallTime(8) };
+    small(
+        report(SinkStep::Delivered(300)),
+        &[&head[..], &[0, 251, 44, 1]].concat(),
+    );
+    let failed = SinkStep::Failed {
+        why: "w".to_owned(),
+        at: WallTime(8),
+    };
     small(report(failed), &[&head[..], &[1, 1, b'w', 16]].concat());
     let put = |start, to| {
         Command::PutResources(vec![Resource::Sink(Box::new(Sink {
@@ -329,12 +498,29 @@ fn sinks_and_what_is_said_of_them() {
     // One resource of kind 10, called s, from the first record on.
     let head = [2, 1, 10, 1, b's', 0];
     let (url, format) = ("u".to_owned(), BodyFormat::Array);
-    let hook = Destination::Http { url, format, password: None, secret: Some(trunk::Secret::given("x")) };
-    small(put(Start::First, hook), &[&head[..], &[0, 1, b'u', 1, 0, 1, 0, 1, b'x']].concat());
+    let hook = Destination::Http {
+        url,
+        format,
+        password: None,
+        secret: Some(trunk::Secret::given("x")),
+    };
+    small(
+        put(Start::First, hook),
+        &[&head[..], &[0, 1, b'u', 1, 0, 1, 0, 1, b'x']].concat(),
+    );
     let (connection, table) = ("c".to_owned(), "t".to_owned());
-    let table = Destination::Postgres { connection, table, password: None };
-    small(put(Start::First, table), &[&head[..], &[1, 1, b'c', 1, b't', 0]].concat());
-    let files = Destination::Files { directory: "d".to_owned() };
+    let table = Destination::Postgres {
+        connection,
+        table,
+        password: None,
+    };
+    small(
+        put(Start::First, table),
+        &[&head[..], &[1, 1, b'c', 1, b't', 0]].concat(),
+    );
+    let files = Destination::Files {
+        directory: "d".to_owned(),
+    };
     // From the next one on.
     small(put(Start::Next, files), &[2, 1, 10, 1, b's', 1, 2, 1, b'd']);
     let kafka = Destination::Kafka {
@@ -346,22 +532,45 @@ fn sinks_and_what_is_said_of_them() {
         password: Some(trunk::Secret::given("p")),
     };
     // One broker, the topic, TLS; a user, the last way to sign in, a password that is given.
-    let expected = [3, 1, 3, b'b', b':', b'1', 1, b't', 1, 1, 1, b'u', 2, 1, 0, 1, b'p'];
+    let expected = [
+        3, 1, 3, b'b', b':', b'1', 1, b't', 1, 1, 1, b'u', 2, 1, 0, 1, b'p',
+    ];
     small(put(Start::First, kafka), &[&head[..], &expected].concat());
-    small(Command::DeleteResource { kind: Kind::Sink, name: "s".to_owned() }, &[3, 10, 1, b's']);
+    small(
+        Command::DeleteResource {
+            kind: Kind::Sink,
+            name: "s".to_owned(),
+        },
+        &[3, 10, 1, b's'],
+    );
 }
 
 #[test]
 fn balances_and_what_is_ordered_of_them() {
     let order = |order| Command::Balance(Box::new(order));
     let (tenant, currency) = (name("t"), "EUR".to_owned());
-    let payment = Payment { id: "i".to_owned(), amount: Sum(-2), at: WallTime(8) };
-    let pay =
-        BalanceOrder::Pay { tenant: tenant.clone(), currency: currency.clone(), payment: payment.clone() };
+    let payment = Payment {
+        id: "i".to_owned(),
+        amount: Sum(-2),
+        at: WallTime(8),
+    };
+    let pay = BalanceOrder::Pay {
+        tenant: tenant.clone(),
+        currency: currency.clone(),
+        payment: payment.clone(),
+    };
     // Amounts below zero and times as zigzag.
-    small(order(pay), &[19, 0, 1, b't', 3, b'E', b'U', b'R', 1, b'i', 3, 16]);
+    small(
+        order(pay),
+        &[19, 0, 1, b't', 3, b'E', b'U', b'R', 1, b'i', 3, 16],
+    );
     small(order(BalanceOrder::Renew(vec![CallId(5)])), &[19, 1, 1, 5]);
-    let balance = Balance { currency, money: Sum(2), reserved: Money(3), payments: vec![payment] };
+    let balance = Balance {
+        currency,
+        money: Sum(2),
+        reserved: Money(3),
+        payments: vec![payment],
+    };
     let expected = [19, 2, 1, b't', 3, b'E', b'U', b'R', 4, 3, 1, 1, b'i', 3, 16];
     small(order(BalanceOrder::Restore(tenant, balance)), &expected);
 }
@@ -390,16 +599,24 @@ fn tokens_and_changes_that_may_come_too_late() {
         name: "x".to_owned(),
         tenant: None,
     };
-    let expected = [20, 2, 1, 16, 1, b'n', 1, 0, 127, 0, 0, 1, 3, b'p', b'u', b't', 1, b'k', 1, b'x', 0];
+    let expected = [
+        20, 2, 1, 16, 1, b'n', 1, 0, 127, 0, 0, 1, 3, b'p', b'u', b't', 1, b'k', 1, b'x', 0,
+    ];
     small(order(AccessOrder::Note(vec![deed])), &expected);
     let edit = |edit| Command::Edit(Box::new(edit));
     small(edit(Edit::Put(9, Vec::new())), &[21, 0, 9, 0]);
-    small(edit(Edit::Delete(9, Kind::Sink, "s".to_owned())), &[21, 1, 9, 10, 1, b's']);
+    small(
+        edit(Edit::Delete(9, Kind::Sink, "s".to_owned())),
+        &[21, 1, 9, 10, 1, b's'],
+    );
 }
 
 #[test]
 fn where_a_node_stands_and_how_large_it_is() {
-    small(Command::NodePlacement(cluster::NodePlacement::default()), &[23, 0, 1]);
+    small(
+        Command::NodePlacement(cluster::NodePlacement::default()),
+        &[23, 0, 1],
+    );
     small(
         Command::NodePlacement(cluster::NodePlacement {
             zone: Some(name("z")),
@@ -411,19 +628,31 @@ fn where_a_node_stands_and_how_large_it_is() {
 
 #[test]
 fn what_nodes_share_of_their_certificate() {
-    let note = CertificateNote { follows: 3, text: "{}".to_owned() };
-    small(Command::Certificate(Box::new(note)), &[22, 3, 2, b'{', b'}']);
+    let note = CertificateNote {
+        follows: 3,
+        text: "{}".to_owned(),
+    };
+    small(
+        Command::Certificate(Box::new(note)),
+        &[22, 3, 2, b'{', b'}'],
+    );
 }
 
 #[test]
 fn a_gateway_is_stored_as_it_was_before_it_could_be_a_tenants() {
     let has = |register, [tenant, tariff]: [Option<&str>; 2], expected: &[u8]| {
         let mut gateway = crate::support::positional_gateway("g");
-        (gateway.register, gateway.tenant, gateway.tariff) = (register, tenant.map(name), tariff.map(name));
-        let stored = bytes(Command::PutResources(vec![Resource::Gateway(Box::new(gateway))]));
+        (gateway.register, gateway.tenant, gateway.tariff) =
+            (register, tenant.map(name), tariff.map(name));
+        let stored = bytes(Command::PutResources(vec![Resource::Gateway(Box::new(
+            gateway,
+        ))]));
         // Called g, no targets, no prefixes, priority 10, weight 100; then whether it registers, and no account.
         let expected = [&[1, b'g', 0, 0, 10, 100], expected, &[0]].concat();
-        assert!(stored.windows(expected.len()).any(|part| part == expected), "{stored:?}");
+        assert!(
+            stored.windows(expected.len()).any(|part| part == expected),
+            "{stored:?}"
+        );
     };
     has(false, [None, None], &[0]);
     has(true, [None, None], &[1]);
@@ -441,7 +670,13 @@ fn routes() {
     // One resource of kind 11, called r, everybody's; one prefix, one gateway, the second order.
     let stored = [2, 1, 11, 1, b'r', 0, 1, 3, b'+', b'3', b'1', 1, 1, b'g', 1];
     small(Command::PutResources(vec![Resource::Route(route)]), &stored);
-    small(Command::DeleteResource { kind: Kind::Route, name: "r".to_owned() }, &[3, 11, 1, b'r']);
+    small(
+        Command::DeleteResource {
+            kind: Kind::Route,
+            name: "r".to_owned(),
+        },
+        &[3, 11, 1, b'r'],
+    );
 }
 
 #[test]
@@ -459,7 +694,10 @@ fn a_tenant_is_stored_as_it_was_before_there_was_credit() {
     small(put(None, None), &[2, 1, 1, 1, b't', 0, 0]);
     small(put(Some("d"), None), &[2, 1, 1, 1, b't', 0, 1, 1, b'd']);
     small(put(None, Some(Money(5))), &[2, 1, 1, 1, b't', 0, 2, 0, 5]);
-    small(put(Some("d"), Some(Money(5))), &[2, 1, 1, 1, b't', 0, 2, 1, 1, b'd', 5]);
+    small(
+        put(Some("d"), Some(Money(5))),
+        &[2, 1, 1, 1, b't', 0, 2, 1, 1, b'd', 5],
+    );
 }
 
 /// A node that skipped what it does not know would part from the others.
@@ -472,7 +710,10 @@ fn a_command_that_is_not_known_is_an_error_and_never_skipped() {
     assert_eq!(decode_entry(&out), Err(DecodeError::Nonsense));
     // Behind one that is known it spoils the whole batch.
     let mut out = Vec::new();
-    encode_entry(&entry(vec![Command::Tick, Command::RaiseVersion(5)]), &mut out);
+    encode_entry(
+        &entry(vec![Command::Tick, Command::RaiseVersion(5)]),
+        &mut out,
+    );
     let at = out.len() - 2;
     out[at] = 17;
     assert_eq!(decode_entry(&out), Err(DecodeError::Nonsense));
@@ -484,7 +725,12 @@ fn commands_of_calls() {
     let (call, home, epoch) = (CallId(5), HomeId(6), Epoch(7));
     let at = WallTime(8);
     let small_call = |change, expected: &[u8]| {
-        let command = Command::Call { call, home, epoch, command: CallCommand::Change(change) };
+        let command = Command::Call {
+            call,
+            home,
+            epoch,
+            command: CallCommand::Change(change),
+        };
         // Command 1, call 5, home 6, epoch 7, a change.
         small(command, &[&[1, 5, 6, 7, 2], expected].concat());
     };
@@ -502,16 +748,41 @@ fn commands_of_calls() {
     small_call(Change::Cancel(at), &[2, 16]);
     small_call(Change::Acked(None), &[4, 0]);
     small_call(Change::Advance(Side::Egress, 64), &[6, 1, 64]);
-    let ports = record::Ports { ingress: [10].into_iter().collect(), egress: [20].into_iter().collect() };
-    let rehome = record::Rehome { local: "192.0.2.1:60".parse().unwrap(), ports: Some(ports) };
-    small_call(Change::Rehome(Box::new(rehome)), &[8, 0, 192, 0, 2, 1, 60, 1, 1, 10, 1, 20]);
-    let mark = |count| Change::Mark(record::Mark { side: Side::Egress, stream: 1, count, value: 3 });
+    let ports = record::Ports {
+        ingress: [10].into_iter().collect(),
+        egress: [20].into_iter().collect(),
+    };
+    let rehome = record::Rehome {
+        local: "192.0.2.1:60".parse().unwrap(),
+        ports: Some(ports),
+    };
+    small_call(
+        Change::Rehome(Box::new(rehome)),
+        &[8, 0, 192, 0, 2, 1, 60, 1, 1, 10, 1, 20],
+    );
+    let mark = |count| {
+        Change::Mark(record::Mark {
+            side: Side::Egress,
+            stream: 1,
+            count,
+            value: 3,
+        })
+    };
     small_call(mark(record::Count::Sent(9)), &[9, 1, 1, 0, 9, 3]);
     small_call(mark(record::Count::Heard(9)), &[9, 1, 1, 1, 9, 3]);
     small_call(mark(record::Count::Control), &[9, 1, 1, 2, 3]);
     let ivr = record::IvrState::new(name("f"), name("t"));
-    let ivr = record::IvrState { step: 1, typed: "2".into(), connecting: true, since: ClusterTime(5), ..ivr };
-    small_call(Change::Ivr(Box::new(ivr)), &[10, 1, b'f', 1, b't', 1, 1, b'2', 0, 0, 1, 5]);
+    let ivr = record::IvrState {
+        step: 1,
+        typed: "2".into(),
+        connecting: true,
+        since: ClusterTime(5),
+        ..ivr
+    };
+    small_call(
+        Change::Ivr(Box::new(ivr)),
+        &[10, 1, b'f', 1, b't', 1, 1, b'2', 0, 0, 1, 5],
+    );
     small_call(Change::Tagged("ab".to_owned()), &[11, 2, 97, 98]);
     let refuse = refused(at);
     let progress = record::Progress {
@@ -522,11 +793,21 @@ fn commands_of_calls() {
         sdp: None,
         at,
     };
-    let update = Update { side: Side::Ingress, leg: leg(dialog::Role::Uas), far: None };
+    let update = Update {
+        side: Side::Ingress,
+        leg: leg(dialog::Role::Uas),
+        far: None,
+    };
     let golden = [
-        ("Admit", large(CallCommand::Admit(admit(1, "t", &["g"]).into()))),
+        (
+            "Admit",
+            large(CallCommand::Admit(admit(1, "t", &["g"]).into())),
+        ),
         ("Refuse", large(CallCommand::Refuse(Box::new(refuse)))),
-        ("Progress", large(change(Change::Progress(Box::new(progress))))),
+        (
+            "Progress",
+            large(change(Change::Progress(Box::new(progress)))),
+        ),
         ("Confirm", large(confirm(8))),
         ("Update", large(change(Change::Update(Box::new(update))))),
         ("End", large(end(200, 8))),
@@ -553,7 +834,9 @@ fn what_is_not_an_entry_is_refused() {
     assert_eq!(decode_entry(&out), Err(DecodeError::Trailing(1)));
     // A length that would take all memory.
     assert_eq!(
-        decode_entry(&[2, 4, 1, 2, 3, 0, 253, 255, 255, 255, 255, 255, 255, 255, 255]),
+        decode_entry(&[
+            2, 4, 1, 2, 3, 0, 253, 255, 255, 255, 255, 255, 255, 255, 255
+        ]),
         Err(DecodeError::Nonsense)
     );
 }
@@ -575,23 +858,45 @@ proptest! {
 #[test]
 fn what_the_main_group_and_shards_tell_each_other() {
     use cluster::shard::{MessageBatch, Nonce, Order, ShardCommand, ShardEvent, ShardId};
-    let (shard, scope, nonce) = (ShardId(2), || trunk::Scope::Gateway(name("g")), Nonce(ClusterTime(8), 9));
+    let (shard, scope, nonce) = (
+        ShardId(2),
+        || trunk::Scope::Gateway(name("g")),
+        Nonce(ClusterTime(8), 9),
+    );
     let is = |command, expected: &[u8]| small(Command::Shard(Box::new(command)), expected);
     is(ShardCommand::Wish(3), &[24, 0, 3]);
     is(
-        ShardCommand::Found { replicas: vec![NodeId(4), NodeId(5)], users: vec![NodeId(5)] },
+        ShardCommand::Found {
+            replicas: vec![NodeId(4), NodeId(5)],
+            users: vec![NodeId(5)],
+        },
         &[24, 1, 2, 4, 5, 1, 5],
     );
     is(ShardCommand::Close(shard), &[24, 2, 2]);
-    is(ShardCommand::Recall(vec![(scope(), shard)]), &[24, 3, 1, 1, 1, b'g', 2]);
+    is(
+        ShardCommand::Recall(vec![(scope(), shard)]),
+        &[24, 3, 1, 1, 1, b'g', 2],
+    );
     let messages = vec![
         ShardEvent::Answered(CallId(5), WallTime(1), ClusterTime(3)),
         ShardEvent::Cleared(HomeId(6), Epoch(7)),
         ShardEvent::Returned(scope()),
         ShardEvent::ReturnedNonce(nonce),
     ];
-    let expected = [24, 4, 2, 10, 4, 1, 5, 2, 3, 4, 6, 7, 5, 1, 1, b'g', 6, 8, 9, 11];
-    is(ShardCommand::Events(shard, MessageBatch { after: 10, messages, read: 11 }), &expected);
+    let expected = [
+        24, 4, 2, 10, 4, 1, 5, 2, 3, 4, 6, 7, 5, 1, 1, b'g', 6, 8, 9, 11,
+    ];
+    is(
+        ShardCommand::Events(
+            shard,
+            MessageBatch {
+                after: 10,
+                messages,
+                read: 11,
+            },
+        ),
+        &expected,
+    );
     is(ShardCommand::Fetch(Vec::new()), &[24, 5, 0]);
     is(ShardCommand::Withdraw(shard, CallId(5)), &[24, 6, 2, 5]);
     is(ShardCommand::WriteOff(shard), &[24, 7, 2]);
@@ -602,6 +907,15 @@ fn what_the_main_group_and_shards_tell_each_other() {
         Order::Fence(HomeId(6), Epoch(7)),
         Order::Forget(CallId(5)),
     ];
-    let expected = [25, 10, 5, 0, 1, 1, b'g', 32, 1, 1, 1, b'g', 2, 8, 9, 3, 6, 7, 4, 5, 11];
-    small(Command::Orders(Box::new(MessageBatch { after: 10, messages, read: 11 })), &expected);
+    let expected = [
+        25, 10, 5, 0, 1, 1, b'g', 32, 1, 1, 1, b'g', 2, 8, 9, 3, 6, 7, 4, 5, 11,
+    ];
+    small(
+        Command::Orders(Box::new(MessageBatch {
+            after: 10,
+            messages,
+            read: 11,
+        })),
+        &expected,
+    );
 }

@@ -23,10 +23,17 @@ impl Pair {
     }
 
     pub fn of(main: Bench) -> Pair {
-        let mut pair = Pair { main, shard: ShardState::default(), seq: 0 };
+        let mut pair = Pair {
+            main,
+            shard: ShardState::default(),
+            seq: 0,
+        };
         pair.main.put(vec![trunk("t", |_| ()), gateway("g", None)]);
         pair.tell(ShardCommand::Wish(3));
-        pair.tell(ShardCommand::Found { replicas: vec![NodeId(1)], users: vec![NodeId(1)] });
+        pair.tell(ShardCommand::Found {
+            replicas: vec![NodeId(1)],
+            users: vec![NodeId(1)],
+        });
         assert_eq!(pair.main.call(1, asks(1)), Said::Target(0));
         pair.carry();
         pair
@@ -43,7 +50,10 @@ impl Pair {
         let Verdict::Applied(mut outcomes) = self.shard.apply(&stamped, &mut Vec::new()) else {
             panic!("it is new")
         };
-        assert_eq!(self.shard.apply(&stamped, &mut Vec::new()), Verdict::Repeated);
+        assert_eq!(
+            self.shard.apply(&stamped, &mut Vec::new()),
+            Verdict::Repeated
+        );
         outcomes.remove(0)
     }
 
@@ -58,7 +68,9 @@ impl Pair {
     }
 
     fn order(&mut self) {
-        self.apply(Command::Orders(Box::new(self.main.state.shards().get(SHARD).unwrap().orders(0))));
+        self.apply(Command::Orders(Box::new(
+            self.main.state.shards().get(SHARD).unwrap().orders(0),
+        )));
     }
 
     /// Forwards events to the main group, and directives back.
@@ -71,7 +83,12 @@ impl Pair {
     /// The trunk's slots and calls of the day, all records, and the calls in the shard.
     fn counts(&self) -> (u32, u32, u64, usize) {
         let usage = self.main.state.usage(&Scope::Trunk(name("t")));
-        (usage.concurrent, usage.day, self.main.state.cdrs_made(), self.shard.calls().len())
+        (
+            usage.concurrent,
+            usage.day,
+            self.main.state.cdrs_made(),
+            self.shard.calls().len(),
+        )
     }
 }
 
@@ -116,7 +133,11 @@ fn a_call_that_both_groups_end_leaves_one_record_whichever_is_heard_first() {
 fn an_invite_that_reaches_two_groups_at_once_is_two_calls_and_its_copies_find_the_first() {
     let mut pair = Pair::new();
     pair.call(2, asks(9));
-    assert_eq!(pair.call(3, asks(9)), Outcome::Elsewhere, "one shard knows its own");
+    assert_eq!(
+        pair.call(3, asks(9)),
+        Outcome::Elsewhere,
+        "one shard knows its own"
+    );
     assert_eq!(pair.main.call(4, asks(9)), Said::Target(0));
     pair.carry();
     pair.call(2, end(487, 0));
@@ -134,32 +155,64 @@ fn a_call_that_is_handed_over_after_its_invite_came_again_does_not_ring_too() {
     assert_eq!(pair.main.call(1, asks(9)), Said::Target(0));
     pair.order();
     pair.carry();
-    let records: Vec<_> = pair.main.state.cdrs().map(|(_, it)| (it.id, it.sip_status)).collect();
+    let records: Vec<_> = pair
+        .main
+        .state
+        .cdrs()
+        .map(|(_, it)| (it.id, it.sip_status))
+        .collect();
     assert_eq!((records, pair.counts()), (vec![(late, 482)], (2, 3, 1, 0)));
 }
 
 #[test]
 fn a_call_whose_caller_was_challenged_anew_does_not_ring_when_it_is_handed_over() {
     let mut pair = Pair::new();
-    let proof = Some(auth::Use { issued: ClusterTime(pair.main.time), salt: SHARD.salt(5), nc: 1 });
-    let invite = || CallCommand::Admit(Admit { proof, ..admit(9, "t", &["g"]) }.into());
+    let proof = Some(auth::Use {
+        issued: ClusterTime(pair.main.time),
+        salt: SHARD.salt(5),
+        nc: 1,
+    });
+    let invite = || {
+        CallCommand::Admit(
+            Admit {
+                proof,
+                ..admit(9, "t", &["g"])
+            }
+            .into(),
+        )
+    };
     let late = pair.main.id(2);
     assert_eq!(pair.call(2, invite()), Outcome::Call(Said::Target(0)));
 
     pair.main.boot(2);
 
-    assert_eq!(pair.main.call(1, invite()), Said::Replayed, "the shard has the nonce");
+    assert_eq!(
+        pair.main.call(1, invite()),
+        Said::Replayed,
+        "the shard has the nonce"
+    );
     pair.order();
     pair.carry();
-    let ended = pair.main.state.cdrs().find(|(_, it)| it.id == late).map(|(_, it)| it.sip_status);
-    assert_eq!((ended, pair.main.state.call(late).is_some()), (Some(482), false));
+    let ended = pair
+        .main
+        .state
+        .cdrs()
+        .find(|(_, it)| it.id == late)
+        .map(|(_, it)| it.sip_status);
+    assert_eq!(
+        (ended, pair.main.state.call(late).is_some()),
+        (Some(482), false)
+    );
 }
 
 #[test]
 fn a_dead_nodes_calls_come_128_at_a_time_and_its_home_waits_for_the_last() {
     let mut pair = Pair::new();
     for number in 2..302 {
-        assert_eq!(pair.call(number, asks(number)), Outcome::Call(Said::Target(0)));
+        assert_eq!(
+            pair.call(number, asks(number)),
+            Outcome::Call(Said::Target(0))
+        );
         pair.carry();
     }
     pair.main.boot(2);
@@ -167,7 +220,10 @@ fn a_dead_nodes_calls_come_128_at_a_time_and_its_home_waits_for_the_last() {
     for (left, is_awaited) in [(172, true), (44, true), (0, false)] {
         pair.carry();
         let shards = pair.main.state.shards();
-        let seen = (shards.get(SHARD).unwrap().calls, shards.claimed_at(pair.main.home).is_some());
+        let seen = (
+            shards.get(SHARD).unwrap().calls,
+            shards.claimed_at(pair.main.home).is_some(),
+        );
         assert_eq!(seen, (left, is_awaited));
     }
 }
@@ -175,7 +231,12 @@ fn a_dead_nodes_calls_come_128_at_a_time_and_its_home_waits_for_the_last() {
 #[test]
 fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole() {
     let mut pair = Pair::new();
-    let mark = Mark { side: Side::Egress, stream: 0, count: Count::Control, value: 4 };
+    let mark = Mark {
+        side: Side::Egress,
+        stream: 0,
+        count: Count::Control,
+        value: 4,
+    };
     let (second, late, epoch) = (pair.main.id(2), pair.main.id(4), pair.main.epoch);
     for command in [asks(2), confirm(5), CallCommand::Change(Change::Mark(mark))] {
         pair.call(2, command);
@@ -187,20 +248,39 @@ fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole(
     pair.order();
     let home = pair.main.home;
     assert_eq!(
-        pair.apply(Command::Call { call: late, home, epoch, command: asks(4) }),
+        pair.apply(Command::Call {
+            call: late,
+            home,
+            epoch,
+            command: asks(4)
+        }),
         Outcome::Call(Said::Stale)
     );
     pair.call(5, asks(5));
 
-    let main: Vec<u8> = pair.main.state.clone().into_snapshot(Vec::new()).flatten().collect();
-    let shard: Vec<u8> = pair.shard.clone().into_snapshot(Vec::new()).flatten().collect();
+    let main: Vec<u8> = pair
+        .main
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
+    let shard: Vec<u8> = pair
+        .shard
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     // The snapshots of version 13, as 80f8b23 reads them.
     assert_eq!(
         [&main, &shard].map(|it| (it.len(), crc32c::crc32c(it))),
         [(994, 2_799_731_835), (1_336, 2_210_984_222)]
     );
     assert!((0..shard.len()).all(|len| ShardState::from_snapshot(&shard[..len]).is_err()));
-    let before = std::mem::replace(&mut pair.shard, ShardState::from_snapshot(&shard).unwrap().1);
+    let before = std::mem::replace(
+        &mut pair.shard,
+        ShardState::from_snapshot(&shard).unwrap().1,
+    );
     assert_eq!(before, pair.shard);
     pair.main.state = State::from_snapshot(&main).unwrap().1;
 

@@ -1,8 +1,8 @@
 //! Target health in the replicated state: which node may report it, and what is retained.
 
 use cluster::{
-    Command, DrainedUntil, Outcome, Place, Rebind, Refused, Register, Registered, State, Turn, Turned,
-    Watched,
+    Command, DrainedUntil, Outcome, Place, Rebind, Refused, Register, Registered, State, Turn,
+    Turned, Watched,
 };
 use machine::{ClusterTime, WallTime};
 use record::{Epoch, HomeId, NodeId};
@@ -27,26 +27,50 @@ fn put(crew: &mut Crew, targets: u8, register: bool) {
     let mut gateway = crate::support::positional_gateway("carrier");
     gateway.targets = (1..=targets).map(target).collect();
     gateway.register = register;
-    gateway.accounts =
-        vec![Account { username: "one".to_owned(), password: Secret::given("x"), auth_username: None }];
+    gateway.accounts = vec![Account {
+        username: "one".to_owned(),
+        password: Secret::given("x"),
+        auth_username: None,
+    }];
     let by = crew.state.nodes().find(|(_, it)| it.alive).unwrap().0.0;
     let set = vec![Resource::Gateway(Box::new(gateway))];
-    assert!(matches!(crew.say(by, Command::PutResources(set)), Outcome::Put(Ok(_))));
+    assert!(matches!(
+        crew.say(by, Command::PutResources(set)),
+        Outcome::Put(Ok(_))
+    ));
 }
 
 fn says(watched: &Watched, turn: Turn) -> Command {
-    let Watched { target, home, epoch, .. } = watched.clone();
-    Command::Health(Box::new(Turned { target, home, epoch, turn }))
+    let Watched {
+        target,
+        home,
+        epoch,
+        ..
+    } = watched.clone();
+    Command::Health(Box::new(Turned {
+        target,
+        home,
+        epoch,
+        turn,
+    }))
 }
 
 fn watched(crew: &Crew, last: u8) -> Watched {
-    crew.state.watched().into_iter().find(|it| it.target == target(last)).expect("it is asked")
+    crew.state
+        .watched()
+        .into_iter()
+        .find(|it| it.target == target(last))
+        .expect("it is asked")
 }
 
 /// The probes of the carrier's targets.
 fn all_watched(crew: &Crew) -> Vec<Watched> {
     let ours: Vec<SipTarget> = (0..=255).map(target).collect();
-    crew.state.watched().into_iter().filter(|it| ours.contains(&it.target)).collect()
+    crew.state
+        .watched()
+        .into_iter()
+        .filter(|it| ours.contains(&it.target))
+        .collect()
 }
 
 /// The nodes that ask, by target.
@@ -54,7 +78,10 @@ fn watchers(crew: &Crew) -> Vec<u64> {
     all_watched(crew).iter().map(|it| it.node.0).collect()
 }
 
-const DOWN: Turn = Turn::Down { status: 408, at: WallTime(8) };
+const DOWN: Turn = Turn::Down {
+    status: 408,
+    at: WallTime(8),
+};
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
 #[test]
@@ -62,11 +89,19 @@ fn a_target_is_down_until_its_watcher_says_otherwise() {
     let mut crew = crew(3, 2);
     let it = watched(&crew, 1);
     assert_eq!(crew.say(it.node.0, says(&it, DOWN)), Outcome::Done);
-    let down = |state: &State, last| state.down(&target(last)).map(|it| (it.status, it.since, it.node));
+    let down = |state: &State, last| {
+        state
+            .down(&target(last))
+            .map(|it| (it.status, it.since, it.node))
+    };
     assert_eq!(down(&crew.state, 1), Some((408, WallTime(8), it.node)));
     assert_eq!((down(&crew.state, 2), crew.state.targets_down()), (None, 1));
     // The user part of the URI is ignored.
-    assert!(crew.state.down(&SipTarget::parse("sip:desk@192.0.2.1").unwrap()).is_some());
+    assert!(
+        crew.state
+            .down(&SipTarget::parse("sip:desk@192.0.2.1").unwrap())
+            .is_some()
+    );
     assert_eq!(crew.say(it.node.0, says(&it, Turn::Up)), Outcome::Done);
     assert_eq!((down(&crew.state, 1), crew.state.targets_down()), (None, 0));
 }
@@ -77,10 +112,17 @@ fn only_the_one_that_asks_says_so_and_only_in_its_epoch() {
     let it = watched(&crew, 1);
     let other = (1..=3).find(|node| *node != it.node.0).unwrap();
     let (home, _, epoch) = crew.home(&format!("n{other}"));
-    let foreign = Watched { home, epoch: Epoch(epoch), ..it.clone() };
+    let foreign = Watched {
+        home,
+        epoch: Epoch(epoch),
+        ..it.clone()
+    };
     assert_eq!(crew.say(other, says(&foreign, DOWN)), STALE);
     assert_eq!(crew.say(other, says(&it, DOWN)), STALE);
-    let unknown = Watched { target: target(9), ..it.clone() };
+    let unknown = Watched {
+        target: target(9),
+        ..it.clone()
+    };
     assert_eq!(crew.say(it.node.0, says(&unknown, DOWN)), STALE);
     crew.evict(it.node.0);
     assert_eq!(crew.say(it.node.0, says(&it, DOWN)), STALE);
@@ -100,7 +142,14 @@ fn a_death_moves_what_the_dead_node_asked_and_forgets_nothing() {
     assert_eq!(crew.say(it.node.0, says(&it, DOWN)), Outcome::Done);
     crew.evict(it.node.0);
     for (was, is) in before.iter().zip(watchers(&crew)) {
-        assert!(if *was == it.node.0 { is != *was } else { is == *was }, "{was} became {is}");
+        assert!(
+            if *was == it.node.0 {
+                is != *was
+            } else {
+                is == *was
+            },
+            "{was} became {is}"
+        );
     }
     assert!(crew.state.down(&target(7)).is_some());
     let next = watched(&crew, 7);
@@ -130,7 +179,10 @@ fn a_drained_node_asks_nothing_and_an_older_cluster_neither() {
     assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
     assert_ne!(crew.state.watch_version(), version);
     assert!(watchers(&crew).contains(&1));
-    let drain = Command::Drain { node: NodeId(1), until: DrainedUntil::Resume };
+    let drain = Command::Drain {
+        node: NodeId(1),
+        until: DrainedUntil::Resume,
+    };
     assert_eq!(crew.say(2, drain), Outcome::Done);
     assert_eq!(watchers(&crew), [2; 20]);
 }
@@ -139,7 +191,13 @@ fn a_drained_node_asks_nothing_and_an_older_cluster_neither() {
 #[test]
 fn a_snapshot_keeps_what_is_down_until_nobody_names_it() {
     let mut crew = crew(2, 2);
-    let snapshot = |state: &State| state.clone().into_snapshot(Vec::new()).flatten().collect::<Vec<u8>>();
+    let snapshot = |state: &State| {
+        state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect::<Vec<u8>>()
+    };
     let empty = snapshot(&crew.state).len();
     let it = watched(&crew, 2);
     assert_eq!(crew.say(it.node.0, says(&it, DOWN)), Outcome::Done);
@@ -147,7 +205,10 @@ fn a_snapshot_keeps_what_is_down_until_nobody_names_it() {
     assert!(bytes.len() > empty);
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert!(read.is_consistent() && read.down(&target(2)).is_some());
-    assert_eq!((read.digest(), read.full_digest()), (crew.state.digest(), crew.state.full_digest()));
+    assert_eq!(
+        (read.digest(), read.full_digest()),
+        (crew.state.digest(), crew.state.full_digest())
+    );
     put(&mut crew, 1, false);
     assert_eq!(crew.state.targets_down(), 0);
 }
@@ -155,11 +216,17 @@ fn a_snapshot_keeps_what_is_down_until_nobody_names_it() {
 /// A PBX with one account, which probes or not.
 fn put_pbx(crew: &mut Crew, seconds: u64) {
     let mut pbx = Trunk::new(name("pbx"));
-    pbx.accounts =
-        vec![Account { username: "one".to_owned(), password: Secret::given("p"), auth_username: None }];
+    pbx.accounts = vec![Account {
+        username: "one".to_owned(),
+        password: Secret::given("p"),
+        auth_username: None,
+    }];
     pbx.settings.probe.interval = std::time::Duration::from_secs(seconds);
     assert!(matches!(
-        crew.say(1, Command::PutResources(vec![Resource::Trunk(Box::new(pbx))])),
+        crew.say(
+            1,
+            Command::PutResources(vec![Resource::Trunk(Box::new(pbx))])
+        ),
         Outcome::Put(Ok(_))
     ));
 }
@@ -185,7 +252,11 @@ fn register(crew: &mut Crew, cseq: u32, home: HomeId, at: Option<(u8, Transport,
         username: "one".to_owned(),
         call_id: "c".to_owned(),
         cseq,
-        proof: auth::Use { issued: ClusterTime(1_000_000), salt: u64::from(cseq), nc: 1 },
+        proof: auth::Use {
+            issued: ClusterTime(1_000_000),
+            salt: u64::from(cseq),
+            nc: 1,
+        },
         change: at.map_or(Rebind::Clear, |at| Rebind::Put(Box::new(place(at)))),
     };
     assert!(matches!(
@@ -202,7 +273,10 @@ fn an_account_is_asked_where_it_is_registered_and_forgotten_when_it_leaves() {
     let (home, ..) = crew.home("n2");
     register(&mut crew, 1, home, Some((50, Transport::Udp, true)));
     let it = watched(&crew, 50);
-    assert_eq!((it.home, it.node, it.probe.interval.as_secs()), (home, NodeId(2), 20));
+    assert_eq!(
+        (it.home, it.node, it.probe.interval.as_secs()),
+        (home, NodeId(2), 20)
+    );
     assert_eq!(crew.say(2, says(&it, DOWN)), Outcome::Done);
     assert!(crew.state.down(&target(50)).is_some());
     // It registers again, from there: that is no answer to OPTIONS.
@@ -215,7 +289,10 @@ fn an_account_is_asked_where_it_is_registered_and_forgotten_when_it_leaves() {
     let it = watched(&crew, 51);
     assert_eq!(crew.say(2, says(&it, DOWN)), Outcome::Done);
     register(&mut crew, 4, home, None);
-    assert_eq!((all_watched(&crew), crew.state.targets_down()), (Vec::new(), 0));
+    assert_eq!(
+        (all_watched(&crew), crew.state.targets_down()),
+        (Vec::new(), 0)
+    );
 }
 
 /// Control cases: no probes without `probe`, nor on a connection that only the peer can open: its state shows health.
@@ -229,7 +306,9 @@ fn accounts_that_are_not_asked() {
         crew.state.watched().into_iter().any(|it| it.home == home)
     };
     assert!(
-        asked(1, Transport::Udp, false) && asked(2, Transport::Udp, true) && asked(3, Transport::Tcp, false)
+        asked(1, Transport::Udp, false)
+            && asked(2, Transport::Udp, true)
+            && asked(3, Transport::Tcp, false)
     );
     assert!(!asked(4, Transport::Tcp, true) && !asked(5, Transport::Tls, false));
     register(&mut crew, 6, home, Some((50, Transport::Udp, false)));

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::{
-    Batch, Boot, Booted, Command, Delta, DrainedUntil, FloatingHome, Outcome, Refused, Stamped, State,
-    Verdict,
+    Batch, Boot, Booted, Command, Delta, DrainedUntil, FloatingHome, Outcome, Refused, Stamped,
+    State, Verdict,
 };
 use machine::ClusterTime;
 use proptest::prelude::*;
@@ -33,8 +33,14 @@ impl Crew {
 
     pub fn with_homes(nodes: u64, homes: &[FloatingHome]) -> Crew {
         let mut crew = Crew::empty(nodes, homes);
-        let limits = vec![trunk("t", |t| t.settings.limits.concurrent = Some(1000)), gateway("g", None)];
-        assert!(matches!(crew.say(1, Command::PutResources(limits)), Outcome::Put(Ok(_))));
+        let limits = vec![
+            trunk("t", |t| t.settings.limits.concurrent = Some(1000)),
+            gateway("g", None),
+        ];
+        assert!(matches!(
+            crew.say(1, Command::PutResources(limits)),
+            Outcome::Put(Ok(_))
+        ));
         crew
     }
 
@@ -56,7 +62,15 @@ impl Crew {
         self.nonce += 1;
         let fixed = name(&format!("n{node}"));
         let (nonce, floating) = (self.nonce, homes.to_vec());
-        self.boot_as(node, Boot { nonce, homes: vec![fixed], floating, ..Boot::default() })
+        self.boot_as(
+            node,
+            Boot {
+                nonce,
+                homes: vec![fixed],
+                floating,
+                ..Boot::default()
+            },
+        )
     }
 
     fn boot_as(&mut self, node: u64, boot: Boot) -> Booted {
@@ -88,7 +102,10 @@ impl Crew {
             encoding: cluster::Encoding::Numbered,
             commands: vec![command],
         };
-        let stamped = Stamped { time: ClusterTime(self.time), batch };
+        let stamped = Stamped {
+            time: ClusterTime(self.time),
+            batch,
+        };
         self.deltas.clear();
         let Verdict::Applied(outcomes) = self.state.apply(&stamped, &mut self.deltas) else {
             panic!("refused")
@@ -104,8 +121,21 @@ impl Crew {
 
     pub fn evict(&mut self, node: u64) -> Outcome {
         let incarnation = self.streams[&node].0;
-        let by = self.state.nodes().find(|(id, it)| it.alive && id.0 != node).unwrap().0.0;
-        self.say(by, Command::Evict { node: NodeId(node), incarnation, term: 0 })
+        let by = self
+            .state
+            .nodes()
+            .find(|(id, it)| it.alive && id.0 != node)
+            .unwrap()
+            .0
+            .0;
+        self.say(
+            by,
+            Command::Evict {
+                node: NodeId(node),
+                incarnation,
+                term: 0,
+            },
+        )
     }
 
     pub fn home(&self, of: &str) -> (HomeId, Option<u64>, u64) {
@@ -124,7 +154,15 @@ impl Crew {
         self.calls += 1;
         let call = CallId::new(self.streams[&node].0, self.calls);
         let command = CallCommand::Admit(admit(self.calls, "t", &["g"]).into());
-        let outcome = self.say(node, Command::Call { call, home, epoch: Epoch(epoch), command });
+        let outcome = self.say(
+            node,
+            Command::Call {
+                call,
+                home,
+                epoch: Epoch(epoch),
+                command,
+            },
+        );
         assert_eq!(outcome, Outcome::Call(Call::Target(0)));
         call
     }
@@ -140,7 +178,10 @@ impl Crew {
         for node in nodes {
             while let Some(home) = self.state.next_yield(NodeId(node), ClusterTime(self.time)) {
                 let epoch = self.state.home(home).unwrap().epoch;
-                assert_eq!(self.say(node, Command::Yield { home, epoch }), Outcome::Done);
+                assert_eq!(
+                    self.say(node, Command::Yield { home, epoch }),
+                    Outcome::Done
+                );
                 moved += 1;
                 assert!(moved < 100, "homes go round in circles");
             }
@@ -150,8 +191,12 @@ impl Crew {
 
     pub fn shares(&self, nodes: &[u64]) -> Vec<usize> {
         let floating = |node| {
-            let all = self.state.homes().filter(|(_, home)| home.floating().is_some());
-            all.filter(|(_, home)| home.holder == Some(NodeId(node))).count()
+            let all = self
+                .state
+                .homes()
+                .filter(|(_, home)| home.floating().is_some());
+            all.filter(|(_, home)| home.holder == Some(NodeId(node)))
+                .count()
         };
         nodes.iter().map(|node| floating(*node)).collect()
     }
@@ -171,14 +216,19 @@ pub fn floating(text: &str, nodes: &[u64]) -> FloatingHome {
         name: name(text),
         address: "192.0.2.10".parse().unwrap(),
         sip: vec![(Transport::Udp, 5060)],
-        media_ports: PortRange { first: 10_000, last: 20_000 },
+        media_ports: PortRange {
+            first: 10_000,
+            last: 20_000,
+        },
         nodes: nodes.iter().map(|node| NodeId(*node)).collect(),
         region: None,
     }
 }
 
 pub fn floats(count: usize) -> Vec<FloatingHome> {
-    (1..=count).map(|n| floating(&format!("f{n}"), &[])).collect()
+    (1..=count)
+        .map(|n| floating(&format!("f{n}"), &[]))
+        .collect()
 }
 
 #[test]
@@ -195,11 +245,20 @@ fn nodes_that_boot_take_their_share_of_homes_without_calls_at_once() {
 fn homes_of_an_evicted_node_are_spread_over_the_survivors_in_a_new_epoch_with_their_calls() {
     let mut crew = Crew::with_homes(3, &floats(6));
     crew.yields();
-    let lost: Vec<_> = (1..=6).map(|n| format!("f{n}")).filter(|home| crew.holder(home) == Some(1)).collect();
-    let calls: Vec<_> = lost.iter().map(|home| (crew.call_on(home), crew.home(home))).collect();
+    let lost: Vec<_> = (1..=6)
+        .map(|n| format!("f{n}"))
+        .filter(|home| crew.holder(home) == Some(1))
+        .collect();
+    let calls: Vec<_> = lost
+        .iter()
+        .map(|home| (crew.call_on(home), crew.home(home)))
+        .collect();
     assert_eq!(crew.evict(1), Outcome::Done);
     assert_eq!(crew.shares(&[1, 2, 3]), [0, 3, 3]);
-    assert!(matches!(crew.deltas.first(), Some(Delta::Evicted(NodeId(1)))));
+    assert!(matches!(
+        crew.deltas.first(),
+        Some(Delta::Evicted(NodeId(1)))
+    ));
     // Two floating homes, and its fixed one, which now has no holder.
     assert_eq!(crew.moves().len(), 3);
     for ((call, before), home) in calls.into_iter().zip(&lost) {
@@ -207,10 +266,21 @@ fn homes_of_an_evicted_node_are_spread_over_the_survivors_in_a_new_epoch_with_th
         assert_eq!((after.0, after.2), (before.0, before.2 + 1));
         assert_eq!(crew.home_of(call), before.0);
         // The dead node's commands are stale; the new holder's apply.
-        let ended = |epoch| Command::Call { call, home: before.0, epoch: Epoch(epoch), command: end(200, 0) };
+        let ended = |epoch| Command::Call {
+            call,
+            home: before.0,
+            epoch: Epoch(epoch),
+            command: end(200, 0),
+        };
         assert_eq!(crew.say(1, ended(before.2)), Outcome::Call(Call::Stale));
-        assert_eq!(crew.say(after.1.unwrap(), ended(before.2)), Outcome::Call(Call::Stale));
-        assert_eq!(crew.say(after.1.unwrap(), ended(after.2)), Outcome::Call(Call::Done));
+        assert_eq!(
+            crew.say(after.1.unwrap(), ended(before.2)),
+            Outcome::Call(Call::Stale)
+        );
+        assert_eq!(
+            crew.say(after.1.unwrap(), ended(after.2)),
+            Outcome::Call(Call::Done)
+        );
     }
 }
 
@@ -222,23 +292,46 @@ fn calls_of_a_dead_nodes_fixed_home_are_adopted_by_all_survivors_alike() {
     assert_eq!(crew.evict(1), Outcome::Done);
     assert_eq!(crew.holder("n1"), None);
     let (two, three) = (crew.home("n2"), crew.home("n3"));
-    let on = |crew: &Crew, home| calls.iter().filter(|call| crew.home_of(**call) == home).count();
+    let on = |crew: &Crew, home| {
+        calls
+            .iter()
+            .filter(|call| crew.home_of(**call) == home)
+            .count()
+    };
     let (on_two, on_three) = (on(&crew, two.0), on(&crew, three.0));
     assert_eq!(on_two + on_three, 100);
     // 100 fair draws leave this range once in a hundred thousand times; these are always the same.
     assert!((28..=72).contains(&on_two), "{on_two}");
-    let adopted = crew.deltas.iter().filter(|delta| matches!(delta, Delta::Adopted { .. })).count();
+    let adopted = crew
+        .deltas
+        .iter()
+        .filter(|delta| matches!(delta, Delta::Adopted { .. }))
+        .count();
     assert_eq!((adopted, crew.home_of(bystander)), (100, two.0));
     // A slot moves with its call: nothing is counted twice.
     assert_eq!(crew.state.usage(&Scope::Trunk(name("t"))).concurrent, 101);
     // Its new holder ends it in the new home; under the old home it can't be named.
-    let call = *calls.iter().find(|call| crew.home_of(**call) == two.0).unwrap();
+    let call = *calls
+        .iter()
+        .find(|call| crew.home_of(**call) == two.0)
+        .unwrap();
     let epoch = crew.state.call(call).unwrap().epoch;
     assert_eq!(epoch, Epoch(two.2));
     let old = crew.home("n1");
-    let command = |home, epoch| Command::Call { call, home, epoch, command: end(200, 0) };
-    assert_eq!(crew.say(2, command(old.0, Epoch(old.2))), Outcome::Call(Call::Stale));
-    assert_eq!(crew.say(2, command(two.0, epoch)), Outcome::Call(Call::Done));
+    let command = |home, epoch| Command::Call {
+        call,
+        home,
+        epoch,
+        command: end(200, 0),
+    };
+    assert_eq!(
+        crew.say(2, command(old.0, Epoch(old.2))),
+        Outcome::Call(Call::Stale)
+    );
+    assert_eq!(
+        crew.say(2, command(two.0, epoch)),
+        Outcome::Call(Call::Done)
+    );
     let (_, cdr) = crew.state.cdrs().next().unwrap();
     assert_eq!((cdr.node_start, cdr.node_end), (NodeId(1), NodeId(2)));
 }
@@ -252,7 +345,10 @@ fn a_home_goes_only_where_it_may_and_its_calls_elsewhere_if_nobody_may() {
     assert_eq!(crew.holder("f1"), Some(2));
     crew.evict(2);
     // Node 3 may not hold it: the call is re-homed there rather than lost.
-    assert_eq!((crew.holder("f1"), crew.home_of(call)), (None, crew.home("n3").0));
+    assert_eq!(
+        (crew.holder("f1"), crew.home_of(call)),
+        (None, crew.home("n3").0)
+    );
     // Without that restriction it is taken over.
     let mut crew = Crew::with_homes(3, &[floating("f1", &[])]);
     let call = crew.call_on("f1");
@@ -274,7 +370,14 @@ fn a_node_whose_file_does_not_name_a_home_never_gets_it() {
     // The next that names it has it.
     let booted = crew.boot(2, &floats(1));
     assert_eq!(crew.holder("f1"), Some(2));
-    assert_eq!(booted.homes.iter().map(|held| held.name.as_str()).collect::<Vec<_>>(), ["f1", "n2"]);
+    assert_eq!(
+        booted
+            .homes
+            .iter()
+            .map(|held| held.name.as_str())
+            .collect::<Vec<_>>(),
+        ["f1", "n2"]
+    );
 }
 
 #[test]
@@ -285,24 +388,46 @@ fn homes_stay_in_their_region_while_somebody_there_lives() {
     for (node, region) in [(1, "eu"), (2, "us"), (3, "eu")] {
         let (nonce, region) = (100 + node, Some(name(region)));
         let homes = vec![name(&format!("n{node}"))];
-        crew.boot_as(node, Boot { nonce, homes, region, floating: vec![home.clone()], ..Boot::default() });
+        crew.boot_as(
+            node,
+            Boot {
+                nonce,
+                homes,
+                region,
+                floating: vec![home.clone()],
+                ..Boot::default()
+            },
+        );
     }
     let call = crew.call_on("n1");
     assert_eq!(crew.holder("f1"), Some(1));
     crew.evict(1);
-    assert_eq!((crew.holder("f1"), crew.home_of(call)), (Some(3), crew.home("n3").0));
+    assert_eq!(
+        (crew.holder("f1"), crew.home_of(call)),
+        (Some(3), crew.home("n3").0)
+    );
     crew.evict(3);
-    assert_eq!((crew.holder("f1"), crew.home_of(call)), (Some(2), crew.home("n2").0));
+    assert_eq!(
+        (crew.holder("f1"), crew.home_of(call)),
+        (Some(2), crew.home("n2").0)
+    );
 }
 
 #[test]
 fn an_eviction_that_was_decided_of_another_life_or_in_another_term_is_stale() {
     let mut crew = Crew::new(3);
     let before = crew.streams[&1].0;
-    let evict = |incarnation, term| Command::Evict { node: NodeId(1), incarnation, term };
+    let evict = |incarnation, term| Command::Evict {
+        node: NodeId(1),
+        incarnation,
+        term,
+    };
     crew.boot(1, &[]);
     let now = crew.streams[&1].0;
-    assert_eq!(crew.say(2, evict(before, 0)), Outcome::Refused(Refused::Stale));
+    assert_eq!(
+        crew.say(2, evict(before, 0)),
+        Outcome::Refused(Refused::Stale)
+    );
     crew.state.enter_term(5);
     assert_eq!(crew.say(2, evict(now, 4)), Outcome::Refused(Refused::Stale));
     assert_eq!(crew.holder("n1"), Some(1));
@@ -323,7 +448,10 @@ fn an_evicted_node_that_lives_returns_to_its_own_address_in_a_new_epoch() {
     assert!(crew.state.is_alive(NodeId(1), crew.streams[&1].0));
     assert_eq!(crew.home("n1"), (crew.home("n1").0, Some(1), epoch + 2));
     // Calls that were adopted stay where they are, and so does a home that moved, while it carries one.
-    assert_eq!((crew.home_of(call), crew.holder("f1")), (crew.home("n2").0, Some(2)));
+    assert_eq!(
+        (crew.home_of(call), crew.holder("f1")),
+        (crew.home("n2").0, Some(2))
+    );
     assert_eq!(crew.say(1, Command::Return), Outcome::Done);
     assert_eq!(crew.home("n1").2, epoch + 2);
 }
@@ -357,9 +485,15 @@ fn a_drained_node_gives_its_homes_away_and_takes_none_until_resumed() {
     let mut crew = Crew::with_homes(3, &floats(3));
     crew.yields();
     assert_eq!(crew.shares(&[1, 2, 3]), [1, 1, 1]);
-    let home = (1..=3).map(|n| format!("f{n}")).find(|home| crew.holder(home) == Some(1)).unwrap();
+    let home = (1..=3)
+        .map(|n| format!("f{n}"))
+        .find(|home| crew.holder(home) == Some(1))
+        .unwrap();
     let (floats_call, fixed_call) = (crew.call_on(&home), crew.call_on("n1"));
-    let drain = Command::Drain { node: NodeId(1), until: DrainedUntil::Resume };
+    let drain = Command::Drain {
+        node: NodeId(1),
+        until: DrainedUntil::Resume,
+    };
     assert_eq!(crew.say(2, drain), Outcome::Done);
     // Nothing moves until the node has stopped sending and proposes `Yield`.
     assert_eq!(crew.holder(&home), Some(1));
@@ -376,7 +510,10 @@ fn a_drained_node_gives_its_homes_away_and_takes_none_until_resumed() {
     crew.yields();
     assert_eq!(crew.shares(&[1, 3]), [1, 2]);
     // A node that drains to end its process is as good as new after its boot.
-    let drain = Command::Drain { node: NodeId(3), until: DrainedUntil::Boot };
+    let drain = Command::Drain {
+        node: NodeId(3),
+        until: DrainedUntil::Boot,
+    };
     assert_eq!(crew.say(3, drain), Outcome::Done);
     crew.yields();
     assert_eq!(crew.shares(&[1, 3]), [3, 0]);
@@ -388,13 +525,25 @@ fn a_drained_node_gives_its_homes_away_and_takes_none_until_resumed() {
 #[test]
 fn a_drained_node_is_better_than_none_and_the_last_one_is_not_drained() {
     let mut crew = Crew::with_homes(2, &floats(1));
-    let drain = |node| Command::Drain { node: NodeId(node), until: DrainedUntil::Resume };
+    let drain = |node| Command::Drain {
+        node: NodeId(node),
+        until: DrainedUntil::Resume,
+    };
     assert_eq!(crew.say(1, drain(2)), Outcome::Done);
-    assert_eq!(crew.say(1, drain(1)), Outcome::Refused(Refused::LastNode(NodeId(1))));
-    assert_eq!(crew.say(1, drain(9)), Outcome::Refused(Refused::UnknownNode(NodeId(9))));
+    assert_eq!(
+        crew.say(1, drain(1)),
+        Outcome::Refused(Refused::LastNode(NodeId(1)))
+    );
+    assert_eq!(
+        crew.say(1, drain(9)),
+        Outcome::Refused(Refused::UnknownNode(NodeId(9)))
+    );
     let call = crew.call_on("n1");
     crew.evict(1);
-    assert_eq!((crew.holder("f1"), crew.home_of(call)), (Some(2), crew.home("n2").0));
+    assert_eq!(
+        (crew.holder("f1"), crew.home_of(call)),
+        (Some(2), crew.home("n2").0)
+    );
 }
 
 #[test]
@@ -402,12 +551,27 @@ fn only_the_holder_yields_and_only_if_somebody_can_take_it() {
     let mut crew = Crew::with_homes(2, &[floating("f1", &[1]), floating("f2", &[])]);
     let give = |crew: &mut Crew, node, home: &str, later| {
         let (home, _, epoch) = crew.home(home);
-        crew.say(node, Command::Yield { home, epoch: Epoch(epoch + later) })
+        crew.say(
+            node,
+            Command::Yield {
+                home,
+                epoch: Epoch(epoch + later),
+            },
+        )
     };
     let home = crew.home("f1").0;
-    assert_eq!(give(&mut crew, 1, "f1", 0), Outcome::Refused(Refused::NoTaker(home)));
-    assert_eq!(give(&mut crew, 2, "f2", 0), Outcome::Refused(Refused::Stale));
-    assert_eq!(give(&mut crew, 1, "f2", 1), Outcome::Refused(Refused::Stale));
+    assert_eq!(
+        give(&mut crew, 1, "f1", 0),
+        Outcome::Refused(Refused::NoTaker(home))
+    );
+    assert_eq!(
+        give(&mut crew, 2, "f2", 0),
+        Outcome::Refused(Refused::Stale)
+    );
+    assert_eq!(
+        give(&mut crew, 1, "f2", 1),
+        Outcome::Refused(Refused::Stale)
+    );
     assert_eq!(give(&mut crew, 1, "f2", 0), Outcome::Done);
     assert_eq!(crew.holder("f2"), Some(2));
 }
@@ -419,14 +583,39 @@ fn a_node_that_was_resumed_while_it_gave_up_its_own_address_gets_it_back() {
         assert_eq!(crew.say(1, Command::RaiseVersion(version)), Outcome::Done);
         let (home, _, epoch) = crew.home("n1");
         let node = NodeId(1);
-        crew.say(2, Command::Drain { node, until: DrainedUntil::Resume });
-        assert_eq!(crew.state.next_yield(node, ClusterTime(crew.time)), Some(home));
+        crew.say(
+            2,
+            Command::Drain {
+                node,
+                until: DrainedUntil::Resume,
+            },
+        );
+        assert_eq!(
+            crew.state.next_yield(node, ClusterTime(crew.time)),
+            Some(home)
+        );
         // It stops sending for the home, and is resumed before it proposes `Yield`.
         assert_eq!(crew.say(2, Command::Resume(node)), Outcome::Done);
-        assert_eq!(crew.say(1, Command::Yield { home, epoch: Epoch(epoch) }), Outcome::Done);
-        assert_eq!((crew.holder("n1"), crew.state.is_homeless(node)), (None, version == 3));
+        assert_eq!(
+            crew.say(
+                1,
+                Command::Yield {
+                    home,
+                    epoch: Epoch(epoch)
+                }
+            ),
+            Outcome::Done
+        );
+        assert_eq!(
+            (crew.holder("n1"), crew.state.is_homeless(node)),
+            (None, version == 3)
+        );
         assert_eq!(crew.say(1, Command::Return), Outcome::Done);
-        assert_eq!((crew.holder("n1"), crew.state.is_homeless(node)), (holder, false), "version {version}");
+        assert_eq!(
+            (crew.holder("n1"), crew.state.is_homeless(node)),
+            (holder, false),
+            "version {version}"
+        );
     }
 }
 
@@ -434,10 +623,19 @@ fn a_node_that_was_resumed_while_it_gave_up_its_own_address_gets_it_back() {
 fn a_drained_node_does_not_get_its_own_address_back_by_asking() {
     let mut crew = Crew::new(3);
     assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
-    crew.say(2, Command::Drain { node: NodeId(1), until: DrainedUntil::Resume });
+    crew.say(
+        2,
+        Command::Drain {
+            node: NodeId(1),
+            until: DrainedUntil::Resume,
+        },
+    );
     crew.yields();
     assert_eq!(crew.say(1, Command::Return), Outcome::Done);
-    assert_eq!((crew.holder("n1"), crew.state.is_homeless(NodeId(1))), (None, false));
+    assert_eq!(
+        (crew.holder("n1"), crew.state.is_homeless(NodeId(1))),
+        (None, false)
+    );
 }
 
 #[test]
@@ -453,14 +651,20 @@ fn a_process_that_leaves_hands_everything_over_at_once() {
 fn a_removed_node_leaves_nothing_behind() {
     let mut crew = Crew::with_homes(3, &[floating("f1", &[])]);
     let remove = |node| Command::Remove(NodeId(node));
-    assert_eq!(crew.say(2, remove(1)), Outcome::Refused(Refused::HoldsHomes(NodeId(1))));
+    assert_eq!(
+        crew.say(2, remove(1)),
+        Outcome::Refused(Refused::HoldsHomes(NodeId(1)))
+    );
     let call = crew.call_on("n1");
     crew.say(1, Command::CdrsDurable(0));
     crew.evict(1);
     assert_eq!(crew.say(2, remove(1)), Outcome::Done);
     assert!(crew.state.node(NodeId(1)).is_none() && crew.state.home_named(&name("n1")).is_none());
     assert!(crew.state.call(call).is_some());
-    assert_eq!(crew.say(2, remove(1)), Outcome::Refused(Refused::UnknownNode(NodeId(1))));
+    assert_eq!(
+        crew.say(2, remove(1)),
+        Outcome::Refused(Refused::UnknownNode(NodeId(1)))
+    );
     // Its late batches are fenced.
     let batch = Batch {
         node: NodeId(1),
@@ -470,7 +674,10 @@ fn a_removed_node_leaves_nothing_behind() {
         encoding: cluster::Encoding::Numbered,
         commands: vec![Command::Return],
     };
-    let stamped = Stamped { time: ClusterTime(crew.time), batch };
+    let stamped = Stamped {
+        time: ClusterTime(crew.time),
+        batch,
+    };
     assert_eq!(crew.state.apply(&stamped, &mut Vec::new()), Verdict::Fenced);
 }
 
@@ -479,7 +686,15 @@ fn a_cdr_is_kept_until_two_members_have_it_and_a_removed_one_does_not_count() {
     let mut crew = Crew::new(3);
     let call = crew.call_on("n1");
     let (home, _, epoch) = crew.home("n1");
-    crew.say(1, Command::Call { call, home, epoch: Epoch(epoch), command: end(200, 0) });
+    crew.say(
+        1,
+        Command::Call {
+            call,
+            home,
+            epoch: Epoch(epoch),
+            command: end(200, 0),
+        },
+    );
     let kept = |crew: &Crew| crew.state.cdrs().len();
     crew.say(3, Command::CdrsDurable(1));
     assert_eq!(kept(&crew), 1);
@@ -515,7 +730,11 @@ fn a_floating_home_that_no_file_names_is_forgotten_when_its_calls_have_gone_else
 #[test]
 fn two_nodes_of_one_name_have_a_home_each() {
     let mut crew = Crew::new(1);
-    let boot = Boot { nonce: 77, homes: vec![name("n1")], ..Boot::default() };
+    let boot = Boot {
+        nonce: 77,
+        homes: vec![name("n1")],
+        ..Boot::default()
+    };
     let booted = crew.boot_as(2, boot);
     assert_eq!(booted.homes.len(), 1);
     assert_ne!(booted.homes[0].home, crew.home("n1").0);
@@ -525,31 +744,65 @@ fn two_nodes_of_one_name_have_a_home_each() {
 #[test]
 fn the_version_rises_when_every_member_supports_it_and_no_older_program_boots_then() {
     let mut crew = Crew::new(1);
-    let boot = |nonce, supports| Boot { nonce, supports, homes: vec![name("x")], ..Boot::default() };
+    let boot = |nonce, supports| Boot {
+        nonce,
+        supports,
+        homes: vec![name("x")],
+        ..Boot::default()
+    };
     crew.boot_as(2, boot(50, 0));
-    let refused = |from, to, supported| Outcome::Refused(Refused::Version { from, to, supported });
-    assert_eq!((crew.state.apply_version(), crew.state.version_to_raise()), (0, None));
+    let refused = |from, to, supported| {
+        Outcome::Refused(Refused::Version {
+            from,
+            to,
+            supported,
+        })
+    };
+    assert_eq!(
+        (crew.state.apply_version(), crew.state.version_to_raise()),
+        (0, None)
+    );
     assert_eq!(crew.say(1, Command::RaiseVersion(1)), refused(0, 1, 0));
     let digest = crew.state.digest();
     crew.boot_as(2, boot(51, 1));
     assert_eq!(crew.state.version_to_raise(), Some(1));
     assert_eq!(crew.say(1, Command::RaiseVersion(1)), Outcome::Done);
-    assert_eq!((crew.state.apply_version(), crew.state.version_to_raise()), (1, None));
+    assert_eq!(
+        (crew.state.apply_version(), crew.state.version_to_raise()),
+        (1, None)
+    );
     assert_ne!(crew.state.digest(), digest);
     assert_eq!(crew.say(1, Command::RaiseVersion(1)), refused(1, 1, 1));
     // Back goes nothing.
     crew.streams.insert(2, (Incarnation(0), 0));
     let outcome = crew.put(2, 0, Command::Boot(boot(52, 0)));
     let (node, needed, supported) = (NodeId(2), 1, 0);
-    assert_eq!(outcome, Outcome::Refused(Refused::TooOld { node, needed, supported }));
-    let bytes: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    assert_eq!(
+        outcome,
+        Outcome::Refused(Refused::TooOld {
+            node,
+            needed,
+            supported
+        })
+    );
+    let bytes: Vec<u8> = crew
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     assert_eq!(State::from_snapshot(&bytes).unwrap().1.apply_version(), 1);
 }
 
 #[test]
 fn a_removed_node_that_begins_anew_is_no_node_again() {
     let mut crew = Crew::new(1);
-    let boot = |nonce| Boot { nonce, supports: 13, homes: vec![name("x")], ..Boot::default() };
+    let boot = |nonce| Boot {
+        nonce,
+        supports: 13,
+        homes: vec![name("x")],
+        ..Boot::default()
+    };
     for node in 1..=2 {
         crew.boot_as(node, boot(50 + node));
     }
@@ -567,7 +820,12 @@ fn a_removed_node_that_begins_anew_is_no_node_again() {
 #[should_panic(expected = "the cluster is at version 99: this node's program is too old")]
 fn a_program_that_does_not_know_the_version_stops_rather_than_guess() {
     let mut crew = Crew::new(1);
-    let boot = Boot { nonce: 50, supports: 99, homes: vec![name("n1")], ..Boot::default() };
+    let boot = Boot {
+        nonce: 50,
+        supports: 99,
+        homes: vec![name("n1")],
+        ..Boot::default()
+    };
     crew.boot_as(1, boot);
     crew.say(1, Command::RaiseVersion(99));
 }
@@ -608,7 +866,12 @@ fn step() -> impl Strategy<Value = Step> {
 fn check(crew: &Crew, live: &BTreeSet<CallId>) -> Result<(), TestCaseError> {
     let calls: BTreeSet<CallId> = crew.state.calls().map(|record| record.id).collect();
     prop_assert_eq!(&calls, live);
-    let alive: Vec<NodeId> = crew.state.nodes().filter(|(_, it)| it.alive).map(|(id, _)| id).collect();
+    let alive: Vec<NodeId> = crew
+        .state
+        .nodes()
+        .filter(|(_, it)| it.alive)
+        .map(|(id, _)| id)
+        .collect();
     let can_adopt = alive.iter().any(|node| !crew.state.held(*node).is_empty());
     for record in crew.state.calls() {
         let home = crew.state.home(record.home);
@@ -617,10 +880,16 @@ fn check(crew: &Crew, live: &BTreeSet<CallId>) -> Result<(), TestCaseError> {
         prop_assert!(home.is_some_and(|home| home.holder.is_some()) || !can_adopt);
     }
     for (_, home) in crew.state.homes() {
-        let Some(spec) = home.floating() else { continue };
+        let Some(spec) = home.floating() else {
+            continue;
+        };
         let able = |node: &&NodeId| {
             let allowed = spec.nodes.is_empty() || spec.nodes.contains(node);
-            allowed && crew.state.node(**node).is_some_and(|it| it.floating.contains(&spec.name))
+            allowed
+                && crew
+                    .state
+                    .node(**node)
+                    .is_some_and(|it| it.floating.contains(&spec.name))
         };
         // A home has no holder only if no live node could hold it.
         prop_assert!(home.holder.is_some() || !alive.iter().any(|node| able(&node)));

@@ -58,8 +58,11 @@ fn an_isolated_node_is_silent_before_it_is_evicted_and_comes_back() {
             let evicted = silent + until(|| !counts(other, alone), 700).await;
             assert!((450..800).contains(&evicted), "{evicted}");
             assert!(!alone.may_send() && counts(alone, alone));
-            let homes =
-                other.read(|it| it.homes().filter(|(_, home)| home.holder == Some(NodeId(lone))).count());
+            let homes = other.read(|it| {
+                it.homes()
+                    .filter(|(_, home)| home.holder == Some(NodeId(lone)))
+                    .count()
+            });
             assert_eq!(homes, 0);
             pause(500).await;
             nodes.net.heal();
@@ -80,9 +83,15 @@ async fn evicted_after(seed: u64, word: impl Fn(Incarnation) -> Option<Incarnati
     let other = nodes.node(leader);
     if let Some(life) = word(life) {
         // Every node gets the notice; only the leader acts on it.
-        (1..=3).filter(|id| *id != lone).for_each(|id| nodes.node(id).died(NodeId(lone), life));
+        (1..=3)
+            .filter(|id| *id != lone)
+            .for_each(|id| nodes.node(id).died(NodeId(lone), life));
     }
-    until(|| !other.read(|state| state.is_alive(NodeId(lone), life)), 1500).await
+    until(
+        || !other.read(|state| state.is_alive(NodeId(lone), life)),
+        1500,
+    )
+    .await
 }
 
 #[test]
@@ -110,12 +119,22 @@ fn followers_that_are_told_of_their_leaders_death_elect_and_evict_without_waitin
             nodes.kill(dead);
             let others = [dead % 3 + 1, (dead + 1) % 3 + 1];
             if is_told {
-                others.iter().for_each(|id| nodes.node(*id).died(NodeId(dead), life));
+                others
+                    .iter()
+                    .for_each(|id| nodes.node(*id).died(NodeId(dead), life));
             }
             let first = nodes.node(others[0]);
-            took.push(until(|| !first.read(|state| state.is_alive(NodeId(dead), life)), 1500).await);
+            took.push(
+                until(
+                    || !first.read(|state| state.is_alive(NodeId(dead), life)),
+                    1500,
+                )
+                .await,
+            );
         }
-        let [told @ .., untold] = took.as_slice() else { panic!("four rounds") };
+        let [told @ .., untold] = took.as_slice() else {
+            panic!("four rounds")
+        };
         assert!(told.iter().all(|ms| *ms < 120), "{told:?}");
         assert!(*untold > 400, "{untold}");
     });
@@ -131,7 +150,10 @@ fn when_the_leader_dies_the_others_are_silent_for_a_blink_at_most() {
             pause(200).await;
             let life: Incarnation = nodes.node(dead).booted().incarnation;
             nodes.kill(dead);
-            let (a, b) = (nodes.node(dead % 3 + 1).clone(), nodes.node((dead + 1) % 3 + 1).clone());
+            let (a, b) = (
+                nodes.node(dead % 3 + 1).clone(),
+                nodes.node((dead + 1) % 3 + 1).clone(),
+            );
             let (mut blink, mut evicted) = (0, None);
             for ms in 0..1500 {
                 blink += u64::from(!a.may_send()) + u64::from(!b.may_send());
@@ -140,7 +162,10 @@ fn when_the_leader_dies_the_others_are_silent_for_a_blink_at_most() {
                 }
                 pause(1).await;
             }
-            assert!(evicted.is_some_and(|ms| (450..700).contains(&ms)), "{evicted:?}");
+            assert!(
+                evicted.is_some_and(|ms| (450..700).contains(&ms)),
+                "{evicted:?}"
+            );
             blinks.push(blink);
         }
         assert!(blinks.iter().all(|ms| *ms < 100), "{blinks:?}");
@@ -154,7 +179,12 @@ async fn listen(nodes: &Nodes, ms: u64, voices: &mut BTreeMap<HomeId, BTreeMap<N
         for cluster in nodes.all().filter(|cluster| cluster.may_send()) {
             let id = cluster.node();
             for held in cluster.read(|state| state.held(id)) {
-                assert_eq!(speakers.insert(held.home, id), None, "two speak for {:?}", held.home);
+                assert_eq!(
+                    speakers.insert(held.home, id),
+                    None,
+                    "two speak for {:?}",
+                    held.home
+                );
                 *voices.entry(held.home).or_default().entry(id).or_default() += 1;
             }
         }
@@ -198,7 +228,9 @@ fn two_nodes_never_speak_for_one_home_whatever_dies_or_is_cut_off() {
         nodes.agree().await;
         // Floating homes did move, and all have a holder in the end.
         assert!(voices.values().any(|by| by.len() > 1), "{voices:?}");
-        let orphans = nodes.node(1).read(|it| it.homes().filter(|(_, home)| home.holder.is_none()).count());
+        let orphans = nodes
+            .node(1)
+            .read(|it| it.homes().filter(|(_, home)| home.holder.is_none()).count());
         assert_eq!(orphans, 0);
     });
 }

@@ -10,9 +10,17 @@ use crate::support::{Bench, admit, end, gateway, name, trunk};
 
 #[derive(Clone, Debug)]
 enum Step {
-    Admit { trunk: u8, gateways: Vec<u8>, emergency: bool },
+    Admit {
+        trunk: u8,
+        gateways: Vec<u8>,
+        emergency: bool,
+    },
     End(u8),
-    Limit { trunk: u8, concurrent: u8, per_minute: u8 },
+    Limit {
+        trunk: u8,
+        concurrent: u8,
+        per_minute: u8,
+    },
     Wait(u16),
 }
 
@@ -38,23 +46,35 @@ struct Model {
 
 impl Model {
     fn trunk_used(&self, trunk: usize) -> usize {
-        self.live.values().filter(|(own, _, _)| *own == trunk).count()
+        self.live
+            .values()
+            .filter(|(own, _, _)| *own == trunk)
+            .count()
     }
 
     fn gateway_used(&self, gateway: usize) -> usize {
-        self.live.values().filter(|(_, own, _)| *own == gateway).count()
+        self.live
+            .values()
+            .filter(|(_, own, _)| *own == gateway)
+            .count()
     }
 
     fn expect(&self, now: u64, trunk: usize, gateways: &[u8], emergency: bool) -> Option<usize> {
         if emergency {
             return Some(0);
         }
-        let lately = self.admitted.iter().filter(|(at, own)| *own == trunk && at + 60_000 > now).count();
+        let lately = self
+            .admitted
+            .iter()
+            .filter(|(at, own)| *own == trunk && at + 60_000 > now)
+            .count();
         if lately >= self.per_minute[trunk] || self.trunk_used(trunk) >= self.concurrent[trunk] {
             return None;
         }
         // Gateway n carries n + 1 calls.
-        gateways.iter().position(|g| self.gateway_used(usize::from(*g)) < usize::from(*g) + 1)
+        gateways
+            .iter()
+            .position(|g| self.gateway_used(usize::from(*g)) < usize::from(*g) + 1)
     }
 }
 

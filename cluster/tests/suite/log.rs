@@ -35,7 +35,11 @@ fn open(disk: &MemDisk) -> Result<Log, LogError> {
 }
 
 fn position(index: u64) -> Position {
-    Position { term: 1, node: 1, index }
+    Position {
+        term: 1,
+        node: 1,
+        index,
+    }
 }
 
 fn payload(index: u64) -> Vec<u8> {
@@ -46,12 +50,24 @@ type Told = Arc<Mutex<Vec<io::Result<u64>>>>;
 
 fn append(log: &Log, index: u64, told: &Told) {
     let told = told.clone();
-    let done = Box::new(move |result: io::Result<()>| told.lock().unwrap().push(result.map(|()| index)));
-    log.append(|a| a.push(position(index), |out| out.extend_from_slice(&payload(index))), done);
+    let done =
+        Box::new(move |result: io::Result<()>| told.lock().unwrap().push(result.map(|()| index)));
+    log.append(
+        |a| {
+            a.push(position(index), |out| {
+                out.extend_from_slice(&payload(index))
+            })
+        },
+        done,
+    );
 }
 
 fn told(told: &Told) -> Vec<u64> {
-    told.lock().unwrap().iter().map(|result| *result.as_ref().unwrap()).collect()
+    told.lock()
+        .unwrap()
+        .iter()
+        .map(|result| *result.as_ref().unwrap())
+        .collect()
 }
 
 #[test]
@@ -122,7 +138,11 @@ fn one_write_is_under_way_and_the_next_carries_all_that_came_meanwhile() {
 fn vote_committed_index_truncation_and_purge_survive_in_the_same_stream() {
     let disk = MemDisk::default();
     let (log, heard) = (open(&disk).unwrap(), Told::default());
-    let vote = Vote { term: 3, node: 2, committed: true };
+    let vote = Vote {
+        term: 3,
+        node: 2,
+        committed: true,
+    };
     log.save_vote(vote, Box::new(|result| result.unwrap()));
     (0..60).for_each(|index| {
         append(&log, index, &heard);
@@ -135,15 +155,27 @@ fn vote_committed_index_truncation_and_purge_survive_in_the_same_stream() {
     let before = env::Disk::list(&disk).unwrap().len();
     log.purge(position(30), Box::new(|result| result.unwrap()));
     disk.settle();
-    assert!(env::Disk::list(&disk).unwrap().len() < before, "whole segments are removed");
+    assert!(
+        env::Disk::list(&disk).unwrap().len() < before,
+        "whole segments are removed"
+    );
     let again = open(&disk).unwrap();
-    assert_eq!((again.vote(), again.committed()), (Some(vote), Some(position(45))));
-    assert_eq!((again.purged(), again.last()), (Some(position(30)), Some(position(50))));
+    assert_eq!(
+        (again.vote(), again.committed()),
+        (Some(vote), Some(position(45)))
+    );
+    assert_eq!(
+        (again.purged(), again.last()),
+        (Some(position(30)), Some(position(50)))
+    );
     assert_eq!(entries(&again), (31..=50).collect::<Vec<_>>());
     // And it goes on.
     append(&again, 51, &heard);
     disk.settle();
-    assert_eq!(entries(&open(&disk).unwrap()), (31..=51).collect::<Vec<_>>());
+    assert_eq!(
+        entries(&open(&disk).unwrap()),
+        (31..=51).collect::<Vec<_>>()
+    );
 }
 
 #[test]
@@ -177,7 +209,11 @@ fn a_log_cut_at_any_byte_opens_with_every_whole_group_and_goes_on() {
             seen = left.len();
             append(&log, left.len() as u64, &Told::default());
             torn.settle();
-            assert_eq!(entries(&open(&torn).unwrap()).len(), left.len() + 1, "cut at {cut}");
+            assert_eq!(
+                entries(&open(&torn).unwrap()).len(),
+                left.len() + 1,
+                "cut at {cut}"
+            );
         }
     }
     assert_eq!(seen, 4);
@@ -196,11 +232,17 @@ fn damage_in_the_middle_is_one_clear_error() {
     bytes[4096 + 30] ^= 1;
     damaged.set_file("log-0000000002.seg", Some(bytes));
     let error = open(&damaged).err().expect("it is damaged").to_string();
-    assert!(error.starts_with("the log is damaged: log-0000000002.seg: damaged at byte "), "{error}");
+    assert!(
+        error.starts_with("the log is damaged: log-0000000002.seg: damaged at byte "),
+        "{error}"
+    );
     let missing = disk.copy();
     missing.set_file("log-0000000002.seg", None);
     let error = open(&missing).err().expect("it is damaged").to_string();
-    assert!(error.starts_with("the log is damaged: log-0000000003.seg does not follow"), "{error}");
+    assert!(
+        error.starts_with("the log is damaged: log-0000000003.seg does not follow"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -216,14 +258,21 @@ fn a_crash_at_any_moment_loses_nothing_acknowledged_and_invents_nothing() {
                 append(&log, next, &heard);
                 next += 1;
                 for _ in 0..rng.below(4) {
-                    disk.step(if rng.below(3) == 0 { Lane::Bulk } else { Lane::Log });
+                    disk.step(if rng.below(3) == 0 {
+                        Lane::Bulk
+                    } else {
+                        Lane::Log
+                    });
                 }
             }
             disk = disk.crash(&mut rng);
             log = open(&disk).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let left = entries(&log).len() as u64;
             let acknowledged = told(&heard).last().map_or(0, |last| last + 1);
-            assert!((acknowledged..=next).contains(&left), "seed {seed}: {acknowledged} {left} {next}");
+            assert!(
+                (acknowledged..=next).contains(&left),
+                "seed {seed}: {acknowledged} {left} {next}"
+            );
             // Unacknowledged entries that survived count as written from now on.
             next = left;
             heard.lock().unwrap().clear();
@@ -257,5 +306,8 @@ fn a_full_disk_delays_and_does_not_fail() {
     disk.settle();
     assert_eq!(log.health(), LogHealth::Writing);
     assert_eq!(told(&heard), (0..=index).collect::<Vec<_>>());
-    assert_eq!(entries(&open(&disk).unwrap()), (0..=index).collect::<Vec<_>>());
+    assert_eq!(
+        entries(&open(&disk).unwrap()),
+        (0..=index).collect::<Vec<_>>()
+    );
 }

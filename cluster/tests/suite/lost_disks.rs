@@ -39,7 +39,11 @@ fn two_of_three_empty_nodes_wait_for_the_third_and_say_so() {
         let (second, _) = begin(&mut nodes, 2);
         pause(5_000).await;
         assert!(!first.is_finished() && !second.is_finished());
-        assert!(said.words().contains("No word yet of 3@10.0.0.3:7000"), "{}", said.words());
+        assert!(
+            said.words().contains("No word yet of 3@10.0.0.3:7000"),
+            "{}",
+            said.words()
+        );
         let (third, _) = begin(&mut nodes, 3);
         for (id, coming) in [(1, first), (2, second), (3, third)] {
             nodes.up.insert(id, coming.await.unwrap());
@@ -65,8 +69,15 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
             let (empty, said) = begin(&mut nodes, lost);
             let (third, _) = begin(&mut nodes, 3);
             pause(10_000).await;
-            assert!(!empty.is_finished() && !third.is_finished(), "they are no majority");
-            assert!(said.words().contains(&format!("the id {lost} was used")), "{}", said.words());
+            assert!(
+                !empty.is_finished() && !third.is_finished(),
+                "they are no majority"
+            );
+            assert!(
+                said.words().contains(&format!("the id {lost} was used")),
+                "{}",
+                said.words()
+            );
 
             nodes.start(3 - lost).await;
             nodes.up.insert(3, third.await.unwrap());
@@ -74,14 +85,21 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
             assert!(!empty.is_finished(), "it has no vote, and is fed by nobody");
 
             // Under its old id it does not come back, be it removed or not; under the next it does.
-            let used = Err(ChangeError::Used { node: NodeId(lost), next: NodeId(4) });
+            let used = Err(ChangeError::Used {
+                node: NodeId(lost),
+                next: NodeId(4),
+            });
             assert_eq!(nodes.node(3).join(NodeId(lost), peer(lost).at).await, used);
             nodes.node(3).remove(NodeId(lost)).await.unwrap();
             assert_eq!(nodes.node(3).join(NodeId(lost), peer(lost).at).await, used);
             nodes.net.kill(lost);
             let (coming, said) = begin(&mut nodes, 4);
             pause(1_000).await;
-            assert!(said.words().contains("`banyan node join 4@"), "{}", said.words());
+            assert!(
+                said.words().contains("`banyan node join 4@"),
+                "{}",
+                said.words()
+            );
             nodes.node(3).join(NodeId(4), peer(4).at).await.unwrap();
             nodes.up.insert(4, coming.await.unwrap());
             nodes.agree().await;
@@ -109,7 +127,11 @@ fn the_first_node_of_a_grown_cluster_does_not_found_another_when_its_disk_is_los
         let (empty, said) = begin(&mut nodes, 1);
         pause(20_000).await;
         assert!(!empty.is_finished());
-        assert!(said.words().contains("the id 1 was used"), "{}", said.words());
+        assert!(
+            said.words().contains("the id 1 was used"),
+            "{}",
+            said.words()
+        );
         put(nodes.node(2), "u").await;
         nodes.agree().await;
         assert!(has(nodes.node(3), "t") && has(nodes.node(3), "u"));
@@ -133,8 +155,16 @@ fn an_older_copy_of_a_disk_is_refused_by_what_the_others_remember_and_stays_refu
             nodes.kill(node);
             let newest = nodes.disks.insert(node, copy).expect("it was killed");
             let (world, config) = nodes.prepare(node, |_| ());
-            let refused = world.try_open(config).await.err().expect("it lacks what it had").to_string();
-            assert!(refused.contains("older copy: it ends at entry"), "{refused}");
+            let refused = world
+                .try_open(config)
+                .await
+                .err()
+                .expect("it lacks what it had")
+                .to_string();
+            assert!(
+                refused.contains("older copy: it ends at entry"),
+                "{refused}"
+            );
 
             // No other node is up to remember.
             let others: Vec<u64> = nodes.up.keys().copied().collect();
@@ -142,7 +172,12 @@ fn an_older_copy_of_a_disk_is_refused_by_what_the_others_remember_and_stays_refu
             let copy = world.disk.copy();
             nodes.disks.insert(node, copy);
             let (world, config) = nodes.prepare(node, |_| ());
-            let again = world.try_open(config).await.err().expect("it is noted").to_string();
+            let again = world
+                .try_open(config)
+                .await
+                .err()
+                .expect("it is noted")
+                .to_string();
             assert!(refused.ends_with(&again), "{again}");
 
             nodes.disks.insert(node, newest);

@@ -1,6 +1,8 @@
 //! A node's membership from end to end, in virtual time on a disk that crashes.
 
-use crate::support::{MemDisk, World, admit, config, confirm, end, gateway, pause, trunk, virtually};
+use crate::support::{
+    MemDisk, World, admit, config, confirm, end, gateway, pause, trunk, virtually,
+};
 use cluster::{Command, Health, Outcome, Urgency};
 use record::CallCommand;
 
@@ -8,8 +10,14 @@ async fn place_call(cluster: &cluster::Cluster, n: u64) {
     let held = cluster.booted().homes[0].clone();
     let id = record::CallId::new(cluster.booted().incarnation, n);
     let propose = |command: CallCommand| {
-        let urgency = if command.is_urgent() { Urgency::Urgent } else { Urgency::Lazy };
-        cluster.proposer().propose(held.home, held.epoch, id, command, urgency);
+        let urgency = if command.is_urgent() {
+            Urgency::Urgent
+        } else {
+            Urgency::Lazy
+        };
+        cluster
+            .proposer()
+            .propose(held.home, held.epoch, id, command, urgency);
     };
     propose(CallCommand::Admit(admit(id.0, "t", &["g"]).into()));
     pause(7).await;
@@ -27,20 +35,33 @@ fn a_proposal_comes_back_as_an_outcome_and_survives_a_restart() {
         let world = World::new(MemDisk::default(), 1);
         let cluster = world.open(config()).await;
         assert_eq!(cluster.booted().incarnation.0, 1);
-        let put = cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        let put = cluster
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(put.len(), 2);
         for n in 1..=10 {
             place_call(&cluster, n).await;
         }
         pause(1000).await;
         let heard = std::mem::take(&mut *world.heard.lock().unwrap());
-        let told = heard.outcomes.iter().filter(|(command, _)| matches!(command, Command::Call { .. }));
+        let told = heard
+            .outcomes
+            .iter()
+            .filter(|(command, _)| matches!(command, Command::Call { .. }));
         assert!(told.clone().all(|(_, outcome)| {
-            matches!(outcome, Outcome::Call(record::Outcome::Target(0) | record::Outcome::Done))
+            matches!(
+                outcome,
+                Outcome::Call(record::Outcome::Target(0) | record::Outcome::Done)
+            )
         }));
         assert_eq!(told.count(), 10 + 10 + 5);
         let (digest, full) = cluster.read(|state| (state.digest(), state.full_digest()));
-        assert_eq!(cluster.read(|state| (state.calls().len(), state.cdrs_made())), (5, 5));
+        assert_eq!(
+            cluster.read(|state| (state.calls().len(), state.cdrs_made())),
+            (5, 5)
+        );
         cluster.close().await;
         let disk = world.crash(&mut machine::Rng::from_u64(3));
 
@@ -49,8 +70,14 @@ fn a_proposal_comes_back_as_an_outcome_and_survives_a_restart() {
         let again = world.open(config()).await;
         assert_eq!(again.booted().incarnation.0, 2);
         assert_eq!(again.booted().homes[0].epoch.0, 2);
-        assert_eq!(again.read(|state| (state.calls().len(), state.cdrs_made())), (5, 5));
-        assert_ne!(again.read(|state| (state.digest(), state.full_digest())), (digest, full));
+        assert_eq!(
+            again.read(|state| (state.calls().len(), state.cdrs_made())),
+            (5, 5)
+        );
+        assert_ne!(
+            again.read(|state| (state.digest(), state.full_digest())),
+            (digest, full)
+        );
         assert!(again.read(cluster::State::is_consistent));
     });
 }
@@ -60,9 +87,17 @@ fn a_full_disk_stops_commits_until_there_is_room_and_nothing_is_lost() {
     virtually(|| async {
         let world = World::new(MemDisk::default(), 4);
         let cluster = world.open(config()).await;
-        cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        cluster
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         pause(500).await;
-        let used: u64 = env::Disk::list(&world.disk).unwrap().iter().map(|file| file.len).sum();
+        let used: u64 = env::Disk::list(&world.disk)
+            .unwrap()
+            .iter()
+            .map(|file| file.len)
+            .sum();
         world.disk.limit(used + 8192);
         let mut placed = 0;
         while matches!(cluster.health(), Health::Ready) {
@@ -75,7 +110,10 @@ fn a_full_disk_stops_commits_until_there_is_room_and_nothing_is_lost() {
         pause(3000).await;
         assert!(world.disk.counts().refused > 2, "{:?}", world.disk.counts());
         let backlog = cluster.proposer().backlog();
-        assert!(backlog.commands >= 2 && backlog.oldest.as_secs() >= 3, "{backlog:?}");
+        assert!(
+            backlog.commands >= 2 && backlog.oldest.as_secs() >= 3,
+            "{backlog:?}"
+        );
         assert!((cluster.read(|state| state.calls().len()) as u64) < placed + 1);
         world.disk.limit(u64::MAX);
         pause(1000).await;
@@ -112,7 +150,11 @@ fn a_snapshot_shortens_the_log_and_both_ways_of_recovery_agree() {
         let mut configuration = config();
         configuration.snapshot_every = 512 << 10;
         let cluster = world.open(configuration.clone()).await;
-        cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        cluster
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         // More entries than the log keeps behind a snapshot.
         for n in 1..=1300 {
             place_call(&cluster, n * 2).await;
@@ -120,14 +162,21 @@ fn a_snapshot_shortens_the_log_and_both_ways_of_recovery_agree() {
         pause(2000).await;
         let files = env::Disk::list(&world.disk).unwrap();
         let names: Vec<&str> = files.iter().map(|file| file.name.as_str()).collect();
-        assert_eq!(names.iter().filter(|name| name.ends_with(".snap")).count(), 1, "{names:?}");
+        assert_eq!(
+            names.iter().filter(|name| name.ends_with(".snap")).count(),
+            1,
+            "{names:?}"
+        );
         assert!(!names.contains(&"log-0000000001.seg"), "{names:?}");
         let made = cluster.read(cluster::State::cdrs_made);
         assert_eq!(made, 1300);
         drop(cluster);
         let world = World::new(world.crash(&mut machine::Rng::from_u64(1)), 7);
         let again = world.open(configuration).await;
-        assert_eq!(again.read(|state| (state.cdrs_made(), state.calls().len())), (1300, 0));
+        assert_eq!(
+            again.read(|state| (state.cdrs_made(), state.calls().len())),
+            (1300, 0)
+        );
         assert!(again.read(cluster::State::is_consistent));
         let all = again.cdrs(&cluster::CdrFilter::default()).unwrap();
         assert_eq!(all.len(), 1300);
@@ -139,7 +188,11 @@ fn a_damaged_log_or_snapshot_is_one_clear_sentence() {
     virtually(|| async {
         let world = World::new(MemDisk::default(), 8);
         let cluster = world.open(config()).await;
-        cluster.put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        cluster
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         for n in 1..=20 {
             place_call(&cluster, n).await;
         }
@@ -150,13 +203,32 @@ fn a_damaged_log_or_snapshot_is_one_clear_sentence() {
         bytes[4096 + 50] ^= 4;
         let damaged = disk.copy();
         damaged.set_file("log-0000000001.seg", Some(bytes));
-        let error = World::new(damaged, 9).try_open(config()).await.err().expect("it is damaged").to_string();
-        assert!(error.starts_with("the log is damaged: log-0000000001.seg: damaged at byte 4096"), "{error}");
+        let error = World::new(damaged, 9)
+            .try_open(config())
+            .await
+            .err()
+            .expect("it is damaged")
+            .to_string();
+        assert!(
+            error.starts_with("the log is damaged: log-0000000001.seg: damaged at byte 4096"),
+            "{error}"
+        );
         assert!(error.contains("`banyan node remove ID --force`"), "{error}");
         let damaged = disk.copy();
-        damaged.set_file("snapshot-00000000000000000009.snap", Some(b"BANYANSN\x01".to_vec()));
-        let error = World::new(damaged, 9).try_open(config()).await.err().expect("it is damaged").to_string();
-        assert!(error.starts_with("snapshot-00000000000000000009.snap can't be read: "), "{error}");
+        damaged.set_file(
+            "snapshot-00000000000000000009.snap",
+            Some(b"BANYANSN\x01".to_vec()),
+        );
+        let error = World::new(damaged, 9)
+            .try_open(config())
+            .await
+            .err()
+            .expect("it is damaged")
+            .to_string();
+        assert!(
+            error.starts_with("snapshot-00000000000000000009.snap can't be read: "),
+            "{error}"
+        );
     });
 }
 
@@ -165,15 +237,22 @@ fn an_audience_that_panics_ends_the_membership_with_a_reason() {
     struct Panics;
     impl cluster::Applied for Panics {
         fn outcomes(&mut self, batch: &cluster::Batch, _: Vec<Outcome>) {
-            assert!(matches!(batch.commands.as_slice(), [Command::Boot(_)]), "planted");
+            assert!(
+                matches!(batch.commands.as_slice(), [Command::Boot(_)]),
+                "planted"
+            );
         }
     }
     virtually(|| async {
         let world = World::new(MemDisk::default(), 10);
-        let cluster =
-            cluster::Cluster::open(config(), world.seams.clone(), Box::new(Panics), std::sync::Arc::new(()))
-                .await
-                .unwrap();
+        let cluster = cluster::Cluster::open(
+            config(),
+            world.seams.clone(),
+            Box::new(Panics),
+            std::sync::Arc::new(()),
+        )
+        .await
+        .unwrap();
         for n in 1..=3 {
             place_call(&cluster, n).await;
         }

@@ -58,15 +58,27 @@ impl Net {
     /// Starts a node's next incarnation; every other node gets link events for it.
     pub fn link(&self, node: u64) -> Arc<dyn Frames> {
         let mut inner = self.lock();
-        let others: Vec<u64> = inner.ports.keys().copied().filter(|other| *other != node).collect();
+        let others: Vec<u64> = inner
+            .ports
+            .keys()
+            .copied()
+            .filter(|other| *other != node)
+            .collect();
         let port = inner.ports.entry(node).or_default();
-        (port.life, port.arrived) = (port.life + 1, others.iter().map(|it| LinkEvent::Up(*it)).collect());
+        (port.life, port.arrived) = (
+            port.life + 1,
+            others.iter().map(|it| LinkEvent::Up(*it)).collect(),
+        );
         let life = port.life;
         for other in others {
             inner.arrive(other, LinkEvent::Down(node));
             inner.arrive(other, LinkEvent::Up(node));
         }
-        Arc::new(Link { net: self.clone(), node, life })
+        Arc::new(Link {
+            net: self.clone(),
+            node,
+            life,
+        })
     }
 
     /// Kills a node's process without notice.
@@ -112,7 +124,11 @@ impl Net {
 
     /// The peers that a node has configured.
     pub fn peers(&self, node: u64) -> Vec<Peer> {
-        self.lock().ports.get(&node).map(|port| port.peers.clone()).unwrap_or_default()
+        self.lock()
+            .ports
+            .get(&node)
+            .map(|port| port.peers.clone())
+            .unwrap_or_default()
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -122,7 +138,9 @@ impl Net {
 
 impl Inner {
     fn arrive(&mut self, to: u64, event: LinkEvent) {
-        let Some(port) = self.ports.get_mut(&to) else { return };
+        let Some(port) = self.ports.get_mut(&to) else {
+            return;
+        };
         port.arrived.push_back(event);
         if let Some(waker) = port.waker.take() {
             waker.wake();
@@ -133,8 +151,13 @@ impl Inner {
 impl Frames for Link {
     fn send(&self, to: u64, purpose: Purpose, bytes: Vec<u8>) -> bool {
         let mut inner = self.net.lock();
-        let lives = (inner.ports.get(&self.node).map(|it| it.life), inner.ports.get(&to).map(|it| it.life));
-        let (Some(own), Some(life)) = lives else { return false };
+        let lives = (
+            inner.ports.get(&self.node).map(|it| it.life),
+            inner.ports.get(&to).map(|it| it.life),
+        );
+        let (Some(own), Some(life)) = lives else {
+            return false;
+        };
         if own != self.life {
             return false;
         }
@@ -147,16 +170,27 @@ impl Frames for Link {
         let late = Duration::from_micros(low + inner.rng.below(high - low));
         let way = (self.node, to, purpose);
         // One after the other: a purpose is one stream.
-        let at = (tokio::time::Instant::now() + late)
-            .max(inner.last.get(&way).copied().unwrap_or_else(tokio::time::Instant::now));
+        let at = (tokio::time::Instant::now() + late).max(
+            inner
+                .last
+                .get(&way)
+                .copied()
+                .unwrap_or_else(tokio::time::Instant::now),
+        );
         inner.last.insert(way, at);
-        let event = LinkEvent::Frame { from: self.node, purpose, bytes };
+        let event = LinkEvent::Frame {
+            from: self.node,
+            purpose,
+            bytes,
+        };
         inner.on_the_way.entry(way).or_default().push_back(event);
         let net = self.net.clone();
         tokio::spawn(async move {
             tokio::time::sleep_until(at).await;
             let mut inner = net.lock();
-            let Some(event) = inner.on_the_way.get_mut(&way).and_then(VecDeque::pop_front) else { return };
+            let Some(event) = inner.on_the_way.get_mut(&way).and_then(VecDeque::pop_front) else {
+                return;
+            };
             let is_same_life = inner.ports.get(&to).is_some_and(|port| port.life == life);
             if is_same_life && !inner.cut.contains(&(way.0, way.1)) {
                 inner.arrive(to, event);
@@ -167,7 +201,11 @@ impl Frames for Link {
 
     fn poll_events(&self, cx: &mut Context<'_>, events: &mut Vec<LinkEvent>) -> Poll<()> {
         let mut inner = self.net.lock();
-        let Some(port) = inner.ports.get_mut(&self.node).filter(|port| port.life == self.life) else {
+        let Some(port) = inner
+            .ports
+            .get_mut(&self.node)
+            .filter(|port| port.life == self.life)
+        else {
             return Poll::Pending;
         };
         if port.arrived.is_empty() {
@@ -192,5 +230,8 @@ impl Frames for Link {
 
 /// The id and address of a test node.
 pub fn peer(node: u64) -> Peer {
-    Peer { node, at: SocketAddr::from(([10, 0, 0, u8::try_from(node).unwrap()], 7000)) }
+    Peer {
+        node,
+        at: SocketAddr::from(([10, 0, 0, u8::try_from(node).unwrap()], 7000)),
+    }
 }

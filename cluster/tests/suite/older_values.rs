@@ -7,10 +7,19 @@ use crate::support::{Bench, gateway, name};
 
 /// A gateway and a route, as a log of the second release has them.
 fn positional_put(bench: &mut Bench) {
-    let route = Route { gateways: vec![name("g")], takes_extensions: true, ..Route::new(name("r")) };
+    let route = Route {
+        gateways: vec![name("g")],
+        takes_extensions: true,
+        ..Route::new(name("r"))
+    };
     bench.seq += 1;
-    let mut stamped = bench
-        .stamped(bench.seq, vec![Command::PutResources(vec![gateway("g", None), Resource::Route(route)])]);
+    let mut stamped = bench.stamped(
+        bench.seq,
+        vec![Command::PutResources(vec![
+            gateway("g", None),
+            Resource::Route(route),
+        ])],
+    );
     stamped.batch.encoding = Encoding::Positional;
     let config = bincode::config::standard();
     let bytes = bincode::serde::encode_to_vec(&stamped, config).unwrap();
@@ -21,12 +30,18 @@ fn positional_put(bench: &mut Bench) {
 fn upgrade(bench: &mut Bench, version: u32) {
     bench.supports = version;
     bench.boot(version.into());
-    assert_eq!(bench.apply(vec![Command::RaiseVersion(version)]), [Outcome::Done]);
+    assert_eq!(
+        bench.apply(vec![Command::RaiseVersion(version)]),
+        [Outcome::Done]
+    );
 }
 
 fn takes_extensions(bench: &Bench) -> [bool; 2] {
     let resources = bench.state.resources();
-    [resources.gateways["g"].takes_extensions, resources.routes["r"].takes_extensions]
+    [
+        resources.gateways["g"].takes_extensions,
+        resources.routes["r"].takes_extensions,
+    ]
 }
 
 #[test]

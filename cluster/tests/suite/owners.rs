@@ -8,7 +8,11 @@ use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
 
 /// A prepaid tenant with the trunk `t`.
 fn customer(tenant: &str) -> Vec<Resource> {
-    let prepaid = Tenant { name: name(tenant), credit: Some(Money(5_000_000)), ..Tenant::default() };
+    let prepaid = Tenant {
+        name: name(tenant),
+        credit: Some(Money(5_000_000)),
+        ..Tenant::default()
+    };
     let trunk = trunk("t", |trunk| {
         trunk.tenant = Some(name(tenant));
         trunk.tariff = Some(name("retail"));
@@ -21,10 +25,22 @@ fn lagging_admission() -> (Bench, Admit) {
     let mut bench = Bench::new();
     bench.supports = APPLY_VERSION;
     bench.boot(2);
-    assert_eq!(bench.apply(vec![Command::RaiseVersion(APPLY_VERSION)]), [cluster::Outcome::Done]);
-    let rate = Rate { prefix: "+31".into(), per_minute: UnitPrice(1_000_000_000), ..Rate::default() };
+    assert_eq!(
+        bench.apply(vec![Command::RaiseVersion(APPLY_VERSION)]),
+        [cluster::Outcome::Done]
+    );
+    let rate = Rate {
+        prefix: "+31".into(),
+        per_minute: UnitPrice(1_000_000_000),
+        ..Rate::default()
+    };
     let rates = vec![rate].into();
-    let tariff = Tariff { name: name("retail"), currency: "EUR".to_owned(), rates, ..Tariff::default() };
+    let tariff = Tariff {
+        name: name("retail"),
+        currency: "EUR".to_owned(),
+        rates,
+        ..Tariff::default()
+    };
     bench.put(vec![Resource::Tariff(tariff), gateway("g", None)]);
     bench.put(customer("shop"));
     let mut call = admit(1, "t", &["g"]);
@@ -53,7 +69,10 @@ fn check(mut bench: Bench, call: Admit, successor: &str) {
 fn a_late_admission_is_not_given_to_the_next_tenant_of_the_name() {
     let (mut bench, call) = lagging_admission();
     for (kind, name) in [(Kind::Trunk, "t"), (Kind::Tenant, "shop")] {
-        bench.apply(vec![Command::DeleteResource { kind, name: name.to_owned() }]);
+        bench.apply(vec![Command::DeleteResource {
+            kind,
+            name: name.to_owned(),
+        }]);
     }
     bench.put(customer("shop"));
     check(bench, call, "shop");

@@ -6,8 +6,8 @@ use cluster::shard::{Ruling, ShardCommand, ShardId, ShardState};
 use cluster::{APPLY_VERSION, Command, Delta, Outcome, QueueFigures, State};
 use machine::{ClusterTime, Rng, WallTime};
 use record::{
-    Admit, Attempt, AttemptEnd, CallCommand, Change, IvrState, Outcome as Said, QueueOutcome, QueuePlace,
-    ShardCallCommand,
+    Admit, Attempt, AttemptEnd, CallCommand, Change, IvrState, Outcome as Said, QueueOutcome,
+    QueuePlace, ShardCallCommand,
 };
 use trunk::{Direction, Party, Scope, Side, Target};
 
@@ -21,7 +21,10 @@ fn newest_version() -> Bench {
     let mut bench = Bench::new();
     bench.supports = APPLY_VERSION;
     bench.boot(2);
-    assert_eq!(bench.apply(vec![Command::RaiseVersion(APPLY_VERSION)]), [Outcome::Done]);
+    assert_eq!(
+        bench.apply(vec![Command::RaiseVersion(APPLY_VERSION)]),
+        [Outcome::Done]
+    );
     bench
 }
 
@@ -30,12 +33,24 @@ fn desk() -> Scope {
 }
 
 fn with_agents(bench: &mut Bench, agents: u32) {
-    bench.put(vec![gateway("g", None), trunk("desk", |desk| desk.settings.limits.concurrent = Some(agents))]);
+    bench.put(vec![
+        gateway("g", None),
+        trunk("desk", |desk| {
+            desk.settings.limits.concurrent = Some(agents)
+        }),
+    ]);
 }
 
 fn agent() -> Target {
-    let party = Party::Trunk { name: name("desk"), account: None };
-    Target { party, slots: vec![slot(desk(), Side::Egress)], ..target("pbx") }
+    let party = Party::Trunk {
+        name: name("desk"),
+        account: None,
+    };
+    Target {
+        party,
+        slots: vec![slot(desk(), Side::Egress)],
+        ..target("pbx")
+    }
 }
 
 /// A call from the gateway to the flow of the trunk `desk`.
@@ -45,7 +60,11 @@ fn incoming(number: u64, at: i64) -> Admit {
     call.started_at = WallTime(at);
     call.plan.direction = Direction::In;
     call.plan.slots.clear();
-    call.plan.targets = vec![Target { uri: "flow:line".to_owned(), slots: Vec::new(), ..agent() }];
+    call.plan.targets = vec![Target {
+        uri: "flow:line".to_owned(),
+        slots: Vec::new(),
+        ..agent()
+    }];
     call
 }
 
@@ -62,14 +81,28 @@ fn answered_by_flow(at: i64) -> CallCommand {
 }
 
 fn in_queue(joined_at: i64, connecting: bool) -> Change {
-    let queue = Some(Box::new(QueuePlace { scopes: vec![desk()], since: ClusterTime(0) }));
+    let queue = Some(Box::new(QueuePlace {
+        scopes: vec![desk()],
+        since: ClusterTime(0),
+    }));
     let first = IvrState::new(name("line"), name("desk"));
-    Change::Ivr(Box::new(IvrState { queue, queued_at: Some(WallTime(joined_at)), connecting, ..first }))
+    Change::Ivr(Box::new(IvrState {
+        queue,
+        queued_at: Some(WallTime(joined_at)),
+        connecting,
+        ..first
+    }))
 }
 
 fn to_agent(at: i64) -> Change {
-    let ended = AttemptEnd { status: 200, at: WallTime(at) };
-    Change::Attempt(Attempt { onward: vec![agent()], ..Attempt::plain(1, 1, ended) })
+    let ended = AttemptEnd {
+        status: 200,
+        at: WallTime(at),
+    };
+    Change::Attempt(Attempt {
+        onward: vec![agent()],
+        ..Attempt::plain(1, 1, ended)
+    })
 }
 
 /// A caller of the day, in milliseconds since midnight.
@@ -97,7 +130,12 @@ fn draw_day() -> Vec<Caller> {
         let turn = joins.max(*free + 1) + 1;
         callers.push(if turn - joins < patience.min(120_000) {
             *free = turn + 60_000 + rng.below(220_000) as i64;
-            Caller { joins, leaves: turn, outcome: QueueOutcome::Answered, ends: *free }
+            Caller {
+                joins,
+                leaves: turn,
+                outcome: QueueOutcome::Answered,
+                ends: *free,
+            }
         } else if patience < 120_000 {
             Caller {
                 joins,
@@ -119,7 +157,8 @@ fn draw_day() -> Vec<Caller> {
 fn play_day(bench: &mut Bench, callers: &[Caller]) {
     let mut steps = Vec::new();
     for (number, caller) in (1..).zip(callers) {
-        let [joins, leaves, ends] = [caller.joins, caller.leaves, caller.ends].map(|ms| MIDNIGHT + ms);
+        let [joins, leaves, ends] =
+            [caller.joins, caller.leaves, caller.ends].map(|ms| MIDNIGHT + ms);
         let mut commands = vec![
             (joins, CallCommand::Admit(incoming(number, joins).into())),
             (joins, CallCommand::Change(in_menu())),
@@ -136,14 +175,21 @@ fn play_day(bench: &mut Bench, callers: &[Caller]) {
             QueueOutcome::Abandoned | QueueOutcome::Ended => {}
         }
         commands.push((ends, end(200, ends)));
-        steps.extend(commands.into_iter().map(|(at, command)| (at, number, command)));
+        steps.extend(
+            commands
+                .into_iter()
+                .map(|(at, command)| (at, number, command)),
+        );
     }
     steps.sort_by_key(|(at, ..)| *at);
     let start = bench.time;
     for (at, number, command) in steps {
         bench.time = start + (at - MIDNIGHT) as u64;
         let outcome = bench.call(number, command);
-        assert!(matches!(outcome, Said::Done | Said::Target(_)), "call {number}: {outcome:?}");
+        assert!(
+            matches!(outcome, Said::Done | Said::Target(_)),
+            "call {number}: {outcome:?}"
+        );
     }
 }
 
@@ -162,24 +208,42 @@ fn the_figures_of_a_day_are_those_of_its_callers_and_are_kept_for_eight_days() {
     let mut bench = newest_version();
     with_agents(&mut bench, 3);
     play_day(&mut bench, &callers);
-    let snapshot: Vec<u8> = bench.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let snapshot: Vec<u8> = bench
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     let restored = State::from_snapshot(&snapshot).unwrap().1;
 
     for hours in [0..24, 9..12] {
-        let joined = callers.iter().filter(|caller| hours.contains(&(caller.joins / 3_600_000)));
+        let joined = callers
+            .iter()
+            .filter(|caller| hours.contains(&(caller.joins / 3_600_000)));
         let waits = |outcome| -> Vec<u64> {
             let left = joined.clone().filter(|caller| caller.outcome == outcome);
-            left.map(|caller| (caller.leaves - caller.joins) as u64).collect()
+            left.map(|caller| (caller.leaves - caller.joins) as u64)
+                .collect()
         };
         let found = figures(&restored, hours.clone());
         assert_eq!(found.offered(), joined.clone().count() as u64);
-        for outcome in [QueueOutcome::Answered, QueueOutcome::Abandoned, QueueOutcome::Overflowed] {
+        for outcome in [
+            QueueOutcome::Answered,
+            QueueOutcome::Abandoned,
+            QueueOutcome::Overflowed,
+        ] {
             let waits = waits(outcome);
             assert!(!waits.is_empty(), "{outcome:?}");
             assert_eq!(found.visits(outcome), waits.len() as u64);
-            assert_eq!(found.mean_wait_ms(outcome), Some(waits.iter().sum::<u64>() / waits.len() as u64));
+            assert_eq!(
+                found.mean_wait_ms(outcome),
+                Some(waits.iter().sum::<u64>() / waits.len() as u64)
+            );
         }
-        let in_time = waits(QueueOutcome::Answered).into_iter().filter(|wait| *wait <= 20_000).count();
+        let in_time = waits(QueueOutcome::Answered)
+            .into_iter()
+            .filter(|wait| *wait <= 20_000)
+            .count();
         assert_eq!(found.answered_within(20_000), Some(in_time as u64));
         assert_eq!(found.longest_wait_ms(), 120_000);
     }
@@ -203,12 +267,18 @@ struct Centre {
 
 impl Centre {
     fn new() -> Centre {
-        let mut centre = Centre { pair: Pair::of(newest_version()), rulings: VecDeque::new() };
+        let mut centre = Centre {
+            pair: Pair::of(newest_version()),
+            rulings: VecDeque::new(),
+        };
         with_agents(&mut centre.pair.main, 1);
         for number in [2, 3] {
             centre.pair.main.time += 1_000;
             let free = ShardCallCommand::AdmitFree(incoming(number, MIDNIGHT).into());
-            assert_eq!(centre.pair.call(number, CallCommand::InShard(free)), Outcome::Call(Said::Target(0)));
+            assert_eq!(
+                centre.pair.call(number, CallCommand::InShard(free)),
+                Outcome::Call(Said::Target(0))
+            );
             assert_eq!(centre.change(number, in_menu()), Said::Done);
             centre.pair.call(number, answered_by_flow(MIDNIGHT));
             assert_eq!(centre.change(number, in_queue(MIDNIGHT, false)), Said::Done);
@@ -218,7 +288,10 @@ impl Centre {
 
     /// Proposes a change, and gives the main group its request. Returns the outcome if there is no request.
     fn request(&mut self, number: u64, change: Change) -> Option<Said> {
-        let outcome = self.pair.call(number, CallCommand::InShard(ShardCallCommand::Request(change)));
+        let outcome = self.pair.call(
+            number,
+            CallCommand::InShard(ShardCallCommand::Request(change)),
+        );
         self.pair.carry();
         for delta in self.pair.main.deltas.drain(..) {
             if let Delta::Decided(decision) = delta {
@@ -237,10 +310,17 @@ impl Centre {
         if let Some(said) = self.request(number, change.clone()) {
             return said;
         }
-        let Some(Ruling::Made(result)) = self.rulings.pop_front() else { panic!("no decision") };
-        let outcome = self.pair.call(number, CallCommand::InShard(ShardCallCommand::Decided(change, result)));
+        let Some(Ruling::Made(result)) = self.rulings.pop_front() else {
+            panic!("no decision")
+        };
+        let outcome = self.pair.call(
+            number,
+            CallCommand::InShard(ShardCallCommand::Decided(change, result)),
+        );
         self.pair.carry();
-        let Outcome::Call(said) = outcome else { panic!("{outcome:?}") };
+        let Outcome::Call(said) = outcome else {
+            panic!("{outcome:?}")
+        };
         said
     }
 
@@ -250,7 +330,9 @@ impl Centre {
 
     fn turns(&self) -> Vec<u64> {
         let turns = self.pair.main.state.queue_turns();
-        (2..=3).filter(|number| turns.contains(&self.pair.main.id(*number))).collect()
+        (2..=3)
+            .filter(|number| turns.contains(&self.pair.main.id(*number)))
+            .collect()
     }
 }
 
@@ -267,19 +349,42 @@ fn callers_in_a_shard_get_the_agent_in_order_and_stay_there() {
     assert_eq!((centre.busy_agents(), centre.turns()), (1, vec![]));
 
     // Both states are stored whole.
-    let main: Vec<u8> = centre.pair.main.state.clone().into_snapshot(Vec::new()).flatten().collect();
-    let shard: Vec<u8> = centre.pair.shard.clone().into_snapshot(Vec::new()).flatten().collect();
+    let main: Vec<u8> = centre
+        .pair
+        .main
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
+    let shard: Vec<u8> = centre
+        .pair
+        .shard
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     centre.pair.main.state = State::from_snapshot(&main).unwrap().1;
     centre.pair.shard = ShardState::from_snapshot(&shard).unwrap().1;
 
     centre.pair.call(2, confirm(MIDNIGHT + 7_000));
     centre.pair.carry();
-    assert_eq!((centre.busy_agents(), centre.pair.main.state.queued().len()), (1, 1));
+    assert_eq!(
+        (centre.busy_agents(), centre.pair.main.state.queued().len()),
+        (1, 1)
+    );
     centre.pair.call(2, end(200, MIDNIGHT + 60_000));
     centre.pair.carry();
     assert_eq!((centre.busy_agents(), centre.turns()), (0, vec![3]));
-    assert_eq!(figures(&centre.pair.main.state, 0..1).mean_wait_ms(QueueOutcome::Answered), Some(7_000));
-    assert_eq!(centre.pair.main.state.calls().len(), 1, "only the call that brought about the loan");
+    assert_eq!(
+        figures(&centre.pair.main.state, 0..1).mean_wait_ms(QueueOutcome::Answered),
+        Some(7_000)
+    );
+    assert_eq!(
+        centre.pair.main.state.calls().len(),
+        1,
+        "only the call that brought about the loan"
+    );
 }
 
 #[test]
@@ -319,8 +424,14 @@ fn a_call_that_moves_to_the_main_group_keeps_its_place_and_only_the_slots_that_b
 #[test]
 fn an_attempt_at_a_carrier_is_the_main_groups() {
     let mut centre = Centre::new();
-    let ended = AttemptEnd { status: 200, at: WallTime(MIDNIGHT) };
-    let attempt = Attempt { onward: vec![agent(), target("g")], ..Attempt::plain(1, 1, ended) };
+    let ended = AttemptEnd {
+        status: 200,
+        at: WallTime(MIDNIGHT),
+    };
+    let attempt = Attempt {
+        onward: vec![agent(), target("g")],
+        ..Attempt::plain(1, 1, ended)
+    };
     let request = CallCommand::InShard(ShardCallCommand::Request(Change::Attempt(attempt)));
     assert_eq!(centre.pair.call(2, request), Outcome::Elsewhere);
 }
@@ -328,7 +439,11 @@ fn an_attempt_at_a_carrier_is_the_main_groups() {
 #[test]
 fn a_shard_that_closes_stays_until_its_free_calls_are_known() {
     let mut centre = Centre::new();
-    let free = |number| CallCommand::InShard(ShardCallCommand::AdmitFree(incoming(number, MIDNIGHT).into()));
+    let free = |number| {
+        CallCommand::InShard(ShardCallCommand::AdmitFree(
+            incoming(number, MIDNIGHT).into(),
+        ))
+    };
     for number in [2, 3] {
         centre.pair.call(number, end(200, MIDNIGHT));
     }
@@ -336,6 +451,17 @@ fn a_shard_that_closes_stays_until_its_free_calls_are_known() {
     assert_eq!(centre.pair.call(4, free(4)), Outcome::Call(Said::Target(0)));
     centre.pair.tell(ShardCommand::Close(ShardId(1)));
     centre.pair.carry();
-    assert!(centre.pair.main.state.summary(centre.pair.main.id(4)).is_some());
-    assert_eq!(centre.pair.call(5, free(5)), Outcome::Elsewhere, "its tokens are recalled");
+    assert!(
+        centre
+            .pair
+            .main
+            .state
+            .summary(centre.pair.main.id(4))
+            .is_some()
+    );
+    assert_eq!(
+        centre.pair.call(5, free(5)),
+        Outcome::Elsewhere,
+        "its tokens are recalled"
+    );
 }

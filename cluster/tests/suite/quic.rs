@@ -18,8 +18,17 @@ const DETECT: Duration = Duration::from_secs(3);
 fn link(node: u64) -> Arc<Quic> {
     let identity = Identity::Key(ClusterKey::parse(SECRET).unwrap().into());
     let listen = "127.0.0.1:0".parse().unwrap();
-    Quic::start(LinkConfig { node, listen, identity, detect: DETECT, waits: false }, Rng::from_u64(node))
-        .unwrap()
+    Quic::start(
+        LinkConfig {
+            node,
+            listen,
+            identity,
+            detect: DETECT,
+            waits: false,
+        },
+        Rng::from_u64(node),
+    )
+    .unwrap()
 }
 
 async fn open(node: u64, frames: Arc<dyn Frames>, peers: Vec<Peer>) -> (World, Cluster) {
@@ -32,7 +41,11 @@ async fn open(node: u64, frames: Arc<dyn Frames>, peers: Vec<Peer>) -> (World, C
 }
 
 async fn put(cluster: &Cluster, text: &str) {
-    cluster.put(vec![trunk(text, |_| ())]).await.unwrap().unwrap();
+    cluster
+        .put(vec![trunk(text, |_| ())])
+        .await
+        .unwrap()
+        .unwrap();
 }
 
 fn has(cluster: &Cluster, text: &str) -> bool {
@@ -41,13 +54,23 @@ fn has(cluster: &Cluster, text: &str) -> bool {
 
 #[test]
 fn three_nodes_over_quic_commit_and_go_on_without_their_leader() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let course = async {
         let links: Vec<_> = (1..=3).map(|node| (node, link(node))).collect();
-        let peers: Vec<_> =
-            links.iter().map(|(node, link)| Peer { node: *node, at: link.local().unwrap() }).collect();
-        let opening: Vec<_> =
-            links.into_iter().map(|(node, link)| tokio::spawn(open(node, link, peers.clone()))).collect();
+        let peers: Vec<_> = links
+            .iter()
+            .map(|(node, link)| Peer {
+                node: *node,
+                at: link.local().unwrap(),
+            })
+            .collect();
+        let opening: Vec<_> = links
+            .into_iter()
+            .map(|(node, link)| tokio::spawn(open(node, link, peers.clone())))
+            .collect();
         let mut nodes = Vec::new();
         for opening in opening {
             nodes.push(opening.await.unwrap());
@@ -55,13 +78,19 @@ fn three_nodes_over_quic_commit_and_go_on_without_their_leader() {
         for (n, (_, cluster)) in nodes.iter().enumerate() {
             put(cluster, &format!("t{n}")).await;
         }
-        while !nodes.iter().all(|(_, cluster)| (0..3).all(|n| has(cluster, &format!("t{n}")))) {
+        while !nodes
+            .iter()
+            .all(|(_, cluster)| (0..3).all(|n| has(cluster, &format!("t{n}"))))
+        {
             pause(5).await;
         }
         while !nodes.iter().all(|(_, cluster)| cluster.may_send()) {
             pause(5).await;
         }
-        let leader = nodes.iter().position(|(_, cluster)| cluster.status().leads).unwrap();
+        let leader = nodes
+            .iter()
+            .position(|(_, cluster)| cluster.status().leads)
+            .unwrap();
         let (world, _) = nodes.remove(leader);
         world.crash(&mut Rng::from_u64(1));
         put(&nodes[0].1, "after").await;
@@ -69,5 +98,9 @@ fn three_nodes_over_quic_commit_and_go_on_without_their_leader() {
             pause(5).await;
         }
     };
-    runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), course).await.unwrap() });
+    runtime.block_on(async {
+        tokio::time::timeout(Duration::from_secs(60), course)
+            .await
+            .unwrap()
+    });
 }

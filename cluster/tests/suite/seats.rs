@@ -9,14 +9,20 @@ use crate::several::Nodes;
 use crate::support::{name, pause, virtually};
 
 fn seat(zone: &str, weight: u32) -> NodePlacement {
-    NodePlacement { zone: Some(name(zone)), weight: weight.try_into().unwrap() }
+    NodePlacement {
+        zone: Some(name(zone)),
+        weight: weight.try_into().unwrap(),
+    }
 }
 
 /// A node for each seat; the first holds all homes.
 fn seated(homes: usize, seats: &[(&str, u32)]) -> Crew {
     let mut crew = Crew::with_homes(seats.len() as u64, &floats(homes));
     for (node, (zone, weight)) in (1..).zip(seats) {
-        assert_eq!(crew.say(node, Command::NodePlacement(seat(zone, *weight))), Outcome::Done);
+        assert_eq!(
+            crew.say(node, Command::NodePlacement(seat(zone, *weight))),
+            Outcome::Done
+        );
     }
     crew
 }
@@ -32,7 +38,10 @@ fn homes_are_shared_by_weight_also_after_a_death() {
 
 #[test]
 fn fewer_homes_than_nodes_are_in_as_many_zones() {
-    let mut crew = seated(3, &["a", "a", "a", "a", "a", "a", "a", "b", "c"].map(|zone| (zone, 1)));
+    let mut crew = seated(
+        3,
+        &["a", "a", "a", "a", "a", "a", "a", "b", "c"].map(|zone| (zone, 1)),
+    );
     while crew.yields() > 0 {}
     assert_eq!(crew.shares(&[8, 9]), [1, 1]);
 }
@@ -52,10 +61,22 @@ fn calls_of_a_lost_address_are_shared_by_weight() {
 #[test]
 fn moves_are_known_before_they_are_made() {
     let mut crew = seated(4, &[("a", 1), ("a", 3)]);
-    let takers = |crew: &Crew| crew.state.moves_ahead().into_values().map(|node| node.0).collect::<Vec<_>>();
+    let takers = |crew: &Crew| {
+        crew.state
+            .moves_ahead()
+            .into_values()
+            .map(|node| node.0)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(takers(&crew), [2, 2, 2]);
     assert_eq!((crew.yields(), takers(&crew)), (3, vec![]));
-    crew.say(1, Command::Drain { node: NodeId(2), until: DrainedUntil::Resume });
+    crew.say(
+        1,
+        Command::Drain {
+            node: NodeId(2),
+            until: DrainedUntil::Resume,
+        },
+    );
     assert_eq!(takers(&crew), [1, 1, 1]);
 }
 
@@ -68,9 +89,17 @@ fn a_seat_is_said_once_all_understand_it_and_outlives_restarts_and_snapshots() {
     assert!(crew.state.lacks_placement(NodeId(1), &own));
     crew.say(1, Command::NodePlacement(own.clone()));
     crew.boot(1, &[]);
-    let bytes: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let bytes: Vec<u8> = crew
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     let (_, again) = State::from_snapshot(&bytes).unwrap();
-    assert_eq!((&again.node(NodeId(1)).unwrap().seat, again.digest()), (&own, crew.state.digest()));
+    assert_eq!(
+        (&again.node(NodeId(1)).unwrap().seat, again.digest()),
+        (&own, crew.state.digest())
+    );
     assert!(again.is_consistent() && !again.lacks_placement(NodeId(1), &own));
 }
 
@@ -81,9 +110,17 @@ fn a_removal_while_a_vote_moves_takes_nobody_else_with_it() {
         pause(3_000).await;
         let leader = nodes.leader().await;
         let witness = nodes.node(if leader == 2 { 3 } else { 2 }).clone();
-        let without_vote =
-            || witness.status().members.into_iter().find(|it| !it.is_voter).map(|it| it.node.0);
-        nodes.node(without_vote().unwrap()).set_placement(&seat("elsewhere", 1));
+        let without_vote = || {
+            witness
+                .status()
+                .members
+                .into_iter()
+                .find(|it| !it.is_voter)
+                .map(|it| it.node.0)
+        };
+        nodes
+            .node(without_vote().unwrap())
+            .set_placement(&seat("elsewhere", 1));
         // Halfway through the change all six vote, and there its leader dies.
         for waited_ms in 0.. {
             if without_vote().is_none() {
@@ -95,8 +132,16 @@ fn a_removal_while_a_vote_moves_takes_nobody_else_with_it() {
         nodes.kill(leader);
         assert_eq!(witness.remove(NodeId(leader)).await, Ok(()));
         pause(1_000).await;
-        let members: Vec<u64> = witness.status().members.iter().map(|it| it.node.0).collect();
-        assert_eq!(members, (1..=6).filter(|id| *id != leader).collect::<Vec<_>>());
+        let members: Vec<u64> = witness
+            .status()
+            .members
+            .iter()
+            .map(|it| it.node.0)
+            .collect();
+        assert_eq!(
+            members,
+            (1..=6).filter(|id| *id != leader).collect::<Vec<_>>()
+        );
     });
 }
 

@@ -33,17 +33,33 @@ impl Nodes {
     /// The same with other settings.
     pub async fn found_with(seed: u64, founders: u64, change: impl FnOnce(&mut Nodes)) -> Nodes {
         let net = Net::new(seed);
-        let (up, disks, rng) = (BTreeMap::new(), BTreeMap::new(), Rng::from_u64(seed ^ 0xD15C));
+        let (up, disks, rng) = (
+            BTreeMap::new(),
+            BTreeMap::new(),
+            Rng::from_u64(seed ^ 0xD15C),
+        );
         let (snapshot_every, floating, supports) = (128 << 20, Vec::new(), cluster::APPLY_VERSION);
-        let mut nodes =
-            Nodes { net, snapshot_every, shard_size: 0, supports, floating, seed, founders, up, disks, rng };
+        let mut nodes = Nodes {
+            net,
+            snapshot_every,
+            shard_size: 0,
+            supports,
+            floating,
+            seed,
+            founders,
+            up,
+            disks,
+            rng,
+        };
         change(&mut nodes);
         nodes.start_all().await;
         nodes
     }
 
     pub async fn start_all(&mut self) {
-        let opening: Vec<_> = (1..=self.founders).map(|id| self.begin(id, |_| ())).collect();
+        let opening: Vec<_> = (1..=self.founders)
+            .map(|id| self.begin(id, |_| ()))
+            .collect();
         for (id, opening) in (1..).zip(opening) {
             self.up.insert(id, opening.await.unwrap());
         }
@@ -106,9 +122,16 @@ impl Nodes {
     /// Waits until all running nodes agree on a leader, and returns it.
     pub async fn leader(&self) -> u64 {
         for _ in 0..2000 {
-            let said: Vec<_> =
-                self.up.values().map(|(_, it)| (it.status().leader, it.status().term)).collect();
-            let leads = self.up.iter().filter(|(_, (_, it))| it.status().leads).map(|(id, _)| *id);
+            let said: Vec<_> = self
+                .up
+                .values()
+                .map(|(_, it)| (it.status().leader, it.status().term))
+                .collect();
+            let leads = self
+                .up
+                .iter()
+                .filter(|(_, (_, it))| it.status().leads)
+                .map(|(id, _)| *id);
             let leads: Vec<_> = leads.collect();
             if let ([(Some(leader), _), rest @ ..], [one]) = (said.as_slice(), leads.as_slice())
                 && leader.0 == *one
@@ -118,7 +141,13 @@ impl Nodes {
             }
             pause(5).await;
         }
-        panic!("no leader: {:?}", self.up.values().map(|(_, it)| it.status()).collect::<Vec<_>>())
+        panic!(
+            "no leader: {:?}",
+            self.up
+                .values()
+                .map(|(_, it)| it.status())
+                .collect::<Vec<_>>()
+        )
     }
 
     /// Advances time, records the leader of each term, and checks that no term has two.
@@ -127,7 +156,12 @@ impl Nodes {
             for (id, (_, cluster)) in &self.up {
                 let status = cluster.status();
                 if status.leads {
-                    assert_eq!(leaders.entry(status.term).or_insert(*id), id, "term {}", status.term);
+                    assert_eq!(
+                        leaders.entry(status.term).or_insert(*id),
+                        id,
+                        "term {}",
+                        status.term
+                    );
                 }
             }
             pause(1).await;
@@ -137,10 +171,16 @@ impl Nodes {
     /// Waits until all have applied the same, and compares what they hold.
     pub async fn agree(&self) {
         for _ in 0..2000 {
-            let applied: Vec<_> = self.up.values().map(|(_, it)| it.status().applied).collect();
+            let applied: Vec<_> = self
+                .up
+                .values()
+                .map(|(_, it)| it.status().applied)
+                .collect();
             if applied.iter().all(|at| *at == applied[0]) {
-                let digests =
-                    self.up.values().map(|(_, it)| it.read(|state| (state.digest(), state.full_digest())));
+                let digests = self
+                    .up
+                    .values()
+                    .map(|(_, it)| it.read(|state| (state.digest(), state.full_digest())));
                 let digests: Vec<_> = digests.collect();
                 assert!(digests.iter().all(|it| *it == digests[0]), "{digests:?}");
                 return;
@@ -149,13 +189,20 @@ impl Nodes {
         }
         panic!(
             "they don't come together: {:?}",
-            self.up.values().map(|(_, it)| it.status()).collect::<Vec<_>>()
+            self.up
+                .values()
+                .map(|(_, it)| it.status())
+                .collect::<Vec<_>>()
         )
     }
 }
 
 pub async fn put(cluster: &Cluster, text: &str) {
-    let put = cluster.put(vec![trunk(text, |_| ())]).await.unwrap().unwrap();
+    let put = cluster
+        .put(vec![trunk(text, |_| ())])
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(put.len(), 1);
 }
 
@@ -176,8 +223,13 @@ fn three_nodes_elect_one_of_them_and_commit_what_each_proposes() {
             assert!((1..=3).all(|n| has(nodes.node(id), &format!("t{n}"))));
             assert_eq!(nodes.node(id).status().leads, id == leader);
         }
-        let incarnations: Vec<_> = (1..=3).map(|id| nodes.node(id).booted().incarnation.0).collect();
-        assert!((1..=3).all(|n| incarnations.contains(&n)), "{incarnations:?}");
+        let incarnations: Vec<_> = (1..=3)
+            .map(|id| nodes.node(id).booted().incarnation.0)
+            .collect();
+        assert!(
+            (1..=3).all(|n| incarnations.contains(&n)),
+            "{incarnations:?}"
+        );
     });
 }
 
@@ -195,7 +247,10 @@ fn the_same_seed_gives_the_same_course() {
             let frames = nodes.net.sent(env::Purpose::Raft);
             *tell.lock().unwrap() = (leader, nodes.node(leader).status().term, frames, took);
         });
-        std::sync::Arc::into_inner(told).unwrap().into_inner().unwrap()
+        std::sync::Arc::into_inner(told)
+            .unwrap()
+            .into_inner()
+            .unwrap()
     }
     assert_eq!(course(5), course(5));
     assert_ne!(course(5), course(6));
@@ -218,7 +273,10 @@ fn commands_told_to_a_follower_are_applied_in_their_order() {
                 pause(1).await;
             }
         }
-        assert!(matches!(follower.proposer().ask(Command::Tick).await, Some(Outcome::Done)));
+        assert!(matches!(
+            follower.proposer().ask(Command::Tick).await,
+            Some(Outcome::Done)
+        ));
         nodes.agree().await;
     });
 }
@@ -231,23 +289,40 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
         let nodes = Nodes::found(7, 3).await;
         let limit = async |most| {
             let trunk = trunk("t", |it| it.settings.limits.concurrent = Some(most));
-            nodes.node(1).put(vec![trunk, gateway("g", None)]).await.unwrap().unwrap();
+            nodes
+                .node(1)
+                .put(vec![trunk, gateway("g", None)])
+                .await
+                .unwrap()
+                .unwrap();
         };
         let is_let_in = async |id: u64, n: u64, account: u8| {
             let (node, mut admit) = (nodes.node(id), admit(n, "t", &["g"]));
-            admit.party = trunk::Party::Trunk { name: name("t"), account: Some(account) };
+            admit.party = trunk::Party::Trunk {
+                name: name("t"),
+                account: Some(account),
+            };
             let own = &node.booted().homes[0];
             let call = CallId::new(node.booted().incarnation, n);
             let command = CallCommand::Admit(Arc::new(admit));
-            let command = Command::Call { call, home: own.home, epoch: own.epoch, command };
-            matches!(node.proposer().ask(command).await, Some(Outcome::Call(record::Outcome::Target(_))))
+            let command = Command::Call {
+                call,
+                home: own.home,
+                epoch: own.epoch,
+                command,
+            };
+            matches!(
+                node.proposer().ask(command).await,
+                Some(Outcome::Call(record::Outcome::Target(_)))
+            )
         };
         limit(2).await;
         assert!(is_let_in(2, 1, 1).await && is_let_in(3, 2, 2).await);
         assert!(!is_let_in(2, 3, 1).await && !is_let_in(3, 4, 2).await);
         limit(3).await;
         pause(1_000).await;
-        let known = |it: &Cluster| it.read(|state| state.resources().trunks[&name("t")].limits.concurrent);
+        let known =
+            |it: &Cluster| it.read(|state| state.resources().trunks[&name("t")].limits.concurrent);
         assert_eq!(nodes.all().map(known).collect::<Vec<_>>(), [Some(3); 3]);
         assert!(is_let_in(3, 5, 2).await && !is_let_in(2, 6, 1).await);
     });
@@ -283,8 +358,9 @@ fn a_batch_under_way_when_the_leader_dies_is_applied_once() {
             let mut nodes = Nodes::found(seed, 3).await;
             let leader = nodes.leader().await;
             let follower = leader % 3 + 1;
-            let before: BTreeMap<_, _> =
-                (1..=3).map(|id| (id, nodes.node(id).read(|it| it.resources().version))).collect();
+            let before: BTreeMap<_, _> = (1..=3)
+                .map(|id| (id, nodes.node(id).read(|it| it.resources().version)))
+                .collect();
             let asked = {
                 let cluster = nodes.node(follower).clone();
                 tokio::spawn(async move { put(&cluster, "t").await })
@@ -296,7 +372,10 @@ fn a_batch_under_way_when_the_leader_dies_is_applied_once() {
             nodes.start(leader).await;
             nodes.agree().await;
             for id in 1..=3 {
-                assert_eq!(nodes.node(id).read(|it| it.resources().version), before[&id] + 1);
+                assert_eq!(
+                    nodes.node(id).read(|it| it.resources().version),
+                    before[&id] + 1
+                );
             }
         }
     });
@@ -401,9 +480,17 @@ fn a_node_that_is_too_far_behind_gets_a_snapshot_and_then_follows() {
 async fn one_call(cluster: &Cluster, n: u64) {
     let booted = cluster.booted();
     let (call, held) = (CallId::new(booted.incarnation, n), booted.homes[0].clone());
-    let steps = [CallCommand::Admit(Arc::new(admit(n, "t", &["g"]))), end(200, 1_800_000_002_000)];
+    let steps = [
+        CallCommand::Admit(Arc::new(admit(n, "t", &["g"]))),
+        end(200, 1_800_000_002_000),
+    ];
     for command in steps {
-        let command = Command::Call { call, home: held.home, epoch: held.epoch, command };
+        let command = Command::Call {
+            call,
+            home: held.home,
+            epoch: held.epoch,
+            command,
+        };
         cluster.proposer().ask(command).await.unwrap();
     }
 }
@@ -413,7 +500,12 @@ fn i29_cdrs_that_were_made_while_a_node_was_away_are_in_its_files_too() {
     virtually(|| async {
         let mut nodes = Nodes::found(52, 3).await;
         let leader = nodes.leader().await;
-        nodes.node(leader).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        nodes
+            .node(leader)
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         one_call(nodes.node(leader), 1).await;
         pause(1000).await;
         let away = leader % 3 + 1;
@@ -430,7 +522,12 @@ fn i29_cdrs_that_were_made_while_a_node_was_away_are_in_its_files_too() {
         for cluster in nodes.all() {
             let found = cluster.cdrs(&CdrFilter::default()).unwrap();
             let seqs: Vec<u64> = found.iter().filter_map(|cdr| cdr["seq"].as_u64()).collect();
-            assert_eq!(seqs, (1..=21).collect::<Vec<u64>>(), "at {:?}", cluster.node());
+            assert_eq!(
+                seqs,
+                (1..=21).collect::<Vec<u64>>(),
+                "at {:?}",
+                cluster.node()
+            );
         }
     });
 }
@@ -445,7 +542,12 @@ fn i29_cdrs_that_a_node_never_applied_come_from_the_files_of_others() {
         }
         nodes.start_all().await;
         let leader = nodes.leader().await;
-        nodes.node(leader).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        nodes
+            .node(leader)
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         one_call(nodes.node(leader), 1).await;
         pause(1000).await;
         let away = leader % 3 + 1;
@@ -457,7 +559,10 @@ fn i29_cdrs_that_a_node_never_applied_come_from_the_files_of_others() {
         pause(1000).await;
         let chunks = nodes.net.sent(env::Purpose::Snapshot);
         nodes.start(away).await;
-        assert!(nodes.net.sent(env::Purpose::Snapshot) > chunks, "it gets a snapshot");
+        assert!(
+            nodes.net.sent(env::Purpose::Snapshot) > chunks,
+            "it gets a snapshot"
+        );
         one_call(nodes.node(leader), CALLS + 1).await;
         let seqs = |cluster: &Cluster| -> Vec<u64> {
             let found = cluster.cdrs(&CdrFilter::default()).unwrap();
@@ -465,7 +570,10 @@ fn i29_cdrs_that_a_node_never_applied_come_from_the_files_of_others() {
         };
         let all: Vec<u64> = (1..=CALLS + 1).collect();
         pause(200).await;
-        assert!(seqs(nodes.node(away)).len() < 600, "what it never applied is not there yet");
+        assert!(
+            seqs(nodes.node(away)).len() < 600,
+            "what it never applied is not there yet"
+        );
         pause(20_000).await;
         assert_eq!(seqs(nodes.node(away)), all);
         // They are in their places after a restart too, and writing goes on behind them.
@@ -473,7 +581,10 @@ fn i29_cdrs_that_a_node_never_applied_come_from_the_files_of_others() {
         nodes.start(away).await;
         one_call(nodes.node(leader), CALLS + 2).await;
         pause(1000).await;
-        assert_eq!(seqs(nodes.node(away)), (1..=CALLS + 2).collect::<Vec<u64>>());
+        assert_eq!(
+            seqs(nodes.node(away)),
+            (1..=CALLS + 2).collect::<Vec<u64>>()
+        );
     });
 }
 
@@ -499,7 +610,12 @@ fn an_outcome_that_comes_back_in_a_snapshot_is_said_to_be_unknown_and_the_next_g
         }
         assert!(has(nodes.node(leader), "t") && !has(nodes.node(lone), "t"));
         for _ in 0..1300 {
-            nodes.node(leader).proposer().ask(Command::Tick).await.unwrap();
+            nodes
+                .node(leader)
+                .proposer()
+                .ask(Command::Tick)
+                .await
+                .unwrap();
         }
         pause(1000).await;
         nodes.net.heal();
@@ -522,11 +638,19 @@ fn a_node_joins_learns_votes_and_goes_again() {
         pause(2000).await;
         // The node does not start until it is admitted.
         assert!(!coming.is_finished());
-        nodes.node(leader % 3 + 1).join(NodeId(4), peer(4).at).await.unwrap();
+        nodes
+            .node(leader % 3 + 1)
+            .join(NodeId(4), peer(4).at)
+            .await
+            .unwrap();
         nodes.up.insert(4, coming.await.unwrap());
         let members = nodes.node(4).status().members;
         assert_eq!(members.len(), 4);
-        assert!(members.iter().all(|it| it.is_voter && it.at == Some(peer(it.node.0).at)));
+        assert!(
+            members
+                .iter()
+                .all(|it| it.is_voter && it.at == Some(peer(it.node.0).at))
+        );
         assert_eq!(nodes.net.peers(1), [peer(2), peer(3), peer(4)]);
         assert_eq!(nodes.net.peers(4), [peer(1), peer(2), peer(3)]);
         nodes.agree().await;
@@ -556,16 +680,27 @@ fn a_voter_whose_disk_is_full_holds_nobody_up_and_catches_up_when_there_is_room(
             let nodes = Nodes::found(100 + full, 3).await;
             nodes.leader().await;
             let disk = &nodes.up[&full].0.disk;
-            let used: u64 = env::Disk::list(disk).unwrap().iter().map(|file| file.len).sum();
+            let used: u64 = env::Disk::list(disk)
+                .unwrap()
+                .iter()
+                .map(|file| file.len)
+                .sum();
             disk.limit(used);
             let other = nodes.node(full % 3 + 1);
             for n in 0..100 {
                 let took = tokio::time::Instant::now();
                 put(other, &format!("t{n}")).await;
-                assert!(took.elapsed().as_millis() < 1000, "{n}: {:?}", took.elapsed());
+                assert!(
+                    took.elapsed().as_millis() < 1000,
+                    "{n}: {:?}",
+                    took.elapsed()
+                );
             }
             assert!(disk.counts().refused > 0);
-            assert!(matches!(nodes.node(full).status().health, cluster::Health::DiskFull));
+            assert!(matches!(
+                nodes.node(full).status().health,
+                cluster::Health::DiskFull
+            ));
             disk.limit(u64::MAX);
             nodes.agree().await;
             put(nodes.node(full), "last").await;
@@ -632,17 +767,39 @@ fn a_node_joins_though_it_takes_long_to_read_the_snapshot() {
         pause(1000).await;
         // A thousand entries stay in the log behind a snapshot.
         for _ in 0..1300 {
-            nodes.node(leader).proposer().ask(Command::Tick).await.unwrap();
+            nodes
+                .node(leader)
+                .proposer()
+                .ask(Command::Tick)
+                .await
+                .unwrap();
         }
         let deck = crate::stage::deck(20_000);
-        nodes.node(leader).put(vec![deck.clone()]).await.unwrap().unwrap();
+        nodes
+            .node(leader)
+            .put(vec![deck.clone()])
+            .await
+            .unwrap()
+            .unwrap();
         pause(2000).await;
         // The join of an unresponsive node times out after 8 s.
         crate::support::ASIDE_MS.set(12_000);
-        let (coming, began) = (nodes.begin(4, |config| config.joins = true), tokio::time::Instant::now());
-        nodes.node(leader).join(NodeId(4), peer(4).at).await.unwrap();
+        let (coming, began) = (
+            nodes.begin(4, |config| config.joins = true),
+            tokio::time::Instant::now(),
+        );
+        nodes
+            .node(leader)
+            .join(NodeId(4), peer(4).at)
+            .await
+            .unwrap();
         assert!(began.elapsed().as_secs() >= 12, "it was sent a snapshot");
         nodes.up.insert(4, coming.await.unwrap());
-        assert_eq!(nodes.node(4).read(|it| it.resources().get(trunk::Kind::Tariff, "deck")), Some(deck));
+        assert_eq!(
+            nodes
+                .node(4)
+                .read(|it| it.resources().get(trunk::Kind::Tariff, "deck")),
+            Some(deck)
+        );
     });
 }

@@ -17,28 +17,47 @@ use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually
 
 /// `count` nodes in shards of three, with a trunk `t` and gateways `g` and `h`, which `set` may override.
 async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
-    let nodes = Nodes::found_with(7, count, |it| (it.shard_size, it.snapshot_every) = (3, 256 << 10)).await;
+    let nodes = Nodes::found_with(7, count, |it| {
+        (it.shard_size, it.snapshot_every) = (3, 256 << 10)
+    })
+    .await;
     pause(3_000).await;
-    for set in [vec![trunk("t", |_| ()), gateway("g", None), gateway("h", None)], set] {
+    for set in [
+        vec![trunk("t", |_| ()), gateway("g", None), gateway("h", None)],
+        set,
+    ] {
         nodes.node(1).put(set).await.unwrap().unwrap();
     }
     nodes
 }
 
 pub fn read<R>(nodes: &Nodes, look: impl FnOnce(&State) -> R) -> R {
-    nodes.all().max_by_key(|it| it.applied()).unwrap().read(look)
+    nodes
+        .all()
+        .max_by_key(|it| it.applied())
+        .unwrap()
+        .read(look)
 }
 
 /// The nodes of each shard.
 fn shards(nodes: &Nodes) -> Vec<Vec<u64>> {
     read(nodes, |state| {
-        state.shards().iter().map(|(_, it)| it.replicas.iter().map(|id| id.0).collect()).collect()
+        state
+            .shards()
+            .iter()
+            .map(|(_, it)| it.replicas.iter().map(|id| id.0).collect())
+            .collect()
     })
 }
 
 /// The numbers of calls in the main group and in shards.
 pub fn kept(nodes: &Nodes) -> (usize, usize) {
-    read(nodes, |state| (state.calls().len(), state.call_counts().all() - state.calls().len()))
+    read(nodes, |state| {
+        (
+            state.calls().len(),
+            state.call_counts().all() - state.calls().len(),
+        )
+    })
 }
 
 pub fn pbx() -> Scope {
@@ -48,15 +67,33 @@ pub fn pbx() -> Scope {
 /// Proposes a command for a node's call of this number, and waits for the outcome.
 async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> Said {
     let cluster = nodes.node(node);
-    let home = cluster.read(|state| state.held(NodeId(node))).remove(0).home;
-    ask_at(nodes, node, home, CallId::new(cluster.booted().incarnation, number), command).await
+    let home = cluster
+        .read(|state| state.held(NodeId(node)))
+        .remove(0)
+        .home;
+    ask_at(
+        nodes,
+        node,
+        home,
+        CallId::new(cluster.booted().incarnation, number),
+        command,
+    )
+    .await
 }
 
 /// The same for any call of a home that the node holds.
-pub async fn ask_at(nodes: &Nodes, node: u64, home: HomeId, id: CallId, command: CallCommand) -> Said {
+pub async fn ask_at(
+    nodes: &Nodes,
+    node: u64,
+    home: HomeId,
+    id: CallId,
+    command: CallCommand,
+) -> Said {
     let (cluster, mut looked) = (nodes.node(node), nodes.heard(node).outcomes.len());
     let epoch = cluster.read(|state| state.home(home).unwrap().epoch);
-    cluster.shards().propose(home, epoch, id, command, Urgency::Urgent);
+    cluster
+        .shards()
+        .propose(home, epoch, id, command, Urgency::Urgent);
     for _ in 0..5_000 {
         pause(1).await;
         let heard = nodes.heard(node);
@@ -85,7 +122,10 @@ async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<
         pause((number - first) * 5).await;
         let said = call(nodes, *node, number, |_| ()).await;
         if matches!(said, Said::Target(_)) {
-            assert_eq!(ask(nodes, *node, number, confirm(1_800_000_001_000)).await, Said::Done);
+            assert_eq!(
+                ask(nodes, *node, number, confirm(1_800_000_001_000)).await,
+                Said::Done
+            );
         }
         said
     };
@@ -102,13 +142,27 @@ const NINE: [u64; 9] = [1, 2, 3, 4, 5, 6, 7, 8, 9];
 
 #[test]
 fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
-    let paid = trunk("t", |it| (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl"))));
+    let paid = trunk("t", |it| {
+        (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl")))
+    });
     let limits = [
-        (vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))], Some(LimitedBy::Concurrent)),
-        (vec![trunk("t", |it| it.settings.limits.per_minute = Some(300))], Some(LimitedBy::Minute)),
-        (vec![trunk("t", |it| it.settings.limits.per_day = Some(300))], Some(LimitedBy::Day)),
+        (
+            vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))],
+            Some(LimitedBy::Concurrent),
+        ),
+        (
+            vec![trunk("t", |it| it.settings.limits.per_minute = Some(300))],
+            Some(LimitedBy::Minute),
+        ),
+        (
+            vec![trunk("t", |it| it.settings.limits.per_day = Some(300))],
+            Some(LimitedBy::Day),
+        ),
         // 300 first minutes at ten cents.
-        (vec![tenant(Some("30")), tariff([60, 60], "0.10", "0"), paid], Some(LimitedBy::Credit)),
+        (
+            vec![tenant(Some("30")), tariff([60, 60], "0.10", "0"), paid],
+            Some(LimitedBy::Credit),
+        ),
         // The others go to the next gateway.
         (vec![gateway("g", Some(300))], None),
     ];
@@ -122,7 +176,11 @@ fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
                 Said::Limited(limited) => Some(limited.kind) == by,
                 other => by.is_none() && **other == Said::Target(1),
             };
-            assert_eq!((let_in(&said), said.iter().filter(is_right).count()), (300, 30), "{by:?}");
+            assert_eq!(
+                (let_in(&said), said.iter().filter(is_right).count()),
+                (300, 30),
+                "{by:?}"
+            );
             assert!(kept(&nodes).1 > 100, "{by:?}: {:?}", kept(&nodes));
             nodes.agree().await;
             assert!(read(&nodes, State::is_consistent));
@@ -138,7 +196,11 @@ fn a_lower_limit_holds_as_soon_as_it_is_said_to_and_a_loan_that_nobody_needs_com
         let lower = trunk("t", |it| it.settings.limits.concurrent = Some(62));
         nodes.node(1).put(vec![lower]).await.unwrap().unwrap();
         assert_eq!(let_in(&calls(&nodes, &[6], 60..70).await), 2);
-        let lent = || read(&nodes, |state| state.shards().lent(&Scope::Gateway(name("g"))));
+        let lent = || {
+            read(&nodes, |state| {
+                state.shards().lent(&Scope::Gateway(name("g")))
+            })
+        };
         assert!(lent() > 0);
         pause(21_000).await;
         assert_eq!(lent(), 0);
@@ -152,7 +214,12 @@ fn a_loan_lasts_for_seconds() {
     virtually(|| async move {
         let nodes = Nodes::found_with(7, 6, |it| it.shard_size = 3).await;
         pause(3_000).await;
-        nodes.node(1).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        nodes
+            .node(1)
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         calls(&nodes, &[4, 5, 6], 0..300).await;
         let lent = read(&nodes, |state| state.shards().lent(&pbx()));
         assert!(tokens.contains(&lent), "{lent}");
@@ -166,7 +233,12 @@ fn calls_that_find_no_token_make_the_loan_larger_as_long_as_its_shard_is_heard()
     virtually(|| async move {
         let nodes = Nodes::found_with(7, 6, |it| it.shard_size = 3).await;
         pause(3_000).await;
-        nodes.node(1).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        nodes
+            .node(1)
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         pause(500).await;
         join_all((0..100).map(|number| call(&nodes, 6, number, |_| ()))).await;
         let lent = || read(&nodes, |state| state.shards().lent(&pbx()));
@@ -187,17 +259,29 @@ fn a_node_whose_shard_log_was_set_back_is_given_it_again() {
         let before = nodes.up[&5].0.disk.copy();
         calls(&nodes, &[4], 10..20).await;
         nodes.kill(5);
-        for file in before.list().unwrap().iter().filter(|it| it.name.starts_with("shard-")) {
+        for file in before
+            .list()
+            .unwrap()
+            .iter()
+            .filter(|it| it.name.starts_with("shard-"))
+        {
             nodes.disks[&5].set_file(&file.name, before.file(&file.name));
         }
         nodes.start(5).await;
         calls(&nodes, &[4], 20..30).await;
         let kept_by = |id| {
             let mut calls = 0;
-            nodes.node(id).shards().read(|_, _, state| calls += state.calls().len());
+            nodes
+                .node(id)
+                .shards()
+                .read(|_, _, state| calls += state.calls().len());
             calls
         };
-        assert!(kept_by(4) > 10, "calls from before and after the crash: {}", kept_by(4));
+        assert!(
+            kept_by(4) > 10,
+            "calls from before and after the crash: {}",
+            kept_by(4)
+        );
         assert_eq!(kept_by(5), kept_by(4));
     });
 }
@@ -212,13 +296,22 @@ fn a_nonce_counts_once_wherever_it_is_shown() {
             salt: nodes.node(1).shards().salt(drawn, true),
             nc,
         };
-        let show = async |node, number, proof| call(&nodes, node, number, |it| it.proof = Some(proof)).await;
+        let show = async |node, number, proof| {
+            call(&nodes, node, number, |it| it.proof = Some(proof)).await
+        };
         let first = issue(1, 1);
         assert_eq!(show(1, 10, first).await, Said::Target(0));
         assert_eq!(kept(&nodes).0, 2, "its shard has let it in alone");
         assert_eq!(show(4, 11, first).await, Said::Replayed);
-        assert_eq!(show(1, 12, auth::Use { nc: 2, ..first }).await, Said::Target(0));
-        assert_eq!(show(4, 13, issue(2, 1)).await, Said::Target(0), "a balancer has sent it elsewhere");
+        assert_eq!(
+            show(1, 12, auth::Use { nc: 2, ..first }).await,
+            Said::Target(0)
+        );
+        assert_eq!(
+            show(4, 13, issue(2, 1)).await,
+            Said::Target(0),
+            "a balancer has sent it elsewhere"
+        );
         // At another shard, and so many milliseconds later at two nodes of its own.
         for ms in 0..30 {
             let proof = issue(100 + ms, 1);
@@ -258,18 +351,28 @@ fn shards_follow_zones_and_nodes_that_come_and_go_while_they_have_calls() {
             zone: Some(name(&format!("z{}", id.div_ceil(3) % 3))),
             ..NodePlacement::default()
         };
-        NINE.iter().for_each(|id| nodes.node(*id).set_placement(&seat(*id)));
+        NINE.iter()
+            .for_each(|id| nodes.node(*id).set_placement(&seat(*id)));
         pause(3_000).await;
         assert_eq!(shards(&nodes), [[1, 4, 7], [2, 5, 8], [3, 6, 9]]);
         assert_eq!(kept(&nodes), (90, 0));
         let files = nodes.up[&1].0.disk.list().unwrap();
-        assert!(!files.iter().any(|it| it.name.starts_with("shard-1-")), "{files:?}");
+        assert!(
+            !files.iter().any(|it| it.name.starts_with("shard-1-")),
+            "{files:?}"
+        );
 
         calls(&nodes, &NINE, 90..180).await;
         nodes.kill(2);
         pause(13_000).await;
-        assert_eq!(shards(&nodes), [[1, 4, 7], [3, 6, 9], [1, 5, 8]], "another of its zone helps out");
-        let tenth = nodes.begin(10, |config| (config.joins, config.peers) = (true, Vec::new()));
+        assert_eq!(
+            shards(&nodes),
+            [[1, 4, 7], [3, 6, 9], [1, 5, 8]],
+            "another of its zone helps out"
+        );
+        let tenth = nodes.begin(10, |config| {
+            (config.joins, config.peers) = (true, Vec::new())
+        });
         nodes.node(1).join(NodeId(10), peer(10).at).await.unwrap();
         nodes.up.insert(10, tenth.await.unwrap());
         pause(250).await;
@@ -293,20 +396,33 @@ fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
             pause(number * 7 % 20).await;
             ask(&nodes, 1 + number % 2, 2_000 + number, end(487, 0)).await;
         };
-        join(calls(&nodes, &[1, 2], 0..1_300), join_all((0..2_400).map(short))).await;
+        join(
+            calls(&nodes, &[1, 2], 0..1_300),
+            join_all((0..2_400).map(short)),
+        )
+        .await;
         let before = nodes.net.sent(Purpose::Snapshot);
         nodes.start(3).await;
         pause(1_000).await;
         assert!(nodes.net.sent(Purpose::Snapshot) > before);
         let (in_shard, mut known) = (kept(&nodes).1, 0);
-        nodes.node(3).shards().read(|_, _, copy| known += copy.calls().len());
-        assert!(known == in_shard && in_shard > 1_000, "{known} of {in_shard}");
+        nodes
+            .node(3)
+            .shards()
+            .read(|_, _, copy| known += copy.calls().len());
+        assert!(
+            known == in_shard && in_shard > 1_000,
+            "{known} of {in_shard}"
+        );
 
         (1..=6).for_each(|id| nodes.kill(id));
         nodes.start_all().await;
         pause(2_000).await;
         assert_eq!(kept(&nodes), (1_300, 0));
-        assert_eq!(read(&nodes, |state| state.call_counts().of_tenants(|_| true)), [0, 1_300]);
+        assert_eq!(
+            read(&nodes, |state| state.call_counts().of_tenants(|_| true)),
+            [0, 1_300]
+        );
         nodes.agree().await;
     });
 }
@@ -314,13 +430,23 @@ fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
 #[test]
 fn a_shard_without_a_majority_holds_up_only_the_calls_of_its_dead() {
     virtually(|| async {
-        let mut nodes = sharded(9, vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))]).await;
+        let mut nodes = sharded(
+            9,
+            vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))],
+        )
+        .await;
         calls(&nodes, &[7, 8, 9], 0..90).await;
         let lent = read(&nodes, |state| state.shards().lent(&pbx())) as usize;
         [8, 9].into_iter().for_each(|id| nodes.kill(id));
-        assert_eq!(ask(&nodes, 7, 87, end(200, 1_800_000_002_000)).await, Said::Done);
+        assert_eq!(
+            ask(&nodes, 7, 87, end(200, 1_800_000_002_000)).await,
+            Said::Done
+        );
         // The amount that it has spent of its quota is unknown.
-        assert_eq!(let_in(&calls(&nodes, &[1, 4, 7], 100..400).await), 300 - 89 - lent);
+        assert_eq!(
+            let_in(&calls(&nodes, &[1, 4, 7], 100..400).await),
+            300 - 89 - lent
+        );
         nodes.start(8).await;
         pause(2_000).await;
         assert_eq!(let_in(&calls(&nodes, &[1, 4, 7], 400..500).await), lent);
@@ -340,7 +466,11 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
             pause(2_000).await;
             for id in dead {
                 assert_eq!(
-                    nodes.node(1).proposer().ask(Command::Remove(NodeId(*id))).await,
+                    nodes
+                        .node(1)
+                        .proposer()
+                        .ask(Command::Remove(NodeId(*id)))
+                        .await,
                     Some(Outcome::Done)
                 );
             }
@@ -348,13 +478,27 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
             assert_eq!(kept(&nodes), (live, 0));
             read(&nodes, |state| {
                 assert!(state.shards().get(ShardId(3)).is_none() && state.is_consistent());
-                assert!(state.calls().all(|it| state.home(it.home).unwrap().holder.is_some()));
-                assert_eq!((state.usage(&pbx()).concurrent as usize, state.shards().lent(&pbx())), (live, 0));
+                assert!(
+                    state
+                        .calls()
+                        .all(|it| state.home(it.home).unwrap().holder.is_some())
+                );
+                assert_eq!(
+                    (
+                        state.usage(&pbx()).concurrent as usize,
+                        state.shards().lent(&pbx())
+                    ),
+                    (live, 0)
+                );
             });
             let records = nodes.node(1).cdrs(&CdrFilter::default()).unwrap();
             let ids: BTreeSet<_> = records.iter().map(|it| it["id"].as_str()).collect();
             assert_eq!((records.len(), ids.len()), (written_off, written_off));
-            assert!(records.iter().all(|it| it["reason"] == "shard 3 was lost with most of its nodes"));
+            assert!(
+                records
+                    .iter()
+                    .all(|it| it["reason"] == "shard 3 was lost with most of its nodes")
+            );
         });
     }
 }
@@ -369,16 +513,29 @@ fn the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_resta
         assert!(matches!(call(&nodes, 7, 4, |_| ()).await, Said::Target(_)));
         pause(500).await;
         let id = CallId::new(nodes.node(7).booted().incarnation, 4);
-        assert_eq!(ask(&nodes, 7, 4, confirm(1_800_000_001_000)).await, Said::Done);
+        assert_eq!(
+            ask(&nodes, 7, 4, confirm(1_800_000_001_000)).await,
+            Said::Done
+        );
         [7, 8, 9].into_iter().for_each(|id| nodes.kill(id));
         nodes.start(7).await;
         pause(2_000).await;
         for id in [8, 9] {
-            assert_eq!(nodes.node(1).proposer().ask(Command::Remove(NodeId(id))).await, Some(Outcome::Done));
+            assert_eq!(
+                nodes
+                    .node(1)
+                    .proposer()
+                    .ask(Command::Remove(NodeId(id)))
+                    .await,
+                Some(Outcome::Done)
+            );
         }
         pause(12_000).await;
         let phase = read(&nodes, |state| state.call(id).map(|it| it.phase.clone()));
-        assert!(matches!(phase, Some(record::Phase::Answered { .. })), "{phase:?}");
+        assert!(
+            matches!(phase, Some(record::Phase::Answered { .. })),
+            "{phase:?}"
+        );
     });
 }
 
@@ -386,7 +543,12 @@ fn the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_resta
 fn the_setting_comes_and_goes_node_by_node_and_calls_stay() {
     virtually(|| async {
         let mut nodes = Nodes::found(7, 6).await;
-        nodes.node(1).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        nodes
+            .node(1)
+            .put(vec![trunk("t", |_| ()), gateway("g", None)])
+            .await
+            .unwrap()
+            .unwrap();
         for (size, first, expected) in [(3, 0, 2), (0, 60, 0)] {
             calls(&nodes, &NINE[..6], first..first + 60).await;
             nodes.shard_size = size;
@@ -395,7 +557,10 @@ fn the_setting_comes_and_goes_node_by_node_and_calls_stay() {
                 nodes.start(id).await;
                 pause(2_000).await;
             }
-            assert_eq!((shards(&nodes).len(), kept(&nodes)), (expected, (first as usize + 60, 0)));
+            assert_eq!(
+                (shards(&nodes).len(), kept(&nodes)),
+                (expected, (first as usize + 60, 0))
+            );
         }
     });
 }
@@ -405,8 +570,11 @@ fn a_limit_that_too_many_want_is_used_to_99_percent_while_a_borrower_dies() {
     const LIMIT: u32 = 400;
     for count in [9, 15] {
         virtually(|| async move {
-            let mut nodes =
-                sharded(count, vec![trunk("t", |it| it.settings.limits.concurrent = Some(LIMIT))]).await;
+            let mut nodes = sharded(
+                count,
+                vec![trunk("t", |it| it.settings.limits.concurrent = Some(LIMIT))],
+            )
+            .await;
             // The last shard borrows, loses its leader, and has no calls from then on.
             calls(&nodes, &[count], 0..1).await;
             ask(&nodes, count, 0, end(200, 1_800_000_002_000)).await;
@@ -429,8 +597,11 @@ fn a_limit_that_too_many_want_is_used_to_99_percent_while_a_borrower_dies() {
                 pause(ms).await;
                 read(&nodes, |state| state.usage(&pbx()).concurrent)
             };
-            let (_, used) =
-                join(join_all((1..2_000).map(one)), join_all((1_200..4_000).step_by(7).map(look))).await;
+            let (_, used) = join(
+                join_all((1..2_000).map(one)),
+                join_all((1_200..4_000).step_by(7).map(look)),
+            )
+            .await;
             let share = f64::from(used.iter().sum::<u32>()) / f64::from(LIMIT) / used.len() as f64;
             println!("{count} nodes: {share}");
             assert!(share >= 0.99, "{count} nodes: {share}");
@@ -445,13 +616,19 @@ fn every_node_knows_the_ports_of_calls_that_wait_for_their_shard() {
     virtually(|| async {
         let mut nodes = sharded(9, Vec::new()).await;
         calls(&nodes, &[9], 0..1).await;
-        let ports = record::Ports { ingress: vec![20_000].into(), egress: vec![20_002].into() };
+        let ports = record::Ports {
+            ingress: vec![20_000].into(),
+            egress: vec![20_002].into(),
+        };
         call(&nodes, 9, 1, |it| it.ports = Some(ports.clone())).await;
         pause(500).await;
         let home = read(&nodes, |state| state.held(NodeId(9))).remove(0).home;
         [8, 9].into_iter().for_each(|id| nodes.kill(id));
         pause(2_000).await;
-        assert_eq!(nodes.node(1).shards().awaited_ports(home), Some(vec![ports]));
+        assert_eq!(
+            nodes.node(1).shards().awaited_ports(home),
+            Some(vec![ports])
+        );
         nodes.start(8).await;
         pause(2_000).await;
         assert_eq!(nodes.node(1).shards().awaited_ports(home), None);
@@ -465,11 +642,18 @@ fn a_call_with_a_spare_port_is_the_main_groups() {
         let nodes = sharded(9, Vec::new()).await;
         calls(&nodes, &[9], 0..1).await;
         for (number, egress, in_shards) in [(1, 20_012, 1), (2, 20_014, 1), (3, 20_016, 2)] {
-            let ports = record::Ports { ingress: vec![30_000].into(), egress: vec![egress].into() };
+            let ports = record::Ports {
+                ingress: vec![30_000].into(),
+                egress: vec![egress].into(),
+            };
             pause(500).await;
             call(&nodes, 9, number, |it| it.ports = Some(ports)).await;
             pause(500).await;
-            assert_eq!(kept(&nodes), (1 + number as usize - in_shards, in_shards), "{egress}");
+            assert_eq!(
+                kept(&nodes),
+                (1 + number as usize - in_shards, in_shards),
+                "{egress}"
+            );
         }
     });
 }
@@ -498,7 +682,9 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
         let before = writes(&nodes);
         calls(&nodes, &[7, 8, 9], 100..500).await;
         let mut made = writes(&nodes);
-        made.iter_mut().zip(before).for_each(|(now, before)| now.0 -= before.0);
+        made.iter_mut()
+            .zip(before)
+            .for_each(|(now, before)| now.0 -= before.0);
         made.sort_unstable();
         // Two seconds have 40 beats and 20 tenths; each node writes the main log about 14 times besides.
         let [(seldom, far), (second, one), (most, other)] = made;
@@ -506,18 +692,30 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
 
         nodes.kill(if one == 7 { other } else { one });
         assert_eq!(let_in(&calls(&nodes, &[7, far], 500..700).await), 200);
-        assert!(kept(&nodes).1 > 450, "the shard has gone on: {:?}", kept(&nodes));
+        assert!(
+            kept(&nodes).1 > 450,
+            "the shard has gone on: {:?}",
+            kept(&nodes)
+        );
     });
 }
 
 #[test]
 fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
     virtually(|| async {
-        let paid = trunk("t", |it| (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl"))));
-        let nodes = sharded(9, vec![tenant(Some("100")), tariff([60, 60], "0.10", "0"), paid]).await;
+        let paid = trunk("t", |it| {
+            (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl")))
+        });
+        let nodes = sharded(
+            9,
+            vec![tenant(Some("100")), tariff([60, 60], "0.10", "0"), paid],
+        )
+        .await;
         let national = |admit: &mut Admit| {
             admit.facts.to = "0201234567".to_owned();
-            admit.facts.rating = Some(Box::new(trunk::Rating::Canonical("+31201234567".to_owned())));
+            admit.facts.rating = Some(Box::new(trunk::Rating::Canonical(
+                "+31201234567".to_owned(),
+            )));
         };
         for number in 0..20 {
             assert_eq!(call(&nodes, 9, number, national).await, Said::Target(0));
@@ -525,12 +723,28 @@ fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
         }
         pause(500).await;
         assert!(kept(&nodes).1 > 0, "{:?}", kept(&nodes));
-        assert!(read(&nodes, State::live).iter().all(|call| call.numbers()[1] == "0201234567"));
-        nodes.node(1).put(vec![tariff([60, 60], "0.01", "0")]).await.unwrap().unwrap();
+        assert!(
+            read(&nodes, State::live)
+                .iter()
+                .all(|call| call.numbers()[1] == "0201234567")
+        );
+        nodes
+            .node(1)
+            .put(vec![tariff([60, 60], "0.01", "0")])
+            .await
+            .unwrap()
+            .unwrap();
         for number in 0..20 {
             ask(&nodes, 9, number, end(200, 1_800_000_002_000)).await;
         }
         pause(500).await;
-        assert_eq!(read(&nodes, |state| state.balance(&name("house")).unwrap().money.to_string()), "-2");
+        assert_eq!(
+            read(&nodes, |state| state
+                .balance(&name("house"))
+                .unwrap()
+                .money
+                .to_string()),
+            "-2"
+        );
     });
 }

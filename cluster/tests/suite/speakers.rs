@@ -42,10 +42,24 @@ type Entry = (u64, Option<Rc<Stamped>>);
 
 #[derive(Clone)]
 enum Message {
-    Vote { term: u64, last: (u64, usize) },
-    Voted { term: u64 },
-    Append { term: u64, log: Rc<Vec<Entry>>, commit: usize, sent_at: Instant },
-    Appended { term: u64, len: usize, sent_at: Instant },
+    Vote {
+        term: u64,
+        last: (u64, usize),
+    },
+    Voted {
+        term: u64,
+    },
+    Append {
+        term: u64,
+        log: Rc<Vec<Entry>>,
+        commit: usize,
+        sent_at: Instant,
+    },
+    Appended {
+        term: u64,
+        len: usize,
+        sent_at: Instant,
+    },
     Propose(Rc<Stamped>),
     Ask(Ask),
     Answer(Answer),
@@ -53,7 +67,11 @@ enum Message {
 
 enum Event {
     Tick(usize),
-    Deliver { from: usize, to: usize, message: Message },
+    Deliver {
+        from: usize,
+        to: usize,
+        message: Message,
+    },
     Fault,
     Mend(usize, usize),
     Resume(usize),
@@ -181,8 +199,21 @@ impl World {
         let cut = vec![vec![false; count]; count];
         let (heap, events, seen) = (BinaryHeap::new(), BTreeMap::new(), Seen::default());
         let (now, next, doubles) = (0, 0, Vec::new());
-        let mut world =
-            World { broken, times, beat, scale, rng, now, heap, events, next, cut, nodes, seen, doubles };
+        let mut world = World {
+            broken,
+            times,
+            beat,
+            scale,
+            rng,
+            now,
+            heap,
+            events,
+            next,
+            cut,
+            nodes,
+            seen,
+            doubles,
+        };
         (0..count).for_each(|n| world.at(n as u64 * 700, Event::Tick(n)));
         world.at(400_000 * scale, Event::Fault);
         world
@@ -218,7 +249,8 @@ impl World {
                 if !self.nodes[n].paused && !self.nodes[n].down {
                     self.tick(n);
                 }
-                let next = self.now + 500 + self.rng.below(6_000) * if self.scale > 1 { 2 } else { 1 };
+                let next =
+                    self.now + 500 + self.rng.below(6_000) * if self.scale > 1 { 2 } else { 1 };
                 self.at(next, Event::Tick(n));
             }
             Event::Deliver { from, to, message } => {
@@ -236,7 +268,14 @@ impl World {
                 // The first thing it does may be to send: `look` sees it before its tick and its inbox.
                 let inbox = std::mem::take(&mut self.nodes[n].inbox);
                 for (from, message) in inbox {
-                    self.at(self.now + 1, Event::Deliver { from, to: n, message });
+                    self.at(
+                        self.now + 1,
+                        Event::Deliver {
+                            from,
+                            to: n,
+                            message,
+                        },
+                    );
                 }
             }
             Event::Restart(n) => self.restart(n),
@@ -260,7 +299,10 @@ impl World {
                     continue;
                 }
                 if let Some(other) = by_home.insert(home, n) {
-                    self.doubles.push(format!("{} µs: {other} and {n} speak for {home:?}", self.now));
+                    self.doubles.push(format!(
+                        "{} µs: {other} and {n} speak for {home:?}",
+                        self.now
+                    ));
                 }
             }
         }
@@ -272,7 +314,9 @@ impl World {
         let count = self.nodes.len() as u64;
         let n = self.rng.below(count) as usize;
         let long = (20_000 + self.rng.below(700_000)) * self.scale;
-        let leader = (0..self.nodes.len()).find(|n| self.nodes[*n].role == Role::Leader).unwrap_or(n);
+        let leader = (0..self.nodes.len())
+            .find(|n| self.nodes[*n].role == Role::Leader)
+            .unwrap_or(n);
         match self.rng.below(10) {
             0 | 1 => self.isolate(n, long),
             2 => self.isolate(leader, long),
@@ -287,7 +331,13 @@ impl World {
                 self.nodes[n].down = true;
                 self.at(self.now + long / 3, Event::Restart(n));
             }
-            8 => self.command(n, Command::Drain { node: id(leader), until: DrainedUntil::Resume }),
+            8 => self.command(
+                n,
+                Command::Drain {
+                    node: id(leader),
+                    until: DrainedUntil::Resume,
+                },
+            ),
             9 => (0..self.nodes.len()).for_each(|of| self.command(n, Command::Resume(id(of)))),
             _ => {}
         }
@@ -311,8 +361,10 @@ impl World {
         let (now, times) = (self.local(n), self.times);
         let node = &mut self.nodes[n];
         (node.down, node.role, node.leader, node.heard_at) = (false, Role::Follower, None, now);
-        (node.grantor, node.holder) = (Grantor::new(times), Holder::new(times, Incarnation(0), now));
-        (node.incarnation, node.seq, node.under_way, node.yielding) = (Incarnation(0), 0, None, None);
+        (node.grantor, node.holder) =
+            (Grantor::new(times), Holder::new(times, Incarnation(0), now));
+        (node.incarnation, node.seq, node.under_way, node.yielding) =
+            (Incarnation(0), 0, None, None);
         node.nonce += 1;
         let nonce = node.nonce * 100 + n as u64;
         self.command(n, Command::Boot(boot(n, nonce)));
@@ -338,7 +390,11 @@ impl World {
         let at = self.local(n);
         let node = &mut self.nodes[n];
         let boots = matches!(command, Command::Boot(_));
-        if node.under_way.is_some() || node.down || node.paused || (node.incarnation.0 == 0 && !boots) {
+        if node.under_way.is_some()
+            || node.down
+            || node.paused
+            || (node.incarnation.0 == 0 && !boots)
+        {
             return;
         }
         if let Command::Yield { home, .. } = &command {
@@ -354,13 +410,17 @@ impl World {
             encoding: cluster::Encoding::Numbered,
             commands: vec![command],
         };
-        node.under_way = Some(Rc::new(Stamped { time: ClusterTime(0), batch }));
+        node.under_way = Some(Rc::new(Stamped {
+            time: ClusterTime(0),
+            batch,
+        }));
         node.sent_at = at;
         self.propose(n);
     }
 
     fn propose(&mut self, n: usize) {
-        if let (Some(batch), Some(leader)) = (self.nodes[n].under_way.clone(), self.nodes[n].leader) {
+        if let (Some(batch), Some(leader)) = (self.nodes[n].under_way.clone(), self.nodes[n].leader)
+        {
             self.send(n, leader, Message::Propose(batch));
         }
     }
@@ -417,12 +477,23 @@ impl World {
         if node.under_way.is_some() || node.incarnation.0 == 0 {
             return;
         }
-        let others = node.state.nodes().filter(|(other, it)| it.alive && *other != id(n));
+        let others = node
+            .state
+            .nodes()
+            .filter(|(other, it)| it.alive && *other != id(n));
         let others: Vec<_> = others.map(|(other, it)| (other, it.incarnation)).collect();
-        let due = others.into_iter().find_map(|(other, life)| node.grantor.evict(other, life, now));
+        let due = others
+            .into_iter()
+            .find_map(|(other, life)| node.grantor.evict(other, life, now));
         if let Some(command) = due {
-            if let (Broken::Evicting, Command::Evict { node: other, incarnation, term }) =
-                (self.broken, &command)
+            if let (
+                Broken::Evicting,
+                Command::Evict {
+                    node: other,
+                    incarnation,
+                    term,
+                },
+            ) = (self.broken, &command)
             {
                 node.grantor.decided(*other, *incarnation, *term);
             }
@@ -433,13 +504,17 @@ impl World {
     // ---- consensus
 
     fn stand(&mut self, n: usize) {
-        let (now, patience) = (self.local(n), Duration::from_millis(100 + self.rng.below(60)));
+        let (now, patience) = (
+            self.local(n),
+            Duration::from_millis(100 + self.rng.below(60)),
+        );
         let node = &mut self.nodes[n];
         (node.term, node.voted, node.role, node.leader) =
             (node.term + 1, Some(n), Role::Candidate(vec![n]), None);
         (node.heard_at, node.patience) = (now, patience);
         let (term, last) = (node.term, last(&node.log));
-        self.others(n).for_each(|other| self.send(n, other, Message::Vote { term, last }));
+        self.others(n)
+            .for_each(|other| self.send(n, other, Message::Vote { term, last }));
     }
 
     fn others(&self, n: usize) -> impl Iterator<Item = usize> + use<> {
@@ -449,8 +524,11 @@ impl World {
     fn lead(&mut self, n: usize) {
         self.seen.elections += 1;
         let now = self.local(n);
-        let early =
-            if self.broken == Broken::ElectionWait { Duration::from_secs(10) } else { Duration::ZERO };
+        let early = if self.broken == Broken::ElectionWait {
+            Duration::from_secs(10)
+        } else {
+            Duration::ZERO
+        };
         let node = &mut self.nodes[n];
         (node.role, node.leader, node.log_term) = (Role::Leader, Some(n), node.term);
         node.acked.fill((Instant::ZERO, 0));
@@ -465,7 +543,16 @@ impl World {
         let node = &self.nodes[n];
         let (term, log, commit) = (node.term, node.log.clone(), node.commit);
         for other in self.others(n) {
-            self.send(n, other, Message::Append { term, log: log.clone(), commit, sent_at: now });
+            self.send(
+                n,
+                other,
+                Message::Append {
+                    term,
+                    log: log.clone(),
+                    commit,
+                    sent_at: now,
+                },
+            );
         }
     }
 
@@ -493,7 +580,9 @@ impl World {
             Message::Voted { term } => {
                 let most = self.nodes.len() / 2;
                 let node = &mut self.nodes[n];
-                let Role::Candidate(votes) = &mut node.role else { return };
+                let Role::Candidate(votes) = &mut node.role else {
+                    return;
+                };
                 if term == node.term && !votes.contains(&from) {
                     votes.push(from);
                     if votes.len() > most {
@@ -501,7 +590,12 @@ impl World {
                     }
                 }
             }
-            Message::Append { term, log, commit, sent_at } => {
+            Message::Append {
+                term,
+                log,
+                commit,
+                sent_at,
+            } => {
                 self.follow(n, term);
                 let node = &mut self.nodes[n];
                 if term < node.term {
@@ -519,7 +613,9 @@ impl World {
                 self.send(n, from, Message::Appended { term, len, sent_at });
                 self.apply(n);
             }
-            Message::Appended { term, len, sent_at } => self.acknowledged(from, n, term, len, sent_at),
+            Message::Appended { term, len, sent_at } => {
+                self.acknowledged(from, n, term, len, sent_at)
+            }
             Message::Propose(batch) => self.append(n, &batch),
             Message::Ask(ask) => {
                 let node = &mut self.nodes[n];
@@ -530,9 +626,10 @@ impl World {
             Message::Answer(answer) => {
                 let node = &mut self.nodes[n];
                 let answer = match (self.broken, answer) {
-                    (Broken::FromSending, Answer::Granted { for_us, .. }) => {
-                        Answer::Granted { ask: node.holder.ask(now), for_us }
-                    }
+                    (Broken::FromSending, Answer::Granted { for_us, .. }) => Answer::Granted {
+                        ask: node.holder.ask(now),
+                        for_us,
+                    },
                     _ => answer,
                 };
                 node.holder.answered(answer);
@@ -573,7 +670,10 @@ impl World {
         if node.role != Role::Leader || node.log.iter().any(known) {
             return;
         }
-        let stamped = Stamped { time, batch: batch.batch.clone() };
+        let stamped = Stamped {
+            time,
+            batch: batch.batch.clone(),
+        };
         Rc::make_mut(&mut node.log).push((node.term, Some(Rc::new(stamped))));
         self.beat(n);
     }
@@ -589,11 +689,18 @@ impl World {
             }
             let Some(stamped) = stamped else { continue };
             let decided = match stamped.batch.commands.as_slice() {
-                [Command::Evict { node, incarnation, term }] => Some((*node, *incarnation, *term)),
+                [
+                    Command::Evict {
+                        node,
+                        incarnation,
+                        term,
+                    },
+                ] => Some((*node, *incarnation, *term)),
                 _ => None,
             };
             let counts = decided.filter(|_| self.broken == Broken::Term);
-            node.state.enter_term(counts.map_or(term, |(_, _, decided)| decided));
+            node.state
+                .enter_term(counts.map_or(term, |(_, _, decided)| decided));
             let verdict = node.state.apply(&stamped, &mut Vec::new());
             if let Some((evicted, incarnation, term)) = decided {
                 node.grantor.decided(evicted, incarnation, term);
@@ -607,9 +714,13 @@ impl World {
     fn outcome(&mut self, n: usize, stamped: &Stamped, verdict: Verdict, now: Instant) {
         let times = self.times;
         let node = &mut self.nodes[n];
-        let Some(under_way) = node.under_way.take_if(|it| it.batch == stamped.batch) else { return };
+        let Some(under_way) = node.under_way.take_if(|it| it.batch == stamped.batch) else {
+            return;
+        };
         node.yielding = None;
-        let Verdict::Applied(outcomes) = verdict else { panic!("{verdict:?}") };
+        let Verdict::Applied(outcomes) = verdict else {
+            panic!("{verdict:?}")
+        };
         match (&under_way.batch.commands[0], &outcomes[0]) {
             (_, Outcome::Booted(booted)) => {
                 (node.incarnation, node.seq) = (booted.incarnation, 0);
@@ -635,7 +746,12 @@ fn last(log: &[Entry]) -> (u64, usize) {
 fn boot(n: usize, nonce: u64) -> Boot {
     let homes = ["f1", "f2", "f3", "f4"].map(|home| floating(home, &[]));
     let own = name(&format!("n{n}"));
-    Boot { nonce, homes: vec![own], floating: homes.to_vec(), ..Boot::default() }
+    Boot {
+        nonce,
+        homes: vec![own],
+        floating: homes.to_vec(),
+        ..Boot::default()
+    }
 }
 
 /// The state after every node has booted, and their incarnations.
@@ -651,9 +767,16 @@ fn booted(count: usize) -> (State, Vec<Incarnation>) {
             encoding: cluster::Encoding::Numbered,
             commands,
         };
-        let stamped = Stamped { time: ClusterTime(900_000), batch };
-        let Verdict::Applied(outcomes) = state.apply(&stamped, &mut Vec::new()) else { panic!("no boot") };
-        let [Outcome::Booted(booted)] = outcomes.as_slice() else { panic!("{outcomes:?}") };
+        let stamped = Stamped {
+            time: ClusterTime(900_000),
+            batch,
+        };
+        let Verdict::Applied(outcomes) = state.apply(&stamped, &mut Vec::new()) else {
+            panic!("no boot")
+        };
+        let [Outcome::Booted(booted)] = outcomes.as_slice() else {
+            panic!("{outcomes:?}")
+        };
         booted.incarnation
     });
     let lives = lives.collect();
@@ -684,8 +807,14 @@ fn i07_two_nodes_never_speak_for_one_home() {
     }
     // The faults bit, and homes were spoken for most of the time nevertheless.
     let each = SCHEDULES as u32;
-    assert!(seen.evictions > each && seen.returns > each / 2 && seen.elections > each, "{seen:?}");
-    assert!(seen.yields > each && seen.boots > each / 2 && seen.stalls > each / 4, "{seen:?}");
+    assert!(
+        seen.evictions > each && seen.returns > each / 2 && seen.elections > each,
+        "{seen:?}"
+    );
+    assert!(
+        seen.yields > each && seen.boots > each / 2 && seen.stalls > each / 4,
+        "{seen:?}"
+    );
     assert!(seen.spoken * 2 > seen.homes, "{seen:?}");
 }
 

@@ -8,7 +8,10 @@ use crate::support::{name, trunk};
 
 fn crew() -> Crew {
     let mut crew = Crew::new(2);
-    assert_eq!(crew.say(1, Command::RaiseVersion(cluster::APPLY_VERSION)), Outcome::Done);
+    assert_eq!(
+        crew.say(1, Command::RaiseVersion(cluster::APPLY_VERSION)),
+        Outcome::Done
+    );
     crew
 }
 
@@ -44,8 +47,11 @@ fn staged(crew: &mut Crew, set: Vec<Resource>) {
     assert_eq!(order(crew, StageOrder::Begin(7)), Outcome::Done);
     for row in set.into_iter().flat_map(Row::of) {
         // An item of the first kind is a row (`Item` in state/stage.rs).
-        let bytes =
-            [vec![0], bincode::serde::encode_to_vec(&row, bincode::config::standard()).unwrap()].concat();
+        let bytes = [
+            vec![0],
+            bincode::serde::encode_to_vec(&row, bincode::config::standard()).unwrap(),
+        ]
+        .concat();
         assert_eq!(order(crew, StageOrder::Chunk(7, bytes)), Outcome::Done);
     }
 }
@@ -55,7 +61,10 @@ fn activate(crew: &mut Crew) -> Outcome {
 }
 
 fn put(crew: &mut Crew, resource: Resource) {
-    assert!(matches!(crew.say(2, Command::PutResources(vec![resource])), Outcome::Put(Ok(_))));
+    assert!(matches!(
+        crew.say(2, Command::PutResources(vec![resource])),
+        Outcome::Put(Ok(_))
+    ));
 }
 
 fn numbers(crew: &Crew) -> usize {
@@ -68,23 +77,41 @@ const STALE: Outcome = Outcome::Refused(Refused::Stale);
 fn rows_count_from_their_activation_on_with_other_changes_made_meanwhile() {
     let mut crew = crew();
     // A number may come before its trunk.
-    staged(&mut crew, vec![number(1, "new"), deck(1_200), trunk("new", |_| {})]);
+    staged(
+        &mut crew,
+        vec![number(1, "new"), deck(1_200), trunk("new", |_| {})],
+    );
     put(&mut crew, number(2, "t"));
-    assert_eq!((numbers(&crew), crew.state.resources().tariffs.len()), (1, 0));
+    assert_eq!(
+        (numbers(&crew), crew.state.resources().tariffs.len()),
+        (1, 0)
+    );
     assert_eq!(activate(&mut crew), Outcome::Done);
     assert_eq!(numbers(&crew), 2);
-    assert_eq!(crew.state.resources().get(Kind::Tariff, "deck"), Some(deck(1_200)));
+    assert_eq!(
+        crew.state.resources().get(Kind::Tariff, "deck"),
+        Some(deck(1_200))
+    );
     assert_eq!(crew.state.stage_progress(), None);
 }
 
 #[test]
 fn a_change_of_what_a_stage_changes_or_names_ends_the_stage() {
-    let delete = |kind, name: &str| Command::DeleteResource { kind, name: name.to_owned() };
-    for other in [delete(Kind::Trunk, "u"), Command::PutResources(vec![number(1, "t")])] {
+    let delete = |kind, name: &str| Command::DeleteResource {
+        kind,
+        name: name.to_owned(),
+    };
+    for other in [
+        delete(Kind::Trunk, "u"),
+        Command::PutResources(vec![number(1, "t")]),
+    ] {
         let mut crew = crew();
         put(&mut crew, trunk("u", |_| {}));
         staged(&mut crew, vec![number(1, "u"), number(2, "u")]);
-        assert!(matches!(crew.say(2, other), Outcome::Deleted(Ok(())) | Outcome::Put(Ok(_))));
+        assert!(matches!(
+            crew.say(2, other),
+            Outcome::Deleted(Ok(())) | Outcome::Put(Ok(_))
+        ));
         assert_eq!(activate(&mut crew), STALE);
         assert_eq!(crew.state.resources().numbers_of("u").count(), 0);
     }
@@ -95,14 +122,25 @@ fn a_stage_that_does_not_fit_changes_nothing() {
     let mut crew = crew();
     let before = crew.state.resources().clone();
     staged(&mut crew, vec![number(1, "t"), number(2, "nobody")]);
-    let Outcome::Put(Err(error)) = activate(&mut crew) else { panic!("it is refused") };
-    assert_eq!(error.to_string(), "number +31200000002 names trunk nobody, which does not exist");
+    let Outcome::Put(Err(error)) = activate(&mut crew) else {
+        panic!("it is refused")
+    };
+    assert_eq!(
+        error.to_string(),
+        "number +31200000002 names trunk nobody, which does not exist"
+    );
     let alice = |it: &mut trunk::Trunk| {
-        it.accounts =
-            vec![Account { username: "alice".to_owned(), password: Secret::given("x"), auth_username: None }]
+        it.accounts = vec![Account {
+            username: "alice".to_owned(),
+            password: Secret::given("x"),
+            auth_username: None,
+        }]
     };
     staged(&mut crew, vec![trunk("a", alice), trunk("b", alice)]);
-    assert!(matches!(activate(&mut crew), Outcome::Put(Err(ApplyError::SharedUsername { .. }))));
+    assert!(matches!(
+        activate(&mut crew),
+        Outcome::Put(Err(ApplyError::SharedUsername { .. }))
+    ));
     staged(&mut crew, vec![number(1, "t")]);
     assert_eq!(
         order(&mut crew, StageOrder::Chunk(7, vec![0, 0, 99])),
@@ -110,7 +148,13 @@ fn a_stage_that_does_not_fit_changes_nothing() {
     );
     assert_eq!(activate(&mut crew), STALE);
     staged(&mut crew, vec![number(1, "t")]);
-    assert_eq!(order(&mut crew, StageOrder::Activate(7, Activation::At(before.version - 1))), STALE);
+    assert_eq!(
+        order(
+            &mut crew,
+            StageOrder::Activate(7, Activation::At(before.version - 1))
+        ),
+        STALE
+    );
     staged(&mut crew, vec![number(1, "t")]);
     assert_eq!(
         order(&mut crew, StageOrder::Activate(7, Activation::IfEmpty)),
@@ -149,7 +193,13 @@ fn a_snapshot_holds_an_open_stage_and_has_no_large_chunk() {
         let mut crew = crew.clone();
         crew.state = state;
         assert_eq!(activate(&mut crew), Outcome::Done);
-        assert_eq!((numbers(&crew), crew.state.resources().get(Kind::Tariff, "deck")), (2, Some(deck(700))));
+        assert_eq!(
+            (
+                numbers(&crew),
+                crew.state.resources().get(Kind::Tariff, "deck")
+            ),
+            (2, Some(deck(700)))
+        );
         ends.push((crew.state.digest(), crew.state.full_digest()));
     }
     assert_eq!(ends[0], ends[1]);
@@ -166,15 +216,43 @@ fn a_snapshot_of_80f8b23_with_all_resources_in_one_section_above_64_mib_is_read(
         credit: None,
         ..Default::default()
     };
-    crew.say(1, Command::PutResources((0..9).map(tenant).map(Resource::Tenant).collect()));
-    let bytes = crew.state.clone().into_snapshot(Vec::new()).collect::<Vec<_>>().concat();
-    assert_eq!(State::from_snapshot(&bytes).unwrap().1.resources().tenants.len(), 9);
+    crew.say(
+        1,
+        Command::PutResources((0..9).map(tenant).map(Resource::Tenant).collect()),
+    );
+    let bytes = crew
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .collect::<Vec<_>>()
+        .concat();
+    assert_eq!(
+        State::from_snapshot(&bytes)
+            .unwrap()
+            .1
+            .resources()
+            .tenants
+            .len(),
+        9
+    );
 }
 
 fn block(crew: &mut Crew, tenant: Option<&str>, entries: std::ops::Range<u32>) -> Outcome {
-    let add = entries.map(|n| trunk::Pattern::parse(&format!("+3161{n:07}"), None).unwrap()).collect();
-    let list = trunk::ListId { tenant: tenant.map(name), kind: trunk::ListKind::Callers };
-    crew.say(2, Command::Blocklist(Box::new(trunk::ListChange { list, add, remove: Vec::new() })))
+    let add = entries
+        .map(|n| trunk::Pattern::parse(&format!("+3161{n:07}"), None).unwrap())
+        .collect();
+    let list = trunk::ListId {
+        tenant: tenant.map(name),
+        kind: trunk::ListKind::Callers,
+    };
+    crew.say(
+        2,
+        Command::Blocklist(Box::new(trunk::ListChange {
+            list,
+            add,
+            remove: Vec::new(),
+        })),
+    )
 }
 
 #[test]
@@ -189,14 +267,29 @@ fn block_lists_survive_an_open_stage_a_snapshot_and_a_backup() {
     assert!(crew.state.resources().version == version && crew.state.digest() != digest);
     staged(&mut crew, vec![number(1, "t")]);
     assert_eq!(block(&mut crew, None, 4_500..4_501), Outcome::Done);
-    let snapshot: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let snapshot: Vec<u8> = crew
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
     let (_, read) = State::from_snapshot(&snapshot).unwrap();
-    assert_eq!((read.digest(), read.full_digest()), (crew.state.digest(), crew.state.full_digest()));
+    assert_eq!(
+        (read.digest(), read.full_digest()),
+        (crew.state.digest(), crew.state.full_digest())
+    );
     crew.state = read;
     assert_eq!(activate(&mut crew), Outcome::Done);
-    assert_eq!((numbers(&crew), crew.state.resources().blocklists.count()), (1, 4_501));
-    let backup = cluster::Restore::read(&crew.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
-    assert_eq!(backup.resources().blocklists, crew.state.resources().blocklists);
+    assert_eq!(
+        (numbers(&crew), crew.state.resources().blocklists.count()),
+        (1, 4_501)
+    );
+    let backup =
+        cluster::Restore::read(&crew.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
+    assert_eq!(
+        backup.resources().blocklists,
+        crew.state.resources().blocklists
+    );
 }
 
 #[test]
@@ -205,8 +298,12 @@ fn numbers_are_deleted_all_or_none_and_stay_deleted_behind_a_stage() {
     (1..=3).for_each(|n| put(&mut crew, number(n, "t")));
     staged(&mut crew, vec![number(4, "t")]);
     let mut delete = |all: [&str; 2]| {
-        let edit = cluster::Edit::DeleteNumbers(crew.state.resources().version, all.map(name).to_vec());
-        matches!(crew.say(2, Command::Edit(Box::new(edit))), Outcome::Deleted(Ok(())))
+        let edit =
+            cluster::Edit::DeleteNumbers(crew.state.resources().version, all.map(name).to_vec());
+        matches!(
+            crew.say(2, Command::Edit(Box::new(edit))),
+            Outcome::Deleted(Ok(()))
+        )
     };
     assert!(!delete(["+31200000001", "+31200000009"]));
     assert!(delete(["+31200000001", "+31200000002"]));

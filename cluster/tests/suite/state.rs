@@ -30,7 +30,10 @@ fn attempt(number: u16, from_target: u16) -> CallCommand {
     CallCommand::Change(Change::Attempt(record::Attempt {
         number,
         from_target,
-        ended: AttemptEnd { status: 503, at: WallTime(1_800_000_000_100) },
+        ended: AttemptEnd {
+            status: 503,
+            at: WallTime(1_800_000_000_100),
+        },
         session_expires: None,
         challenge: None,
         onward: Vec::new(),
@@ -46,7 +49,10 @@ fn a_call_takes_slots_at_admission_and_gives_them_back_at_its_end_once() {
     assert_eq!((bench.used(&t), bench.used(&g)), (1, 1));
     assert_eq!(bench.call(1, confirm(1_800_000_001_000)), Call::Done);
     assert_eq!(bench.call(1, end(200, 1_800_000_003_500)), Call::Done);
-    assert_eq!((bench.used(&t), bench.used(&g), bench.state.calls().len()), (0, 0, 0));
+    assert_eq!(
+        (bench.used(&t), bench.used(&g), bench.state.calls().len()),
+        (0, 0, 0)
+    );
     // BYE from both sides at once: the second End finds nothing to release.
     assert_eq!(bench.call(1, end(200, 1_800_000_003_500)), Call::Stale);
     let (number, cdr) = bench.state.cdrs().next().unwrap();
@@ -62,7 +68,10 @@ fn kw9_a_full_trunk_refuses_with_its_limit_and_a_cdr_and_admits_again_after_one_
     for n in 1..=30 {
         assert_eq!(bench.admit(admit(n, "t", &["h"])), Call::Target(0));
     }
-    assert_eq!(limited(&bench.admit(admit(31, "t", &["h"]))), ("ingress", LimitedBy::Concurrent, 30));
+    assert_eq!(
+        limited(&bench.admit(admit(31, "t", &["h"]))),
+        ("ingress", LimitedBy::Concurrent, 30)
+    );
     assert_eq!(bench.used(&Scope::Trunk(name("t"))), 30);
     let (_, cdr) = bench.state.cdrs().next().unwrap();
     assert_eq!(cdr.sip_status, 503);
@@ -75,7 +84,10 @@ fn the_first_target_with_room_is_chosen_in_the_same_step() {
     let mut bench = bench();
     assert_eq!(bench.admit(admit(1, "t", &["g", "h"])), Call::Target(0));
     assert_eq!(bench.admit(admit(2, "t", &["g", "h"])), Call::Target(1));
-    assert_eq!(limited(&bench.admit(admit(3, "t", &["g"]))), ("egress", LimitedBy::Concurrent, 1));
+    assert_eq!(
+        limited(&bench.admit(admit(3, "t", &["g"]))),
+        ("egress", LimitedBy::Concurrent, 1)
+    );
     // The trunk's slot was not kept by the refused one.
     assert_eq!(bench.used(&Scope::Trunk(name("t"))), 2);
 }
@@ -90,14 +102,24 @@ fn a_further_attempt_takes_the_next_slot_and_releases_the_last_in_one_step() {
     assert_eq!((bench.used(&g), bench.used(&h)), (0, 1));
     // Back to a gateway that another call has filled meanwhile: the call is unchanged.
     bench.admit(admit(2, "t", &["g"]));
-    assert_eq!(limited(&bench.call(1, attempt(2, 2))).1, LimitedBy::Concurrent);
+    assert_eq!(
+        limited(&bench.call(1, attempt(2, 2))).1,
+        LimitedBy::Concurrent
+    );
     assert_eq!((bench.used(&g), bench.used(&h)), (1, 1));
     bench.call(1, end(503, 1_800_000_000_900));
     let cdr = bench.state.cdrs().next().unwrap().1.clone();
-    let tried: Vec<_> = cdr.attempts.iter().map(|a| (a.target.as_str(), a.status)).collect();
+    let tried: Vec<_> = cdr
+        .attempts
+        .iter()
+        .map(|a| (a.target.as_str(), a.status))
+        .collect();
     assert_eq!(
         tried,
-        [("sip:+31201234567@g.example.com", Some(503)), ("sip:+31201234567@h.example.com", Some(503)),]
+        [
+            ("sip:+31201234567@g.example.com", Some(503)),
+            ("sip:+31201234567@h.example.com", Some(503)),
+        ]
     );
 }
 
@@ -128,31 +150,54 @@ fn ps20_a_forwarded_call_is_counted_by_the_trunk_that_forwards_it() {
         };
         let mut targets = vec![target("h"), target("h")];
         for target in &mut targets {
-            target.slots.push(slot(Scope::Trunk(name("f")), Side::Ingress));
+            target
+                .slots
+                .push(slot(Scope::Trunk(name("f")), Side::Ingress));
             target.redirected = Some(Box::new(by.clone()));
             target.forwarded = Some(Box::new(forwarded.clone()));
         }
         targets
     };
     let forward = |bench: &mut Bench, call, number, onward| {
-        let CallCommand::Change(Change::Attempt(attempt)) = attempt(number, number) else { unreachable!() };
-        bench.call(call, CallCommand::Change(Change::Attempt(record::Attempt { onward, ..attempt })))
+        let CallCommand::Change(Change::Attempt(attempt)) = attempt(number, number) else {
+            unreachable!()
+        };
+        bench.call(
+            call,
+            CallCommand::Change(Change::Attempt(record::Attempt { onward, ..attempt })),
+        )
     };
     for call in 1..=4 {
         bench.admit(admit(call, "t", &["h"]));
     }
     let f = Scope::Trunk(name("f"));
     assert_eq!(forward(&mut bench, 1, 1, onward()), Call::Target(1));
-    assert_eq!((bench.used(&f), bench.used(&Scope::Trunk(name("t")))), (1, 4));
-    assert_eq!(limited(&forward(&mut bench, 2, 1, onward())), ("ingress", LimitedBy::Concurrent, 1));
+    assert_eq!(
+        (bench.used(&f), bench.used(&Scope::Trunk(name("t")))),
+        (1, 4)
+    );
+    assert_eq!(
+        limited(&forward(&mut bench, 2, 1, onward())),
+        ("ingress", LimitedBy::Concurrent, 1)
+    );
     // Its next target is the same call.
     assert_eq!(forward(&mut bench, 1, 2, Vec::new()), Call::Target(2));
     bench.call(1, end(486, 1_800_000_000_500));
     assert_eq!(bench.used(&f), 0);
-    assert_eq!(bench.state.cdrs().filter(|(_, cdr)| cdr.linked.is_some()).count(), 1);
+    assert_eq!(
+        bench
+            .state
+            .cdrs()
+            .filter(|(_, cdr)| cdr.linked.is_some())
+            .count(),
+        1
+    );
     assert_eq!(forward(&mut bench, 2, 1, onward()), Call::Target(1));
     bench.call(2, end(486, 1_800_000_000_500));
-    assert_eq!(limited(&forward(&mut bench, 3, 1, onward())), ("ingress", LimitedBy::Hour, 2));
+    assert_eq!(
+        limited(&forward(&mut bench, 3, 1, onward())),
+        ("ingress", LimitedBy::Hour, 2)
+    );
 }
 
 #[test]
@@ -180,7 +225,10 @@ fn a_call_that_turns_back_to_its_own_full_trunk_finds_the_callee_full() {
     let mut back = admit(1, "t", &["h", "h"]);
     back.plan.targets[1].slots = vec![slot(Scope::Trunk(name("t")), Side::Egress)];
     assert_eq!(bench.admit(back), Call::Target(0));
-    assert_eq!(limited(&bench.call(1, attempt(1, 1))), ("egress", LimitedBy::Concurrent, 1));
+    assert_eq!(
+        limited(&bench.call(1, attempt(1, 1))),
+        ("egress", LimitedBy::Concurrent, 1)
+    );
 }
 
 #[test]
@@ -207,7 +255,10 @@ fn emergency_calls_bypass_limits_and_windows_and_are_not_counted_in_them() {
     (emergency.emergency, emergency.plan.emergency) = (true, true);
     assert_eq!(bench.admit(emergency), Call::Target(0));
     assert_eq!(bench.state.usage(&Scope::Trunk(name("t"))).hour, 0);
-    assert_eq!(limited(&bench.admit(admit(2, "t", &["g"]))).1, LimitedBy::Minute);
+    assert_eq!(
+        limited(&bench.admit(admit(2, "t", &["g"]))).1,
+        LimitedBy::Minute
+    );
 }
 
 #[test]
@@ -232,17 +283,26 @@ fn a_repeated_invite_finds_its_call_and_a_merged_one_is_known_until_64_t1_after_
 
 #[test]
 fn a_repeated_invite_hears_how_it_was_refused_unless_it_was_answered_first() {
-    for (answered, heard) in [(false, Call::Refused(503)), (true, Call::Duplicate(bench().id(1)))] {
+    for (answered, heard) in [
+        (false, Call::Refused(503)),
+        (true, Call::Duplicate(bench().id(1))),
+    ] {
         let mut bench = bench();
         bench.admit(admit(1, "t", &["h"]));
         if answered {
             bench.call(1, confirm(1_800_000_001_000));
         }
         bench.call(1, end(if answered { 200 } else { 503 }, 1_800_000_002_000));
-        let again = |state: &mut Bench| state.call(2, CallCommand::Admit(admit(1, "t", &["h"]).into()));
+        let again =
+            |state: &mut Bench| state.call(2, CallCommand::Admit(admit(1, "t", &["h"]).into()));
         assert_eq!(again(&mut bench), heard);
         // A successor that got a snapshot instead of the entries knows it too.
-        let snapshot: Vec<u8> = bench.state.clone().into_snapshot(Vec::new()).flatten().collect();
+        let snapshot: Vec<u8> = bench
+            .state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect();
         bench.state = State::from_snapshot(&snapshot).expect("whole").1;
         assert_eq!(again(&mut bench), heard);
     }
@@ -254,7 +314,10 @@ fn a_repeated_invite_of_a_refused_call_hears_the_same_and_makes_no_second_cdr() 
     bench.admit(admit(1, "t", &["g"]));
     let refused = bench.admit(admit(2, "t", &["g"]));
     assert!(matches!(refused, Call::Limited(_)));
-    assert_eq!(bench.call(9, CallCommand::Admit(admit(2, "t", &["g"]).into())), refused);
+    assert_eq!(
+        bench.call(9, CallCommand::Admit(admit(2, "t", &["g"]).into())),
+        refused
+    );
     let refuse = || {
         let admit = admit(3, "t", &["g"]);
         CallCommand::Refuse(Box::new(Refuse {
@@ -268,9 +331,16 @@ fn a_repeated_invite_of_a_refused_call_hears_the_same_and_makes_no_second_cdr() 
             proof: None,
         }))
     };
-    assert_eq!((bench.call(3, refuse()), bench.call(3, refuse())), (Call::Done, Call::Done));
+    assert_eq!(
+        (bench.call(3, refuse()), bench.call(3, refuse())),
+        (Call::Done, Call::Done)
+    );
     let copy = CallCommand::Admit(admit(3, "t", &["g"]).into());
-    assert_eq!(bench.call(4, copy), Call::Refused(403), "admitted meanwhile or not");
+    assert_eq!(
+        bench.call(4, copy),
+        Call::Refused(403),
+        "admitted meanwhile or not"
+    );
     let statuses: Vec<_> = bench.state.cdrs().map(|(_, cdr)| cdr.sip_status).collect();
     assert_eq!(statuses.len(), 2);
     assert_eq!(statuses[1], 403);
@@ -287,12 +357,20 @@ fn batches_count_once_and_in_order() {
     };
     let batch = bench.stamped(bench.seq + 1, vec![command.clone()]);
     let mut deltas = Vec::new();
-    assert!(matches!(bench.state.apply(&batch, &mut deltas), Verdict::Applied(_)));
+    assert!(matches!(
+        bench.state.apply(&batch, &mut deltas),
+        Verdict::Applied(_)
+    ));
     let digest = bench.state.full_digest();
     deltas.clear();
     assert_eq!(bench.state.apply(&batch, &mut deltas), Verdict::Repeated);
     let ahead = bench.stamped(bench.seq + 3, vec![command]);
-    assert_eq!(bench.state.apply(&ahead, &mut deltas), Verdict::Gap { expected: bench.seq + 2 });
+    assert_eq!(
+        bench.state.apply(&ahead, &mut deltas),
+        Verdict::Gap {
+            expected: bench.seq + 2
+        }
+    );
     assert_eq!((bench.state.full_digest(), deltas.len()), (digest, 0));
 }
 
@@ -305,7 +383,12 @@ fn a_process_that_was_succeeded_is_fenced_and_its_epoch_is_stale() {
     bench.boot(2);
     assert_eq!(bench.state.apply(&late, &mut Vec::new()), Verdict::Fenced);
     // The successor itself, with the epoch of before.
-    let command = |epoch| Command::Call { call: old.0, home: bench.home, epoch, command: end(200, 0) };
+    let command = |epoch| Command::Call {
+        call: old.0,
+        home: bench.home,
+        epoch,
+        command: end(200, 0),
+    };
     let outcomes = [command(old.1), command(bench.epoch)].map(|command| bench.apply(vec![command]));
     assert_eq!(outcomes[0], [Outcome::Call(Call::Stale)]);
     assert_eq!(outcomes[1], [Outcome::Call(Call::Done)]);
@@ -314,8 +397,12 @@ fn a_process_that_was_succeeded_is_fenced_and_its_epoch_is_stale() {
 #[test]
 fn a_repeated_boot_begins_no_second_life() {
     let mut bench = bench();
-    let boot =
-        cluster::Boot { nonce: 1, name: "a".to_owned(), homes: vec![name("a")], ..cluster::Boot::default() };
+    let boot = cluster::Boot {
+        nonce: 1,
+        name: "a".to_owned(),
+        homes: vec![name("a")],
+        ..cluster::Boot::default()
+    };
     let node = record::NodeId(1);
     let batch = Batch {
         node,
@@ -325,23 +412,41 @@ fn a_repeated_boot_begins_no_second_life() {
         encoding: cluster::Encoding::Numbered,
         commands: vec![Command::Boot(boot)],
     };
-    let stamped = cluster::Stamped { time: machine::ClusterTime(2_000_000), batch };
-    assert_eq!(bench.state.apply(&stamped, &mut Vec::new()), Verdict::Repeated);
+    let stamped = cluster::Stamped {
+        time: machine::ClusterTime(2_000_000),
+        batch,
+    };
+    assert_eq!(
+        bench.state.apply(&stamped, &mut Vec::new()),
+        Verdict::Repeated
+    );
     let booted = bench.state.booted(node, 1).unwrap();
-    assert_eq!((booted.incarnation, booted.homes[0].epoch), (bench.incarnation, bench.epoch));
+    assert_eq!(
+        (booted.incarnation, booted.homes[0].epoch),
+        (bench.incarnation, bench.epoch)
+    );
 }
 
 #[test]
 fn resources_are_put_all_or_nothing_and_deleted_unless_named() {
     let mut bench = bench();
     let dangling = trunk("u", |t| t.tenant = Some(name("nobody")));
-    let outcomes = bench.apply(vec![Command::PutResources(vec![gateway("i", None), dangling])]);
+    let outcomes = bench.apply(vec![Command::PutResources(vec![
+        gateway("i", None),
+        dangling,
+    ])]);
     assert!(matches!(outcomes.as_slice(), [Outcome::Put(Err(_))]));
     assert!(!bench.state.resources().gateways.contains_key("i"));
     bench.deltas.clear();
-    let delete = |name: &str| Command::DeleteResource { kind: Kind::Gateway, name: name.to_owned() };
+    let delete = |name: &str| Command::DeleteResource {
+        kind: Kind::Gateway,
+        name: name.to_owned(),
+    };
     let outcomes = bench.apply(vec![delete("h"), delete("h")]);
-    assert!(matches!(outcomes.as_slice(), [Outcome::Deleted(Ok(())), Outcome::Deleted(Err(_))]));
+    assert!(matches!(
+        outcomes.as_slice(),
+        [Outcome::Deleted(Ok(())), Outcome::Deleted(Err(_))]
+    ));
     assert!(matches!(bench.deltas.as_slice(), [Delta::Resources(_)]));
 }
 
@@ -353,12 +458,26 @@ fn cdrs_leave_the_state_when_they_are_on_disk() {
         bench.call(n, end(487, 1_800_000_000_500));
     }
     bench.apply(vec![Command::CdrsDurable(2)]);
-    assert_eq!(bench.state.cdrs().map(|(number, _)| number).collect::<Vec<_>>(), [3]);
+    assert_eq!(
+        bench
+            .state
+            .cdrs()
+            .map(|(number, _)| number)
+            .collect::<Vec<_>>(),
+        [3]
+    );
     // A node can't report CDRs that were never made.
     bench.apply(vec![Command::CdrsDurable(99)]);
     bench.admit(admit(4, "t", &["h"]));
     bench.call(4, end(487, 1_800_000_000_500));
-    assert_eq!(bench.state.cdrs().map(|(number, _)| number).collect::<Vec<_>>(), [4]);
+    assert_eq!(
+        bench
+            .state
+            .cdrs()
+            .map(|(number, _)| number)
+            .collect::<Vec<_>>(),
+        [4]
+    );
 }
 
 #[test]
@@ -373,26 +492,61 @@ fn a_snapshot_is_the_state() {
         }
         bench.time += 700;
     }
-    let empty: Vec<u8> = bench.state.clone().into_snapshot(Vec::new()).flatten().collect();
-    let mark =
-        record::Mark { side: record::Side::Egress, stream: 0, count: record::Count::Sent(9), value: 2 };
+    let empty: Vec<u8> = bench
+        .state
+        .clone()
+        .into_snapshot(Vec::new())
+        .flatten()
+        .collect();
+    let mark = record::Mark {
+        side: record::Side::Egress,
+        stream: 0,
+        count: record::Count::Sent(9),
+        value: 2,
+    };
     bench.call(2, CallCommand::Change(record::Change::Mark(mark)));
-    let ivr = Box::new(record::IvrState { step: 3, ..record::IvrState::new(name("menu"), name("t")) });
+    let ivr = Box::new(record::IvrState {
+        step: 3,
+        ..record::IvrState::new(name("menu"), name("t"))
+    });
     bench.call(2, CallCommand::Change(record::Change::Ivr(ivr)));
-    let bytes: Vec<u8> = bench.state.clone().into_snapshot(b"label".to_vec()).flatten().collect();
+    let bytes: Vec<u8> = bench
+        .state
+        .clone()
+        .into_snapshot(b"label".to_vec())
+        .flatten()
+        .collect();
     let (label, state) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(label, b"label");
-    assert_eq!((state.digest(), state.full_digest()), (bench.state.digest(), bench.state.full_digest()));
+    assert_eq!(
+        (state.digest(), state.full_digest()),
+        (bench.state.digest(), bench.state.full_digest())
+    );
     assert!(state.is_consistent() && bench.state.is_consistent());
     assert_eq!(state.call(bench.id(2)).unwrap().marks, [mark]);
-    assert_eq!(state.call(bench.id(2)).unwrap().ivr, bench.state.call(bench.id(2)).unwrap().ivr);
-    assert_eq!(state.call(bench.id(2)).unwrap().ivr.as_ref().map(|ivr| ivr.step), Some(3));
+    assert_eq!(
+        state.call(bench.id(2)).unwrap().ivr,
+        bench.state.call(bench.id(2)).unwrap().ivr
+    );
+    assert_eq!(
+        state
+            .call(bench.id(2))
+            .unwrap()
+            .ivr
+            .as_ref()
+            .map(|ivr| ivr.step),
+        Some(3)
+    );
     // One without marks, as before version 3, is read too, and is another state.
     let (_, before) = State::from_snapshot(&empty).unwrap();
     assert!(before.is_consistent() && before.call(bench.id(2)).unwrap().marks.is_empty());
     assert_ne!(before.digest(), state.digest());
     // And it goes on the same way.
-    let mut copy = Bench { state, deltas: Vec::new(), ..bench };
+    let mut copy = Bench {
+        state,
+        deltas: Vec::new(),
+        ..bench
+    };
     assert_eq!(copy.admit(admit(41, "t", &["h"])), Call::Target(0));
     // Cut or flipped anywhere, it is refused.
     for cut in (0..bytes.len()).step_by(97) {

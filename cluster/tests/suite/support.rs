@@ -1,7 +1,10 @@
 //! A world for one node in virtual time, and the records that tests put through it.
 
 #[path = "../../../simulation/src/disk.rs"]
-#[allow(dead_code, reason = "whole nodes in one world ask for more than a log does")]
+#[allow(
+    dead_code,
+    reason = "whole nodes in one world ask for more than a log does"
+)]
 mod disk;
 
 use std::net::SocketAddr;
@@ -9,16 +12,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Applied, Batch, Cluster, Command, Config, Delta, Outcome, Seams, Stamped, State, Verdict};
+use cluster::{
+    Applied, Batch, Cluster, Command, Config, Delta, Outcome, Seams, Stamped, State, Verdict,
+};
 use dialog::{DialogState, LocalCseq, Peer, Provisionals, Role};
 use env::{BoxFuture, Clock, Entropy, Lane, Spawn, Task};
 use machine::{ClusterTime, Instant, Rng, WallTime};
 use record::{
-    Admit, CallCommand, CallId, Change, Confirm, End, Epoch, Facts, Flow, HangupBy, HomeId, Incarnation,
-    InviteKey, LegState, NodeId,
+    Admit, CallCommand, CallId, Change, Confirm, End, Epoch, Facts, Flow, HangupBy, HomeId,
+    Incarnation, InviteKey, LegState, NodeId,
 };
 use trunk::{
-    Direction, Gateway, Host, Name, Party, Plan, Resource, Scope, Side, Slot, Target, Transport, Trunk,
+    Direction, Gateway, Host, Name, Party, Plan, Resource, Scope, Side, Slot, Target, Transport,
+    Trunk,
 };
 
 pub use disk::MemDisk;
@@ -111,7 +117,11 @@ struct Sink(Arc<Mutex<Heard>>);
 impl Applied for Sink {
     fn outcomes(&mut self, batch: &Batch, outcomes: Vec<Outcome>) {
         assert_eq!(batch.commands.len(), outcomes.len());
-        self.0.lock().unwrap().outcomes.extend(batch.commands.iter().cloned().zip(outcomes));
+        self.0
+            .lock()
+            .unwrap()
+            .outcomes
+            .extend(batch.commands.iter().cloned().zip(outcomes));
     }
 
     fn deltas(&mut self, _: u64, deltas: &[Delta]) {
@@ -135,7 +145,10 @@ impl World {
     /// A world whose disk performs each operation after a while.
     pub fn new(disk: MemDisk, seed: u64) -> World {
         let clock = Arc::new(VirtualClock(tokio::time::Instant::now()));
-        let tasks = Tasks { clock: clock.clone(), all: Arc::default() };
+        let tasks = Tasks {
+            clock: clock.clone(),
+            all: Arc::default(),
+        };
         let rng = Arc::new(Mutex::new(Rng::from_u64(seed)));
         let (slow, handle) = (rng.clone(), disk.clone());
         let all = tasks.all.clone();
@@ -155,15 +168,28 @@ impl World {
             disk: Arc::new(disk.clone()),
             frames: None,
         };
-        World { seams, disk, tasks, heard: Arc::default() }
+        World {
+            seams,
+            disk,
+            tasks,
+            heard: Arc::default(),
+        }
     }
 
     pub async fn open(&self, config: Config) -> Cluster {
-        self.try_open(config).await.expect("the node opens what it wrote")
+        self.try_open(config)
+            .await
+            .expect("the node opens what it wrote")
     }
 
     pub async fn try_open(&self, config: Config) -> Result<Cluster, cluster::OpenError> {
-        Cluster::open(config, self.seams.clone(), Box::new(Sink(self.heard.clone())), Arc::new(())).await
+        Cluster::open(
+            config,
+            self.seams.clone(),
+            Box::new(Sink(self.heard.clone())),
+            Arc::new(()),
+        )
+        .await
     }
 
     /// The process dies at once; gives the disk that it leaves.
@@ -210,7 +236,10 @@ pub fn trunk(text: &str, change: impl FnOnce(&mut Trunk)) -> Resource {
 
 /// A gateway that every format version can store.
 pub fn positional_gateway(text: &str) -> Gateway {
-    Gateway { takes_extensions: true, ..Gateway::new(name(text)) }
+    Gateway {
+        takes_extensions: true,
+        ..Gateway::new(name(text))
+    }
 }
 
 pub fn gateway(text: &str, concurrent: Option<u32>) -> Resource {
@@ -225,7 +254,9 @@ pub fn slot(scope: Scope, side: Side) -> Slot {
 
 pub fn target(gateway: &str) -> Target {
     Target {
-        party: Party::Gateway { name: name(gateway) },
+        party: Party::Gateway {
+            name: name(gateway),
+        },
         uri: format!("sip:+31201234567@{gateway}.example.com"),
         host: Host::Name(format!("{gateway}.example.com")),
         port: None,
@@ -257,9 +288,15 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
     Admit {
         ingress: flow(),
         invite: Bytes::from_static(b"INVITE sip:+31201234567@example.net SIP/2.0\r\n\r\n"),
-        key: InviteKey { dialog: u128::from(n), branch: n },
+        key: InviteKey {
+            dialog: u128::from(n),
+            branch: n,
+        },
         seed: n,
-        party: Party::Trunk { name: name(from), account: None },
+        party: Party::Trunk {
+            name: name(from),
+            account: None,
+        },
         plan: Plan {
             rating: None,
             called: "+31201234567".to_owned(),
@@ -279,7 +316,10 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
             private: false,
             restricted_to: None,
         },
-        facts: Facts { call_id: format!("call-{n}@example.com"), ..Facts::default() },
+        facts: Facts {
+            call_id: format!("call-{n}@example.com"),
+            ..Facts::default()
+        },
         emergency: false,
         ports: None,
         started_at: WallTime(1_800_000_000_000),
@@ -389,7 +429,9 @@ impl Bench {
         let Verdict::Applied(outcomes) = self.state.apply(&stamped, &mut self.deltas) else {
             panic!("the boot is refused")
         };
-        let [Outcome::Booted(booted)] = outcomes.as_slice() else { panic!("{outcomes:?}") };
+        let [Outcome::Booted(booted)] = outcomes.as_slice() else {
+            panic!("{outcomes:?}")
+        };
         self.incarnation = booted.incarnation;
         (self.home, self.epoch) = (booted.homes[0].home, booted.homes[0].epoch);
     }
@@ -401,8 +443,18 @@ impl Bench {
         } else {
             cluster::Encoding::Positional
         };
-        let batch = Batch { node, incarnation, seq, shard: 0, encoding, commands };
-        Stamped { time: ClusterTime(self.time), batch }
+        let batch = Batch {
+            node,
+            incarnation,
+            seq,
+            shard: 0,
+            encoding,
+            commands,
+        };
+        Stamped {
+            time: ClusterTime(self.time),
+            batch,
+        }
     }
 
     pub fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
@@ -416,7 +468,10 @@ impl Bench {
 
     pub fn put(&mut self, set: Vec<Resource>) {
         let outcomes = self.apply(vec![Command::PutResources(set)]);
-        assert!(matches!(outcomes.as_slice(), [Outcome::Put(Ok(_))]), "{outcomes:?}");
+        assert!(
+            matches!(outcomes.as_slice(), [Outcome::Put(Ok(_))]),
+            "{outcomes:?}"
+        );
     }
 
     pub fn id(&self, n: u64) -> CallId {
@@ -424,7 +479,12 @@ impl Bench {
     }
 
     pub fn call(&mut self, n: u64, command: CallCommand) -> record::Outcome {
-        let command = Command::Call { call: self.id(n), home: self.home, epoch: self.epoch, command };
+        let command = Command::Call {
+            call: self.id(n),
+            home: self.home,
+            epoch: self.epoch,
+            command,
+        };
         match self.apply(vec![command]).as_slice() {
             [Outcome::Call(outcome)] => outcome.clone(),
             outcomes => panic!("{outcomes:?}"),

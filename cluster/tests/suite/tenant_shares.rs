@@ -8,14 +8,24 @@ use crate::several::Nodes;
 use crate::support::{name, pause, virtually};
 
 pub fn tenant(called: &str) -> Resource {
-    Resource::Tenant(Tenant { name: name(called), ..Tenant::default() })
+    Resource::Tenant(Tenant {
+        name: name(called),
+        ..Tenant::default()
+    })
 }
 
 fn token(tenant: &str, number: u16) -> Token {
     let mut digest = [0; 32];
     digest[..2].copy_from_slice(&number.to_le_bytes());
     let (name, tenant) = (name(&format!("t{number}")), Some(name(tenant)));
-    Token { name, digest, role: Role::Read, tenant, made_at: WallTime(1), ends_at: None }
+    Token {
+        name,
+        digest,
+        role: Role::Read,
+        tenant,
+        made_at: WallTime(1),
+        ends_at: None,
+    }
 }
 
 fn user(tenant: &str, number: u16) -> UserOrder {
@@ -30,7 +40,10 @@ fn user(tenant: &str, number: u16) -> UserOrder {
 
 /// Makes a token and a user.
 async fn add(node: &Cluster, tenant: &str, number: u16) -> [Result<(), Refused>; 2] {
-    [node.grant(token(tenant, number)).await.unwrap(), node.order_users(user(tenant, number)).await.unwrap()]
+    [
+        node.grant(token(tenant, number)).await.unwrap(),
+        node.order_users(user(tenant, number)).await.unwrap(),
+    ]
 }
 
 #[test]
@@ -39,23 +52,48 @@ fn a_tenant_leaves_a_quarter_of_the_tokens_and_users_unless_it_is_the_only_one()
         let nodes = Nodes::found(62, 1).await;
         let node = nodes.node(1);
         pause(2_000).await;
-        node.put(vec![tenant("shop"), tenant("cafe")]).await.unwrap().unwrap();
+        node.put(vec![tenant("shop"), tenant("cafe")])
+            .await
+            .unwrap()
+            .unwrap();
         let mut commands = Vec::new();
         for number in 1..15_000 {
             let grant = AccessOrder::Grant(token("shop", number));
             commands.push(Command::Access(Box::new(grant)));
             commands.push(Command::User(Box::new(user("shop", number))));
         }
-        futures::future::join_all(commands.into_iter().map(|command| node.proposer().ask(command))).await;
+        futures::future::join_all(
+            commands
+                .into_iter()
+                .map(|command| node.proposer().ask(command)),
+        )
+        .await;
         assert_eq!(add(node, "shop", 15_000).await, [Ok(()), Ok(())]);
-        let refused = |what| Err(Refused::ShareUsed { tenant: name("shop"), held: 15_000, what });
-        assert_eq!(add(node, "shop", 15_001).await, [refused("tokens"), refused("users")]);
+        let refused = |what| {
+            Err(Refused::ShareUsed {
+                tenant: name("shop"),
+                held: 15_000,
+                what,
+            })
+        };
+        assert_eq!(
+            add(node, "shop", 15_001).await,
+            [refused("tokens"), refused("users")]
+        );
         assert_eq!(add(node, "cafe", 15_002).await, [Ok(()), Ok(())]);
 
-        node.delete(trunk::Kind::Tenant, "cafe".to_owned()).await.unwrap().unwrap();
+        node.delete(trunk::Kind::Tenant, "cafe".to_owned())
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(add(node, "shop", 15_001).await, [Ok(()), Ok(())]);
-        let is_known =
-            |number| node.read(|state| state.token_with_secret(&token("shop", number).digest).is_some());
+        let is_known = |number| {
+            node.read(|state| {
+                state
+                    .token_with_secret(&token("shop", number).digest)
+                    .is_some()
+            })
+        };
         assert_eq!([15_001, 15_002].map(is_known), [true, false]);
     });
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use cluster::{
-    BillingWatch, CdrFilter, Cluster, Command, DAY_MS, Payment, Restore, Retention, State, UsageQuery,
+    BillingWatch, CdrFilter, Cluster, Command, DAY_MS, Payment, Restore, Retention, State,
+    UsageQuery,
 };
 use machine::WallTime;
 use record::{CallCommand, CallId, NodeId};
@@ -21,10 +22,20 @@ const START: i64 = 1_800_000_000_000;
 async fn house(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
     let nodes = Nodes::found_with(seed, 3, |it| it.snapshot_every = 32 << 10).await;
     pause(2_000).await;
-    let mut tenant = Tenant { name: name("house"), ..Tenant::default() };
+    let mut tenant = Tenant {
+        name: name("house"),
+        ..Tenant::default()
+    };
     change(&mut tenant);
-    let line = trunk("t", |it| (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl"))));
-    let set = vec![Resource::Tenant(tenant), tariff([1, 1], "0.6", "0"), line, gateway("g", None)];
+    let line = trunk("t", |it| {
+        (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl")))
+    });
+    let set = vec![
+        Resource::Tenant(tenant),
+        tariff([1, 1], "0.6", "0"),
+        line,
+        gateway("g", None),
+    ];
     nodes.node(1).put(set).await.unwrap().unwrap();
     nodes
 }
@@ -35,10 +46,19 @@ async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
     (admit.started_at, admit.plan.tenant) = (WallTime(at), Some(name("house")));
     admit.facts.to = "+31201234567".to_owned();
     let (call, held) = (CallId::new(booted.incarnation, n), &booted.homes[0]);
-    for command in [CallCommand::Admit(Arc::new(admit)), confirm(at), end(200, at + seconds * 1_000)] {
+    for command in [
+        CallCommand::Admit(Arc::new(admit)),
+        confirm(at),
+        end(200, at + seconds * 1_000),
+    ] {
         cluster
             .proposer()
-            .ask(Command::Call { call, home: held.home, epoch: held.epoch, command })
+            .ask(Command::Call {
+                call,
+                home: held.home,
+                epoch: held.epoch,
+                command,
+            })
             .await
             .unwrap();
     }
@@ -53,10 +73,16 @@ async fn tend(nodes: &Nodes, retention: Retention) {
 
 /// Calls, billed seconds and amount.
 fn usage(cluster: &Cluster) -> Option<(u64, u64, String)> {
-    let report = cluster.usage(&UsageQuery::default(), cluster.read(State::cdrs_made)).ok()?;
+    let report = cluster
+        .usage(&UsageQuery::default(), cluster.read(State::cdrs_made))
+        .ok()?;
     assert_eq!((report.rows.len(), report.complete_since), (1, None));
     let figures = report.rows[0].figures;
-    Some((figures.calls, figures.billed_s, Money(figures.amount).to_string()))
+    Some((
+        figures.calls,
+        figures.billed_s,
+        Money(figures.amount).to_string(),
+    ))
 }
 
 #[test]
@@ -69,7 +95,14 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
         }
         // 1 + 2 + … + 500 seconds.
         let expected = Some((500, 125_250, "1252.5".to_owned()));
-        tend(&nodes, Retention { age: None, bytes: Some(0) }).await;
+        tend(
+            &nodes,
+            Retention {
+                age: None,
+                bytes: Some(0),
+            },
+        )
+        .await;
         for cluster in nodes.all() {
             assert!(
                 cluster.cdrs(&CdrFilter::default()).unwrap().len() < 250,
@@ -79,9 +112,17 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
         }
         let coming = nodes.begin(4, |config| config.joins = true);
         pause(2_000).await;
-        nodes.node(leader).join(NodeId(4), peer(4).at).await.unwrap();
+        nodes
+            .node(leader)
+            .join(NodeId(4), peer(4).at)
+            .await
+            .unwrap();
         nodes.up.insert(4, coming.await.unwrap());
-        assert_eq!(usage(nodes.node(4)), None, "it has a snapshot, and gives no sum that is too low");
+        assert_eq!(
+            usage(nodes.node(4)),
+            None,
+            "it has a snapshot, and gives no sum that is too low"
+        );
         nodes.kill(leader);
         tend(&nodes, Retention::default()).await;
         assert_eq!(usage(nodes.node(4)), expected);
@@ -89,7 +130,9 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
         nodes.start(4).await;
         call(nodes.node(4), 501, START, 50).await;
         tend(&nodes, Retention::default()).await;
-        nodes.all().for_each(|it| assert_eq!(usage(it), Some((501, 125_300, "1253".to_owned()))));
+        nodes
+            .all()
+            .for_each(|it| assert_eq!(usage(it), Some((501, 125_300, "1253".to_owned()))));
     });
 }
 
@@ -101,22 +144,41 @@ async fn look(nodes: &Nodes, at: i64) -> Vec<String> {
     }
     pause(1_000).await;
     nodes.agree().await;
-    let lines = nodes.all().next().unwrap().read(|state| state.alerts_after(0, usize::MAX));
-    let message =
-        |line: &str| serde_json::from_str::<serde_json::Value>(line).unwrap()["message"].to_string();
-    String::from_utf8(lines).unwrap().lines().map(|line| message(line).replace('"', "")).collect()
+    let lines = nodes
+        .all()
+        .next()
+        .unwrap()
+        .read(|state| state.alerts_after(0, usize::MAX));
+    let message = |line: &str| {
+        serde_json::from_str::<serde_json::Value>(line).unwrap()["message"].to_string()
+    };
+    String::from_utf8(lines)
+        .unwrap()
+        .lines()
+        .map(|line| message(line).replace('"', ""))
+        .collect()
 }
 
 async fn pay(cluster: &Cluster, id: &str, amount: &str) {
-    let payment = Payment { id: id.to_owned(), amount: Sum::parse(amount).unwrap(), at: WallTime(START) };
-    cluster.pay(name("house"), "EUR".to_owned(), payment).await.unwrap().unwrap();
+    let payment = Payment {
+        id: id.to_owned(),
+        amount: Sum::parse(amount).unwrap(),
+        at: WallTime(START),
+    };
+    cluster
+        .pay(name("house"), "EUR".to_owned(), payment)
+        .await
+        .unwrap()
+        .unwrap();
 }
 
 #[test]
 fn a_low_balance_is_one_alert_for_the_cluster_whichever_node_leads() {
     virtually(|| async {
-        let mut nodes =
-            house(81, |it| (it.credit, it.balance_alert) = (Money::parse("1"), Money::parse("5"))).await;
+        let mut nodes = house(81, |it| {
+            (it.credit, it.balance_alert) = (Money::parse("1"), Money::parse("5"))
+        })
+        .await;
         pay(nodes.node(1), "first", "4").await;
         assert!(look(&nodes, START).await.is_empty(), "5 is not below 5");
         call(nodes.node(1), 1, START, 30).await;
@@ -137,14 +199,26 @@ fn spending_is_unusual_above_its_floor_and_three_times_the_usual_dearest_hour() 
         // The dearest hour of each of seven days costs 2, and another hour 1.
         for day in 1..=7 {
             call(nodes.node(1), day as u64, START - day * DAY_MS, 200).await;
-            call(nodes.node(1), 10 + day as u64, START - day * DAY_MS + 3_600_000, 100).await;
+            call(
+                nodes.node(1),
+                10 + day as u64,
+                START - day * DAY_MS + 3_600_000,
+                100,
+            )
+            .await;
         }
         call(nodes.node(1), 20, START, 600).await;
-        assert!(look(&nodes, START + 700_000).await.is_empty(), "6 is three times 2");
+        assert!(
+            look(&nodes, START + 700_000).await.is_empty(),
+            "6 is three times 2"
+        );
         call(nodes.node(2), 21, START, 1).await;
         let unusual = "unusual spending: 6.01 EUR within an hour, above 6";
         assert_eq!(look(&nodes, START + 3_599_000).await, [unusual]);
-        assert_eq!(look(&nodes, START + 3_600_000).await, [unusual, "unusual-spending is over"]);
+        assert_eq!(
+            look(&nodes, START + 3_600_000).await,
+            [unusual, "unusual-spending is over"]
+        );
     });
 }
 
@@ -152,10 +226,17 @@ fn spending_is_unusual_above_its_floor_and_three_times_the_usual_dearest_hour() 
 fn a_journal_keeps_holdings_by_day_and_all_payments_through_snapshots_and_backups() {
     virtually(|| async {
         let nodes = house(83, |_| ()).await;
-        let Resource::Tariff(mut fees) = tariff([1, 1], "0.6", "0") else { panic!("a tariff") };
+        let Resource::Tariff(mut fees) = tariff([1, 1], "0.6", "0") else {
+            panic!("a tariff")
+        };
         for (day, fee) in [(0, "5"), (0, "6"), (3, "6"), (4, "0")] {
             fees.trunk_fee = Money::parse(fee).unwrap();
-            nodes.node(1).put(vec![Resource::Tariff(fees.clone())]).await.unwrap().unwrap();
+            nodes
+                .node(1)
+                .put(vec![Resource::Tariff(fees.clone())])
+                .await
+                .unwrap()
+                .unwrap();
             look(&nodes, START + day * DAY_MS).await;
         }
         for n in (1..=120).chain([120]) {
@@ -163,14 +244,29 @@ fn a_journal_keeps_holdings_by_day_and_all_payments_through_snapshots_and_backup
         }
         let state = nodes.node(1).read(State::clone);
         let journal = state.journals()[&name("house")].clone();
-        let fee = |day| journal.holdings_on(START / DAY_MS + day).first().map(|it| it.trunk_fee.to_string());
+        let fee = |day| {
+            journal
+                .holdings_on(START / DAY_MS + day)
+                .first()
+                .map(|it| it.trunk_fee.to_string())
+        };
         let six = Some("6".to_owned());
         assert_eq!([-1, 0, 3, 4].map(fee), [None, six.clone(), six, None]);
-        assert_eq!((journal.holdings.len(), journal.payments.len(), journal.complete_since), (2, 120, None));
+        assert_eq!(
+            (
+                journal.holdings.len(),
+                journal.payments.len(),
+                journal.complete_since
+            ),
+            (2, 120, None)
+        );
 
         let snapshot: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
         let (_, read) = State::from_snapshot(&snapshot).unwrap();
-        assert_eq!((read.journals(), read.digest()), (state.journals(), state.digest()));
+        assert_eq!(
+            (read.journals(), read.digest()),
+            (state.journals(), state.digest())
+        );
         let backup = Restore::read(&state.backup().flatten().collect::<Vec<u8>>()).unwrap();
         let other = Nodes::found(84, 1).await;
         pause(2_000).await;

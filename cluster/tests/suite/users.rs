@@ -14,8 +14,15 @@ fn order(crew: &mut Crew, order: UserOrder) -> Outcome {
 }
 
 fn sign_in(crew: &mut Crew, with: &str, n: u8) -> Outcome {
-    let session = Session { digest: [n; 32], made_at: WallTime(n.into()), used_at: WallTime(n.into()) };
-    order(crew, UserOrder::SignIn("anna".to_owned(), password(with), session))
+    let session = Session {
+        digest: [n; 32],
+        made_at: WallTime(n.into()),
+        used_at: WallTime(n.into()),
+    };
+    order(
+        crew,
+        UserOrder::SignIn("anna".to_owned(), password(with), session),
+    )
 }
 
 fn crew() -> Crew {
@@ -32,7 +39,9 @@ fn crew() -> Crew {
 }
 
 fn sessions(state: &State) -> Vec<u8> {
-    (0..20).filter(|n| state.users().session(&[*n; 32]).is_some()).collect()
+    (0..20)
+        .filter(|n| state.users().session(&[*n; 32]).is_some())
+        .collect()
 }
 
 #[test]
@@ -47,7 +56,10 @@ fn the_eleventh_session_ends_the_one_that_was_used_least_recently() {
 #[test]
 fn a_sign_in_that_a_new_password_overtakes_is_refused() {
     let mut crew = crew();
-    order(&mut crew, UserOrder::SetPassword("anna".to_owned(), password("b"), None));
+    order(
+        &mut crew,
+        UserOrder::SetPassword("anna".to_owned(), password("b"), None),
+    );
     assert_eq!(sign_in(&mut crew, "a", 1), Outcome::Refused(Refused::Stale));
 }
 
@@ -56,8 +68,20 @@ fn snapshots_keep_sessions_and_backups_only_users() {
     let mut crew = crew();
     sign_in(&mut crew, "a", 1);
     let read = |bytes: Vec<u8>| State::from_snapshot(&bytes).unwrap().1;
-    let copy = read(crew.state.clone().into_snapshot(Vec::new()).flatten().collect());
-    assert_eq!((sessions(&copy), copy.digest()), (vec![1], crew.state.digest()));
+    let copy = read(
+        crew.state
+            .clone()
+            .into_snapshot(Vec::new())
+            .flatten()
+            .collect(),
+    );
+    assert_eq!(
+        (sessions(&copy), copy.digest()),
+        (vec![1], crew.state.digest())
+    );
     let backup = read(crew.state.backup().flatten().collect());
-    assert_eq!((sessions(&backup), backup.users().iter().count()), (vec![], 1));
+    assert_eq!(
+        (sessions(&backup), backup.users().iter().count()),
+        (vec![], 1)
+    );
 }

@@ -30,12 +30,16 @@ pub(crate) async fn serve(listener: TcpListener, thumbprint: Thumbprint) {
         let thumbprint = thumbprint.clone();
         tokio::spawn(async move {
             let service = service_fn(|request: Request<Incoming>| {
-                let known = thumbprint.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let known = thumbprint
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .clone();
                 let answer = answer(request.method(), request.uri().path(), &known);
                 async move { Ok::<_, Infallible>(answer) }
             });
-            let connection =
-                http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
+            let connection = http1::Builder::new()
+                .keep_alive(false)
+                .serve_connection(TokioIo::new(stream), service);
             // A client that is slow or does not use HTTP is not the CA.
             let _ = tokio::time::timeout(PATIENCE, connection).await;
             drop(place);
@@ -44,11 +48,15 @@ pub(crate) async fn serve(listener: TcpListener, thumbprint: Thumbprint) {
 }
 
 fn answer(method: &Method, path: &str, thumbprint: &str) -> Response<Full<Bytes>> {
-    let token = path.strip_prefix("/.well-known/acme-challenge/").filter(|token| {
-        // Accept only base64url (RFC 8555 §8.3), so that no other text can be echoed.
-        (1..=TOKEN_MAX).contains(&token.len())
-            && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-    });
+    let token = path
+        .strip_prefix("/.well-known/acme-challenge/")
+        .filter(|token| {
+            // Accept only base64url (RFC 8555 §8.3), so that no other text can be echoed.
+            (1..=TOKEN_MAX).contains(&token.len())
+                && token
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        });
     match token {
         Some(token) if method == Method::GET && !thumbprint.is_empty() => {
             Response::new(Full::from(format!("{token}.{thumbprint}")))
@@ -74,23 +82,35 @@ mod tests {
 
     async fn said(method: Method, path: &str, thumbprint: &str) -> (u16, Bytes) {
         let answer = answer(&method, path, thumbprint);
-        (answer.status().as_u16(), answer.into_body().collect().await.unwrap().to_bytes())
+        (
+            answer.status().as_u16(),
+            answer.into_body().collect().await.unwrap().to_bytes(),
+        )
     }
 
     /// The token and the thumbprint are those of RFC 8555 §8.1 and §8.3.
     #[tokio::test]
     async fn a_token_is_answered_with_what_proves_the_account_and_nothing_else_is() {
-        let (token, thumbprint) =
-            ("LoqXcYV8q5ONbJQxbmR7SCTNo3tiAXDfowyjxAjEuX0", "9jg46WB3rR_AHD-EBXdN7cBkH1WOu0tA3M9fm21mqTI");
+        let (token, thumbprint) = (
+            "LoqXcYV8q5ONbJQxbmR7SCTNo3tiAXDfowyjxAjEuX0",
+            "9jg46WB3rR_AHD-EBXdN7cBkH1WOu0tA3M9fm21mqTI",
+        );
         let path = format!("/.well-known/acme-challenge/{token}");
         let expected = format!("{token}.{thumbprint}");
-        assert_eq!(said(Method::GET, &path, thumbprint).await, (200, Bytes::from(expected)));
+        assert_eq!(
+            said(Method::GET, &path, thumbprint).await,
+            (200, Bytes::from(expected))
+        );
         let nothing = (404, Bytes::new());
         assert_eq!(said(Method::GET, &path, "").await, nothing);
         assert_eq!(said(Method::POST, &path, thumbprint).await, nothing);
         for other in ["", "a/b", "a.b", "%3Cscript%3E", &"a".repeat(201)] {
             let path = format!("/.well-known/acme-challenge/{other}");
-            assert_eq!(said(Method::GET, &path, thumbprint).await, nothing, "{other}");
+            assert_eq!(
+                said(Method::GET, &path, thumbprint).await,
+                nothing,
+                "{other}"
+            );
         }
         assert_eq!(said(Method::GET, "/", thumbprint).await, nothing);
     }

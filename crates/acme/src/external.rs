@@ -30,8 +30,9 @@ impl ExternalAccount {
         let text = Zeroizing::new(
             std::fs::read_to_string(&self.key_file).map_err(|error| format!("{name}: {error}"))?,
         );
-        let key = decoded(&text)
-            .ok_or_else(|| format!("{name} must hold the CA's MAC key in base64url, and nothing else"))?;
+        let key = decoded(&text).ok_or_else(|| {
+            format!("{name} must hold the CA's MAC key in base64url, and nothing else")
+        })?;
         Ok(ExternalAccountKey::new(self.id.clone(), &key))
     }
 }
@@ -43,8 +44,18 @@ fn decoded(text: &str) -> Option<Zeroizing<Vec<u8>>> {
         '/' => '_',
         other => other,
     };
-    let text = Zeroizing::new(text.trim().trim_end_matches('=').chars().map(plain).collect::<String>());
-    URL_SAFE_NO_PAD.decode(&*text).ok().filter(|key| !key.is_empty()).map(Zeroizing::new)
+    let text = Zeroizing::new(
+        text.trim()
+            .trim_end_matches('=')
+            .chars()
+            .map(plain)
+            .collect::<String>(),
+    );
+    URL_SAFE_NO_PAD
+        .decode(&*text)
+        .ok()
+        .filter(|key| !key.is_empty())
+        .map(Zeroizing::new)
 }
 
 #[cfg(test)]
@@ -56,6 +67,10 @@ mod tests {
         for text in ["-_8", "+/8=", " -_8=\r\n"] {
             assert_eq!(decoded(text).unwrap().as_slice(), [0xFB, 0xFF], "{text}");
         }
-        assert!(["", "\n", "key: -_8"].iter().all(|text| decoded(text).is_none()));
+        assert!(
+            ["", "\n", "key: -_8"]
+                .iter()
+                .all(|text| decoded(text).is_none())
+        );
     }
 }

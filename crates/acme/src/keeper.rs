@@ -69,7 +69,9 @@ impl Certificates {
     /// # Errors
     /// The thread can't be created.
     pub fn start(node: NodeHandle, options: Options) -> io::Result<Certificates> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
         let (stop, stopped) = oneshot::channel::<()>();
         let hurries: Arc<AtomicBool> = Arc::default();
         let mut keeper = Keeper {
@@ -97,8 +99,14 @@ impl Certificates {
             // The CA may be slow, and its response is no longer needed.
             runtime.shutdown_background();
         };
-        let thread = thread::Builder::new().name("banyan-acme".to_owned()).spawn(work)?;
-        Ok(Certificates { stop: Some(stop), hurries, thread: Some(thread) })
+        let thread = thread::Builder::new()
+            .name("banyan-acme".to_owned())
+            .spawn(work)?;
+        Ok(Certificates {
+            stop: Some(stop),
+            hurries,
+            thread: Some(thread),
+        })
     }
 
     /// Skips the backoff before the next order, because the cause of the last failure is fixed.
@@ -146,7 +154,10 @@ impl Keeper {
         loop {
             self.listen().await;
             let (notes, shared) = self.shared();
-            self.thumbprint.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&shared.thumbprint);
+            self.thumbprint
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone_from(&shared.thumbprint);
             self.put(&shared);
             self.tend(notes, shared).await;
             tokio::time::sleep(LOOK).await;
@@ -159,7 +170,9 @@ impl Keeper {
 
     /// Takes the port as soon as it can be had.
     async fn listen(&mut self) {
-        let Proof::Http(at) = self.options.proof else { return };
+        let Proof::Http(at) = self.options.proof else {
+            return;
+        };
         if self.listens == Listens::Yes {
             return;
         }
@@ -170,7 +183,8 @@ impl Keeper {
                 self.listens = Listens::Yes;
             }
             Err(error) if self.listens == Listens::No => {
-                let advice = "no authority is answered here; free the port, or set sip.tls.acme.hook";
+                let advice =
+                    "no authority is answered here; free the port, or set sip.tls.acme.hook";
                 tracing::warn!(%error, "sip.tls.acme.listen {at}: {advice}");
                 self.listens = Listens::Refused;
             }
@@ -185,14 +199,19 @@ impl Keeper {
         }
         self.used.clone_from(&shared.chain);
         self.next_inquiry = Instant::ZERO;
-        let key = self.node.unseal(OWNER, KEY, &shared.key).ok_or_else(|| SEALED.to_owned());
+        let key = self
+            .node
+            .unseal(OWNER, KEY, &shared.key)
+            .ok_or_else(|| SEALED.to_owned());
         match key.and_then(|key| (self.options.put)(&shared.chain, &key)) {
             Ok(()) => tracing::info!(
                 names = shared.of.names.join(", "),
                 ends = shared.ends.to_rfc3339(),
                 "a certificate from the authority counts for new connections; those that stand go on"
             ),
-            Err(error) => tracing::error!(error, "the certificate from the authority can't be used"),
+            Err(error) => {
+                tracing::error!(error, "the certificate from the authority can't be used")
+            }
         }
     }
 
@@ -215,7 +234,9 @@ impl Keeper {
             if let Some(notes) = self.share(notes, &shared).await {
                 self.order(notes, shared).await;
             }
-        } else if cluster.status().leads && self.options.clock.now() >= self.next_inquiry && now < shared.ends
+        } else if cluster.status().leads
+            && self.options.clock.now() >= self.next_inquiry
+            && now < shared.ends
         {
             self.inquire(notes, shared).await;
         }
@@ -242,10 +263,16 @@ impl Keeper {
     async fn inquire(&mut self, notes: u64, mut shared: SharedCertificate) {
         let now = self.options.clock.now();
         self.next_inquiry = now + renewal::AGAIN;
-        let Some(id) = renewal::identifier(&shared.chain) else { return };
-        let (agent, directory, id) =
-            (self.options.agent.clone(), shared.of.directory.clone(), id.to_string());
-        let asked = tokio::task::spawn_blocking(move || renewal::ask(&agent, &directory, &id)).await;
+        let Some(id) = renewal::identifier(&shared.chain) else {
+            return;
+        };
+        let (agent, directory, id) = (
+            self.options.agent.clone(),
+            shared.of.directory.clone(),
+            id.to_string(),
+        );
+        let asked =
+            tokio::task::spawn_blocking(move || renewal::ask(&agent, &directory, &id)).await;
         let suggestion = match asked.map_err(|error| error.to_string()).flatten() {
             Ok(suggestion) => suggestion,
             Err(why) => {
@@ -256,7 +283,10 @@ impl Keeper {
         self.next_inquiry = now + suggestion.again;
         if shared.suggested != suggestion.renew_at {
             shared.suggested = suggestion.renew_at;
-            tracing::info!(at = shared.renews_at().to_rfc3339(), "the CA has suggested a time of renewal");
+            tracing::info!(
+                at = shared.renews_at().to_rfc3339(),
+                "the CA has suggested a time of renewal"
+            );
             if self.share(notes, &shared).await.is_none() {
                 self.next_inquiry = now + INQUIRY_PAUSE;
             }
@@ -271,7 +301,11 @@ impl Keeper {
 
     async fn order(&mut self, mut notes: u64, mut shared: SharedCertificate) {
         let names = shared.asked.names.join(", ");
-        tracing::info!(names, directory = shared.asked.directory, "a certificate is ordered");
+        tracing::info!(
+            names,
+            directory = shared.asked.directory,
+            "a certificate is ordered"
+        );
         let issued = match self.account(&mut notes, &mut shared).await {
             Ok(account) => {
                 let is_successor =
@@ -286,24 +320,38 @@ impl Keeper {
             shared.account.clear();
         }
         let now = self.options.clock.wall();
-        let taken = issued.map_err(|refusal| refusal.why).and_then(|Issued { chain, key }| {
-            let first =
-                CertificateDer::from_pem_slice(chain.as_bytes()).map_err(|error| error.to_string())?;
-            let ends =
-                transport::certificate_ends(&first).ok_or("nobody can read when the certificate ends")?;
-            shared.take(now, chain, self.node.seal(OWNER, KEY, &key), ends)
-        });
+        let taken = issued
+            .map_err(|refusal| refusal.why)
+            .and_then(|Issued { chain, key }| {
+                let first = CertificateDer::from_pem_slice(chain.as_bytes())
+                    .map_err(|error| error.to_string())?;
+                let ends = transport::certificate_ends(&first)
+                    .ok_or("nobody can read when the certificate ends")?;
+                shared.take(now, chain, self.node.seal(OWNER, KEY, &key), ends)
+            });
         if let Err(why) = taken {
             shared.fail(now, why.clone(), self.pause.take());
             let next = shared.not_before.to_rfc3339();
-            tracing::warn!(names, why, next, "no certificate was given; SIGHUP tries again at once");
+            tracing::warn!(
+                names,
+                why,
+                next,
+                "no certificate was given; SIGHUP tries again at once"
+            );
         }
         self.share(notes, &shared).await;
     }
 
     /// The cluster's account with the CA, created if there is none.
-    async fn account(&self, notes: &mut u64, shared: &mut SharedCertificate) -> Result<Account, Refusal> {
-        let web = Web { agent: self.options.agent.clone(), pause: self.pause.clone() };
+    async fn account(
+        &self,
+        notes: &mut u64,
+        shared: &mut SharedCertificate,
+    ) -> Result<Account, Refusal> {
+        let web = Web {
+            agent: self.options.agent.clone(),
+            pause: self.pause.clone(),
+        };
         let door = Account::builder_with_http(Box::new(web));
         let external = self.options.external.as_ref();
         if shared.account_of == shared.asked.directory
@@ -317,20 +365,29 @@ impl Keeper {
         let contact = contact.map(|it| format!("mailto:{}", it.trim_start_matches("mailto:")));
         let contact: Vec<&str> = contact.iter().map(String::as_str).collect();
         // Setting `directory` in a node file implies agreement to the terms, as docs/reference/settings.md states.
-        let account =
-            NewAccount { contact: &contact, terms_of_service_agreed: true, only_return_existing: false };
+        let account = NewAccount {
+            contact: &contact,
+            terms_of_service_agreed: true,
+            only_return_existing: false,
+        };
         let key = external.map(ExternalAccount::key).transpose()?;
-        let (account, credentials) =
-            door.create(&account, shared.asked.directory.clone(), key.as_ref()).await?;
+        let (account, credentials) = door
+            .create(&account, shared.asked.directory.clone(), key.as_ref())
+            .await?;
         shared.external_account = external.map(|it| it.id.clone());
         let credentials = serde_json::to_string(&credentials).map_err(|error| error.to_string())?;
         shared.account = self.node.seal(OWNER, ACCOUNT, &credentials);
         shared.account_of.clone_from(&shared.asked.directory);
         account.key_thumbprint().clone_into(&mut shared.thumbprint);
-        *notes =
-            self.share(*notes, shared).await.ok_or_else(|| "another node has begun an order".to_owned())?;
+        *notes = self
+            .share(*notes, shared)
+            .await
+            .ok_or_else(|| "another node has begun an order".to_owned())?;
         // The local poll loop is blocked until the order ends, so set the thumbprint here.
-        self.thumbprint.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&shared.thumbprint);
+        self.thumbprint
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone_from(&shared.thumbprint);
         // Any node may be asked, and the last of them looks this much later.
         tokio::time::sleep(LOOK * 3).await;
         Ok(account)

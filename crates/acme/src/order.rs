@@ -90,7 +90,8 @@ async fn prove<'a>(
     };
     let name = one.identifier().to_string();
     let challenge = one.challenge(kind);
-    let mut challenge = challenge.ok_or_else(|| format!("the authority does not offer {word} for {name}"))?;
+    let mut challenge =
+        challenge.ok_or_else(|| format!("the authority does not offer {word} for {name}"))?;
     if let Proof::Dns(hook) = proof {
         let record = (
             format!("_acme-challenge.{}", name.trim_start_matches("*.")),
@@ -118,7 +119,9 @@ async fn objection(order: &mut Order) -> Option<String> {
 async fn run(hook: &Hook, verb: &'static str, name: String, value: String) -> Result<(), String> {
     let hook = hook.clone();
     let ended = tokio::task::spawn_blocking(move || hook(verb, &name, &value)).await;
-    ended.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    ended
+        .map_err(|error| error.to_string())?
+        .map_err(|error| error.to_string())
 }
 
 /// The reason why an order failed.
@@ -132,7 +135,10 @@ pub(crate) struct Refusal {
 
 impl From<String> for Refusal {
     fn from(why: String) -> Refusal {
-        Refusal { why, is_unknown: false }
+        Refusal {
+            why,
+            is_unknown: false,
+        }
     }
 }
 
@@ -142,20 +148,29 @@ impl From<Error> for Refusal {
             Error::Api(problem) => {
                 let kind = problem.r#type.unwrap_or_default();
                 // RFC 8555 §6.7: what is unknown, and what was deactivated.
-                let is_unknown = ["accountDoesNotExist", "unauthorized"].iter().any(|it| kind.ends_with(it));
+                let is_unknown = ["accountDoesNotExist", "unauthorized"]
+                    .iter()
+                    .any(|it| kind.ends_with(it));
                 let hint = if kind.ends_with("externalAccountRequired") {
                     "; set eab_id and eab_key_file"
                 } else {
                     ""
                 };
-                Refusal { why: problem.detail.unwrap_or(kind) + hint, is_unknown }
+                Refusal {
+                    why: problem.detail.unwrap_or(kind) + hint,
+                    is_unknown,
+                }
             }
-            Error::Timeout(_) => "the authority has not decided within a minute".to_owned().into(),
+            Error::Timeout(_) => "the authority has not decided within a minute"
+                .to_owned()
+                .into(),
             other => other.to_string().into(),
         }
     }
 }
 
 /// A constant interval: the policy gives up as soon as its next look would come after the deadline.
-const PATIENCE: RetryPolicy =
-    RetryPolicy::new().initial_delay(Duration::from_secs(1)).backoff(1.0).timeout(Duration::from_secs(62));
+const PATIENCE: RetryPolicy = RetryPolicy::new()
+    .initial_delay(Duration::from_secs(1))
+    .backoff(1.0)
+    .timeout(Duration::from_secs(62));

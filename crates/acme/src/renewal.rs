@@ -24,11 +24,17 @@ pub(crate) struct Suggestion {
 pub(crate) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> {
     let der = CertificateDer::from_pem_slice(chain.as_bytes()).ok()?;
     let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
-    let key = certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {
-        ParsedExtension::AuthorityKeyIdentifier(it) => it.key_identifier.as_ref(),
-        _ => None,
-    })?;
-    Some(CertificateIdentifier::new(Der::from_slice(key.0), Der::from_slice(certificate.raw_serial())))
+    let key =
+        certificate
+            .iter_extensions()
+            .find_map(|extension| match extension.parsed_extension() {
+                ParsedExtension::AuthorityKeyIdentifier(it) => it.key_identifier.as_ref(),
+                _ => None,
+            })?;
+    Some(CertificateIdentifier::new(
+        Der::from_slice(key.0),
+        Der::from_slice(certificate.raw_serial()),
+    ))
 }
 
 /// Asks the CA of a directory about a certificate. Blocks.
@@ -38,7 +44,10 @@ pub(crate) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> 
 pub(crate) fn ask(agent: &ureq::Agent, directory: &str, id: &str) -> Result<Suggestion, String> {
     let (directory, _) = get(agent, directory)?;
     let Some(url) = directory.get("renewalInfo").and_then(Value::as_str) else {
-        return Ok(Suggestion { renew_at: None, again: AGAIN_MAX });
+        return Ok(Suggestion {
+            renew_at: None,
+            again: AGAIN_MAX,
+        });
     };
     let (info, retry_after) = get(agent, &format!("{}/{id}", url.trim_end_matches('/')))?;
     let renew_at = chosen(&info, id).ok_or("the renewal information has no valid window")?;
@@ -52,22 +61,39 @@ pub(crate) fn ask(agent: &ureq::Agent, directory: &str, id: &str) -> Result<Sugg
 fn chosen(info: &Value, id: &str) -> Option<WallTime> {
     let time = |key: &str| {
         let text = info.get("suggestedWindow")?.get(key)?.as_str()?;
-        OffsetDateTime::parse(text, &Rfc3339).ok().map(OffsetDateTime::unix_timestamp)
+        OffsetDateTime::parse(text, &Rfc3339)
+            .ok()
+            .map(OffsetDateTime::unix_timestamp)
     };
     let (start, end) = (time("start")?, time("end")?);
-    let draw = id.bytes().fold(0_i64, |sum, byte| sum.wrapping_mul(131).wrapping_add(byte.into()));
+    let draw = id.bytes().fold(0_i64, |sum, byte| {
+        sum.wrapping_mul(131).wrapping_add(byte.into())
+    });
     (end > start).then(|| WallTime((start + draw.rem_euclid(end - start)) * 1_000))
 }
 
 fn get(agent: &ureq::Agent, url: &str) -> Result<(Value, Option<Duration>), String> {
-    let mut response = agent.get(url).call().map_err(|error| format!("{url}: {error}"))?;
+    let mut response = agent
+        .get(url)
+        .call()
+        .map_err(|error| format!("{url}: {error}"))?;
     if !response.status().is_success() {
         return Err(format!("{url}: {}", response.status()));
     }
-    let seconds = response.headers().get("retry-after").and_then(|it| it.to_str().ok()?.trim().parse().ok());
-    let body = response.body_mut().with_config().limit(BODY_MAX).read_to_vec();
+    let seconds = response
+        .headers()
+        .get("retry-after")
+        .and_then(|it| it.to_str().ok()?.trim().parse().ok());
+    let body = response
+        .body_mut()
+        .with_config()
+        .limit(BODY_MAX)
+        .read_to_vec();
     let json = serde_json::from_slice(&body.map_err(|error| format!("{url}: {error}"))?);
-    Ok((json.map_err(|error| format!("{url}: {error}"))?, seconds.map(Duration::from_secs)))
+    Ok((
+        json.map_err(|error| format!("{url}: {error}"))?,
+        seconds.map(Duration::from_secs),
+    ))
 }
 
 /// The time until the next request, where the CA names none or has failed (§4.3.3).
@@ -91,13 +117,17 @@ mod tests {
 
     #[test]
     fn a_certificate_is_named_by_its_issuers_key_and_its_serial_number() {
-        let key_id = b"\x69\x88\x5B\x6B\x87\x46\x40\x41\xE1\xB3\x7B\x84\x7B\xA0\xAE\x2C\xDE\x01\xC8\xD4";
+        let key_id =
+            b"\x69\x88\x5B\x6B\x87\x46\x40\x41\xE1\xB3\x7B\x84\x7B\xA0\xAE\x2C\xDE\x01\xC8\xD4";
         let (mut ca, mut own) = (CertificateParams::default(), CertificateParams::default());
         ca.key_identifier_method = KeyIdMethod::PreSpecified(key_id.to_vec());
         own.serial_number = Some(SerialNumber::from_slice(&[0x87, 0x65, 0x43, 0x21]));
         own.use_authority_key_identifier_extension = true;
         let issuer = Issuer::new(ca, KeyPair::generate().unwrap());
-        let chain = own.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap().pem();
+        let chain = own
+            .signed_by(&KeyPair::generate().unwrap(), &issuer)
+            .unwrap()
+            .pem();
         assert_eq!(identifier(&chain).unwrap().to_string(), ID);
         assert!(identifier("no PEM").is_none());
     }
@@ -114,14 +144,21 @@ mod tests {
                 .take_while(|it| !it.is_empty())
                 .collect();
             let body = body.replace("BASE", &base);
-            write!(stream, "HTTP/1.0 200 OK\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len())
-                .expect("written");
+            write!(
+                stream,
+                "HTTP/1.0 200 OK\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+                body.len()
+            )
+            .expect("written");
             lines.into_iter().next().unwrap_or_default()
         };
         let agent = ureq::Agent::config_builder().proxy(None).build().into();
         std::thread::scope(|scope| {
             let server = scope.spawn(|| responses.iter().map(serve).collect());
-            (ask(&agent, &format!("{base}/dir"), ID), server.join().expect("it serves"))
+            (
+                ask(&agent, &format!("{base}/dir"), ID),
+                server.join().expect("it serves"),
+            )
         })
     }
 
@@ -130,16 +167,27 @@ mod tests {
     /// The response of RFC 9773 §4.2.
     #[test]
     fn the_time_of_renewal_lies_in_the_suggested_window() {
-        let window =
-            r#"{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-03T04:00:00Z"}}"#;
+        let window = r#"{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-03T04:00:00Z"}}"#;
         let (suggestion, requests) = asked(&[DIRECTORY, ("Retry-After: 7200\r\n", window)]);
-        assert_eq!(requests, ["GET /dir HTTP/1.1".to_owned(), format!("GET /renewal-info/{ID} HTTP/1.1")]);
+        assert_eq!(
+            requests,
+            [
+                "GET /dir HTTP/1.1".to_owned(),
+                format!("GET /renewal-info/{ID} HTTP/1.1")
+            ]
+        );
         let Suggestion { renew_at, again } = suggestion.unwrap();
         let at = renew_at.unwrap().to_rfc3339();
-        assert!(("2025-01-02T04".."2025-01-03T04").contains(&at.as_str()), "{at}");
+        assert!(
+            ("2025-01-02T04".."2025-01-03T04").contains(&at.as_str()),
+            "{at}"
+        );
         assert_eq!(again, Duration::from_secs(7_200));
         assert_eq!(
-            asked(&[DIRECTORY, ("Retry-After: 1\r\n", window)]).0.unwrap().again,
+            asked(&[DIRECTORY, ("Retry-After: 1\r\n", window)])
+                .0
+                .unwrap()
+                .again,
             Duration::from_secs(60)
         );
     }
@@ -147,8 +195,7 @@ mod tests {
     #[test]
     fn a_ca_without_renewal_information_or_with_an_empty_window_suggests_nothing() {
         assert_eq!(asked(&[("", "{}")]).0.unwrap().renew_at, None);
-        let empty =
-            r#"{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-02T04:00:00Z"}}"#;
+        let empty = r#"{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-02T04:00:00Z"}}"#;
         for info in [empty, r#"{"suggestedWindow": 7}"#, "<html>"] {
             assert!(asked(&[DIRECTORY, ("", info)]).0.is_err(), "{info}");
         }

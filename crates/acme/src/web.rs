@@ -23,10 +23,13 @@ impl Pause {
     /// Records the Retry-After of a 429 or 503 response (RFC 8555 §6.6).
     fn hear<T>(&self, answer: &Response<T>) {
         let refuses = [429, 503].contains(&answer.status().as_u16());
-        let seconds =
-            answer.headers().get("retry-after").and_then(|value| value.to_str().ok()?.trim().parse().ok());
+        let seconds = answer
+            .headers()
+            .get("retry-after")
+            .and_then(|value| value.to_str().ok()?.trim().parse().ok());
         if let Some(seconds) = seconds.filter(|_| refuses) {
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Duration::from_secs(seconds));
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(Duration::from_secs(seconds));
         }
     }
 }
@@ -47,7 +50,9 @@ impl HttpClient for Web {
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map_err(other)?.to_bytes();
             let request = Request::from_parts(parts, body);
-            let answer = tokio::task::spawn_blocking(move || ask(&agent, request)).await.map_err(other)??;
+            let answer = tokio::task::spawn_blocking(move || ask(&agent, request))
+                .await
+                .map_err(other)??;
             pause.hear(&answer);
             Ok(BytesResponse::from(answer))
         })
@@ -61,7 +66,11 @@ fn ask(agent: &ureq::Agent, request: Request<Bytes>) -> Result<Response<Full<Byt
         agent.run(request.map(|_| ()))
     };
     let (parts, mut body) = answer.map_err(other)?.into_parts();
-    let body = body.with_config().limit(ANSWER_MAX).read_to_vec().map_err(other)?;
+    let body = body
+        .with_config()
+        .limit(ANSWER_MAX)
+        .read_to_vec()
+        .map_err(other)?;
     Ok(Response::from_parts(parts, Full::from(body)))
 }
 
@@ -80,12 +89,23 @@ mod tests {
     fn an_authority_that_refuses_may_say_for_how_long() {
         let pause = Pause::default();
         let answer = |status: u16, after: &str| {
-            Response::builder().status(status).header("Retry-After", after).body(()).unwrap()
+            Response::builder()
+                .status(status)
+                .header("Retry-After", after)
+                .body(())
+                .unwrap()
         };
         pause.hear(&answer(200, "5"));
-        assert_eq!(pause.take(), None, "an order under way is asked again after that");
+        assert_eq!(
+            pause.take(),
+            None,
+            "an order under way is asked again after that"
+        );
         pause.hear(&answer(429, "3600"));
-        assert_eq!((pause.take(), pause.take()), (Some(Duration::from_secs(3_600)), None));
+        assert_eq!(
+            (pause.take(), pause.take()),
+            (Some(Duration::from_secs(3_600)), None)
+        );
         pause.hear(&answer(503, "soon"));
         assert_eq!(pause.take(), None);
     }

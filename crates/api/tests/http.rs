@@ -59,8 +59,14 @@ struct Zone;
 impl Resolve for Zone {
     fn look_up(&self, question: Question) -> BoxFuture<'static, trunk::Answer> {
         let is_there = question.name == "pbx.test" && question.kind == RecordKind::Address;
-        let addresses = is_there.then(|| [127, 0, 0, 2].into()).into_iter().collect();
-        let records = Records { addresses, ..Records::default() };
+        let addresses = is_there
+            .then(|| [127, 0, 0, 2].into())
+            .into_iter()
+            .collect();
+        let records = Records {
+            addresses,
+            ..Records::default()
+        };
         Box::pin(async move { trunk::Answer::Said(records, Duration::from_secs(60)) })
     }
 }
@@ -79,10 +85,19 @@ impl Answer {
 
 impl Bench {
     async fn start(token: Option<&'static str>, per_minute: u32) -> Bench {
-        Bench::with(token, per_minute, tempfile::tempdir().expect("a temporary directory")).await
+        Bench::with(
+            token,
+            per_minute,
+            tempfile::tempdir().expect("a temporary directory"),
+        )
+        .await
     }
 
-    async fn with(token: Option<&'static str>, per_minute: u32, directory: tempfile::TempDir) -> Bench {
+    async fn with(
+        token: Option<&'static str>,
+        per_minute: u32,
+        directory: tempfile::TempDir,
+    ) -> Bench {
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
         let relay = SocketRelay::start(1, clock.clone()).expect("a thread");
@@ -96,10 +111,12 @@ impl Bench {
         };
         let bound = api::bind(options).expect("a free port");
         let mut world = World::system(clock, Arc::new(disk), Arc::new(relay));
-        world.resolver = node::world::Resolver::new(Arc::new(Zone), world.clock.clone(), world.spawn.clone());
+        world.resolver =
+            node::world::Resolver::new(Arc::new(Zone), world.clock.clone(), world.spawn.clone());
         let listen = vec![(Transport::Udp, "127.0.0.1:0".parse().expect("literal"))];
-        let tenant_networks =
-            ["127.0.0.0/28", "192.0.2.8/32"].map(|it| it.parse().expect("literal")).to_vec();
+        let tenant_networks = ["127.0.0.0/28", "192.0.2.8/32"]
+            .map(|it| it.parse().expect("literal"))
+            .to_vec();
         let prompts = Some(directory.path().join("prompts"));
         let node = Node::start(
             world,
@@ -113,12 +130,24 @@ impl Bench {
         .await
         .expect("a node");
         let sip = node.addresses()[0].1;
-        let server = bound.serve(Arc::new(OnceLock::from(node.clone()))).expect("a thread");
-        Bench { at: server.local(), sip, token, node, _server: server, _directory: directory }
+        let server = bound
+            .serve(Arc::new(OnceLock::from(node.clone())))
+            .expect("a thread");
+        Bench {
+            at: server.local(),
+            sip,
+            token,
+            node,
+            _server: server,
+            _directory: directory,
+        }
     }
 
     async fn ask(&self, method: &str, path: &str, kind: &str, body: &str) -> Answer {
-        let token = self.token.map(|token| format!("Authorization: Bearer {token}\r\n")).unwrap_or_default();
+        let token = self
+            .token
+            .map(|token| format!("Authorization: Bearer {token}\r\n"))
+            .unwrap_or_default();
         self.raw(&format!(
             "{method} {path} HTTP/1.1\r\nHost: {}\r\n{token}Content-Type: {kind}\r\nContent-Length: {}\r\n\
              Connection: close\r\n\r\n{body}",
@@ -136,12 +165,22 @@ impl Bench {
         let mut stream = TcpStream::connect(self.at).await.expect("it listens");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut text = String::new();
-        stream.read_to_string(&mut text).await.expect("an answer in UTF-8");
+        stream
+            .read_to_string(&mut text)
+            .await
+            .expect("an answer in UTF-8");
         let (head, body) = text.split_once("\r\n\r\n").expect("a header section");
-        let status = head.split(' ').nth(1).and_then(|word| word.parse().ok()).expect("a status");
+        let status = head
+            .split(' ')
+            .nth(1)
+            .and_then(|word| word.parse().ok())
+            .expect("a status");
         let head = head.to_ascii_lowercase();
-        let body =
-            if head.contains("transfer-encoding: chunked") { unchunked(body) } else { body.to_owned() };
+        let body = if head.contains("transfer-encoding: chunked") {
+            unchunked(body)
+        } else {
+            body.to_owned()
+        };
         Answer { status, head, body }
     }
 }
@@ -167,26 +206,62 @@ const FILE: &str = "[[tenant]]\nname = \"house\"\n\n[[trunk]]\nname = \"office\"
 #[tokio::test]
 async fn a_file_is_applied_whole_shown_and_taken_away_in_order() {
     let bench = Bench::start(None, 0).await;
-    let rehearsal = bench.ask("POST", "/v1/apply?dry_run=true", "application/toml", FILE).await;
+    let rehearsal = bench
+        .ask("POST", "/v1/apply?dry_run=true", "application/toml", FILE)
+        .await;
     assert_eq!(rehearsal.json()["results"][1]["change"], "created");
-    assert_eq!(bench.get("/v1/trunks").await.json(), json!({"items": [], "next": null}));
+    assert_eq!(
+        bench.get("/v1/trunks").await.json(),
+        json!({"items": [], "next": null})
+    );
 
-    let applied = bench.ask("POST", "/v1/apply", "application/toml", FILE).await;
+    let applied = bench
+        .ask("POST", "/v1/apply", "application/toml", FILE)
+        .await;
     let results = applied.json()["results"].clone();
-    assert_eq!(results[0], json!({"kind": "tenant", "name": "house", "change": "created"}));
-    let again = bench.ask("POST", "/v1/apply", "application/toml", FILE).await.json();
+    assert_eq!(
+        results[0],
+        json!({"kind": "tenant", "name": "house", "change": "created"})
+    );
+    let again = bench
+        .ask("POST", "/v1/apply", "application/toml", FILE)
+        .await
+        .json();
     assert_eq!(again["results"][0]["change"], "unchanged");
-    assert_eq!(bench.get("/v1/trunks/office").await.json()["tenant"], "house");
-    assert_eq!(bench.get("/v1/trunks/office?describe=true").await.json()["in_use"]["calls"], 0);
+    assert_eq!(
+        bench.get("/v1/trunks/office").await.json()["tenant"],
+        "house"
+    );
+    assert_eq!(
+        bench.get("/v1/trunks/office?describe=true").await.json()["in_use"]["calls"],
+        0
+    );
     let toml = bench.get("/v1/numbers?format=toml").await.json()["toml"].clone();
-    assert!(toml.as_str().is_some_and(|text| text.contains("[[number]]")));
+    assert!(
+        toml.as_str()
+            .is_some_and(|text| text.contains("[[number]]"))
+    );
 
     // Deleting a referenced resource is refused, and the error names the referrer.
-    let refused = bench.ask("DELETE", "/v1/trunks/office", "text/plain", "").await;
+    let refused = bench
+        .ask("DELETE", "/v1/trunks/office", "text/plain", "")
+        .await;
     assert_eq!(refused.status, 409);
-    assert!(refused.json()["detail"].as_str().is_some_and(|text| text.contains("+31201234567")));
-    for path in ["/v1/numbers/%2B31201234567", "/v1/trunks/office", "/v1/tenants/house"] {
-        assert_eq!(bench.ask("DELETE", path, "text/plain", "").await.status, 200, "{path}");
+    assert!(
+        refused.json()["detail"]
+            .as_str()
+            .is_some_and(|text| text.contains("+31201234567"))
+    );
+    for path in [
+        "/v1/numbers/%2B31201234567",
+        "/v1/trunks/office",
+        "/v1/tenants/house",
+    ] {
+        assert_eq!(
+            bench.ask("DELETE", path, "text/plain", "").await.status,
+            200,
+            "{path}"
+        );
     }
     assert_eq!(bench.get("/v1/trunks/office").await.status, 404);
 }
@@ -195,9 +270,18 @@ async fn a_file_is_applied_whole_shown_and_taken_away_in_order() {
 async fn one_resource_is_put_by_its_name() {
     let bench = Bench::start(None, 0).await;
     let body = json!({"name": "house", "domain": "house.example"}).to_string();
-    let put = bench.ask("PUT", "/v1/tenants/house", "application/json", &body).await;
-    assert_eq!(put.json()["results"][0]["change"], "created", "{}", put.body);
-    let other = bench.ask("PUT", "/v1/tenants/barn", "application/json", &body).await;
+    let put = bench
+        .ask("PUT", "/v1/tenants/house", "application/json", &body)
+        .await;
+    assert_eq!(
+        put.json()["results"][0]["change"],
+        "created",
+        "{}",
+        put.body
+    );
+    let other = bench
+        .ask("PUT", "/v1/tenants/barn", "application/json", &body)
+        .await;
     assert_eq!(other.status, 400);
 }
 
@@ -207,17 +291,33 @@ async fn fr15_a_name_is_refused_for_a_toll_free_number_of_a_trunk_that_is_there(
     let bench = Bench::start(None, 0).await;
     for (profile, status) in [("flowroute", 422), ("generic", 200)] {
         let trunk = format!("[[trunk]]\nname = \"office\"\nprofile = \"{profile}\"\n");
-        assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", &trunk).await.status, 200);
+        assert_eq!(
+            bench
+                .ask("POST", "/v1/apply", "application/toml", &trunk)
+                .await
+                .status,
+            200
+        );
         let number = "[[number]]\ne164 = \"+18885550100\"\ntrunk = \"office\"\ncnam = \"ACME\"\n";
-        let answer = bench.ask("POST", "/v1/apply", "application/toml", number).await;
+        let answer = bench
+            .ask("POST", "/v1/apply", "application/toml", number)
+            .await;
         assert_eq!(answer.status, status, "{}", answer.body);
-        assert_eq!(answer.body.contains("no name can be stored for a toll-free number"), status == 422);
+        assert_eq!(
+            answer
+                .body
+                .contains("no name can be stored for a toll-free number"),
+            status == 422
+        );
     }
 }
 
 /// Places a call to a number; gives the answer to it, if one comes, other than 100.
 async fn place_call(from: &UdpSocket, to: SocketAddr, number: &str) -> Option<u16> {
-    let (at, name) = (from.local_addr().expect("bound"), CALLS.fetch_add(1, Ordering::Relaxed));
+    let (at, name) = (
+        from.local_addr().expect("bound"),
+        CALLS.fetch_add(1, Ordering::Relaxed),
+    );
     let invite = format!(
         "INVITE sip:{number}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{name}\r\nMax-Forwards: 70\r\n\
          From: <sip:+31201234567@{at}>;tag={name}\r\nTo: <sip:{number}@{to}>\r\nCall-ID: {name}\r\n\
@@ -244,7 +344,9 @@ async fn receive(at: &UdpSocket, is_it: impl Fn(&str) -> bool) -> Option<String>
             }
         }
     };
-    tokio::time::timeout(Duration::from_millis(700), heard).await.ok()
+    tokio::time::timeout(Duration::from_millis(700), heard)
+        .await
+        .ok()
 }
 
 /// Answers every OPTIONS, as a PBX that is well does.
@@ -252,10 +354,16 @@ async fn answer_options(socket: UdpSocket) {
     let mut buffer = vec![0; 65_536];
     while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
         let request = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        let kept =
-            |line: &&str| ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].iter().any(|it| line.starts_with(it));
+        let kept = |line: &&str| {
+            ["Via:", "From:", "To:", "Call-ID:", "CSeq:"]
+                .iter()
+                .any(|it| line.starts_with(it))
+        };
         let lines: Vec<&str> = request.lines().filter(kept).collect();
-        let answer = format!("SIP/2.0 200 OK\r\n{}\r\nContent-Length: 0\r\n\r\n", lines.join("\r\n"));
+        let answer = format!(
+            "SIP/2.0 200 OK\r\n{}\r\nContent-Length: 0\r\n\r\n",
+            lines.join("\r\n")
+        );
         socket.send_to(answer.as_bytes(), from).await.expect("sent");
     }
 }
@@ -263,15 +371,26 @@ async fn answer_options(socket: UdpSocket) {
 /// The findings of a check, each with its result.
 fn findings(answer: &Value, check: &str) -> Vec<(String, String)> {
     let text = |it: &Value, name: &str| it[name].as_str().unwrap_or_default().to_owned();
-    let all = answer["findings"].as_array().expect("a list").iter().filter(|it| it["check"] == check);
-    all.map(|it| (text(it, "result"), format!("{}; {}", text(it, "found"), text(it, "advice")))).collect()
+    let all = answer["findings"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter(|it| it["check"] == check);
+    all.map(|it| {
+        (
+            text(it, "result"),
+            format!("{}; {}", text(it, "found"), text(it, "advice")),
+        )
+    })
+    .collect()
 }
 
 /// FL6, EX35, FR39, FL27: each thing that the providers' pages have people look at has a finding of its own.
 #[tokio::test]
 async fn fl6_ex35_fr39_fl27_the_doctor_tells_what_keeps_a_trunk_from_working() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let records = answered(1, "well", "", 140) + &answered(2, "ill", "\"private-address-from-callee\"", 0);
+    let records =
+        answered(1, "well", "", 140) + &answered(2, "ill", "\"private-address-from-callee\"", 0);
     std::fs::write(directory.path().join("cdrs-000000000001.jsonl"), records).expect("written");
     let bench = Bench::with(None, 0, directory).await;
     let queue = UdpSocket::bind("127.0.0.2:0").await.expect("loopback");
@@ -284,27 +403,43 @@ async fn fl6_ex35_fr39_fl27_the_doctor_tells_what_keeps_a_trunk_from_working() {
             "[[trunk]]\nname = \"{name}\"\ndelivery = {{ targets = [{target}] }}\nprobe = {{ interval = \"0s\" }}\n{more}\n"
         )
     };
-    let file =
-        trunk("well", &format!("\"sip:pbx.test:{port}\""), "access = { networks = [\"127.0.0.8/32\"] }")
-            + &trunk(
-                "ill",
-                &format!("\"sip:{silent}\", \"sip:gone.test\""),
-                "caller_ids = [\"+31201234567\"]",
-            )
-            + &trunk("direct", &format!("\"sip:127.0.0.2:{port}\""), "media = { mode = \"direct\" }")
-            + &trunk("front", "\"number:+31207000002\"", "")
-            + "[[number]]\ne164 = \"+31207000002\"\ntrunk = \"ill\"\n"
-            + "[[number]]\ne164 = \"+31207000001\"\ntrunk = \"well\"\n";
-    let applied = bench.ask("POST", "/v1/apply", "application/toml", &file).await;
+    let file = trunk(
+        "well",
+        &format!("\"sip:pbx.test:{port}\""),
+        "access = { networks = [\"127.0.0.8/32\"] }",
+    ) + &trunk(
+        "ill",
+        &format!("\"sip:{silent}\", \"sip:gone.test\""),
+        "caller_ids = [\"+31201234567\"]",
+    ) + &trunk(
+        "direct",
+        &format!("\"sip:127.0.0.2:{port}\""),
+        "media = { mode = \"direct\" }",
+    ) + &trunk("front", "\"number:+31207000002\"", "")
+        + "[[number]]\ne164 = \"+31207000002\"\ntrunk = \"ill\"\n"
+        + "[[number]]\ne164 = \"+31207000001\"\ntrunk = \"well\"\n";
+    let applied = bench
+        .ask("POST", "/v1/apply", "application/toml", &file)
+        .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
 
     let well = bench.get("/v1/doctor/well").await.json();
     assert_eq!(well["well"], true, "{well}");
     let one = |answer: &Value, check: &str, result: &str, says: &str| {
         let found = findings(answer, check);
-        assert!(found.iter().any(|(is, text)| is == result && text.contains(says)), "{check}: {found:?}");
+        assert!(
+            found
+                .iter()
+                .any(|(is, text)| is == result && text.contains(says)),
+            "{check}: {found:?}"
+        );
     };
-    one(&well, "name", "ok", &format!("pbx.test leads to 127.0.0.2:{port}"));
+    one(
+        &well,
+        "name",
+        "ok",
+        &format!("pbx.test leads to 127.0.0.2:{port}"),
+    );
     one(&well, "options", "ok", "answers OPTIONS with 200");
     one(&well, "call", "ok", "was answered");
     one(&well, "sound", "ok", "150 and 140 RTP packets");
@@ -317,11 +452,26 @@ async fn fl6_ex35_fr39_fl27_the_doctor_tells_what_keeps_a_trunk_from_working() {
     assert_eq!(place_call(&stranger, bench.sip, "+4930123456").await, None);
     let ill = bench.get("/v1/doctor/ill").await.json();
     assert_eq!(ill["well"], false);
-    one(&ill, "options", "failed", &format!("sip:{silent} does not answer OPTIONS"));
+    one(
+        &ill,
+        "options",
+        "failed",
+        &format!("sip:{silent} does not answer OPTIONS"),
+    );
     one(&ill, "name", "failed", "gone.test leads nowhere");
-    one(&ill, "source", "failed", "127.0.0.7 is not let in (unknown_source)");
+    one(
+        &ill,
+        "source",
+        "failed",
+        "127.0.0.7 is not let in (unknown_source)",
+    );
     one(&ill, "sound", "failed", "no sound from the callee");
-    one(&ill, "address", "failed", "the callee named a private address");
+    one(
+        &ill,
+        "address",
+        "failed",
+        "the callee named a private address",
+    );
     let front = bench.get("/v1/doctor/front").await.json();
     one(
         &front,
@@ -330,29 +480,68 @@ async fn fl6_ex35_fr39_fl27_the_doctor_tells_what_keeps_a_trunk_from_working() {
         &format!("sip:{silent} does not answer OPTIONS (behind number:+31207000002)"),
     );
     // FR39.
-    one(&bench.get("/v1/doctor/direct").await.json(), "firewall", "todo", "sound (UDP) from any address");
+    one(
+        &bench.get("/v1/doctor/direct").await.json(),
+        "firewall",
+        "todo",
+        "sound (UDP) from any address",
+    );
     assert_eq!(bench.get("/v1/doctor/nobody").await.status, 404);
 }
 
 #[tokio::test]
 async fn mistakes_are_problem_documents_with_their_places() {
     let bench = Bench::start(None, 0).await;
-    let wrong = bench.ask("POST", "/v1/apply", "application/toml", "[[tenant]]\nnmae = \"x\"\n").await;
+    let wrong = bench
+        .ask(
+            "POST",
+            "/v1/apply",
+            "application/toml",
+            "[[tenant]]\nnmae = \"x\"\n",
+        )
+        .await;
     assert_eq!(wrong.status, 422);
     assert!(wrong.head.contains("application/problem+json"));
     let problems = wrong.json()["problems"].clone();
-    assert!(problems[0].as_str().is_some_and(|line| line.starts_with("body.toml:")), "{problems}");
+    assert!(
+        problems[0]
+            .as_str()
+            .is_some_and(|line| line.starts_with("body.toml:")),
+        "{problems}"
+    );
     // A name that nothing has: nothing is applied.
     let dangling = "[[number]]\ne164 = \"+31201234567\"\ntrunk = \"nobody\"\n";
-    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", dangling).await.status, 422);
+    assert_eq!(
+        bench
+            .ask("POST", "/v1/apply", "application/toml", dangling)
+            .await
+            .status,
+        422
+    );
     assert_eq!(bench.get("/v1/numbers").await.json()["items"], json!([]));
-    for (path, status) in [("/nothing", 404), ("/v1/sheep", 404), ("/v1/cdrs?since=yesterday", 400)] {
+    for (path, status) in [
+        ("/nothing", 404),
+        ("/v1/sheep", 404),
+        ("/v1/cdrs?since=yesterday", 400),
+    ] {
         let answer = bench.get(path).await;
         assert_eq!(answer.status, status, "{path}");
         assert_eq!(answer.json()["status"], status);
     }
-    assert_eq!(bench.ask("PATCH", "/v1/calls", "text/plain", "").await.status, 405);
-    assert_eq!(bench.ask("DELETE", "/v1/calls/0000010000000001", "text/plain", "").await.status, 404);
+    assert_eq!(
+        bench
+            .ask("PATCH", "/v1/calls", "text/plain", "")
+            .await
+            .status,
+        405
+    );
+    assert_eq!(
+        bench
+            .ask("DELETE", "/v1/calls/0000010000000001", "text/plain", "")
+            .await
+            .status,
+        404
+    );
 }
 
 #[tokio::test]
@@ -360,27 +549,56 @@ async fn what_goes_on_can_be_asked() {
     let bench = Bench::start(None, 0).await;
     assert_eq!(bench.get("/livez").await.status, 200);
     assert_eq!(bench.get("/readyz").await.status, 200);
-    assert_eq!(bench.get("/v1/cdrs").await.json(), json!({"items": [], "next": null}));
-    assert_eq!(bench.get("/v1/calls").await.json(), json!({"items": [], "next": null, "count": 0}));
+    assert_eq!(
+        bench.get("/v1/cdrs").await.json(),
+        json!({"items": [], "next": null})
+    );
+    assert_eq!(
+        bench.get("/v1/calls").await.json(),
+        json!({"items": [], "next": null, "count": 0})
+    );
     let wrong = bench.get("/v1/calls?trnk=x").await;
-    assert!(wrong.status == 400 && wrong.body.contains("did you mean `trunk`?"), "{}", wrong.body);
+    assert!(
+        wrong.status == 400 && wrong.body.contains("did you mean `trunk`?"),
+        "{}",
+        wrong.body
+    );
     let overview = bench.get("/v1/overview").await.json();
-    assert_eq!(overview["calls"], json!({"answered": 0, "ringing": 0, "placed": 0}));
-    assert_eq!((&overview["status"]["quorum"], &overview["alerts"]), (&json!(true), &json!([])));
+    assert_eq!(
+        overview["calls"],
+        json!({"answered": 0, "ringing": 0, "placed": 0})
+    );
+    assert_eq!(
+        (&overview["status"]["quorum"], &overview["alerts"]),
+        (&json!(true), &json!([]))
+    );
     let nodes = bench.get("/v1/nodes").await.json();
-    assert_eq!((&nodes["items"][0]["name"], &nodes["items"][0]["state"]), (&json!("a"), &json!("ready")));
+    assert_eq!(
+        (&nodes["items"][0]["name"], &nodes["items"][0]["state"]),
+        (&json!("a"), &json!("ready"))
+    );
     assert_eq!(bench.get("/v1/nodes/a").await.json()["id"], 1);
     assert_eq!(bench.get("/v1/homes/a").await.json()["holder"], 1);
-    assert_eq!(bench.get("/v1/profiles/generic").await.json()["name"], "generic");
+    assert_eq!(
+        bench.get("/v1/profiles/generic").await.json()["name"],
+        "generic"
+    );
     let metrics = bench.get("/metrics").await.body;
-    for name in ["banyan_calls ", "banyan_log_syncs_total ", "banyan_log_sync_seconds_bucket{le=\"+Inf\"} "] {
+    for name in [
+        "banyan_calls ",
+        "banyan_log_syncs_total ",
+        "banyan_log_sync_seconds_bucket{le=\"+Inf\"} ",
+    ] {
         assert!(metrics.contains(name), "{name}");
     }
     let document = bench.get("/openapi.json").await.json();
     assert!(document["paths"]["/v1/apply"]["post"].is_object());
     let page = bench.get("/").await;
     assert!(page.body.contains("dashboard.js") && page.head.contains("content-security-policy"));
-    assert!(!page.body.contains("<script>"), "no script stands in the page itself");
+    assert!(
+        !page.body.contains("<script>"),
+        "no script stands in the page itself"
+    );
 }
 
 /// Files with so many call detail records: call n ends n seconds after 2026-11-21T05:00:00Z.
@@ -403,42 +621,82 @@ fn recorded(count: u64) -> tempfile::TempDir {
 async fn call_detail_records_are_read_on_page_by_page_each_once() {
     let bench = Bench::with(None, 0, recorded(3_000)).await;
     let seqs = |answer: &Value| -> Vec<u64> {
-        answer["items"].as_array().expect("a list").iter().filter_map(|item| item["seq"].as_u64()).collect()
+        answer["items"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|item| item["seq"].as_u64())
+            .collect()
     };
     let (mut seen, mut after, mut pages) = (Vec::new(), Some(0), 0);
     while let Some(seq) = after {
-        let page = bench.get(&format!("/v1/cdrs?after={seq}&limit=700")).await.json();
+        let page = bench
+            .get(&format!("/v1/cdrs?after={seq}&limit=700"))
+            .await
+            .json();
         seen.extend(seqs(&page));
         (after, pages) = (page["next"].as_u64(), pages + 1);
     }
     assert_eq!((seen, pages), ((1..=3_000).collect(), 5));
-    assert_eq!(bench.get("/v1/cdrs?after=3000").await.json(), json!({"items": [], "next": null}));
+    assert_eq!(
+        bench.get("/v1/cdrs?after=3000").await.json(),
+        json!({"items": [], "next": null})
+    );
     // The newest, as ever.
     let newest = bench.get("/v1/cdrs?limit=2").await.json();
-    assert_eq!((seqs(&newest), &newest["next"]), (vec![2_999, 3_000], &Value::Null));
-    assert_eq!(seqs(&bench.get("/v1/cdrs").await.json()), (2_001..=3_000).collect::<Vec<_>>());
+    assert_eq!(
+        (seqs(&newest), &newest["next"]),
+        (vec![2_999, 3_000], &Value::Null)
+    );
+    assert_eq!(
+        seqs(&bench.get("/v1/cdrs").await.json()),
+        (2_001..=3_000).collect::<Vec<_>>()
+    );
     for (query, expected) in [
-        ("since=2026-11-21T06:00:10+01:00&until=2026-11-21T05:00:12Z", vec![10, 11]),
+        (
+            "since=2026-11-21T06:00:10+01:00&until=2026-11-21T05:00:12Z",
+            vec![10, 11],
+        ),
         ("since=1795237210&limit=1", vec![10]),
         ("number=020-0000042", vec![42]),
         ("call_id=a7@example.net", vec![7]),
         ("id=0000000000000008", vec![8]),
         ("status=4xx", vec![]),
     ] {
-        assert_eq!(seqs(&bench.get(&format!("/v1/cdrs?{query}")).await.json()), expected, "{query}");
+        assert_eq!(
+            seqs(&bench.get(&format!("/v1/cdrs?{query}")).await.json()),
+            expected,
+            "{query}"
+        );
     }
-    assert_eq!(bench.get("/v1/cdrs/0000000000000009").await.json()["seq"], 9);
+    assert_eq!(
+        bench.get("/v1/cdrs/0000000000000009").await.json()["seq"],
+        9
+    );
     let refused = bench.get("/v1/cdrs?form=2026-11-21").await;
     assert_eq!(refused.status, 400);
-    assert!(refused.json()["detail"].as_str().is_some_and(|text| text.contains("no parameter `form`")));
+    assert!(
+        refused.json()["detail"]
+            .as_str()
+            .is_some_and(|text| text.contains("no parameter `form`"))
+    );
 }
 
 #[tokio::test]
 async fn with_a_token_nothing_is_open_but_the_probes_and_the_page_that_asks_for_it() {
     let bench = Bench::start(Some("secret"), 100).await;
     assert_eq!(bench.get("/v1/trunks").await.status, 200);
-    let stranger = Bench { token: Some("guess"), ..bench };
-    for path in ["/v1/trunks", "/v1/overview", "/metrics", "/openapi.json", "/nothing"] {
+    let stranger = Bench {
+        token: Some("guess"),
+        ..bench
+    };
+    for path in [
+        "/v1/trunks",
+        "/v1/overview",
+        "/metrics",
+        "/openapi.json",
+        "/nothing",
+    ] {
         assert_eq!(stranger.get(path).await.status, 401, "{path}");
     }
     for path in ["/livez", "/readyz", "/", "/dashboard.js", "/dashboard.css"] {
@@ -452,7 +710,13 @@ async fn ex34_beyond_its_rate_a_token_waits() {
     for left in [2, 1, 0] {
         let answer = bench.get("/v1/calls").await;
         assert_eq!(answer.status, 200);
-        assert!(answer.head.contains(&format!("x-ratelimit-remaining: {left}")), "{}", answer.head);
+        assert!(
+            answer
+                .head
+                .contains(&format!("x-ratelimit-remaining: {left}")),
+            "{}",
+            answer.head
+        );
     }
     let answer = bench.get("/v1/calls").await;
     assert_eq!(answer.status, 429);
@@ -469,7 +733,10 @@ async fn beyond_loopback_a_token_is_demanded_at_the_start() {
         https: None,
         clock: Arc::new(SystemClock::start()),
     };
-    assert!(matches!(api::bind(options), Err(ServeError::TokenNeeded(_))));
+    assert!(matches!(
+        api::bind(options),
+        Err(ServeError::TokenNeeded(_))
+    ));
 }
 
 #[tokio::test]
@@ -483,7 +750,11 @@ async fn silent_connections_make_room_for_a_request_the_oldest_first() {
     // 512 at most are open, so the first 88 were closed; the time limit for idle ones is 20 s.
     let closed = tokio::time::timeout(Duration::from_secs(5), silent[0].read(&mut [0])).await;
     assert_eq!(closed.expect("it was closed").ok(), Some(0));
-    assert!(silent[599].try_read(&mut [0]).is_err_and(|it| it.kind() == std::io::ErrorKind::WouldBlock));
+    assert!(
+        silent[599]
+            .try_read(&mut [0])
+            .is_err_and(|it| it.kind() == std::io::ErrorKind::WouldBlock)
+    );
 }
 
 /// The record of an answered call, as a line of a CDR file.
@@ -507,7 +778,9 @@ mod timed {
         let bind = async |at| UdpSocket::bind((at, 0)).await.expect("loopback");
         let (pbx, carrier) = (bind("127.0.0.2").await, bind("127.0.0.3").await);
         let put = async |path: &str, body: Value| {
-            let answer = bench.ask("PUT", path, "application/json", &body.to_string()).await;
+            let answer = bench
+                .ask("PUT", path, "application/json", &body.to_string())
+                .await;
             assert_eq!(answer.status, 200, "{}", answer.body);
         };
         let at = |socket: &UdpSocket| format!("sip:{}", socket.local_addr().expect("bound"));
@@ -522,13 +795,28 @@ mod timed {
             (refused, receive(&carrier, is_invite).await.is_some())
         };
 
-        let mut trunk =
-            json!({"name": "their_trunk", "media": {"mode": "direct"}, "probe": {"interval": "0s"}});
+        let mut trunk = json!({"name": "their_trunk", "media": {"mode": "direct"}, "probe": {"interval": "0s"}});
         put("/v1/trunks/their_trunk", trunk.clone()).await;
-        assert_eq!(place_call(&carrier, bench.sip, own).await, Some(404), "nobody has the number");
-        put("/v1/numbers/%2B31201234567", json!({"e164": own, "trunk": "their_trunk"})).await;
-        assert_eq!(place_call(&carrier, bench.sip, own).await, Some(480), "it leads nowhere");
-        assert_eq!(outbound().await, (None, false), "the address is a stranger's");
+        assert_eq!(
+            place_call(&carrier, bench.sip, own).await,
+            Some(404),
+            "nobody has the number"
+        );
+        put(
+            "/v1/numbers/%2B31201234567",
+            json!({"e164": own, "trunk": "their_trunk"}),
+        )
+        .await;
+        assert_eq!(
+            place_call(&carrier, bench.sip, own).await,
+            Some(480),
+            "it leads nowhere"
+        );
+        assert_eq!(
+            outbound().await,
+            (None, false),
+            "the address is a stranger's"
+        );
 
         trunk["access"] = json!({"networks": ["127.0.0.2/32"]});
         put("/v1/trunks/their_trunk", trunk.clone()).await;

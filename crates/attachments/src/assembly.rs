@@ -50,7 +50,11 @@ impl Assembly<'_> {
         let length = self.store.length(self.name)?;
         if !erasure::is_erased(self.store, self.name)? {
             match (length, self.name.ends_with(".opus")) {
-                (None, false) => return self.store_wave(spans, Mode::Create)?.save(self.store, self.name),
+                (None, false) => {
+                    return self
+                        .store_wave(spans, Mode::Create)?
+                        .save(self.store, self.name);
+                }
                 (None, true) => return self.store_opus(self.name, spans, Mode::Create),
                 (Some(length), false) => self.complete_wave(length, spans)?,
                 (Some(length), true) => self.complete_opus(length, spans)?,
@@ -60,7 +64,10 @@ impl Assembly<'_> {
                 return Ok(());
             }
         }
-        tracing::info!(recording = self.name, "late audio of a deleted recording is discarded");
+        tracing::info!(
+            recording = self.name,
+            "late audio of a deleted recording is discarded"
+        );
         erasure::remove_files(self.store, self.name)
     }
 
@@ -83,8 +90,14 @@ impl Assembly<'_> {
 
     fn store_wave(&self, spans: &[Span], mode: Mode) -> io::Result<Checksum> {
         let frames = Span::end_of(spans);
-        let file = io::Cursor::new(wave_header(frames)).chain(Audio::new(self.store, self.spool, spans));
-        self.write(self.name, file, WAVE_HEADER_BYTES + frames * FRAME_BYTES, mode)
+        let file =
+            io::Cursor::new(wave_header(frames)).chain(Audio::new(self.store, self.spool, spans));
+        self.write(
+            self.name,
+            file,
+            WAVE_HEADER_BYTES + frames * FRAME_BYTES,
+            mode,
+        )
     }
 
     /// Writes the existing file of `length` bytes again, unless it has all of these spans.
@@ -99,7 +112,10 @@ impl Assembly<'_> {
             let gap_end = span.map_or(frames, |span| span.frames.start.min(frames));
             while position < gap_end {
                 let end = gap_end.min(position + Segment::FRAMES_MAX);
-                merged.push(Span { frames: position..end, source: Source::Wave(self.name.to_owned()) });
+                merged.push(Span {
+                    frames: position..end,
+                    source: Source::Wave(self.name.to_owned()),
+                });
                 position = end;
             }
             if let Some(span) = span {
@@ -118,14 +134,20 @@ impl Assembly<'_> {
             }
             Checksum::clear(self.store, self.name)?;
         }
-        self.store_wave(&merged, Mode::Replace)?.save(self.store, self.name)
+        self.store_wave(&merged, Mode::Replace)?
+            .save(self.store, self.name)
     }
 
     fn has_all(&self, frames: u64, spans: &[Span]) -> io::Result<bool> {
         for span in spans {
-            let stored = Span { frames: span.frames.clone(), source: Source::Wave(self.name.to_owned()) };
+            let stored = Span {
+                frames: span.frames.clone(),
+                source: Source::Wave(self.name.to_owned()),
+            };
             if span.frames.end > frames
-                || !stored.read(self.store, self.spool)?.starts_with(&span.read(self.store, self.spool)?)
+                || !stored
+                    .read(self.store, self.spool)?
+                    .starts_with(&span.read(self.store, self.spool)?)
             {
                 return Ok(false);
             }
@@ -147,10 +169,16 @@ impl Assembly<'_> {
         for span in spans {
             for frames in present.missing(&span.frames) {
                 present.insert(frames.clone());
-                missing.push(Span { frames, source: span.source.clone() });
+                missing.push(Span {
+                    frames,
+                    source: span.source.clone(),
+                });
             }
         }
-        let frames: u64 = missing.iter().map(|span| span.frames.end - span.frames.start).sum();
+        let frames: u64 = missing
+            .iter()
+            .map(|span| span.frames.end - span.frames.start)
+            .sum();
         if frames < LATE_FRAMES_MIN {
             return Ok(());
         }
@@ -165,7 +193,9 @@ impl Assembly<'_> {
 
     fn store_opus(&self, name: &str, spans: &[Span], mode: Mode) -> io::Result<()> {
         match self.scratch {
-            Some(directory) => self.encode_and_store(name, spans, mode, tempfile::tempfile_in(directory)?),
+            Some(directory) => {
+                self.encode_and_store(name, spans, mode, tempfile::tempfile_in(directory)?)
+            }
             None => self.encode_and_store(name, spans, mode, io::Cursor::new(Vec::new())),
         }
     }
@@ -224,15 +254,21 @@ fn write_ranges(spans: &[Span]) -> String {
             _ => ranges.push(span.frames.clone()),
         }
     }
-    let ranges: Vec<String> =
-        ranges.iter().take(RANGES_MAX).map(|range| format!("{}-{}", range.start, range.end)).collect();
+    let ranges: Vec<String> = ranges
+        .iter()
+        .take(RANGES_MAX)
+        .map(|range| format!("{}-{}", range.start, range.end))
+        .collect();
     format!("{RANGES_KEY}{};", ranges.join(","))
 }
 
 /// The frames in that comment; none in a file of release 0.4 or earlier.
 fn read_ranges(head: &[u8]) -> Vec<Range<u64>> {
     let text = String::from_utf8_lossy(head);
-    let Some((list, _)) = text.split_once(RANGES_KEY).and_then(|(_, rest)| rest.split_once(';')) else {
+    let Some((list, _)) = text
+        .split_once(RANGES_KEY)
+        .and_then(|(_, rest)| rest.split_once(';'))
+    else {
         return Vec::new();
     };
     let read = |range: &str| {
@@ -243,10 +279,22 @@ fn read_ranges(head: &[u8]) -> Vec<Range<u64>> {
 }
 
 fn wave_header(frames: u64) -> Vec<u8> {
-    let data = u32::try_from(frames * FRAME_BYTES).unwrap_or(u32::MAX).min(u32::MAX - 36);
+    let data = u32::try_from(frames * FRAME_BYTES)
+        .unwrap_or(u32::MAX)
+        .min(u32::MAX - 36);
     // PCM with two channels; the rates of frames and bytes; four bytes a frame and 16 bits a sample.
-    let format = [16, 0x0002_0001, 8_000, 32_000, 0x0010_0004_u32].map(u32::to_le_bytes).concat();
-    [b"RIFF", &(data + 36).to_le_bytes()[..], b"WAVEfmt ", &format, b"data", &data.to_le_bytes()].concat()
+    let format = [16, 0x0002_0001, 8_000, 32_000, 0x0010_0004_u32]
+        .map(u32::to_le_bytes)
+        .concat();
+    [
+        b"RIFF",
+        &(data + 36).to_le_bytes()[..],
+        b"WAVEfmt ",
+        &format,
+        b"data",
+        &data.to_le_bytes(),
+    ]
+    .concat()
 }
 
 /// Encodes the frames that are written to it (RFC 7845).
@@ -260,14 +308,28 @@ struct OggOpus<W: Write> {
 impl<W: Write> OggOpus<W> {
     fn new(out: W, comment: &str) -> io::Result<OggOpus<W>> {
         let mut writer = PacketWriter::new(out);
-        let head =
-            [&b"OpusHead\x01\x02"[..], &(PRE_SKIP as u16).to_le_bytes(), &8_000_u32.to_le_bytes(), &[0; 3]]
-                .concat();
+        let head = [
+            &b"OpusHead\x01\x02"[..],
+            &(PRE_SKIP as u16).to_le_bytes(),
+            &8_000_u32.to_le_bytes(),
+            &[0; 3],
+        ]
+        .concat();
         writer.write_packet(head, 1, PacketWriteEndInfo::EndPage, 0)?;
         let length = (comment.len() as u32).to_le_bytes();
-        let tags = [&b"OpusTags\x06\0\0\0Banyan\x01\0\0\0"[..], &length, comment.as_bytes()].concat();
+        let tags = [
+            &b"OpusTags\x06\0\0\0Banyan\x01\0\0\0"[..],
+            &length,
+            comment.as_bytes(),
+        ]
+        .concat();
         writer.write_packet(tags, 1, PacketWriteEndInfo::EndPage, 0)?;
-        Ok(OggOpus { writer, encoder: StereoOpus::default(), pending: Vec::new(), packets: 0 })
+        Ok(OggOpus {
+            writer,
+            encoder: StereoOpus::default(),
+            pending: Vec::new(),
+            packets: 0,
+        })
     }
 
     fn encode(&mut self) -> Vec<u8> {
@@ -301,7 +363,8 @@ impl<W: Write> Write for OggOpus<W> {
             } else {
                 PacketWriteEndInfo::NormalPacket
             };
-            self.writer.write_packet(packet, 1, end, self.packets * 960)?;
+            self.writer
+                .write_packet(packet, 1, end, self.packets * 960)?;
         }
         Ok(bytes.len())
     }

@@ -34,7 +34,10 @@ impl Span {
             if let Some((offset, frames)) = span_of(name)
                 && offset.max(frames) < FRAMES_MAX
             {
-                spans.push(Span { frames: offset..offset + frames, source: Source::Part(name.clone()) });
+                spans.push(Span {
+                    frames: offset..offset + frames,
+                    source: Source::Part(name.clone()),
+                });
             }
         }
         for segment in segments {
@@ -58,15 +61,18 @@ impl Span {
         match &self.source {
             Source::Part(name) => {
                 let mut bytes = store.get(name, None)?;
-                let skipped =
-                    span_of(name).map_or(0, |(offset, _)| (self.frames.start - offset) * FRAME_BYTES);
+                let skipped = span_of(name)
+                    .map_or(0, |(offset, _)| (self.frames.start - offset) * FRAME_BYTES);
                 bytes.drain(..bytes.len().min(skipped as usize));
                 Ok(bytes)
             }
             Source::Segment(segment) => segment.read_frames(spool, &self.frames),
             Source::Wave(name) => {
                 let position = |frame: u64| WAVE_HEADER_BYTES + frame * FRAME_BYTES;
-                store.get(name, Some(position(self.frames.start)..position(self.frames.end)))
+                store.get(
+                    name,
+                    Some(position(self.frames.start)..position(self.frames.end)),
+                )
             }
         }
     }
@@ -87,12 +93,21 @@ pub(crate) struct Audio<'a> {
 
 impl<'a> Audio<'a> {
     pub fn new(store: &'a dyn Store, spool: &'a dyn Spool, spans: &'a [Span]) -> Audio<'a> {
-        Audio { store, spool, spans, position: 0, pending: Cursor::default(), silence: 0 }
+        Audio {
+            store,
+            spool,
+            spans,
+            position: 0,
+            pending: Cursor::default(),
+            silence: 0,
+        }
     }
 
     /// Loads the next gap or span. Returns false at the end.
     fn advance(&mut self) -> io::Result<bool> {
-        let Some((span, rest)) = self.spans.split_first() else { return Ok(false) };
+        let Some((span, rest)) = self.spans.split_first() else {
+            return Ok(false);
+        };
         if span.frames.start > self.position {
             self.silence = (span.frames.start - self.position) * FRAME_BYTES;
             self.position = span.frames.start;

@@ -39,13 +39,20 @@ pub struct Cursor {
 impl Cursor {
     /// A text that needs no escaping in a URL.
     pub fn encode(&self) -> String {
-        URL_SAFE_NO_PAD.encode(serde_json::json!([self.day, self.start, self.end, self.last]).to_string())
+        URL_SAFE_NO_PAD
+            .encode(serde_json::json!([self.day, self.start, self.end, self.last]).to_string())
     }
 
     /// Reads what [`Cursor::encode`] has written.
     pub fn decode(text: &str) -> Option<Cursor> {
-        let (day, start, end, last) = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
-        Some(Cursor { day, start, end, last })
+        let (day, start, end, last) =
+            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+        Some(Cursor {
+            day,
+            start,
+            end,
+            last,
+        })
     }
 }
 
@@ -58,16 +65,27 @@ pub(crate) struct Catalog<'a> {
 
 impl<'a> Catalog<'a> {
     pub const fn new(store: &'a dyn Store, filter: &'a ListFilter) -> Catalog<'a> {
-        Catalog { store, filter, scans: 0 }
+        Catalog {
+            store,
+            filter,
+            scans: 0,
+        }
     }
 
     /// At most `limit` files, newest first, and where the next page begins. A page can be short or empty and have a successor.
-    pub fn page(mut self, after: Option<&Cursor>, limit: usize) -> io::Result<(Vec<Object>, Option<Cursor>)> {
+    pub fn page(
+        mut self,
+        after: Option<&Cursor>,
+        limit: usize,
+    ) -> io::Result<(Vec<Object>, Option<Cursor>)> {
         let mut files = Vec::new();
         for day in self.days(after)? {
             let mut cursor = match after {
                 Some(after) if after.day == day => after.clone(),
-                _ => Cursor { day, ..Cursor::default() },
+                _ => Cursor {
+                    day,
+                    ..Cursor::default()
+                },
             };
             loop {
                 if self.scans >= SCANS_MAX {
@@ -91,11 +109,15 @@ impl<'a> Catalog<'a> {
     /// The folders of the days that are left, newest first.
     fn days(&self, after: Option<&Cursor>) -> io::Result<Vec<String>> {
         let is_wanted = |start: WallTime| {
-            self.filter.since.is_none_or(|since| start.0 + DAY_MS > since.0)
+            self.filter
+                .since
+                .is_none_or(|since| start.0 + DAY_MS > since.0)
                 && self.filter.until.is_none_or(|until| start < until)
         };
         let mut days = self.store.list("")?;
-        days.retain(|day| day_of(day).is_some_and(is_wanted) && after.is_none_or(|after| *day <= after.day));
+        days.retain(|day| {
+            day_of(day).is_some_and(is_wanted) && after.is_none_or(|after| *day <= after.day)
+        });
         days.sort_by(|a, b| b.cmp(a));
         Ok(days)
     }
@@ -107,7 +129,11 @@ impl<'a> Catalog<'a> {
             None => cursor.day.clone(),
         };
         // A batch that has been begun keeps its bounds, although calls have added files since.
-        let objects_max = if cursor.last.is_some() { 2 * BATCH_OBJECTS } else { BATCH_OBJECTS };
+        let objects_max = if cursor.last.is_some() {
+            2 * BATCH_OBJECTS
+        } else {
+            BATCH_OBJECTS
+        };
         let mut objects: Vec<Object> = Vec::new();
         loop {
             let after = objects.last().map_or(&cursor.start, |object| &object.name);
@@ -115,7 +141,9 @@ impl<'a> Catalog<'a> {
             self.scans += 1;
             let is_last = more.len() < SCAN_OBJECTS;
             objects.extend(more);
-            let Some(reached) = objects.last().map(|object| object.name.clone()) else { break };
+            let Some(reached) = objects.last().map(|object| object.name.clone()) else {
+                break;
+            };
             if is_last || cursor.end.as_ref().is_some_and(|end| reached >= *end) {
                 break;
             }
@@ -128,7 +156,10 @@ impl<'a> Catalog<'a> {
             let key = (object.modified.0, &object.name);
             recording_of(&object.name).is_some()
                 && cursor.end.as_ref().is_none_or(|end| object.name <= *end)
-                && cursor.last.as_ref().is_none_or(|(time, name)| key < (*time, name))
+                && cursor
+                    .last
+                    .as_ref()
+                    .is_none_or(|(time, name)| key < (*time, name))
         });
         objects.sort_by(|a, b| (b.modified, &b.name).cmp(&(a.modified, &a.name)));
         Ok(objects)

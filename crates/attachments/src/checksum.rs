@@ -34,7 +34,11 @@ impl Checksum {
 
     pub(crate) fn save(self, store: &dyn Store, file: &str) -> io::Result<()> {
         let line = format!("{self}  {file}\n");
-        store.put(&checksum_name(file), &mut line.as_bytes(), line.len() as u64)
+        store.put(
+            &checksum_name(file),
+            &mut line.as_bytes(),
+            line.len() as u64,
+        )
     }
 
     /// Withdraws the checksum of a file that is about to change. It writes, since a storage may refuse deletions.
@@ -69,7 +73,10 @@ pub struct HashingReader<R> {
 impl<R: Read> HashingReader<R> {
     /// Wraps a reader.
     pub fn new(inner: R) -> HashingReader<R> {
-        HashingReader { inner, hash: Sha256::new() }
+        HashingReader {
+            inner,
+            hash: Sha256::new(),
+        }
     }
 
     /// The checksum of the bytes so far.

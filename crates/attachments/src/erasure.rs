@@ -2,7 +2,9 @@
 
 use std::io;
 
-use crate::names::{checksum_name, final_name, folder_of, marker_name, recording_of, span_of, stem_of};
+use crate::names::{
+    checksum_name, final_name, folder_of, marker_name, recording_of, span_of, stem_of,
+};
 use crate::store::{Object, Store};
 
 /// Deletes a recording with its late files, parts and checksums. After a failure it can be repeated, and parts that
@@ -12,8 +14,13 @@ pub(crate) fn erase(store: &dyn Store, recording: &str) -> io::Result<()> {
     store.put(&marker, &mut MARKER.as_bytes(), MARKER.len() as u64)?;
     let result = remove_files(store, recording);
     // The recording stays, so its late audio must still be stored. An empty marker does not count.
-    if result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
-        store.delete(&marker).or_else(|_| store.put(&marker, &mut io::empty(), 0))?;
+    if result
+        .as_ref()
+        .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+    {
+        store
+            .delete(&marker)
+            .or_else(|_| store.put(&marker, &mut io::empty(), 0))?;
     }
     result?;
     remove_parts(store, recording)
@@ -21,7 +28,9 @@ pub(crate) fn erase(store: &dyn Store, recording: &str) -> io::Result<()> {
 
 /// Whether a recording has been deleted on request.
 pub(crate) fn is_erased(store: &dyn Store, recording: &str) -> io::Result<bool> {
-    Ok(store.length(&marker_name(recording))?.is_some_and(|length| length > 0))
+    Ok(store
+        .length(&marker_name(recording))?
+        .is_some_and(|length| length > 0))
 }
 
 /// The files of a recording: the first, and then the late ones in order.
@@ -54,9 +63,14 @@ pub(crate) fn remove_files(store: &dyn Store, recording: &str) -> io::Result<()>
 fn remove_parts(store: &dyn Store, recording: &str) -> io::Result<()> {
     let mut names = store.list(&folder_of(recording))?;
     names.retain(|name| span_of(&final_name(name)).is_some());
-    if names.is_empty() { Ok(()) } else { store.delete_all(&names) }
+    if names.is_empty() {
+        Ok(())
+    } else {
+        store.delete_all(&names)
+    }
 }
 
-const MARKER: &str = "This recording has been deleted. Banyan discards audio that arrives for it.\n";
+const MARKER: &str =
+    "This recording has been deleted. Banyan discards audio that arrives for it.\n";
 /// A call has at most one late file for each takeover.
 const FILES_MAX: usize = 1_000;

@@ -67,7 +67,11 @@ impl Inputs {
         self.last_number += 1;
         self.opened.push((self.last_number, file.clone()));
         let input = Input {
-            start: if file.offset.is_zero() { Start::Shifted(0) } else { Start::Unknown(None) },
+            start: if file.offset.is_zero() {
+                Start::Shifted(0)
+            } else {
+                Start::Unknown(None)
+            },
             file,
             feedback,
             queued: Vec::new(),
@@ -82,7 +86,9 @@ impl Inputs {
     }
 
     pub fn push(&mut self, number: u64, offset: u64, samples: Vec<i16>) {
-        let Some(input) = self.all.get_mut(&number) else { return };
+        let Some(input) = self.all.get_mut(&number) else {
+            return;
+        };
         if input.queued.len() >= QUEUED_MAX {
             input.has_overflowed = true;
             self.lost_frames += samples.len() as u64 / 2;
@@ -133,7 +139,9 @@ impl Inputs {
     /// The inputs that have something for the spool, each with its recording, the oldest first.
     pub fn take_ready(&mut self) -> Vec<(u64, String)> {
         let ready = std::mem::take(&mut self.ready).into_iter();
-        ready.filter_map(|number| Some((number, self.all.get(&number)?.file.name.clone()))).collect()
+        ready
+            .filter_map(|number| Some((number, self.all.get(&number)?.file.name.clone())))
+            .collect()
     }
 
     /// Takes an input's audio. This node has spooled the same recording up to `spooled_end` before.
@@ -148,23 +156,34 @@ impl Inputs {
                 input.end = input.end.max(spooled_end);
                 // If this node's clock is behind, its audio is moved, so that it replaces none and the gap is reported.
                 let first = u64::try_from(input.file.offset.as_micros() / 125).unwrap_or(0);
-                if input.end > 0 { (input.end + 2 * GAP_MIN).saturating_sub(first) } else { 0 }
+                if input.end > 0 {
+                    (input.end + 2 * GAP_MIN).saturating_sub(first)
+                } else {
+                    0
+                }
             }
         };
         input.start = Start::Shifted(shift);
         Some(Batch {
             input: number,
             recording: input.file.name.clone(),
-            parts: input.queued.drain(..).map(|(offset, samples)| (offset + shift, samples)).collect(),
+            parts: input
+                .queued
+                .drain(..)
+                .map(|(offset, samples)| (offset + shift, samples))
+                .collect(),
             is_last: input.is_closed,
         })
     }
 
     /// Notes that frames are in the spool, and reports what is missing before them.
     pub fn spooled(&mut self, number: u64, offset: u64, frames: u64) {
-        let Some(input) = self.all.get_mut(&number) else { return };
+        let Some(input) = self.all.get_mut(&number) else {
+            return;
+        };
         if offset > input.end + GAP_MIN {
-            self.events.push((input.feedback.clone(), gap(input.end..offset)));
+            self.events
+                .push((input.feedback.clone(), gap(input.end..offset)));
         }
         input.end = offset + frames;
         input.is_failure_reported = false;
@@ -173,7 +192,9 @@ impl Inputs {
     /// Notes that the spool has refused frames. Returns whether that begins a gap.
     pub fn lost(&mut self, number: u64, frames: u64) -> bool {
         self.lost_frames += frames;
-        let Some(input) = self.all.get_mut(&number) else { return false };
+        let Some(input) = self.all.get_mut(&number) else {
+            return false;
+        };
         let is_new = !std::mem::replace(&mut input.is_failure_reported, true);
         if is_new {
             self.events.push((input.feedback.clone(), FAILED));
@@ -196,10 +217,18 @@ impl Inputs {
 
     /// Ends overdue waits, and reports overflows and the recordings for which `delay` gives an event. Returns the names of
     /// the latter.
-    pub fn check(&mut self, now: Instant, delay: impl Fn(&str) -> Option<AttachmentEvent>) -> Vec<String> {
+    pub fn check(
+        &mut self,
+        now: Instant,
+        delay: impl Fn(&str) -> Option<AttachmentEvent>,
+    ) -> Vec<String> {
         let mut delayed = Vec::new();
         for (number, input) in &mut self.all {
-            let hold_max = if input.end > 0 { HOLD_MAX_IF_KNOWN } else { HOLD_MAX };
+            let hold_max = if input.end > 0 {
+                HOLD_MAX_IF_KNOWN
+            } else {
+                HOLD_MAX
+            };
             if let Start::Unknown(since) = &mut input.start
                 && now.since(*since.get_or_insert(now)) >= hold_max
             {
@@ -227,7 +256,10 @@ impl Inputs {
 }
 
 const fn gap(frames: Range<u64>) -> AttachmentEvent {
-    AttachmentEvent::Gap((frames.start / FRAMES_PER_MS) as u32, (frames.end / FRAMES_PER_MS) as u32)
+    AttachmentEvent::Gap(
+        (frames.start / FRAMES_PER_MS) as u32,
+        (frames.end / FRAMES_PER_MS) as u32,
+    )
 }
 
 /// Ends a call that requires its recording.

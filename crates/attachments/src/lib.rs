@@ -62,12 +62,19 @@ impl Services {
         hosts: Arc<dyn Hosts>,
         recordings: Option<Arc<Recordings>>,
     ) -> io::Result<Services> {
-        Ok(Services { streams: stream::Streams::start(authorities, allowed, hosts)?, recordings })
+        Ok(Services {
+            streams: stream::Streams::start(authorities, allowed, hosts)?,
+            recordings,
+        })
     }
 }
 
 impl AttachmentServices for Services {
-    fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
+    fn open(
+        &self,
+        attachment: &Attachment,
+        feedback: Arc<dyn Feedback>,
+    ) -> Option<Box<dyn Consumer>> {
         match attachment {
             Attachment::Stream(stream) => Some(self.streams.open(stream.clone(), feedback)),
             Attachment::Recording(file) => Some(self.recordings.as_ref()?.open(file, feedback)),

@@ -36,7 +36,12 @@ impl Storage {
         let disk = TempDir::new().expect("a directory");
         let directory = Directory::new(disk.path().join("store"), disk.path().join("used"), false);
         directory.prepare().expect("a new storage");
-        Arc::new(Storage { disk, directory, requests: Mutex::default(), hook: Mutex::default() })
+        Arc::new(Storage {
+            disk,
+            directory,
+            requests: Mutex::default(),
+            hook: Mutex::default(),
+        })
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -46,12 +51,18 @@ impl Storage {
     fn before(&self, method: &str, name: &str) -> io::Result<()> {
         let request = format!("{method} {name}");
         lock(&self.requests).push(request.clone());
-        lock(&self.hook).as_mut().map_or(Ok(()), |hook| hook(&request))
+        lock(&self.hook)
+            .as_mut()
+            .map_or(Ok(()), |hook| hook(&request))
     }
 
     fn refuse(&self, is_refused: fn(&str) -> bool) {
         let hook = move |request: &str| {
-            if is_refused(request) { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
+            if is_refused(request) {
+                Err(io::ErrorKind::PermissionDenied.into())
+            } else {
+                Ok(())
+            }
         };
         *lock(&self.hook) = Some(Box::new(hook));
     }
@@ -59,27 +70,52 @@ impl Storage {
     /// Stores 2 s of audio as the part with this index, and assembles the recording.
     fn record(&self, name: &str, index: u64) -> io::Result<()> {
         let audio = [index as u8 + 1, 0].repeat(32_000);
-        self.directory.put(&part_name(name, index * 16_000, 16_000), &mut &audio[..], 64_000)?;
+        self.directory.put(
+            &part_name(name, index * 16_000, 16_000),
+            &mut &audio[..],
+            64_000,
+        )?;
         let spool = SpoolDirectory::open(self.disk.path().join("spool"))?;
-        Assembly { store: self, spool: &spool, scratch: None, name }.run(&[])
+        Assembly {
+            store: self,
+            spool: &spool,
+            scratch: None,
+            name,
+        }
+        .run(&[])
     }
 
     fn add_file(&self, name: &str, modified_s: u64) {
         let path = self.path(name);
         fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
         let file = File::create(path).expect("a file");
-        file.set_modified(UNIX_EPOCH + Duration::from_secs(modified_s)).expect("a time");
+        file.set_modified(UNIX_EPOCH + Duration::from_secs(modified_s))
+            .expect("a time");
     }
 
     fn names(&self) -> Vec<String> {
-        self.directory.scan("", "", 100).expect("a list").into_iter().map(|object| object.name).collect()
+        self.directory
+            .scan("", "", 100)
+            .expect("a list")
+            .into_iter()
+            .map(|object| object.name)
+            .collect()
     }
 
     /// Whether `sha256sum` accepts a file.
     fn verifies(&self, name: &str) -> bool {
         let mut command = Command::new("sha256sum");
-        command.args(["--check", "--strict", &format!(".banyan/files/{name}.sha256")]);
-        command.current_dir(self.path("")).output().expect("coreutils").status.success()
+        command.args([
+            "--check",
+            "--strict",
+            &format!(".banyan/files/{name}.sha256"),
+        ]);
+        command
+            .current_dir(self.path(""))
+            .output()
+            .expect("coreutils")
+            .status
+            .success()
     }
 }
 
@@ -121,12 +157,19 @@ impl Store for Storage {
 }
 
 /// The names on each page. `between` runs after each.
-fn pages(storage: &Arc<Storage>, filter: &ListFilter, limit: usize, between: impl Fn()) -> Vec<Vec<String>> {
+fn pages(
+    storage: &Arc<Storage>,
+    filter: &ListFilter,
+    limit: usize,
+    between: impl Fn(),
+) -> Vec<Vec<String>> {
     let playback = Playback::new(storage.clone());
     let mut pages = Vec::new();
     let mut after = None;
     loop {
-        let (files, next) = playback.list(filter, after.as_ref(), limit).expect("a page");
+        let (files, next) = playback
+            .list(filter, after.as_ref(), limit)
+            .expect("a page");
         pages.push(files.into_iter().map(|listed| listed.file.name).collect());
         let Some(next) = next else { return pages };
         after = Some(Cursor::decode(&next.encode()).expect("a cursor"));
@@ -168,7 +211,11 @@ fn the_next_attempt_stores_a_checksum_that_has_failed() {
         *lock(&storage.hook) = Some(Box::new(move |request| {
             is_written |= request.starts_with("put 2026") || request.starts_with("create 2026");
             let fails = is_written && request.starts_with("put .banyan");
-            if fails { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
+            if fails {
+                Err(io::ErrorKind::TimedOut.into())
+            } else {
+                Ok(())
+            }
         }));
         assert!(storage.record(name, index).is_err());
         *lock(&storage.hook) = None;
@@ -188,7 +235,12 @@ fn late_audio_does_not_hide_that_a_file_was_altered() {
     storage.record(WAVE, 1).unwrap();
     assert_eq!(storage.length(WAVE).unwrap(), Some(44 + 128_000));
     assert!(!storage.verifies(WAVE));
-    assert!(Playback::new(storage).stored_checksum(WAVE).unwrap().is_some());
+    assert!(
+        Playback::new(storage)
+            .stored_checksum(WAVE)
+            .unwrap()
+            .is_some()
+    );
 }
 
 #[test]
@@ -204,10 +256,16 @@ fn the_second_of_two_writers_fails_and_then_merges() {
         }
         Ok(())
     }));
-    assert_eq!(storage.record(WAVE, 0).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+    assert_eq!(
+        storage.record(WAVE, 0).unwrap_err().kind(),
+        io::ErrorKind::AlreadyExists
+    );
     storage.record(WAVE, 0).unwrap();
     let bytes = fs::read(storage.path(WAVE)).unwrap();
-    assert_eq!(bytes[44..], [[1, 0].repeat(32_000), [2, 0].repeat(32_000)].concat());
+    assert_eq!(
+        bytes[44..],
+        [[1, 0].repeat(32_000), [2, 0].repeat(32_000)].concat()
+    );
     assert!(storage.verifies(WAVE));
 }
 
@@ -217,13 +275,23 @@ fn a_deleted_recording_leaves_only_a_marker_and_does_not_come_back() {
     storage.record(OPUS, 0).unwrap();
     storage.record(OPUS, 1).unwrap();
     storage.add_file(&part_name(OPUS, 48_000, 8), 0);
-    storage.add_file("2026-03-01/shop/.00000000000000a1.opus.x7Yz12.banyan-tmp", 0);
-    let kept = ["2026-03-01/bank/00000000000000a1.opus", "2026-03-01/shop/00000000000000a1.txt"];
+    storage.add_file(
+        "2026-03-01/shop/.00000000000000a1.opus.x7Yz12.banyan-tmp",
+        0,
+    );
+    let kept = [
+        "2026-03-01/bank/00000000000000a1.opus",
+        "2026-03-01/shop/00000000000000a1.txt",
+    ];
     for name in kept {
         storage.add_file(name, 0);
     }
     Playback::new(storage.clone()).delete(OPUS).unwrap();
-    let expected = [".banyan/files/2026-03-01/shop/00000000000000a1.opus.deleted", kept[0], kept[1]];
+    let expected = [
+        ".banyan/files/2026-03-01/shop/00000000000000a1.opus.deleted",
+        kept[0],
+        kept[1],
+    ];
     assert_eq!(storage.names(), expected);
     storage.record(OPUS, 2).unwrap();
     assert_eq!(storage.names(), expected);
@@ -235,14 +303,18 @@ fn a_deletion_that_overtakes_late_audio_wins() {
     storage.record(OPUS, 0).unwrap();
     let directory = Directory::new(storage.path(""), storage.path("unused"), false);
     let playback = Playback::new(Arc::new(directory));
-    *lock(&storage.hook) =
-        Some(Box::new(
-            move |request| {
-                if request.starts_with("put 2026") { playback.delete(OPUS) } else { Ok(()) }
-            },
-        ));
+    *lock(&storage.hook) = Some(Box::new(move |request| {
+        if request.starts_with("put 2026") {
+            playback.delete(OPUS)
+        } else {
+            Ok(())
+        }
+    }));
     storage.record(OPUS, 1).unwrap();
-    assert_eq!(storage.names(), [".banyan/files/2026-03-01/shop/00000000000000a1.opus.deleted"]);
+    assert_eq!(
+        storage.names(),
+        [".banyan/files/2026-03-01/shop/00000000000000a1.opus.deleted"]
+    );
 }
 
 #[test]
@@ -261,21 +333,35 @@ fn a_recording_that_cannot_be_deleted_still_gets_its_late_audio() {
 fn retention_deletes_markers_and_the_checksums_of_deleted_files() {
     let storage = Storage::new();
     let locked = "2026-03-01/shop/00000000000000a2.wav";
-    for (name, index) in [(OPUS, 0), (OPUS, 1), (locked, 0), ("2026-03-02/bank/00000000000000a3.wav", 0)] {
+    for (name, index) in [
+        (OPUS, 0),
+        (OPUS, 1),
+        (locked, 0),
+        ("2026-03-02/bank/00000000000000a3.wav", 0),
+    ] {
         storage.record(name, index).unwrap();
     }
-    Playback::new(storage.clone()).delete("2026-03-02/bank/00000000000000a3.wav").unwrap();
-    let expire =
-        |day| Deletion::new(&*storage).expire(WallTime::midnight(2026, 3, day).unwrap(), 10, &|_| true);
+    Playback::new(storage.clone())
+        .delete("2026-03-02/bank/00000000000000a3.wav")
+        .unwrap();
+    let expire = |day| {
+        Deletion::new(&*storage).expire(WallTime::midnight(2026, 3, day).unwrap(), 10, &|_| true)
+    };
     let before = storage.names();
     assert_eq!((expire(11), storage.names()), (0, before));
 
     storage.refuse(|request| request.starts_with("delete 2026") && request.ends_with("a2.wav"));
     assert_eq!(expire(13), 1);
-    assert_eq!(storage.names(), [format!(".banyan/files/{locked}.sha256"), locked.to_owned()]);
+    assert_eq!(
+        storage.names(),
+        [format!(".banyan/files/{locked}.sha256"), locked.to_owned()]
+    );
     *lock(&storage.hook) = None;
     assert_eq!((expire(13), storage.names()), (0, Vec::new()));
-    assert!(storage.path(".banyan").exists(), "it shows that the directory is mounted");
+    assert!(
+        storage.path(".banyan").exists(),
+        "it shows that the directory is mounted"
+    );
 }
 
 #[test]
@@ -296,7 +382,10 @@ fn a_list_is_newest_first_and_has_only_recordings() {
         "2026-03-01/shop/.00000000000000a5.wav.x7Yz12.banyan-tmp",
         "backups/shop/00000000000000a1.wav",
     ];
-    for (name, modified_s) in newest_first.into_iter().chain(foreign.map(|name| (name, 5))) {
+    for (name, modified_s) in newest_first
+        .into_iter()
+        .chain(foreign.map(|name| (name, 5)))
+    {
         storage.add_file(name, modified_s);
     }
     let names = newest_first.map(|(name, _)| name);
@@ -305,17 +394,31 @@ fn a_list_is_newest_first_and_has_only_recordings() {
         assert_eq!(pages, names.chunks(limit).collect::<Vec<_>>());
     }
     let list = |filter| pages(&storage, &filter, 10, || {}).concat();
-    assert_eq!(list(ListFilter { tenant: Some("shop".to_owned()), ..ListFilter::default() }), [LATE, OPUS]);
+    assert_eq!(
+        list(ListFilter {
+            tenant: Some("shop".to_owned()),
+            ..ListFilter::default()
+        }),
+        [LATE, OPUS]
+    );
     let noon = WallTime(WallTime::midnight(2026, 3, 1).unwrap().0 + 43_200_000);
     let until = WallTime::midnight(2026, 3, 3);
-    assert_eq!(list(ListFilter { tenant: None, since: Some(noon), until }), names[1..5]);
+    assert_eq!(
+        list(ListFilter {
+            tenant: None,
+            since: Some(noon),
+            until
+        }),
+        names[1..5]
+    );
 }
 
 #[test]
 fn a_large_day_that_grows_lists_each_file_once() {
     let storage = Storage::new();
-    let mut names: Vec<_> =
-        (0..5_600).map(|call| format!("2026-03-01/t{}/{call:016x}.wav", call % 40)).collect();
+    let mut names: Vec<_> = (0..5_600)
+        .map(|call| format!("2026-03-01/t{}/{call:016x}.wav", call % 40))
+        .collect();
     for (call, name) in names.iter().enumerate() {
         storage.add_file(name, call as u64 % 700);
     }
@@ -336,9 +439,15 @@ fn a_page_ends_after_a_bounded_number_of_days() {
     for year in 2000..2150 {
         storage.add_file(&format!("{year}-01-01/bank/00000000000000a2.wav"), 0);
     }
-    let filter = ListFilter { tenant: Some("shop".to_owned()), ..ListFilter::default() };
+    let filter = ListFilter {
+        tenant: Some("shop".to_owned()),
+        ..ListFilter::default()
+    };
     let pages = pages(&storage, &filter, 10, || {
         assert!(std::mem::take(&mut *lock(&storage.requests)).len() <= 61);
     });
-    assert_eq!(pages, [vec![], vec![], vec!["1999-01-01/shop/00000000000000a1.wav"]]);
+    assert_eq!(
+        pages,
+        [vec![], vec![], vec!["1999-01-01/shop/00000000000000a1.wav"]]
+    );
 }

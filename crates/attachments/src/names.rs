@@ -33,10 +33,17 @@ pub(crate) fn call_of(name: &str) -> Option<&str> {
     day_of(name)?;
     let (_, rest) = name.split_once('/')?;
     let (tenant, file) = rest.split_once('/')?;
-    let call = file.strip_suffix(".wav").or_else(|| file.strip_suffix(".opus"))?;
-    let is_id = call.len() == 16 && call.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    (is_id && (tenant == PROVIDER || TenantId::parse(tenant).is_some_and(|id| id.key().as_str() == tenant)))
-        .then_some(call)
+    let call = file
+        .strip_suffix(".wav")
+        .or_else(|| file.strip_suffix(".opus"))?;
+    let is_id = call.len() == 16
+        && call
+            .bytes()
+            .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    (is_id
+        && (tenant == PROVIDER
+            || TenantId::parse(tenant).is_some_and(|id| id.key().as_str() == tenant)))
+    .then_some(call)
 }
 
 /// The tenant's folder in a name of `DATE/TENANT/CALL.wav` or `.opus`, unless the recording is the provider's.
@@ -46,13 +53,21 @@ pub(crate) fn tenant_of(name: &str) -> Option<&str> {
 
 /// The name of a second Opus file for audio that came too late for the first, and that begins at the frame `offset`.
 pub(crate) fn late_name(recording: &str, offset: u64) -> String {
-    format!("{}.late-{offset:012}.opus", recording.trim_end_matches(".opus"))
+    format!(
+        "{}.late-{offset:012}.opus",
+        recording.trim_end_matches(".opus")
+    )
 }
 
 /// The recording that a file belongs to, if it has a name of `DATE/TENANT/CALL.wav`, `.opus` or `.late-OFFSET.opus`.
 pub fn recording_of(file: &str) -> Option<String> {
-    let name = match file.strip_suffix(".opus").and_then(|stem| stem.rsplit_once(".late-")) {
-        Some((stem, offset)) if offset.len() == 12 && offset.parse::<u64>().is_ok() => format!("{stem}.opus"),
+    let name = match file
+        .strip_suffix(".opus")
+        .and_then(|stem| stem.rsplit_once(".late-"))
+    {
+        Some((stem, offset)) if offset.len() == 12 && offset.parse::<u64>().is_ok() => {
+            format!("{stem}.opus")
+        }
         _ => file.to_owned(),
     };
     call_of(&name).is_some().then_some(name)
@@ -76,7 +91,9 @@ pub(crate) fn marker_name(recording: &str) -> String {
 /// The file that a checksum or a marker belongs to.
 pub(crate) fn file_of_metadata(name: &str) -> Option<&str> {
     let name = name.strip_prefix(METADATA)?;
-    let file = name.strip_suffix(".sha256").or_else(|| name.strip_suffix(".deleted"))?;
+    let file = name
+        .strip_suffix(".sha256")
+        .or_else(|| name.strip_suffix(".deleted"))?;
     recording_of(file).is_some().then_some(file)
 }
 
@@ -92,7 +109,10 @@ pub(crate) fn part_name(recording: &str, offset: u64, frames: u64) -> String {
 
 /// The recording whose parts are in a folder.
 pub fn recording_in(folder: &str) -> Option<String> {
-    let name = folder.strip_prefix(PARTS)?.strip_suffix('/')?.replace('~', "/");
+    let name = folder
+        .strip_prefix(PARTS)?
+        .strip_suffix('/')?
+        .replace('~', "/");
     call_of(&name).is_some().then_some(name)
 }
 
@@ -107,7 +127,10 @@ pub(crate) fn span_of(name: &str) -> Option<(u64, u64)> {
 
 /// The name that a temporary file would have got; any other name unchanged.
 pub(crate) fn final_name(name: &str) -> String {
-    match name.strip_suffix(TEMPORARY).and_then(|rest| rest.rsplit_once('.')) {
+    match name
+        .strip_suffix(TEMPORARY)
+        .and_then(|rest| rest.rsplit_once('.'))
+    {
         // Releases up to 0.4 wrote no dot before the name.
         Some((name, _)) => name.replace("/.", "/"),
         None => name.to_owned(),

@@ -75,7 +75,10 @@ impl StoredFile {
 
     /// Where the audio of a late file begins.
     pub fn late_offset_ms(&self) -> Option<u64> {
-        let (_, offset) = self.file_name().strip_suffix(".opus")?.rsplit_once(".late-")?;
+        let (_, offset) = self
+            .file_name()
+            .strip_suffix(".opus")?
+            .rsplit_once(".late-")?;
         Some(offset.parse::<u64>().ok()? / FRAMES_PER_MS)
     }
 }
@@ -85,7 +88,10 @@ impl Playback {
     pub const READERS_MAX: usize = 64;
 
     pub(crate) fn new(store: Arc<dyn Store>) -> Playback {
-        Playback { store: Counted::new(store), readers: Semaphore::new(Playback::READERS_MAX) }
+        Playback {
+            store: Counted::new(store),
+            readers: Semaphore::new(Playback::READERS_MAX),
+        }
     }
 
     /// The number of responses from the storage so far. It stands still while the storage hangs.
@@ -132,9 +138,11 @@ impl Playback {
             };
             folders.sort();
             searched += folders.len();
-            let names =
-                folders.iter().flat_map(|folder| ["wav", "opus"].map(|end| format!("{folder}{call}.{end}")));
-            let files = self.keep_existing(names.filter(|name| call_of(name) == Some(call)), limit)?;
+            let names = folders
+                .iter()
+                .flat_map(|folder| ["wav", "opus"].map(|end| format!("{folder}{call}.{end}")));
+            let files =
+                self.keep_existing(names.filter(|name| call_of(name) == Some(call)), limit)?;
             if !files.is_empty() {
                 return Ok(files);
             }
@@ -200,7 +208,9 @@ impl Playback {
     pub fn read(&self, file: &StoredFile, range: Range<u64>) -> io::Result<Vec<u8>> {
         let _reader = self.admit()?;
         let wanted = range.end - range.start;
-        let bytes = self.store.get(&file.name, (wanted < file.length).then_some(range))?;
+        let bytes = self
+            .store
+            .get(&file.name, (wanted < file.length).then_some(range))?;
         if bytes.len() as u64 != wanted {
             return Err(io::Error::other("the file has changed while it was read"));
         }
@@ -225,15 +235,25 @@ impl Playback {
     }
 
     fn with_checksums(&self, objects: Vec<Object>) -> io::Result<Vec<ListedFile>> {
-        let listed = |Object { name, length, modified }| {
+        let listed = |Object {
+                          name,
+                          length,
+                          modified,
+                      }| {
             let checksum = Checksum::load(&self.store, &name)?;
-            Ok(ListedFile { file: StoredFile { name, length }, modified, checksum })
+            Ok(ListedFile {
+                file: StoredFile { name, length },
+                modified,
+                checksum,
+            })
         };
         objects.into_iter().map(listed).collect()
     }
 
     fn admit(&self) -> io::Result<SemaphorePermit<'_>> {
-        self.readers.try_acquire().map_err(|_| io::Error::other("too many requests are waiting for it"))
+        self.readers
+            .try_acquire()
+            .map_err(|_| io::Error::other("too many requests are waiting for it"))
     }
 }
 

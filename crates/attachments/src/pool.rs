@@ -54,7 +54,9 @@ fn spawn(
     work: impl FnOnce(&Recordings) + Send + 'static,
 ) -> io::Result<()> {
     let recordings = recordings.clone();
-    std::thread::Builder::new().name(name.to_owned()).spawn(move || work(&recordings))?;
+    std::thread::Builder::new()
+        .name(name.to_owned())
+        .spawn(move || work(&recordings))?;
     Ok(())
 }
 
@@ -62,8 +64,12 @@ fn run_jobs(recordings: &Recordings, lane: Lane, clock: &dyn Clock) {
     loop {
         let job = recordings.wait_for_job(lane, || clock.now());
         // A panic in the encoder or the S3 client must cost neither the thread nor the job's audio.
-        let result = catch_unwind(AssertUnwindSafe(|| recordings.execute(&job)))
-            .unwrap_or_else(|_| Err(io::Error::other("a bug in Banyan; please report the panic in the log")));
+        let result =
+            catch_unwind(AssertUnwindSafe(|| recordings.execute(&job))).unwrap_or_else(|_| {
+                Err(io::Error::other(
+                    "a bug in Banyan; please report the panic in the log",
+                ))
+            });
         recordings.complete(clock.now(), job, result);
     }
 }

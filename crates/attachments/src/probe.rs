@@ -34,16 +34,23 @@ pub(crate) struct Prober {
 
 impl Prober {
     pub fn new(store: &dyn Store) -> Prober {
-        Prober { is_paid_by_request: store.is_paid_by_request(), ..Prober::default() }
+        Prober {
+            is_paid_by_request: store.is_paid_by_request(),
+            ..Prober::default()
+        }
     }
 
     /// Takes the other live nodes, and fails a probe that is overdue. A directory can block for ever.
     pub fn check(&mut self, now: Instant, peers: &[u64]) {
         self.peers = peers.to_vec();
         self.unseen.retain(|node, _| peers.contains(node));
-        let is_overdue = self.is_running && self.began_at.is_some_and(|at| now.since(at) >= TIMEOUT);
+        let is_overdue =
+            self.is_running && self.began_at.is_some_and(|at| now.since(at) >= TIMEOUT);
         if is_overdue && self.failure.is_none() {
-            self.failure = Some(io::Error::new(io::ErrorKind::TimedOut, "it does not respond"));
+            self.failure = Some(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "it does not respond",
+            ));
         }
     }
 
@@ -52,7 +59,8 @@ impl Prober {
     }
 
     pub fn poll(&mut self, now: Instant) -> Option<ProbeSteps> {
-        let is_older = |at: Option<Instant>, age: Duration| at.is_none_or(|at| now.since(at) >= age);
+        let is_older =
+            |at: Option<Instant>, age: Duration| at.is_none_or(|at| now.since(at) >= age);
         let is_in_doubt = self.is_requested || self.failure.is_some();
         let interval = match (is_in_doubt, self.is_paid_by_request) {
             (true, _) => INTERVAL_IN_DOUBT,
@@ -66,7 +74,9 @@ impl Prober {
         self.began_at = Some(now);
         self.is_requested = false;
         Some(ProbeSteps {
-            writes: is_in_doubt || !self.is_paid_by_request || is_older(self.written_at, PAID_WRITE_INTERVAL),
+            writes: is_in_doubt
+                || !self.is_paid_by_request
+                || is_older(self.written_at, PAID_WRITE_INTERVAL),
             searches: is_older(self.searched_at, SEARCH_INTERVAL),
         })
     }
@@ -104,24 +114,36 @@ impl Prober {
 
     /// The end of the last failure; `now` while it lasts.
     pub const fn recovered_at(&self, now: Instant) -> Option<Instant> {
-        if self.failure.is_some() { Some(now) } else { self.recovered_at }
+        if self.failure.is_some() {
+            Some(now)
+        } else {
+            self.recovered_at
+        }
     }
 
     /// When the storage was last seen to work, unless it fails or has only just recovered.
     pub fn worked_at(&self, now: Instant) -> Option<Instant> {
-        let is_steady = self.recovered_at(now).is_none_or(|at| now.since(at) >= OUTAGE_GRACE);
+        let is_steady = self
+            .recovered_at(now)
+            .is_none_or(|at| now.since(at) >= OUTAGE_GRACE);
         if is_steady { self.worked_at } else { None }
     }
 
     /// Whether the storage has not been mounted since the start. Unlike an outage, that is unlikely to end by itself.
     pub fn was_never_mounted(&self) -> bool {
-        let is_unmounted = self.failure().is_some_and(|error| error.kind() == io::ErrorKind::NotConnected);
+        let is_unmounted = self
+            .failure()
+            .is_some_and(|error| error.kind() == io::ErrorKind::NotConnected);
         is_unmounted && self.written_at.is_none()
     }
 
     /// The nodes that have had the time to write their object, and have not written it here.
     pub fn nodes_elsewhere(&self) -> Vec<u64> {
-        self.unseen.iter().filter(|(_, (_, time))| *time >= UNSEEN_MAX).map(|(node, _)| *node).collect()
+        self.unseen
+            .iter()
+            .filter(|(_, (_, time))| *time >= UNSEEN_MAX)
+            .map(|(node, _)| *node)
+            .collect()
     }
 }
 
@@ -134,11 +156,25 @@ pub(crate) fn run(store: &dyn Store, node: u64, steps: ProbeSteps) -> io::Result
         store.put(&name, &mut CONTENT.as_bytes(), CONTENT.len() as u64)?;
         store.get(&name, None)?;
     }
-    let nodes =
-        store.list(PROBES)?.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse().ok()).collect();
-    let folders = if steps.searches { store.list(PARTS)? } else { Vec::new() };
-    let unassembled = folders.iter().filter_map(|folder| recording_in(folder)).collect();
-    Ok(Outcome { nodes, unassembled, ..Outcome::default() })
+    let nodes = store
+        .list(PROBES)?
+        .iter()
+        .filter_map(|name| name.strip_prefix(&prefix)?.parse().ok())
+        .collect();
+    let folders = if steps.searches {
+        store.list(PARTS)?
+    } else {
+        Vec::new()
+    };
+    let unassembled = folders
+        .iter()
+        .filter_map(|folder| recording_in(folder))
+        .collect();
+    Ok(Outcome {
+        nodes,
+        unassembled,
+        ..Outcome::default()
+    })
 }
 
 const CONTENT: &str = "A Banyan node writes this file to test its storage of recordings.\n";

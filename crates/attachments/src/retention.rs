@@ -6,8 +6,8 @@ use std::io;
 use machine::WallTime;
 
 use crate::names::{
-    DAY_MS, METADATA, PARTS, call_of, day_of, file_of_metadata, final_name, recording_in, recording_of,
-    span_of,
+    DAY_MS, METADATA, PARTS, call_of, day_of, file_of_metadata, final_name, recording_in,
+    recording_of, span_of,
 };
 use crate::store::Store;
 
@@ -24,7 +24,12 @@ impl<'a> Deletion<'a> {
     }
 
     /// Deletes the recordings of the days that ended at least `keep_days` ago. Returns the number of failures.
-    pub fn expire(mut self, now: WallTime, keep_days: u32, has_ended: &dyn Fn(&str) -> bool) -> u64 {
+    pub fn expire(
+        mut self,
+        now: WallTime,
+        keep_days: u32,
+        has_ended: &dyn Fn(&str) -> bool,
+    ) -> u64 {
         let age_ms = (i64::from(keep_days) + 1) * DAY_MS;
         let is_old = |name: &str| day_of(name).is_some_and(|day| day.0 + age_ms <= now.0);
         for day in self.list("").iter().filter(|day| is_old(day)) {
@@ -32,7 +37,11 @@ impl<'a> Deletion<'a> {
                 self.delete_in(tenant, |name| recording_of(name).is_some());
             }
         }
-        for day in self.list(METADATA).iter().filter(|day| day.strip_prefix(METADATA).is_some_and(is_old)) {
+        for day in self
+            .list(METADATA)
+            .iter()
+            .filter(|day| day.strip_prefix(METADATA).is_some_and(is_old))
+        {
             for tenant in self.list(day).iter().filter(|name| name.ends_with('/')) {
                 self.delete_metadata_in(tenant);
             }
@@ -49,9 +58,13 @@ impl<'a> Deletion<'a> {
 
     /// A file that could not be deleted keeps its checksum. That failure has been counted.
     fn delete_metadata_in(&mut self, folder: &str) {
-        let Ok(left) = self.store.list(folder.trim_start_matches(METADATA)) else { return };
+        let Ok(left) = self.store.list(folder.trim_start_matches(METADATA)) else {
+            return;
+        };
         let left: BTreeSet<String> = left.into_iter().collect();
-        self.delete_in(folder, |name| file_of_metadata(name).is_some_and(|file| !left.contains(file)));
+        self.delete_in(folder, |name| {
+            file_of_metadata(name).is_some_and(|file| !left.contains(file))
+        });
     }
 
     fn delete_in(&mut self, folder: &str, is_ours: impl Fn(&str) -> bool) {
@@ -127,16 +140,23 @@ mod tests {
     /// Applies a retention of 30 days on 1 March 2020, while the call `…ff` is up.
     fn check(deleted: &[&str], kept: &[&str], failures: u64) {
         let directory = tempfile::tempdir().unwrap();
-        let store =
-            Restricted(Directory::new(directory.path().to_owned(), directory.path().join("used"), false));
+        let store = Restricted(Directory::new(
+            directory.path().to_owned(),
+            directory.path().join("used"),
+            false,
+        ));
         store.0.prepare().unwrap();
         for name in deleted.iter().chain(kept) {
             store.put(name, &mut &b"data"[..], 4).unwrap();
         }
         let now = WallTime::midnight(2020, 3, 1).unwrap();
         let failed = Deletion::new(&store).expire(now, 30, &|call| !call.ends_with("ff"));
-        let left: Vec<_> =
-            deleted.iter().chain(kept).copied().filter(|it| directory.path().join(it).exists()).collect();
+        let left: Vec<_> = deleted
+            .iter()
+            .chain(kept)
+            .copied()
+            .filter(|it| directory.path().join(it).exists())
+            .collect();
         assert_eq!(left, kept);
         assert_eq!(failed, failures);
     }
@@ -171,8 +191,14 @@ mod tests {
 
     #[test]
     fn failures_are_counted_and_do_not_stop_the_rest() {
-        let deleted = ["2020-01-01/shop/00000000000000a3.wav", "2020-01-02/shop/00000000000000a4.wav"];
-        let kept = ["2020-01-01/closed/00000000000000a1.wav", "2020-01-01/locked/00000000000000a2.wav"];
+        let deleted = [
+            "2020-01-01/shop/00000000000000a3.wav",
+            "2020-01-02/shop/00000000000000a4.wav",
+        ];
+        let kept = [
+            "2020-01-01/closed/00000000000000a1.wav",
+            "2020-01-01/locked/00000000000000a2.wav",
+        ];
         check(&deleted, &kept, 2);
     }
 }

@@ -44,8 +44,14 @@ impl SpoolDirectory {
     /// # Errors
     /// It can't be created.
     pub fn open(path: PathBuf) -> io::Result<SpoolDirectory> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
-        Ok(SpoolDirectory { path, unsynced: Mutex::default() })
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&path)?;
+        Ok(SpoolDirectory {
+            path,
+            unsynced: Mutex::default(),
+        })
     }
 }
 
@@ -64,8 +70,11 @@ impl Spool for SpoolDirectory {
     }
 
     fn append(&self, file: &str, length: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut opened =
-            OpenOptions::new().create(true).append(true).mode(0o600).open(self.path.join(file))?;
+        let mut opened = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .mode(0o600)
+            .open(self.path.join(file))?;
         if opened.metadata()?.len() != length {
             return Err(io::ErrorKind::InvalidData.into());
         }
@@ -89,10 +98,14 @@ impl Spool for SpoolDirectory {
     }
 
     fn room(&self) -> u64 {
-        let Ok(disk) = rustix::fs::statvfs(&self.path) else { return 0 };
+        let Ok(disk) = rustix::fs::statvfs(&self.path) else {
+            return 0;
+        };
         // This leaves the log at least twice the space at which a node stops taking calls.
         let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).min(1 << 30);
-        disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(reserve)
+        disk.f_bavail
+            .saturating_mul(disk.f_frsize)
+            .saturating_sub(reserve)
     }
 
     fn sync(&self) {
@@ -137,18 +150,37 @@ pub(crate) struct Recovered {
 impl Segment {
     /// An empty segment, which is a copy if it has an `owner`. No other segment of its kind has its `number`.
     pub fn new(owner: Option<Owner>, recording: &str, offset: u64, number: u64) -> Segment {
-        let prefix = owner.map(|Owner { node, boot }| format!("{COPY}{node}-{boot}~")).unwrap_or_default();
-        let file = format!("{prefix}{}@{offset:012}.{number}", recording.replace('/', "~"));
-        Segment { file, offset, frames: 0, is_sealed: false }
+        let prefix = owner
+            .map(|Owner { node, boot }| format!("{COPY}{node}-{boot}~"))
+            .unwrap_or_default();
+        let file = format!(
+            "{prefix}{}@{offset:012}.{number}",
+            recording.replace('/', "~")
+        );
+        Segment {
+            file,
+            offset,
+            frames: 0,
+            is_sealed: false,
+        }
     }
 
     /// The segment in a file; `None` for a foreign file.
     pub fn recover(file: String, length: u64) -> Option<Recovered> {
         let (name, rest) = file.rsplit_once('@')?;
-        let (owner, recording) = match name.strip_prefix(COPY).and_then(|name| name.split_once('~')) {
+        let (owner, recording) = match name
+            .strip_prefix(COPY)
+            .and_then(|name| name.split_once('~'))
+        {
             Some((owner, recording)) => {
                 let (node, boot) = owner.split_once('-')?;
-                (Some(Owner { node: node.parse().ok()?, boot: boot.parse().ok()? }), recording)
+                (
+                    Some(Owner {
+                        node: node.parse().ok()?,
+                        boot: boot.parse().ok()?,
+                    }),
+                    recording,
+                )
             }
             None => (None, name),
         };
@@ -165,7 +197,12 @@ impl Segment {
             owner,
             recording,
             number,
-            segment: Segment { file, offset, frames, is_sealed: true },
+            segment: Segment {
+                file,
+                offset,
+                frames,
+                is_sealed: true,
+            },
         })
     }
 
@@ -219,20 +256,25 @@ impl Segment {
 
     /// What its file still has. Waiting for a file that was deleted or cut would only hold up the rest of the recording.
     pub fn intact_part(&self, spool: &dyn Spool) -> io::Result<Segment> {
-        let frames =
-            match self.read_frames(spool, &(self.offset.max(self.end().saturating_sub(1))..self.end())) {
-                Ok(last) if last.len() as u64 == FRAME_BYTES => self.frames,
-                Ok(_) => self.read(spool)?.len() as u64 / FRAME_BYTES,
-                Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-                Err(error) => return Err(error),
-            };
+        let frames = match self.read_frames(
+            spool,
+            &(self.offset.max(self.end().saturating_sub(1))..self.end()),
+        ) {
+            Ok(last) if last.len() as u64 == FRAME_BYTES => self.frames,
+            Ok(_) => self.read(spool)?.len() as u64 / FRAME_BYTES,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+            Err(error) => return Err(error),
+        };
         if frames < self.frames {
             tracing::error!(
                 file = self.file,
                 "a file of the spool was deleted or cut; only another node can replace its audio"
             );
         }
-        Ok(Segment { frames, ..self.clone() })
+        Ok(Segment {
+            frames,
+            ..self.clone()
+        })
     }
 
     pub fn remove(&self, spool: &dyn Spool) {

@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, Hosts, MediaStream, RelaySide};
+use env::{
+    AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, Hosts, MediaStream,
+    RelaySide,
+};
 use futures::{SinkExt as _, StreamExt as _};
 use ipnet::IpNet;
 use rustls::pki_types::pem::PemObject as _;
@@ -39,30 +42,58 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
 type Socket = WebSocketStream<Box<dyn Connection>>;
 
 impl Streams {
-    pub fn start(authorities: &[u8], allowed: Vec<IpNet>, hosts: Arc<dyn Hosts>) -> io::Result<Streams> {
+    pub fn start(
+        authorities: &[u8],
+        allowed: Vec<IpNet>,
+        hosts: Arc<dyn Hosts>,
+    ) -> io::Result<Streams> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
-        let config =
-            rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions().map_err(io::Error::other)?;
-        let tls = TlsConnector::from(Arc::new(config.with_root_certificates(roots).with_no_client_auth()));
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let config = rustls::ClientConfig::builder_with_provider(Arc::new(
+            rustls::crypto::ring::default_provider(),
+        ));
+        let config = config
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?;
+        let tls = TlsConnector::from(Arc::new(
+            config.with_root_certificates(roots).with_no_client_auth(),
+        ));
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
         let handle = runtime.handle().clone();
         std::thread::Builder::new()
             .name("streams".into())
             .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
-        Ok(Streams { runtime: handle, tls, allowed: allowed.into(), hosts })
+        Ok(Streams {
+            runtime: handle,
+            tls,
+            allowed: allowed.into(),
+            hosts,
+        })
     }
 
     pub fn open(&self, stream: MediaStream, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
-        let ((sender, outputs), tls, allowed) =
-            (mpsc::channel(QUEUED_MAX), self.tls.clone(), self.allowed.clone());
+        let ((sender, outputs), tls, allowed) = (
+            mpsc::channel(QUEUED_MAX),
+            self.tls.clone(),
+            self.allowed.clone(),
+        );
         let hosts = self.hosts.clone();
         self.runtime.spawn(async move {
             let mut watch = StallWatch::new(Instant::now(), &stream, feedback.clone());
-            let mut client = Client { stream, feedback, outputs, sequence: 0, chunks: [0; 2] };
+            let mut client = Client {
+                stream,
+                feedback,
+                outputs,
+                sequence: 0,
+                chunks: [0; 2],
+            };
             let connecting = connect(&client.stream, tls, &allowed, &*hosts);
-            let result = match watch.handshake(timeout(client.stream.connect_timeout, connecting)).await {
+            let result = match watch
+                .handshake(timeout(client.stream.connect_timeout, connecting))
+                .await
+            {
                 Ok(Ok(socket)) => client.run(socket, watch).await,
                 Ok(Err(why)) => Err(why),
                 Err(_) => Err("timeout"),
@@ -93,18 +124,30 @@ async fn connect(
 ) -> Result<Socket, &'static str> {
     let request = upgrade_request(stream).ok_or("bad-url")?;
     let (uri, is_secure) = (request.uri(), stream.url.starts_with("wss:"));
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+    let host = uri
+        .host()
+        .unwrap_or_default()
+        .trim_matches(['[', ']'])
+        .to_owned();
     let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
-    let found: Vec<_> =
-        hosts.addresses(&host).await.into_iter().map(|address| SocketAddr::new(address, port)).collect();
+    let found: Vec<_> = hosts
+        .addresses(&host)
+        .await
+        .into_iter()
+        .map(|address| SocketAddr::new(address, port))
+        .collect();
     if stream.is_restricted && !found.iter().all(|it| trunk::may_reach(it.ip(), allowed)) {
         return Err("private-address");
     }
-    let tcp = TcpStream::connect(&found[..]).await.map_err(|_| "unreachable")?;
+    let tcp = TcpStream::connect(&found[..])
+        .await
+        .map_err(|_| "unreachable")?;
     let _ = tcp.set_nodelay(true);
     let connection: Box<dyn Connection> = match is_secure {
         true => Box::new(
-            tls.connect(ServerName::try_from(host).map_err(|_| "bad-url")?, tcp).await.map_err(|_| "tls")?,
+            tls.connect(ServerName::try_from(host).map_err(|_| "bad-url")?, tcp)
+                .await
+                .map_err(|_| "tls")?,
         ),
         false => Box::new(tcp),
     };
@@ -112,22 +155,32 @@ async fn connect(
         .read_buffer_size(8 << 10)
         .max_message_size(Some(MESSAGE_MAX))
         .max_frame_size(Some(MESSAGE_MAX));
-    Ok(tokio_tungstenite::client_async_with_config(request, connection, Some(config))
-        .await
-        .map_err(|_| "refused")?
-        .0)
+    Ok(
+        tokio_tungstenite::client_async_with_config(request, connection, Some(config))
+            .await
+            .map_err(|_| "refused")?
+            .0,
+    )
 }
 
 /// The opening handshake, with the URL's user and password, and the signature. `None` if the URL is malformed.
 fn upgrade_request(stream: &MediaStream) -> Option<Request> {
-    let mut request = ServiceUrl::of_stream(&stream.url).ok()?.requested().into_client_request().ok()?;
+    let mut request = ServiceUrl::of_stream(&stream.url)
+        .ok()?
+        .requested()
+        .into_client_request()
+        .ok()?;
     let written: Uri = stream.url.parse().ok()?;
     if let Some((user, _)) = written.authority()?.as_str().rsplit_once('@') {
         let value = format!("Basic {}", BASE64.encode(sip::decode(user.as_bytes())));
-        request.headers_mut().insert("authorization", value.parse().ok()?);
+        request
+            .headers_mut()
+            .insert("authorization", value.parse().ok()?);
     }
     if let Some(signature) = stream.signature {
-        request.headers_mut().insert("x-twilio-signature", BASE64.encode(signature).parse().ok()?);
+        request
+            .headers_mut()
+            .insert("x-twilio-signature", BASE64.encode(signature).parse().ok()?);
     }
     Some(request)
 }
@@ -150,8 +203,11 @@ impl Client {
         )
         .await?;
         send(&mut socket, self.start()).await?;
-        let (mut heard, mut received, mut pings) =
-            (Instant::now(), 0, tokio::time::interval_at(Instant::now() + PING, PING));
+        let (mut heard, mut received, mut pings) = (
+            Instant::now(),
+            0,
+            tokio::time::interval_at(Instant::now() + PING, PING),
+        );
         loop {
             let deadline = watch.poll_timeout();
             tokio::select! {
@@ -191,19 +247,38 @@ impl Client {
                 }
             }
         }
-        let stop =
-            self.message("stop", json!({ "accountSid": self.stream.account, "callSid": self.stream.call }));
-        let _ = send(&mut socket, stop).await.and(send(&mut socket, Message::Close(None)).await);
-        let _ = timeout(PING, async { while socket.next().await.is_some_and(|it| it.is_ok()) {} }).await;
+        let stop = self.message(
+            "stop",
+            json!({ "accountSid": self.stream.account, "callSid": self.stream.call }),
+        );
+        let _ = send(&mut socket, stop)
+            .await
+            .and(send(&mut socket, Message::Close(None)).await);
+        let _ = timeout(PING, async {
+            while socket.next().await.is_some_and(|it| it.is_ok()) {}
+        })
+        .await;
         Ok(())
     }
 
     fn start(&mut self) -> Message {
-        let MediaStream { account, call, stream, tracks, parameters, .. } = &self.stream;
-        let tracks: Vec<_> =
-            TRACKS.iter().zip(tracks).filter_map(|(name, is_on)| is_on.then_some(name)).collect();
-        let parameters: serde_json::Map<_, _> =
-            parameters.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
+        let MediaStream {
+            account,
+            call,
+            stream,
+            tracks,
+            parameters,
+            ..
+        } = &self.stream;
+        let tracks: Vec<_> = TRACKS
+            .iter()
+            .zip(tracks)
+            .filter_map(|(name, is_on)| is_on.then_some(name))
+            .collect();
+        let parameters: serde_json::Map<_, _> = parameters
+            .iter()
+            .map(|(name, value)| (name.clone(), json!(value)))
+            .collect();
         let format = json!({ "encoding": "audio/x-mulaw", "sampleRate": 8_000, "channels": 1 });
         let start = json!({
             "accountSid": account, "streamSid": stream, "callSid": call, "tracks": tracks, "mediaFormat": format, "customParameters": parameters,
@@ -214,8 +289,10 @@ impl Client {
     fn encode(&mut self, output: AttachmentOutput) -> Option<Message> {
         Some(match output {
             AttachmentOutput::Frame { from, at_ms, audio } => {
-                let (track, chunk) =
-                    TRACKS.iter().zip(&mut self.chunks).nth(usize::from(from == RelaySide::Egress))?;
+                let (track, chunk) = TRACKS
+                    .iter()
+                    .zip(&mut self.chunks)
+                    .nth(usize::from(from == RelaySide::Egress))?;
                 *chunk += 1;
                 let media = json!({ "track": track, "chunk": chunk.to_string(), "timestamp": at_ms.to_string(), "payload": BASE64.encode(audio) });
                 self.message("media", media)
@@ -243,9 +320,9 @@ impl Client {
             .and_then(|it| serde_json::from_str::<Value>(it).ok());
         let text = |pointer| value.as_ref()?.pointer(pointer)?.as_str();
         let command = match text("/event") {
-            Some("media") => {
-                text("/media/payload").and_then(|it| BASE64.decode(it).ok()).map(BotCommand::Play)
-            }
+            Some("media") => text("/media/payload")
+                .and_then(|it| BASE64.decode(it).ok())
+                .map(BotCommand::Play),
             Some("mark") => text("/mark/name").map(|it| BotCommand::Mark(it.to_owned())),
             Some("clear") => Some(BotCommand::Clear),
             _ => None,
@@ -275,7 +352,11 @@ enum WatchState {
 impl StallWatch {
     /// The watch of a stream that begins to connect.
     pub fn new(now: Instant, stream: &MediaStream, feedback: Arc<dyn Feedback>) -> StallWatch {
-        let state = if stream.is_two_way { WatchState::Off } else { WatchState::Waiting(now + STALL) };
+        let state = if stream.is_two_way {
+            WatchState::Off
+        } else {
+            WatchState::Waiting(now + STALL)
+        };
         StallWatch { state, feedback }
     }
 
@@ -334,7 +415,10 @@ pub fn report_close(stream: &MediaStream, feedback: &dyn Feedback) {
 }
 
 async fn send(socket: &mut Socket, message: Message) -> Result<(), &'static str> {
-    timeout(PING, socket.send(message)).await.map_err(|_| "slow")?.map_err(|_| "connection-lost")
+    timeout(PING, socket.send(message))
+        .await
+        .map_err(|_| "slow")?
+        .map_err(|_| "connection-lost")
 }
 
 const TRACKS: [&str; 2] = ["inbound", "outbound"];

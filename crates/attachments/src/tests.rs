@@ -13,8 +13,8 @@ use machine::Instant;
 use tempfile::TempDir;
 
 use crate::{
-    Directory, FindError, Lane, Membership, PROBES, RecordingSettings, Recordings, SendFrame, SpoolDirectory,
-    Store, lock,
+    Directory, FindError, Lane, Membership, PROBES, RecordingSettings, Recordings, SendFrame,
+    SpoolDirectory, Store, lock,
 };
 
 pub(crate) const NAME: &str = "2026-03-01/shop/00000000000000a1.wav";
@@ -93,10 +93,17 @@ impl Node {
     pub fn new(disk: &TempDir, id: u64, root: &str, peers: &[u64], parts_max: u64) -> Node {
         let root = disk.path().join(root);
         let spool = disk.path().join(format!("spool-{id}"));
-        let membership =
-            Membership { is_shared: !peers.is_empty(), probing: peers.to_vec(), ..Membership::default() };
+        let membership = Membership {
+            is_shared: !peers.is_empty(),
+            probing: peers.to_vec(),
+            ..Membership::default()
+        };
         let directory = Directory::new(root.clone(), spool.join("directory"), membership.is_shared);
-        let store = Arc::new(Watched { directory, fails: AtomicBool::new(false), written: Mutex::default() });
+        let store = Arc::new(Watched {
+            directory,
+            fails: AtomicBool::new(false),
+            written: Mutex::default(),
+        });
         let settings = RecordingSettings {
             node: id,
             boot: BOOTS.fetch_add(1, Ordering::Relaxed),
@@ -107,7 +114,16 @@ impl Node {
         let files = Box::new(SpoolDirectory::open(spool.clone()).expect("a folder"));
         let recordings = Recordings::new(store.clone(), files, settings).expect("a spool");
         let events = Arc::default();
-        Node { recordings, store, root, spool, membership, events, now: Instant::ZERO, has_call_ended: false }
+        Node {
+            recordings,
+            store,
+            root,
+            spool,
+            membership,
+            events,
+            now: Instant::ZERO,
+            has_call_ended: false,
+        }
     }
 
     /// The same after its first second. Its `peers` keep no copies, as those of release 0.4.
@@ -122,7 +138,10 @@ impl Node {
     }
 
     pub fn open(&self, name: &str, first_part: u64) -> Box<dyn Consumer> {
-        let file = FileRecording { name: name.to_owned(), offset: Duration::from_millis(400 * first_part) };
+        let file = FileRecording {
+            name: name.to_owned(),
+            offset: Duration::from_millis(400 * first_part),
+        };
         self.recordings.open(&file, self.events.clone())
     }
 
@@ -130,7 +149,10 @@ impl Node {
     fn record(&mut self, call: &dyn Consumer, parts: Range<u64>) {
         for part in parts {
             let samples = vec![part as i16 + 1; PART as usize * 2];
-            call.take(AttachmentOutput::Part { offset: part * PART, samples });
+            call.take(AttachmentOutput::Part {
+                offset: part * PART,
+                samples,
+            });
             self.step();
         }
     }
@@ -156,8 +178,13 @@ impl Node {
     fn tend(&mut self) {
         self.now += Recordings::TEND_INTERVAL;
         self.write_spool();
-        self.recordings.tend(self.now, &self.membership, &|_| self.has_call_ended);
-        assert_eq!(self.write_spool(), [], "nothing is sent to nodes that keep no copies");
+        self.recordings
+            .tend(self.now, &self.membership, &|_| self.has_call_ended);
+        assert_eq!(
+            self.write_spool(),
+            [],
+            "nothing is sent to nodes that keep no copies"
+        );
     }
 
     fn step(&mut self) {
@@ -192,8 +219,12 @@ impl Node {
     }
 
     pub fn segments(&self) -> Vec<PathBuf> {
-        let paths = fs::read_dir(&self.spool).expect("a folder").map(|entry| entry.expect("a file").path());
-        paths.filter(|path| path.to_string_lossy().contains(".wav@")).collect()
+        let paths = fs::read_dir(&self.spool)
+            .expect("a folder")
+            .map(|entry| entry.expect("a file").path());
+        paths
+            .filter(|path| path.to_string_lossy().contains(".wav@"))
+            .collect()
     }
 
     pub fn events(&self) -> Vec<AttachmentEvent> {
@@ -240,15 +271,33 @@ fn a_full_spool_is_reported_to_the_call_and_in_the_status() {
     let call = node.open(NAME, 0);
     node.record(&*call, 0..7);
     let status = node.recordings.status();
-    assert_eq!((status.spool_bytes, status.lost), (4 * PART * 4, Duration::from_millis(1_200)));
-    assert!(node.problems().contains("storage of recordings fails"), "{}", node.problems());
-    assert!(node.problems().contains("recording.spool_mib"), "{}", node.problems());
+    assert_eq!(
+        (status.spool_bytes, status.lost),
+        (4 * PART * 4, Duration::from_millis(1_200))
+    );
+    assert!(
+        node.problems().contains("storage of recordings fails"),
+        "{}",
+        node.problems()
+    );
+    assert!(
+        node.problems().contains("recording.spool_mib"),
+        "{}",
+        node.problems()
+    );
 
     node.set_failing(false);
     node.run_for(2);
     node.record(&*call, 7..8);
     node.hang_up(call);
-    assert_eq!(node.events(), [AttachmentEvent::Delayed, FAILED, AttachmentEvent::Gap(1_600, 2_800)]);
+    assert_eq!(
+        node.events(),
+        [
+            AttachmentEvent::Delayed,
+            FAILED,
+            AttachmentEvent::Gap(1_600, 2_800)
+        ]
+    );
     assert_eq!(node.file(), [1, 2, 3, 4, 0, 0, 0, 8]);
     assert_eq!(node.problems(), "");
 }
@@ -283,7 +332,10 @@ fn a_restart_continues_with_a_torn_spool_and_ignores_foreign_files() {
     let mut node = Node::single(&disk, 100);
     let call = node.open(NAME, 0);
     node.record(&*call, 0..3);
-    let segment = fs::OpenOptions::new().write(true).open(&node.segments()[0]).unwrap();
+    let segment = fs::OpenOptions::new()
+        .write(true)
+        .open(&node.segments()[0])
+        .unwrap();
     segment.set_len(2 * PART * 4 + 3).unwrap();
     let foreign = node.spool.join("notes@1.2");
     fs::write(&foreign, "not audio").unwrap();
@@ -303,7 +355,12 @@ fn a_segment_that_is_cut_during_the_call_leaves_a_reported_gap() {
     let mut node = Node::single(&disk, 100);
     let call = node.open(NAME, 0);
     node.record(&*call, 0..4);
-    fs::File::options().write(true).open(&node.segments()[0]).unwrap().set_len(PART * 4).unwrap();
+    fs::File::options()
+        .write(true)
+        .open(&node.segments()[0])
+        .unwrap()
+        .set_len(PART * 4)
+        .unwrap();
     node.record(&*call, 4..6);
     node.hang_up(call);
     assert_eq!(node.file(), [1, 0, 0, 0, 5, 6]);
@@ -322,7 +379,10 @@ fn the_queue_of_ended_calls_outlasts_a_restart() {
     node.run_for(60);
     let status = node.recordings.status();
     assert_eq!((status.backlog, status.backlog_age.as_secs()), (1, 60));
-    assert!((5..10).contains(&status.failed_uploads), "the pauses grow: {status:?}");
+    assert!(
+        (5..10).contains(&status.failed_uploads),
+        "the pauses grow: {status:?}"
+    );
 
     let mut node = Node::single(&disk, 100);
     node.has_call_ended = true;
@@ -333,7 +393,9 @@ fn the_queue_of_ended_calls_outlasts_a_restart() {
 #[test]
 fn parts_that_an_older_release_has_left_are_assembled() {
     let disk = TempDir::new().unwrap();
-    let folder = disk.path().join("store/parts/2026-03-01~shop~00000000000000a1.wav");
+    let folder = disk
+        .path()
+        .join("store/parts/2026-03-01~shop~00000000000000a1.wav");
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("000000000000-3200"), [1, 0].repeat(6_400)).unwrap();
     fs::write(folder.join("000000006400-3200"), [3, 0].repeat(6_400)).unwrap();
@@ -368,7 +430,13 @@ fn late_audio_is_added_to_the_file_of_another_node_once() {
         first.has_call_ended = true;
         first.run_for(3);
         assert_eq!(first.file(), [1, 2, 3, 4, 0, 6, 7]);
-        assert_eq!(lock(&first.store.written).iter().filter(|name| *name == NAME).count(), writes);
+        assert_eq!(
+            lock(&first.store.written)
+                .iter()
+                .filter(|name| *name == NAME)
+                .count(),
+            writes
+        );
         assert!(first.store.list("parts/").unwrap().is_empty());
     }
 }
@@ -376,11 +444,17 @@ fn late_audio_is_added_to_the_file_of_another_node_once() {
 #[test]
 fn any_node_keeps_the_parts_that_an_opus_file_lacks_and_drops_those_that_it_has() {
     let disk = TempDir::new().unwrap();
-    let folder = disk.path().join("store/parts/2026-03-01~shop~00000000000000a1.opus");
+    let folder = disk
+        .path()
+        .join("store/parts/2026-03-01~shop~00000000000000a1.opus");
     let files_after = |parts: &[Range<u64>]| {
         fs::create_dir_all(&folder).unwrap();
         for part in parts.iter().cloned().flatten() {
-            fs::write(folder.join(format!("{:012}-{PART}", part * PART)), [1, 0].repeat(6_400)).unwrap();
+            fs::write(
+                folder.join(format!("{:012}-{PART}", part * PART)),
+                [1, 0].repeat(6_400),
+            )
+            .unwrap();
         }
         let mut node = Node::single(&disk, 100);
         node.has_call_ended = true;
@@ -388,52 +462,80 @@ fn any_node_keeps_the_parts_that_an_opus_file_lacks_and_drops_those_that_it_has(
         assert!(!folder.exists());
         let mut files = node.store.list("2026-03-01/shop/").unwrap();
         files.sort();
-        files.iter().map(|name| name.replace("2026-03-01/shop/00000000000000a1", "")).collect::<Vec<_>>()
+        files
+            .iter()
+            .map(|name| name.replace("2026-03-01/shop/00000000000000a1", ""))
+            .collect::<Vec<_>>()
     };
     assert_eq!(files_after(&[0..6, 12..14]), [".opus"]);
     assert_eq!(files_after(&[0..6, 12..13]), [".opus"]);
-    assert_eq!(files_after(&[4..8, 8..13]), [".late-000000019200.opus", ".opus"]);
+    assert_eq!(
+        files_after(&[4..8, 8..13]),
+        [".late-000000019200.opus", ".opus"]
+    );
 }
 
 #[test]
 fn a_late_opus_file_has_only_the_frames_that_the_first_lacks() {
     let disk = TempDir::new().unwrap();
-    let folder = disk.path().join("store/parts/2026-03-01~shop~00000000000000a1.opus");
+    let folder = disk
+        .path()
+        .join("store/parts/2026-03-01~shop~00000000000000a1.opus");
     let files_after_one_part_of = |frames: u64| {
         fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join(format!("000000000000-{frames}")), [1, 0].repeat(2 * frames as usize)).unwrap();
+        fs::write(
+            folder.join(format!("000000000000-{frames}")),
+            [1, 0].repeat(2 * frames as usize),
+        )
+        .unwrap();
         let mut node = Node::single(&disk, 100);
         node.has_call_ended = true;
         node.run_for(60);
         let mut files = node.store.list("2026-03-01/shop/").unwrap();
         files.sort();
-        files.iter().map(|name| name.replace("2026-03-01/shop/00000000000000a1", "")).collect::<Vec<_>>()
+        files
+            .iter()
+            .map(|name| name.replace("2026-03-01/shop/00000000000000a1", ""))
+            .collect::<Vec<_>>()
     };
     assert_eq!(files_after_one_part_of(20_000), [".opus"]);
     assert_eq!(files_after_one_part_of(21_600), [".opus"]);
-    assert_eq!(files_after_one_part_of(36_000), [".late-000000020000.opus", ".opus"]);
+    assert_eq!(
+        files_after_one_part_of(36_000),
+        [".late-000000020000.opus", ".opus"]
+    );
 }
 
 #[test]
 fn a_storage_that_hangs_takes_a_fixed_number_of_jobs_and_is_reported() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::start(&disk, 1, "store", &[2], 1_000);
-    let calls: Vec<_> =
-        (0..100).map(|call| node.open(&format!("2026-03-01/shop/{call:016x}.wav"), 0)).collect();
+    let calls: Vec<_> = (0..100)
+        .map(|call| node.open(&format!("2026-03-01/shop/{call:016x}.wav"), 0))
+        .collect();
     let mut hanging = Vec::new();
     for step in 0..32 {
         for call in &calls {
-            call.take(AttachmentOutput::Part { offset: step * 8, samples: vec![1; 16] });
+            call.take(AttachmentOutput::Part {
+                offset: step * 8,
+                samples: vec![1; 16],
+            });
         }
         node.tend();
         for lane in Lane::ALL {
-            hanging.extend(std::iter::from_fn(|| node.recordings.poll_job(node.now, lane)));
+            hanging.extend(std::iter::from_fn(|| {
+                node.recordings.poll_job(node.now, lane)
+            }));
         }
     }
     assert_eq!(hanging.len(), Lane::Parts.threads() + 1);
     assert_eq!(node.events(), [AttachmentEvent::Delayed; 100]);
     assert_eq!(node.recordings.status().spool_bytes, 100 * 32 * 32);
-    assert!(node.problems().contains("does not respond"), "{}", node.problems());
+    assert!(
+        node.problems().contains("does not respond"),
+        "{}",
+        node.problems()
+    );
 }
 
 #[test]
@@ -450,9 +552,16 @@ fn nothing_is_written_to_an_empty_mount_point() {
     let mut node = Node::single(&disk, 100);
     node.has_call_ended = true;
     node.run_for(5);
-    assert!(node.problems().contains("not mounted"), "{}", node.problems());
+    assert!(
+        node.problems().contains("not mounted"),
+        "{}",
+        node.problems()
+    );
     assert_eq!(fs::read_dir(&node.root).unwrap().count(), 0);
-    assert!(node.store.length(NAME).is_err() && node.store.list("").is_err(), "nothing counts as deleted");
+    assert!(
+        node.store.length(NAME).is_err() && node.store.list("").is_err(),
+        "nothing counts as deleted"
+    );
 
     fs::rename(&share, &node.root).unwrap();
     node.run_for(2);
@@ -479,7 +588,11 @@ fn a_node_names_those_that_write_to_another_storage() {
     Node::start(&disk, 2, "store", &[1, 3], 100);
     Node::start(&disk, 3, "local", &[1, 2], 100);
     node.run_for(30);
-    assert!(node.problems().contains("not that of node 3;"), "{}", node.problems());
+    assert!(
+        node.problems().contains("not that of node 3;"),
+        "{}",
+        node.problems()
+    );
     Node::start(&disk, 3, "store", &[1, 2], 100);
     node.run_for(11);
     assert_eq!(node.problems(), "");
@@ -491,9 +604,15 @@ fn a_search_keeps_to_its_tenant_and_needs_a_day_in_a_large_storage() {
     let node = Node::single(&disk, 100);
     node.store.put(NAME, &mut &b"RIFF"[..], 4).unwrap();
     let search = |tenant, day| {
-        node.recordings.playback().search("00000000000000a1", tenant, day, 1).map(|mut files| files.pop())
+        node.recordings
+            .playback()
+            .search("00000000000000a1", tenant, day, 1)
+            .map(|mut files| files.pop())
     };
-    assert_eq!(search(None, None).unwrap().unwrap().tenant(), trunk::TenantId::parse("shop"));
+    assert_eq!(
+        search(None, None).unwrap().unwrap().tenant(),
+        trunk::TenantId::parse("shop")
+    );
     assert_eq!(search(Some("shop"), None).unwrap().unwrap().name, NAME);
     assert_eq!(search(Some("other"), None).unwrap(), None);
     assert_eq!(search(None, Some("..")).unwrap(), None);

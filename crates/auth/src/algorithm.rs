@@ -25,7 +25,9 @@ impl Algorithm {
 
     /// The algorithm that a peer names, in any case; without a name it is MD5 (RFC 2617 §3.2.1).
     pub fn of(name: Option<&[u8]>) -> Option<Algorithm> {
-        let Some(name) = name else { return Some(Algorithm::Md5) };
+        let Some(name) = name else {
+            return Some(Algorithm::Md5);
+        };
         [Algorithm::Md5, Algorithm::Sha256]
             .into_iter()
             .find(|it| name.eq_ignore_ascii_case(it.name().as_bytes()))
@@ -80,7 +82,10 @@ mod tests {
     /// RFC 1321 §A.5 and FIPS 180-4's "abc".
     #[test]
     fn the_hashes_are_those_of_their_standards() {
-        assert_eq!(Algorithm::Md5.hash(&[b"abc"]), b"900150983cd24fb0d6963f7d28e17f72");
+        assert_eq!(
+            Algorithm::Md5.hash(&[b"abc"]),
+            b"900150983cd24fb0d6963f7d28e17f72"
+        );
         assert_eq!(
             Algorithm::Sha256.hash(&[b"abc"]),
             b"ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"

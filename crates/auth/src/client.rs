@@ -69,7 +69,11 @@ pub enum Refusal {
 impl Credentials {
     /// The credentials configured for a peer.
     pub fn new(username: &str, password: &str) -> Credentials {
-        Credentials { username: username.to_owned(), password: password.to_owned(), realm: None }
+        Credentials {
+            username: username.to_owned(),
+            password: password.to_owned(),
+            realm: None,
+        }
     }
 
     /// The first of a peer's challenges that can be answered, as RFC 8760 §2.4 wants it. `count` and `cnonce` are the
@@ -87,14 +91,27 @@ impl Credentials {
     ) -> Result<Response, Refusal> {
         let mut refusal = Refusal::Unknown;
         for offered in challenges {
-            if self.realm.as_ref().is_some_and(|realm| realm.as_bytes() != offered.realm) {
+            if self
+                .realm
+                .as_ref()
+                .is_some_and(|realm| realm.as_bytes() != offered.realm)
+            {
                 refusal = Refusal::Realm;
                 continue;
             }
-            let Ok(realm) = std::str::from_utf8(offered.realm) else { continue };
+            let Ok(realm) = std::str::from_utf8(offered.realm) else {
+                continue;
+            };
 
-            let Ok(response) = respond(&self.username, &self.password, &offered, method, uri, count, cnonce)
-            else {
+            let Ok(response) = respond(
+                &self.username,
+                &self.password,
+                &offered,
+                method,
+                uri,
+                count,
+                cnonce,
+            ) else {
                 continue;
             };
             self.realm = Some(realm.to_owned());
@@ -134,7 +151,10 @@ pub fn respond(
         None => false,
         Some(list) => {
             let mut words = list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-            words.any(|word| word.eq_ignore_ascii_case(b"auth")).then_some(true).ok_or(Refusal::Unknown)?
+            words
+                .any(|word| word.eq_ignore_ascii_case(b"auth"))
+                .then_some(true)
+                .ok_or(Refusal::Unknown)?
         }
     };
     let mut ha1 = algorithm.hash(&[username.as_bytes(), offered.realm, password.as_bytes()]);
@@ -177,8 +197,16 @@ mod tests {
             stale: false,
         };
         let cnonce = b"f2/wE4q74E6zIJEtWaHKaf5wv/H5QzzpXusqGemxURZJ";
-        let answer = respond("Mufasa", "Circle of Life", &offered, b"GET", b"/dir/index.html", 1, cnonce)
-            .expect("answered");
+        let answer = respond(
+            "Mufasa",
+            "Circle of Life",
+            &offered,
+            b"GET",
+            b"/dir/index.html",
+            1,
+            cnonce,
+        )
+        .expect("answered");
         assert_eq!(answer.opaque.as_deref(), offered.opaque);
         answer.response
     }
@@ -186,7 +214,10 @@ mod tests {
     #[test]
     fn rfc_7616_3_9_1_is_answered_as_it_says() {
         assert_eq!(mufasa(b"MD5"), b"8ca523f5e9506fed4657c9700eebdbec");
-        assert_eq!(mufasa(b"SHA-256"), b"753927fa0e85d155564e2e272a28d1802ca10daf4496794697cf8db5856cb6c1");
+        assert_eq!(
+            mufasa(b"SHA-256"),
+            b"753927fa0e85d155564e2e272a28d1802ca10daf4496794697cf8db5856cb6c1"
+        );
     }
 
     fn testrealm(qop: Option<&'static [u8]>) -> Offered<'static> {
@@ -205,8 +236,16 @@ mod tests {
     fn rfc_2617_3_5_is_answered_with_and_without_qop() {
         let answer = |qop| {
             let offered = testrealm(qop);
-            respond("Mufasa", "Circle Of Life", &offered, b"GET", b"/dir/index.html", 1, b"0a4f113b")
-                .expect("answered")
+            respond(
+                "Mufasa",
+                "Circle Of Life",
+                &offered,
+                b"GET",
+                b"/dir/index.html",
+                1,
+                b"0a4f113b",
+            )
+            .expect("answered")
         };
         let counted = answer(Some(b"auth,auth-int"));
         assert_eq!(counted.response, b"6629fae49393a05397450978507c4ef1");
@@ -219,24 +258,50 @@ mod tests {
     /// RFC 8760 §2.4: the topmost that is known; a list of nothing known is no challenge.
     #[test]
     fn the_topmost_known_challenge_is_answered() {
-        let of = |algorithm| Offered { algorithm: Some(algorithm), ..testrealm(Some(b"auth")) };
+        let of = |algorithm| Offered {
+            algorithm: Some(algorithm),
+            ..testrealm(Some(b"auth"))
+        };
         let mut credentials = Credentials::new("Mufasa", "Circle Of Life");
         let offers = [of(b"AKAv1-MD5"), of(b"SHA-256"), of(b"MD5")];
-        let answer = credentials.answer(offers, b"GET", b"/", 1, b"c").expect("answered");
+        let answer = credentials
+            .answer(offers, b"GET", b"/", 1, b"c")
+            .expect("answered");
         assert_eq!(answer.algorithm, Scheme::of(Some(b"SHA-256")));
-        assert_eq!(credentials.answer([of(b"AKAv1-MD5")], b"GET", b"/", 1, b"c"), Err(Refusal::Unknown));
-        let auth_int = Offered { qop: Some(b"auth-int"), ..of(b"MD5") };
-        assert_eq!(credentials.answer([auth_int], b"GET", b"/", 1, b"c"), Err(Refusal::Unknown));
+        assert_eq!(
+            credentials.answer([of(b"AKAv1-MD5")], b"GET", b"/", 1, b"c"),
+            Err(Refusal::Unknown)
+        );
+        let auth_int = Offered {
+            qop: Some(b"auth-int"),
+            ..of(b"MD5")
+        };
+        assert_eq!(
+            credentials.answer([auth_int], b"GET", b"/", 1, b"c"),
+            Err(Refusal::Unknown)
+        );
     }
 
     /// I-35: a peer that names another's realm learns nothing.
     #[test]
     fn i35_only_the_realm_of_the_first_challenge_is_ever_answered() {
         let mut credentials = Credentials::new("Mufasa", "Circle Of Life");
-        assert!(credentials.answer([testrealm(None)], b"GET", b"/", 1, b"c").is_ok());
-        let foreign = Offered { realm: b"another", ..testrealm(None) };
-        assert_eq!(credentials.answer([foreign], b"GET", b"/", 1, b"c"), Err(Refusal::Realm));
-        let both = credentials.answer([foreign, testrealm(None)], b"GET", b"/", 2, b"c").expect("its own");
+        assert!(
+            credentials
+                .answer([testrealm(None)], b"GET", b"/", 1, b"c")
+                .is_ok()
+        );
+        let foreign = Offered {
+            realm: b"another",
+            ..testrealm(None)
+        };
+        assert_eq!(
+            credentials.answer([foreign], b"GET", b"/", 1, b"c"),
+            Err(Refusal::Realm)
+        );
+        let both = credentials
+            .answer([foreign, testrealm(None)], b"GET", b"/", 2, b"c")
+            .expect("its own");
         assert_eq!(both.realm, b"testrealm@host.com");
     }
 
@@ -251,8 +316,14 @@ mod tests {
         // Worked out with Python's hashlib, by RFC 7616 §3.4.1 and §3.4.2.
         for (name, expected) in [
             ("MD5-sess", "d0a24a48ca1ba67ae812ee449b617633"),
-            ("SHA-256-sess", "d268d65e5057cca033ada0440bcc821cd319b228a89885728b8bce0e9fc4e037"),
-            ("SHA-512-256", "acea46e42bbe540271c19357732fe227bc57bbca38c7539485712034f6c0e3ae"),
+            (
+                "SHA-256-sess",
+                "d268d65e5057cca033ada0440bcc821cd319b228a89885728b8bce0e9fc4e037",
+            ),
+            (
+                "SHA-512-256",
+                "acea46e42bbe540271c19357732fe227bc57bbca38c7539485712034f6c0e3ae",
+            ),
         ] {
             let offered = Offered {
                 realm: b"r",
@@ -262,7 +333,8 @@ mod tests {
                 opaque: None,
                 stale: false,
             };
-            let answer = respond("u", "p", &offered, b"INVITE", b"sip:x", 1, b"c").expect("answered");
+            let answer =
+                respond("u", "p", &offered, b"INVITE", b"sip:x", 1, b"c").expect("answered");
             assert_eq!(
                 (answer.algorithm.map(Scheme::name), &answer.response[..]),
                 (Some(name), expected.as_bytes())

@@ -30,7 +30,10 @@ impl Ha1 {
 
     /// A dummy for unknown users, so that checking them takes as long as checking known ones.
     pub const fn nobody() -> Ha1 {
-        Ha1 { md5: [0; 16], sha256: [0; 32] }
+        Ha1 {
+            md5: [0; 16],
+            sha256: [0; 32],
+        }
     }
 
     /// The hash as the digits that enter the next one.
@@ -74,15 +77,28 @@ mod tests {
     /// I-39.
     #[test]
     fn i39_it_prints_nothing_of_itself() {
-        let text = format!("{:?} {:#?}", Ha1::new("a", "b", "canary"), Some(Ha1::nobody()));
-        assert!(text.contains("***") && !text.contains("canary") && !text.contains("00"), "{text}");
+        let text = format!(
+            "{:?} {:#?}",
+            Ha1::new("a", "b", "canary"),
+            Some(Ha1::nobody())
+        );
+        assert!(
+            text.contains("***") && !text.contains("canary") && !text.contains("00"),
+            "{text}"
+        );
     }
 
     #[test]
     fn two_are_the_same_only_if_both_hashes_are() {
         let ha1 = Ha1::new("a", "b", "c");
         assert!(bool::from(ha1.is(&ha1.clone())));
-        assert!(!bool::from(ha1.is(&Ha1 { md5: [0; 16], ..ha1.clone() })));
-        assert!(!bool::from(ha1.is(&Ha1 { sha256: [0; 32], ..ha1.clone() })));
+        assert!(!bool::from(ha1.is(&Ha1 {
+            md5: [0; 16],
+            ..ha1.clone()
+        })));
+        assert!(!bool::from(ha1.is(&Ha1 {
+            sha256: [0; 32],
+            ..ha1.clone()
+        })));
     }
 }

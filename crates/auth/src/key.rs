@@ -69,7 +69,10 @@ mod tests {
     fn a_derived_key_is_an_hmac_of_its_purpose() {
         let mut text = Vec::new();
         push_hex(&mut text, &derive(b"Jefe", b"what do ya want for nothing?"));
-        assert_eq!(text, b"5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
+        assert_eq!(
+            text,
+            b"5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
+        );
         assert_ne!(derive(b"key", b"nonces"), derive(b"key", b"passwords"));
     }
 

@@ -72,8 +72,16 @@ impl NonceKey {
         }
         let (time, rest) = said.split_at_checked(6)?;
         let (salt, failed) = rest.split_at_checked(8)?;
-        let number = |bytes: &[u8]| bytes.iter().fold(0u64, |sum, byte| sum << 8 | u64::from(*byte));
-        Some(Nonce { issued: ClusterTime(number(time)), salt: number(salt), failed: *failed.first()? })
+        let number = |bytes: &[u8]| {
+            bytes
+                .iter()
+                .fold(0u64, |sum, byte| sum << 8 | u64::from(*byte))
+        };
+        Some(Nonce {
+            issued: ClusterTime(number(time)),
+            salt: number(salt),
+            failed: *failed.first()?,
+        })
     }
 
     fn sum(&self, said: &[u8; SAID]) -> [u8; SUM] {
@@ -122,8 +130,11 @@ fn said(nonce: &Nonce) -> [u8; SAID] {
 mod tests {
     use super::*;
 
-    const NONCE: Nonce =
-        Nonce { issued: ClusterTime(1_700_000_000_123), salt: 0x0123_4567_89ab_cdef, failed: 1 };
+    const NONCE: Nonce = Nonce {
+        issued: ClusterTime(1_700_000_000_123),
+        salt: 0x0123_4567_89ab_cdef,
+        failed: 1,
+    };
 
     #[test]
     fn any_node_of_the_cluster_reads_what_one_wrote_and_no_other_cluster_does() {
@@ -150,7 +161,10 @@ mod tests {
     fn it_is_good_for_its_lifetime_and_not_a_moment_longer() {
         let (issued, life) = (ClusterTime(1_000), NONCE_LIFETIME.as_millis() as u64);
         let nonce = Nonce { issued, ..NONCE };
-        assert!(!nonce.is_stale(ClusterTime(0)), "made by a clock that is ahead");
+        assert!(
+            !nonce.is_stale(ClusterTime(0)),
+            "made by a clock that is ahead"
+        );
         assert!(!nonce.is_stale(ClusterTime(999 + life)));
         assert!(nonce.is_stale(ClusterTime(1_000 + life)));
     }

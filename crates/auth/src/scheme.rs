@@ -10,13 +10,23 @@ use crate::key::push_hex;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scheme(&'static str);
 
-const NAMES: [&str; 6] = ["MD5", "MD5-sess", "SHA-256", "SHA-256-sess", "SHA-512-256", "SHA-512-256-sess"];
+const NAMES: [&str; 6] = [
+    "MD5",
+    "MD5-sess",
+    "SHA-256",
+    "SHA-256-sess",
+    "SHA-512-256",
+    "SHA-512-256-sess",
+];
 
 impl Scheme {
     /// The one that a peer names, in any case; without a name it is MD5 (RFC 2617 §3.2.1).
     pub fn of(name: Option<&[u8]>) -> Option<Scheme> {
         let name = name.unwrap_or(b"MD5");
-        NAMES.into_iter().find(|it| name.eq_ignore_ascii_case(it.as_bytes())).map(Scheme)
+        NAMES
+            .into_iter()
+            .find(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+            .map(Scheme)
     }
 
     /// Its name.

@@ -42,10 +42,15 @@ impl Seal {
     pub fn close(&self, owner: &str, username: &str, password: &str) -> Vec<u8> {
         let label = label(owner, username);
         let sum = mac(&self.nonces, &[&label, password.as_bytes()]);
-        let nonce: [u8; NONCE_LEN] = std::array::from_fn(|i| sum.get(i).copied().unwrap_or_default());
+        let nonce: [u8; NONCE_LEN] =
+            std::array::from_fn(|i| sum.get(i).copied().unwrap_or_default());
         let mut bytes = password.as_bytes().to_vec();
         self.cipher()
-            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(label), &mut bytes)
+            .seal_in_place_append_tag(
+                Nonce::assume_unique_for_key(nonce),
+                Aad::from(label),
+                &mut bytes,
+            )
             .expect("a password is shorter than 64 GiB");
         let mut sealed = nonce.to_vec();
         sealed.append(&mut bytes);
@@ -62,8 +67,13 @@ impl Seal {
         let (nonce, bytes) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut bytes = Zeroizing::new(bytes.to_vec());
         let (nonce, label) = (Nonce::assume_unique_for_key(*nonce), label(owner, username));
-        let password = self.cipher().open_in_place(nonce, Aad::from(label), &mut bytes).ok()?;
-        std::str::from_utf8(password).ok().map(|text| Zeroizing::new(text.to_owned()))
+        let password = self
+            .cipher()
+            .open_in_place(nonce, Aad::from(label), &mut bytes)
+            .ok()?;
+        std::str::from_utf8(password)
+            .ok()
+            .map(|text| Zeroizing::new(text.to_owned()))
     }
 
     fn cipher(&self) -> LessSafeKey {
@@ -101,8 +111,17 @@ mod tests {
     fn a_password_is_had_again_by_its_cluster_for_its_account_alone() {
         let seal = Seal::new(b"the cluster's key");
         let sealed = seal.close("carrier-a", "acct-1", "canary");
-        assert_eq!(seal.open("carrier-a", "acct-1", &sealed).as_deref().map(String::as_str), Some("canary"));
-        assert!(Seal::new(b"another's").open("carrier-a", "acct-1", &sealed).is_none());
+        assert_eq!(
+            seal.open("carrier-a", "acct-1", &sealed)
+                .as_deref()
+                .map(String::as_str),
+            Some("canary")
+        );
+        assert!(
+            Seal::new(b"another's")
+                .open("carrier-a", "acct-1", &sealed)
+                .is_none()
+        );
         assert!(seal.open("carrier-b", "acct-1", &sealed).is_none());
         assert!(seal.open("carrier-a", "acct-2", &sealed).is_none());
         assert!(seal.open("carrier-aa", "cct-1", &sealed).is_none());
@@ -117,7 +136,10 @@ mod tests {
         let both = Seal::new(b"new").with_secondary(b"old");
         assert!(both.open("g", "u", &old.close("g", "u", "one")).is_some());
         assert!(both.open("g", "u", &new.close("g", "u", "one")).is_some());
-        assert!(both.open("g", "u", &Seal::new(b"third").close("g", "u", "one")).is_none());
+        assert!(
+            both.open("g", "u", &Seal::new(b"third").close("g", "u", "one"))
+                .is_none()
+        );
         assert_eq!(both.close("g", "u", "one"), new.close("g", "u", "one"));
     }
 
@@ -126,7 +148,11 @@ mod tests {
         let seal = Seal::new(b"key");
         let sealed = seal.close("g", "u", "one");
         assert_eq!(sealed, seal.close("g", "u", "one"));
-        for other in [seal.close("g", "u", "two"), seal.close("h", "u", "one"), seal.close("g", "v", "one")] {
+        for other in [
+            seal.close("g", "u", "two"),
+            seal.close("h", "u", "one"),
+            seal.close("g", "v", "one"),
+        ] {
             assert_ne!(sealed[..NONCE_LEN], other[..NONCE_LEN]);
         }
         assert!(!sealed.windows(3).any(|window| window == b"one"));

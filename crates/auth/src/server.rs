@@ -63,18 +63,28 @@ pub fn check(
     account: Option<&Ha1>,
     taken: Taken<'_>,
 ) -> Checked {
-    let Some(nonce) = key.read(claim.nonce) else { return Checked::Foreign };
-    let wrong = Checked::Wrong { failed: nonce.failed, salt: nonce.salt };
+    let Some(nonce) = key.read(claim.nonce) else {
+        return Checked::Foreign;
+    };
+    let wrong = Checked::Wrong {
+        failed: nonce.failed,
+        salt: nonce.salt,
+    };
     let nc = match claim.qop {
         Some(qop) if qop.eq_ignore_ascii_case(b"auth") => claim.nc.and_then(count),
         Some(_) => None,
         // Without `nc` the nonce is valid for one request; no other use has count 0.
         None => taken.without_qop.then_some(0),
     };
-    let (Some(algorithm), Some(nc)) = (Algorithm::of(claim.algorithm), nc) else { return wrong };
+    let (Some(algorithm), Some(nc)) = (Algorithm::of(claim.algorithm), nc) else {
+        return wrong;
+    };
     let nobody = Ha1::nobody();
     let ha1 = account.unwrap_or(&nobody).hex(algorithm);
-    let (nc_text, cnonce) = (claim.nc.unwrap_or_default(), claim.cnonce.unwrap_or_default());
+    let (nc_text, cnonce) = (
+        claim.nc.unwrap_or_default(),
+        claim.cnonce.unwrap_or_default(),
+    );
     let ha2 = algorithm.hash(&[claim.method, claim.uri]);
     let expected = match claim.qop {
         Some(_) => algorithm.hash(&[&ha1, claim.nonce, nc_text, cnonce, b"auth", &ha2]),
@@ -82,12 +92,17 @@ pub fn check(
     };
     // RFC 7616 §3.4: the digits are lower-case; some devices write others.
     let given = claim.response.to_ascii_lowercase();
-    let is_right =
-        bool::from(given.ct_eq(&expected)) & account.is_some() & taken.algorithms.contains(&algorithm);
+    let is_right = bool::from(given.ct_eq(&expected))
+        & account.is_some()
+        & taken.algorithms.contains(&algorithm);
     match is_right {
         false => wrong,
         true if nonce.is_stale(now) => Checked::Stale,
-        true => Checked::Right(Use { issued: nonce.issued, salt: nonce.salt, nc }),
+        true => Checked::Right(Use {
+            issued: nonce.issued,
+            salt: nonce.salt,
+            nc,
+        }),
     }
 }
 
@@ -106,14 +121,21 @@ mod tests {
     use crate::nonce::{NONCE_LIFETIME, Nonce, NonceText};
 
     const NOW: ClusterTime = ClusterTime(5_000_000);
-    const BOTH: Taken<'_> = Taken { algorithms: &[Algorithm::Sha256, Algorithm::Md5], without_qop: true };
+    const BOTH: Taken<'_> = Taken {
+        algorithms: &[Algorithm::Sha256, Algorithm::Md5],
+        without_qop: true,
+    };
 
     fn key() -> NonceKey {
         NonceKey::new(b"the cluster's key")
     }
 
     fn nonce(failed: u8) -> NonceText {
-        key().write(&Nonce { issued: NOW, salt: 7, failed })
+        key().write(&Nonce {
+            issued: NOW,
+            salt: 7,
+            failed,
+        })
     }
 
     fn ha1() -> Ha1 {
@@ -148,7 +170,14 @@ mod tests {
         let nonce = nonce(0);
         let response = response(Algorithm::Md5, &nonce, b"00000001");
         let check = |now| check(&key(), now, &claim(&nonce, &response), Some(&ha1()), BOTH);
-        assert_eq!(check(NOW), Checked::Right(Use { issued: NOW, salt: 7, nc: 1 }));
+        assert_eq!(
+            check(NOW),
+            Checked::Right(Use {
+                issued: NOW,
+                salt: 7,
+                nc: 1
+            })
+        );
         assert_eq!(check(NOW + NONCE_LIFETIME), Checked::Stale);
     }
 
@@ -159,22 +188,83 @@ mod tests {
         let good = claim(&nonce, &right);
         let other = Ha1::new("alice", "example.net", "Secret");
         let wrong = Checked::Wrong { failed: 1, salt: 7 };
-        assert_eq!(check(&key(), NOW, &good, Some(&other), BOTH), wrong, "another password");
+        assert_eq!(
+            check(&key(), NOW, &good, Some(&other), BOTH),
+            wrong,
+            "another password"
+        );
         assert_eq!(check(&key(), NOW, &good, None, BOTH), wrong, "nobody's");
         // A wrong response to an expired nonce is not stale: that would imply a correct password.
-        assert_eq!(check(&key(), NOW + NONCE_LIFETIME, &good, None, BOTH), wrong);
+        assert_eq!(
+            check(&key(), NOW + NONCE_LIFETIME, &good, None, BOTH),
+            wrong
+        );
         for (why, bad) in [
-            ("method", Claim { method: b"REGISTER", ..good }),
-            ("uri", Claim { uri: b"sip:eve@example.net", ..good }),
+            (
+                "method",
+                Claim {
+                    method: b"REGISTER",
+                    ..good
+                },
+            ),
+            (
+                "uri",
+                Claim {
+                    uri: b"sip:eve@example.net",
+                    ..good
+                },
+            ),
             ("no qop", Claim { qop: None, ..good }),
-            ("auth-int", Claim { qop: Some(b"auth-int"), ..good }),
+            (
+                "auth-int",
+                Claim {
+                    qop: Some(b"auth-int"),
+                    ..good
+                },
+            ),
             ("no nc", Claim { nc: None, ..good }),
-            ("nc 0", Claim { nc: Some(b"00000000"), ..good }),
-            ("short nc", Claim { nc: Some(b"1"), ..good }),
-            ("another nc", Claim { nc: Some(b"00000002"), ..good }),
-            ("no cnonce", Claim { cnonce: None, ..good }),
-            ("algorithm", Claim { algorithm: Some(b"MD5-sess"), ..good }),
-            ("no response", Claim { response: b"", ..good }),
+            (
+                "nc 0",
+                Claim {
+                    nc: Some(b"00000000"),
+                    ..good
+                },
+            ),
+            (
+                "short nc",
+                Claim {
+                    nc: Some(b"1"),
+                    ..good
+                },
+            ),
+            (
+                "another nc",
+                Claim {
+                    nc: Some(b"00000002"),
+                    ..good
+                },
+            ),
+            (
+                "no cnonce",
+                Claim {
+                    cnonce: None,
+                    ..good
+                },
+            ),
+            (
+                "algorithm",
+                Claim {
+                    algorithm: Some(b"MD5-sess"),
+                    ..good
+                },
+            ),
+            (
+                "no response",
+                Claim {
+                    response: b"",
+                    ..good
+                },
+            ),
         ] {
             assert_eq!(check(&key(), NOW, &bad, Some(&ha1()), BOTH), wrong, "{why}");
         }
@@ -186,10 +276,25 @@ mod tests {
         let nonce = nonce(0);
         for (algorithm, name) in [(Algorithm::Md5, "MD5"), (Algorithm::Sha256, "SHA-256")] {
             let response = response(algorithm, &nonce, b"00000001");
-            let claim = Claim { algorithm: Some(name.as_bytes()), ..claim(&nonce, &response) };
-            let right = Checked::Right(Use { issued: NOW, salt: 7, nc: 1 });
-            assert_eq!(check(&key(), NOW, &claim, Some(&ha1()), only(&[algorithm])), right);
-            let others: Vec<_> = BOTH.algorithms.iter().copied().filter(|it| *it != algorithm).collect();
+            let claim = Claim {
+                algorithm: Some(name.as_bytes()),
+                ..claim(&nonce, &response)
+            };
+            let right = Checked::Right(Use {
+                issued: NOW,
+                salt: 7,
+                nc: 1,
+            });
+            assert_eq!(
+                check(&key(), NOW, &claim, Some(&ha1()), only(&[algorithm])),
+                right
+            );
+            let others: Vec<_> = BOTH
+                .algorithms
+                .iter()
+                .copied()
+                .filter(|it| *it != algorithm)
+                .collect();
             assert_eq!(
                 check(&key(), NOW, &claim, Some(&ha1()), only(&others)),
                 Checked::Wrong { failed: 0, salt: 7 }
@@ -203,14 +308,50 @@ mod tests {
         let nonce = nonce(0);
         let ha2 = Algorithm::Md5.hash(&[b"INVITE", b"sip:bob@example.net"]);
         let response = Algorithm::Md5.hash(&[&ha1().hex(Algorithm::Md5), &nonce, &ha2]);
-        let old = Claim { qop: None, nc: None, cnonce: None, ..claim(&nonce, &response) };
+        let old = Claim {
+            qop: None,
+            nc: None,
+            cnonce: None,
+            ..claim(&nonce, &response)
+        };
         let check = |claim: &Claim<'_>, taken| check(&key(), NOW, claim, Some(&ha1()), taken);
-        assert_eq!(check(&old, BOTH), Checked::Right(Use { issued: NOW, salt: 7, nc: 0 }));
-        let wrong = Checked::Wrong { failed: 0, salt: 7 };
-        assert_eq!(check(&old, Taken { without_qop: false, ..BOTH }), wrong);
-        assert_eq!(check(&Claim { uri: b"sip:eve@example.net", ..old }, BOTH), wrong);
         assert_eq!(
-            check(&Claim { qop: Some(b"auth"), ..old }, BOTH),
+            check(&old, BOTH),
+            Checked::Right(Use {
+                issued: NOW,
+                salt: 7,
+                nc: 0
+            })
+        );
+        let wrong = Checked::Wrong { failed: 0, salt: 7 };
+        assert_eq!(
+            check(
+                &old,
+                Taken {
+                    without_qop: false,
+                    ..BOTH
+                }
+            ),
+            wrong
+        );
+        assert_eq!(
+            check(
+                &Claim {
+                    uri: b"sip:eve@example.net",
+                    ..old
+                },
+                BOTH
+            ),
+            wrong
+        );
+        assert_eq!(
+            check(
+                &Claim {
+                    qop: Some(b"auth"),
+                    ..old
+                },
+                BOTH
+            ),
             wrong,
             "it says auth and counts nothing"
         );
@@ -219,8 +360,15 @@ mod tests {
     /// A forger could else try passwords against nonces that count no failures.
     #[test]
     fn a_nonce_of_somebody_else_makes_the_claim_worthless() {
-        let foreign = NonceKey::new(b"other").write(&Nonce { issued: NOW, salt: 7, failed: 0 });
+        let foreign = NonceKey::new(b"other").write(&Nonce {
+            issued: NOW,
+            salt: 7,
+            failed: 0,
+        });
         let response = response(Algorithm::Md5, &foreign, b"00000001");
-        assert_eq!(check(&key(), NOW, &claim(&foreign, &response), Some(&ha1()), BOTH), Checked::Foreign);
+        assert_eq!(
+            check(&key(), NOW, &claim(&foreign, &response), Some(&ha1()), BOTH),
+            Checked::Foreign
+        );
     }
 }

@@ -26,10 +26,13 @@ fn tables(client: &Client, args: &GetArgs) -> Result {
     let mut gap = "";
     for kind in resource_kinds() {
         let mut has_any = false;
-        client.each(&format!("/v1/{}?limit=1&summary=true", kind.name), &mut |_| {
-            has_any = true;
-            false
-        })?;
+        client.each(
+            &format!("/v1/{}?limit=1&summary=true", kind.name),
+            &mut |_| {
+                has_any = true;
+                false
+            },
+        )?;
         if has_any {
             say(&format!("{gap}# {}", kind.name));
             list(client, args, kind)?;
@@ -46,7 +49,12 @@ fn toml(client: &Client) -> Result {
         match answer.get("toml").and_then(Value::as_str) {
             Some("") => {}
             Some(text) => say(&format!("{text}\n")),
-            None => return Err(Failure::Unreachable(format!("the list of {} broke off", kind.name))),
+            None => {
+                return Err(Failure::Unreachable(format!(
+                    "the list of {} broke off",
+                    kind.name
+                )));
+            }
         }
     }
     Ok(())
@@ -61,12 +69,22 @@ fn json(client: &Client) -> Result {
     write("{");
     for kind in resource_kinds() {
         let is_single = trunk::Kind::parse(kind.name).is_some_and(trunk::Kind::is_single);
-        let (open, close) = if is_single { ("", "") } else { ("[\n    ", "\n  ]") };
+        let (open, close) = if is_single {
+            ("", "")
+        } else {
+            ("[\n    ", "\n  ]")
+        };
         let mut is_first = true;
-        client.each(&format!("/v1/{}", kind.name), &mut |item| match std::mem::take(&mut is_first) {
-            true => write(&format!("{before_kind}\n  \"{}\": {open}{item}", kind.singular)),
-            false => write(&format!(",\n    {item}")),
-        })?;
+        client.each(
+            &format!("/v1/{}", kind.name),
+            &mut |item| match std::mem::take(&mut is_first) {
+                true => write(&format!(
+                    "{before_kind}\n  \"{}\": {open}{item}",
+                    kind.singular
+                )),
+                false => write(&format!(",\n    {item}")),
+            },
+        )?;
         if !is_first {
             write(close);
             before_kind = ",";
@@ -86,7 +104,10 @@ mod tests {
     fn every_kind_of_resource_is_printed() {
         for kind in trunk::Kind::ALL {
             let names = (kind.plural(), kind.word());
-            assert!(resource_kinds().any(|it| (it.name, it.singular) == names), "KINDS lacks {kind}");
+            assert!(
+                resource_kinds().any(|it| (it.name, it.singular) == names),
+                "KINDS lacks {kind}"
+            );
         }
     }
 }

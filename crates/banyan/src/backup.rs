@@ -14,11 +14,22 @@ use crate::report::Report;
 /// `banyan backup`.
 pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Report) -> Result {
     let mut response = client.open("/v1/backup")?;
-    let usage_since = response.headers().get("banyan-usage-since").and_then(|since| since.to_str().ok());
-    let usage_since = usage_since.filter(|since| *since != "none").map(str::to_owned);
-    let bytes = response.body_mut().with_config().limit(u64::MAX).read_to_vec();
-    let bytes = bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
-    write(path, &bytes).map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
+    let usage_since = response
+        .headers()
+        .get("banyan-usage-since")
+        .and_then(|since| since.to_str().ok());
+    let usage_since = usage_since
+        .filter(|since| *since != "none")
+        .map(str::to_owned);
+    let bytes = response
+        .body_mut()
+        .with_config()
+        .limit(u64::MAX)
+        .read_to_vec();
+    let bytes =
+        bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
+    write(path, &bytes)
+        .map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
     let (file, bytes) = (path.display().to_string(), bytes.len());
     let mut text = format!("{file}: {bytes} bytes");
     let mut object = json!({"file": file, "bytes": bytes, "usage_since": usage_since});
@@ -28,8 +39,12 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
     // The records come second, so that they include all that the file's balances have paid for.
     if let Some(folder) = records {
         let saved = crate::record_backup::save(client, folder)?;
-        text +=
-            &format!("\n{}: {} new record(s), up to seq {}", folder.display(), saved.added, saved.last_seq);
+        text += &format!(
+            "\n{}: {} new record(s), up to seq {}",
+            folder.display(),
+            saved.added,
+            saved.last_seq
+        );
         object["records"] = json!({"added": saved.added, "last_seq": saved.last_seq});
     }
     report.print(&text, &object);
@@ -48,12 +63,21 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
 
 /// `banyan restore`.
 pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
-    let bytes =
-        fs::read(path).map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
-    let answer = client.upload("/v1/restore", "application/octet-stream", &bytes, api::BACKUP_MAX)?;
+    let bytes = fs::read(path)
+        .map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
+    let answer = client.upload(
+        "/v1/restore",
+        "application/octet-stream",
+        &bytes,
+        api::BACKUP_MAX,
+    )?;
     let count = |name: &str| answer.get(name).and_then(Value::as_u64).unwrap_or_default();
     report.print(
-        &format!("{} resource(s), {} registration(s)", count("resources"), count("registrations")),
+        &format!(
+            "{} resource(s), {} registration(s)",
+            count("resources"),
+            count("registrations")
+        ),
         &answer,
     );
     if let Some(domain) = answer.get("backup_domain").and_then(Value::as_str) {
@@ -76,11 +100,18 @@ pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut part = path.as_os_str().to_owned();
     part.push(".part");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&part)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&part, path)?;
     // The name is on the disk when its directory is.
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = path
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty());
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }

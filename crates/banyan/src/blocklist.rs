@@ -17,10 +17,14 @@ pub enum BlocklistCommand {
     #[command(after_help = "Example:\n  banyan blocklist add destinations '+882*' +37190012345")]
     Add(Entries),
     /// Unblock numbers and prefixes
-    #[command(after_help = "Example:\n  banyan blocklist remove callers +31612345678 --tenant bakery")]
+    #[command(
+        after_help = "Example:\n  banyan blocklist remove callers +31612345678 --tenant bakery"
+    )]
     Remove(Entries),
     /// Add the entries of a text, CSV, XLSX or zip file: one in each row
-    #[command(after_help = "Example:\n  banyan blocklist load callers spam.csv --country-code +1 --replace")]
+    #[command(
+        after_help = "Example:\n  banyan blocklist load callers spam.csv --country-code +1 --replace"
+    )]
     Load(LoadArgs),
     /// Print the entries of a list
     #[command(after_help = "Example:\n  banyan blocklist show destinations --number +88212345678")]
@@ -112,13 +116,19 @@ pub fn run(client: &Client, command: &BlocklistCommand) -> Result {
 fn entries(client: &Client, Entries { list, entries }: &Entries, mode: &str) -> Result {
     let read = |entry: &String| match trunk::Pattern::parse(entry, None) {
         Ok(entry) => Ok(format!("{entry}\n")),
-        Err(_) if !entry.starts_with('+') && !entry.starts_with("00") => Err(Failure::Usage(format!(
-            "`{entry}` has no + and country code: write +31612345678, or '+882*' for a prefix"
-        ))),
+        Err(_) if !entry.starts_with('+') && !entry.starts_with("00") => {
+            Err(Failure::Usage(format!(
+                "`{entry}` has no + and country code: write +31612345678, or '+882*' for a prefix"
+            )))
+        }
         Err(why) => Err(Failure::Usage(why)),
     };
     let body = entries.iter().map(read).collect::<Result<String>>()?;
-    let answer = client.post(&path(list, &[("mode", Some(mode))]), "text/plain", body.as_bytes())?;
+    let answer = client.post(
+        &path(list, &[("mode", Some(mode))]),
+        "text/plain",
+        body.as_bytes(),
+    )?;
     report(list, &answer, "")
 }
 
@@ -126,7 +136,12 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
     let body = std::fs::read(&args.file)
         .map_err(|error| Failure::Usage(format!("{}: {error}", args.file.display())))?;
     let query = [
-        ("mode", args.replace.then_some("replace").or(args.remove.then_some("remove"))),
+        (
+            "mode",
+            args.replace
+                .then_some("replace")
+                .or(args.remove.then_some("remove")),
+        ),
         ("country_code", args.country_code.as_deref()),
         ("columns", args.columns.as_deref()),
         ("sheet", args.sheet.as_deref()),
@@ -134,16 +149,29 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
         ("encoding", args.encoding.as_deref()),
         ("dry_run", args.dry_run.then_some("true")),
     ];
-    let answer =
-        client.upload(&path(&args.list, &query), "text/plain", &body, api::BODY_MAX).map_err(|failure| {
-            match failure {
-                Failure::Unreachable(why) => Failure::Unreachable(
-                    why.replace("Either all was applied or nothing", "A part may have been applied"),
-                ),
-                other => other,
-            }
+    let answer = client
+        .upload(
+            &path(&args.list, &query),
+            "text/plain",
+            &body,
+            api::BODY_MAX,
+        )
+        .map_err(|failure| match failure {
+            Failure::Unreachable(why) => Failure::Unreachable(why.replace(
+                "Either all was applied or nothing",
+                "A part may have been applied",
+            )),
+            other => other,
         })?;
-    report(&args.list, &answer, if args.dry_run { " (dry run: nothing was changed)" } else { "" })
+    report(
+        &args.list,
+        &answer,
+        if args.dry_run {
+            " (dry run: nothing was changed)"
+        } else {
+            ""
+        },
+    )
 }
 
 fn show(client: &Client, args: &ShowArgs) -> Result {
@@ -159,7 +187,12 @@ fn show(client: &Client, args: &ShowArgs) -> Result {
             ("limit", Some(limit.as_str())),
         ];
         let page = client.get(&path(&args.list, &query))?;
-        for item in page.get("items").and_then(Value::as_array).into_iter().flatten() {
+        for item in page
+            .get("items")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+        {
             listing.push(item);
             left = left.saturating_sub(1);
         }
@@ -173,9 +206,13 @@ fn show(client: &Client, args: &ShowArgs) -> Result {
 }
 
 fn path(list: &List, query: &[(&str, Option<&str>)]) -> String {
-    let all = query.iter().copied().chain([("tenant", list.tenant.as_deref())]);
-    let given: Vec<String> =
-        all.filter_map(|(key, value)| Some(format!("{key}={}", escape(value?)))).collect();
+    let all = query
+        .iter()
+        .copied()
+        .chain([("tenant", list.tenant.as_deref())]);
+    let given: Vec<String> = all
+        .filter_map(|(key, value)| Some(format!("{key}={}", escape(value?))))
+        .collect();
     format!("/v1/blocklists/{}?{}", list.list, given.join("&"))
 }
 
@@ -185,7 +222,10 @@ fn report(list: &List, answer: &Value, remark: &str) -> Result {
     }
     let count = |key: &str| answer.get(key).and_then(Value::as_u64).unwrap_or_default();
     let (added, removed, total) = (count("added"), count("removed"), count("total"));
-    say(&format!("{}: {added} added, {removed} removed, {total} in all{remark}", list.list));
+    say(&format!(
+        "{}: {added} added, {removed} removed, {total} in all{remark}",
+        list.list
+    ));
     Ok(())
 }
 

@@ -15,7 +15,11 @@ use crate::resources::{CALLS, escape};
 pub fn calls(client: &Client, watch: bool, format: Format) -> Result {
     loop {
         let answer = client.get("/v1/calls")?;
-        let items = answer.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
+        let items = answer
+            .get("items")
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default();
         if !watch {
             return output::list("calls", &items, format, CALLS);
         }
@@ -50,17 +54,27 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
                 return Err(gone(id));
             }
             client.delete(&format!("/v1/calls/{}", escape(id)))?;
-            report.print(&format!("call {id} is being ended"), &json!({"id": id, "state": "ending"}));
+            report.print(
+                &format!("call {id} is being ended"),
+                &json!({"id": id, "state": "ending"}),
+            );
             Ok(())
         }
-        CallCommand::Transfer { id, to, call, leg, report } => {
+        CallCommand::Transfer {
+            id,
+            to,
+            call,
+            leg,
+            report,
+        } => {
             let body = json!({ "to": to, "call": call, "leg": leg }).to_string();
             client.post(
                 &format!("/v1/calls/{}/transfer", escape(id)),
                 "application/json",
                 body.as_bytes(),
             )?;
-            let text = format!("call {id} is being transferred; `banyan trace {id}` shows the result");
+            let text =
+                format!("call {id} is being transferred; `banyan trace {id}` shows the result");
             report.print(&text, &json!({"id": id, "state": "transferring"}));
             Ok(())
         }

@@ -12,7 +12,12 @@ use crate::report::Report;
 
 /// Banyan: a SIP trunk cluster whose calls survive.
 #[derive(Debug, Parser)]
-#[command(name = "banyan", version, max_term_width = 110, arg_required_else_help = true)]
+#[command(
+    name = "banyan",
+    version,
+    max_term_width = 110,
+    arg_required_else_help = true
+)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -34,7 +39,13 @@ pub struct ClusterArgs {
     )]
     pub endpoint: Vec<String>,
     /// The token that the cluster demands
-    #[arg(long, global = true, env = "BANYAN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    #[arg(
+        long,
+        global = true,
+        env = "BANYAN_TOKEN",
+        hide_env_values = true,
+        value_name = "TOKEN"
+    )]
     pub token: Option<String>,
     /// CA certificates to trust in addition to the system's, if the endpoint is https
     #[arg(long, global = true, env = "BANYAN_ENDPOINT_CA", value_name = "FILE")]
@@ -139,7 +150,10 @@ pub enum Command {
     )]
     Blocklist(crate::blocklist::BlocklistCommand),
     /// Manage the users of the console, each with a role and optionally a tenant
-    #[command(subcommand, after_help = "Example:\n  banyan user create anna@example.net --role admin")]
+    #[command(
+        subcommand,
+        after_help = "Example:\n  banyan user create anna@example.net --role admin"
+    )]
     User(crate::user::UserCommand),
     /// Manage API tokens, each with a role and optionally a tenant
     #[command(
@@ -149,7 +163,10 @@ pub enum Command {
     )]
     Token(TokenCommand),
     /// Upload, list and delete the audio that flows play
-    #[command(subcommand, after_help = "Examples:\n  banyan prompt put welcome.wav\n  banyan prompt list")]
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  banyan prompt put welcome.wav\n  banyan prompt list"
+    )]
     Prompt(crate::prompt::PromptCommand),
     /// Download, verify and delete recordings
     #[command(
@@ -184,9 +201,11 @@ pub enum Command {
     )]
     Trace(TraceArgs),
     /// Show how a SIP message is parsed, and which response it would get
-    #[command(after_help = "Example:\n  banyan explain invite.sip\n  banyan explain invite.sip --from \
+    #[command(
+        after_help = "Example:\n  banyan explain invite.sip\n  banyan explain invite.sip --from \
         192.0.2.7:5060 --config node.toml --resources resources.toml\n\nExit 0 accept, 1 reject or drop, 2 \
-        unreadable file.")]
+        unreadable file."
+    )]
     Explain(ExplainArgs),
     /// Place calls and answer those that come back
     Load(LoadCommand),
@@ -273,7 +292,10 @@ pub enum Command {
     )]
     Statement(crate::usage::StatementArgs),
     /// Close a month into numbered statements, list them, or delete old ones
-    #[command(subcommand, after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\"")]
+    #[command(
+        subcommand,
+        after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\""
+    )]
     Month(crate::month::MonthCommand),
     /// Check a trunk for common faults, and suggest fixes
     #[command(
@@ -448,8 +470,10 @@ pub enum CallCommand {
         report: Report,
     },
     /// Transfer one call to a number, or join it with another call
-    #[command(after_help = "Examples:\n  banyan call transfer 0000010000000001 --to +31201234567\n  \
-                            banyan call transfer 0000010000000001 --call 0000010000000002")]
+    #[command(
+        after_help = "Examples:\n  banyan call transfer 0000010000000001 --to +31201234567\n  \
+                            banyan call transfer 0000010000000001 --call 0000010000000002"
+    )]
     Transfer {
         /// The call's id
         id: String,
@@ -548,8 +572,10 @@ pub const DRAIN_S: u64 = 60;
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Print the quorum, the leader, and the state of each node
-    #[command(after_help = "Examples:\n  banyan node status\n  banyan node status 2 -o json\n\n\
-        Exit 1 where no majority of the voters can be reached. LAG is in log entries, COMMIT in milliseconds.")]
+    #[command(
+        after_help = "Examples:\n  banyan node status\n  banyan node status 2 -o json\n\n\
+        Exit 1 where no majority of the voters can be reached. LAG is in log entries, COMMIT in milliseconds."
+    )]
     Status {
         /// A node's id or name; all if left out
         #[arg(value_name = "NODE")]
@@ -596,8 +622,10 @@ pub enum NodeCommand {
         report: Report,
     },
     /// Take a node out of the cluster for good: drained, or dead with --force
-    #[command(after_help = "Examples:\n  banyan node remove 2 --drain\n  banyan node remove 3 --force   \
-        # its machine burnt down\n\nIts process ends, if it runs. Nothing of it is left behind.")]
+    #[command(
+        after_help = "Examples:\n  banyan node remove 2 --drain\n  banyan node remove 3 --force   \
+        # its machine burnt down\n\nIts process ends, if it runs. Nothing of it is left behind."
+    )]
     Remove {
         /// Its id or name
         #[arg(value_name = "NODE")]

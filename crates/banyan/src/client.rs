@@ -36,15 +36,20 @@ const WAIT_S_MAX: u64 = 61;
 impl Client {
     /// A client for this cluster.
     pub fn new(cluster: &ClusterArgs) -> Client {
-        let mut config =
-            ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(TIMEOUT));
+        let mut config = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            .timeout_global(Some(TIMEOUT));
         let endpoints = Endpoints::new(&cluster.endpoint);
         if endpoints.has_https() {
             let roots = RootCerts::Specific(Arc::new(authorities(cluster.endpoint_ca.as_deref())));
             config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
         }
 
-        Client { agent: config.build().into(), endpoints, token: cluster.token.clone() }
+        Client {
+            agent: config.build().into(),
+            endpoints,
+            token: cluster.token.clone(),
+        }
     }
 
     /// GET.
@@ -66,7 +71,9 @@ impl Client {
     pub fn open(&self, path: &str) -> Result<ureq::http::Response<ureq::Body>> {
         match self.fetch(path, Some(SEARCH_MAX)) {
             Ok(answer) if answer.status().is_success() => Ok(answer),
-            other => Err(self.read(other).expect_err("only a successful response is read")),
+            other => Err(self
+                .read(other)
+                .expect_err("only a successful response is read")),
         }
     }
 
@@ -81,8 +88,10 @@ impl Client {
     /// GET of a resource, with the tag of its present state.
     pub fn tagged(&self, path: &str) -> Result<(Value, Option<String>)> {
         let answer = self.fetch(path, None);
-        let tag =
-            answer.as_ref().ok().and_then(|it| it.headers().get("etag")?.to_str().ok().map(str::to_owned));
+        let tag = answer
+            .as_ref()
+            .ok()
+            .and_then(|it| it.headers().get("etag")?.to_str().ok().map(str::to_owned));
         Ok((self.finish(answer)?, tag))
     }
 
@@ -90,7 +99,9 @@ impl Client {
     pub fn put(&self, path: &str, body: &[u8], tag: Option<&str>) -> Result {
         let answer = self.write(path, |url| {
             let request = self.agent.put(url).content_type("application/json");
-            let request = tag.into_iter().fold(request, |request, tag| request.header("If-Match", tag));
+            let request = tag
+                .into_iter()
+                .fold(request, |request, tag| request.header("If-Match", tag));
             self.with_token(request).send(body)
         });
         self.finish(answer).map(drop)
@@ -103,16 +114,23 @@ impl Client {
 
     /// POST of a file.
     pub fn post(&self, path: &str, kind: &str, body: &[u8]) -> Result<Value> {
-        self.finish(
-            self.write(path, |url| self.with_token(self.agent.post(url).content_type(kind)).send(body)),
-        )
+        self.finish(self.write(path, |url| {
+            self.with_token(self.agent.post(url).content_type(kind))
+                .send(body)
+        }))
     }
 
     /// POST of a long order that may be sent twice. It goes to another node if one fails.
     pub fn post_repeatable(&self, path: &str, body: &Value) -> Result<Value> {
         self.finish(self.send(Effect::Reads, |endpoint| {
-            let request = self.agent.post(format!("{endpoint}{path}")).content_type("application/json");
-            let config = request.config().timeout_global(Some(SEARCH_MAX)).timeout_connect(Some(TIMEOUT));
+            let request = self
+                .agent
+                .post(format!("{endpoint}{path}"))
+                .content_type("application/json");
+            let config = request
+                .config()
+                .timeout_global(Some(SEARCH_MAX))
+                .timeout_connect(Some(TIMEOUT));
             self.with_token(config.build()).send(body.to_string())
         }))
     }
@@ -138,15 +156,24 @@ impl Client {
             spinner
         });
         let answer = self.write(path, |url| {
-            let request = self.agent.post(url).content_type(kind).config().timeout_global(Some(patience));
-            self.with_token(request.timeout_connect(Some(TIMEOUT)).build()).send(body)
+            let request = self
+                .agent
+                .post(url)
+                .content_type(kind)
+                .config()
+                .timeout_global(Some(patience));
+            self.with_token(request.timeout_connect(Some(TIMEOUT)).build())
+                .send(body)
         });
         match answer.as_ref().err().and_then(|misses| misses.last()) {
-            Some(Miss { url, error: ureq::Error::Io(error), may_have_written: true })
-                if matches!(
-                    error.kind(),
-                    ErrorKind::BrokenPipe | ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof
-                ) =>
+            Some(Miss {
+                url,
+                error: ureq::Error::Io(error),
+                may_have_written: true,
+            }) if matches!(
+                error.kind(),
+                ErrorKind::BrokenPipe | ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof
+            ) =>
             {
                 Err(Failure::Unreachable(format!(
                     "{url} closed the connection without an answer ({error}): the node has stopped, or refuses the token. Either all was applied or nothing: send it again"
@@ -164,10 +191,21 @@ impl Client {
         take: &mut dyn FnMut(&Value),
     ) -> Result<Value> {
         let answer = self.write(path, |url| {
-            let request = self.agent.post(url).content_type("application/octet-stream");
-            let config = request.header("Accept", "application/x-ndjson").config().timeout_global(None);
-            self.with_token(config.timeout_connect(Some(TIMEOUT)).timeout_per_read(Some(SEARCH_MAX)).build())
-                .send(body)
+            let request = self
+                .agent
+                .post(url)
+                .content_type("application/octet-stream");
+            let config = request
+                .header("Accept", "application/x-ndjson")
+                .config()
+                .timeout_global(None);
+            self.with_token(
+                config
+                    .timeout_connect(Some(TIMEOUT))
+                    .timeout_per_read(Some(SEARCH_MAX))
+                    .build(),
+            )
+            .send(body)
         });
         let body = match answer {
             Ok(answer) if answer.status().is_success() => answer.into_body(),
@@ -201,7 +239,10 @@ impl Client {
         self.send(Effect::Reads, |endpoint| {
             let mut request = self.agent.get(format!("{endpoint}{path}"));
             if per_read.is_some() {
-                let config = request.config().timeout_global(None).timeout_connect(Some(TIMEOUT));
+                let config = request
+                    .config()
+                    .timeout_global(None)
+                    .timeout_connect(Some(TIMEOUT));
                 request = config.timeout_per_read(per_read).build();
             }
             self.with_token(request).call()
@@ -214,7 +255,9 @@ impl Client {
         path: &str,
         request: impl Fn(String) -> std::result::Result<ureq::http::Response<ureq::Body>, ureq::Error>,
     ) -> Answer {
-        self.send(Effect::Writes, |endpoint| request(format!("{endpoint}{path}")))
+        self.send(Effect::Writes, |endpoint| {
+            request(format!("{endpoint}{path}"))
+        })
     }
 
     /// Sends a request, and repeats it while the token's quota is used up. A node has not acted on a request that gets 429.
@@ -226,7 +269,11 @@ impl Client {
         let mut waits = 0;
         loop {
             let answer = self.endpoints.send(&self.agent, effect, &request);
-            let Some(seconds) = answer.as_ref().ok().and_then(retry_after_s).filter(|_| waits < WAITS_MAX)
+            let Some(seconds) = answer
+                .as_ref()
+                .ok()
+                .and_then(retry_after_s)
+                .filter(|_| waits < WAITS_MAX)
             else {
                 return answer;
             };
@@ -260,9 +307,15 @@ impl Client {
         };
         let reader = BufReader::new(body.into_with_config().limit(u64::MAX).reader());
         let (mut next, mut is_wanted) = (None, true);
-        let page = Page { take, next: &mut next, is_wanted: &mut is_wanted };
+        let page = Page {
+            take,
+            next: &mut next,
+            is_wanted: &mut is_wanted,
+        };
         match page.deserialize(&mut serde_json::Deserializer::from_reader(reader)) {
-            Err(error) if is_wanted => Err(Failure::Unreachable(format!("the answer broke off: {error}"))),
+            Err(error) if is_wanted => Err(Failure::Unreachable(format!(
+                "the answer broke off: {error}"
+            ))),
             _ => Ok(next),
         }
     }
@@ -271,16 +324,21 @@ impl Client {
         let mut answer = answer.map_err(|misses| unreachable(&misses))?;
         let status = answer.status().as_u16();
         // A week of CDRs exceeds the HTTP client's default limit on a body.
-        let bytes = answer.body_mut().with_config().limit(ANSWER_MAX).read_to_vec();
-        let bytes = bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
+        let bytes = answer
+            .body_mut()
+            .with_config()
+            .limit(ANSWER_MAX)
+            .read_to_vec();
+        let bytes = bytes
+            .map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
         if answer.status().is_success() {
             return Ok(bytes);
         }
         let body: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         match status {
-            401 if self.token.is_none() => {
-                Err(Failure::No("the cluster wants a token: --token or BANYAN_TOKEN".to_owned()))
-            }
+            401 if self.token.is_none() => Err(Failure::No(
+                "the cluster wants a token: --token or BANYAN_TOKEN".to_owned(),
+            )),
             _ => Err(refusal(status, &body)),
         }
     }
@@ -288,12 +346,23 @@ impl Client {
 
 /// The time that a 429 asks for, unless it is longer than a node's quota lasts.
 fn retry_after_s(answer: &ureq::http::Response<ureq::Body>) -> Option<u64> {
-    let header = answer.headers().get("retry-after").filter(|_| answer.status() == 429)?;
-    header.to_str().ok()?.parse().ok().filter(|seconds| *seconds <= WAIT_S_MAX)
+    let header = answer
+        .headers()
+        .get("retry-after")
+        .filter(|_| answer.status() == 429)?;
+    header
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+        .filter(|seconds| *seconds <= WAIT_S_MAX)
 }
 
 fn unreachable(misses: &[Miss]) -> Failure {
-    let causes: Vec<String> = misses.iter().map(|it| format!("{}: {}", it.url, it.error)).collect();
+    let causes: Vec<String> = misses
+        .iter()
+        .map(|it| format!("{}: {}", it.url, it.error))
+        .collect();
     let causes = causes.join("; ");
     let advice = if misses.iter().any(|it| it.may_have_written) {
         "The node may have carried out the request: look before you repeat it"
@@ -332,7 +401,10 @@ struct Page<'a> {
 impl<'de> DeserializeSeed<'de> for Page<'_> {
     type Value = ();
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> std::result::Result<(), D::Error> {
+    fn deserialize<D: Deserializer<'de>>(
+        self,
+        deserializer: D,
+    ) -> std::result::Result<(), D::Error> {
         deserializer.deserialize_any(self)
     }
 }
@@ -348,8 +420,16 @@ impl<'de> Visitor<'de> for Page<'_> {
         while let Some(key) = map.next_key::<String>()? {
             match key.as_str() {
                 "items" => {
-                    let Page { take, next, is_wanted } = &mut self;
-                    map.next_value_seed(Page { take: &mut **take, next, is_wanted })?;
+                    let Page {
+                        take,
+                        next,
+                        is_wanted,
+                    } = &mut self;
+                    map.next_value_seed(Page {
+                        take: &mut **take,
+                        next,
+                        is_wanted,
+                    })?;
                 }
                 "next" => *self.next = map.next_value::<Value>()?.as_u64(),
                 _ => drop(map.next_value::<IgnoredAny>()?),
@@ -371,7 +451,13 @@ impl<'de> Visitor<'de> for Page<'_> {
 
 /// The failure that a problem document stands for.
 pub fn failure(problem: &Value) -> Failure {
-    refusal(problem["status"].as_u64().and_then(|it| it.try_into().ok()).unwrap_or(500), problem)
+    refusal(
+        problem["status"]
+            .as_u64()
+            .and_then(|it| it.try_into().ok())
+            .unwrap_or(500),
+        problem,
+    )
 }
 
 fn refusal(status: u16, body: &Value) -> Failure {
@@ -384,7 +470,12 @@ fn refusal(status: u16, body: &Value) -> Failure {
 
 /// Formats a problem document (RFC 9457) as an error message.
 fn describe(status: u16, body: &Value) -> String {
-    let member = |name: &str| body.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let member = |name: &str| {
+        body.get(name)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     let mut text = member("title");
     if text.is_empty() {
         text = format!("HTTP status {status}");
@@ -398,7 +489,12 @@ fn describe(status: u16, body: &Value) -> String {
             format!("{text}: {detail}")
         };
     }
-    for problem in body.get("problems").and_then(Value::as_array).into_iter().flatten() {
+    for problem in body
+        .get("problems")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+    {
         if let Some(line) = problem.as_str() {
             text.push('\n');
             text.push_str(line);
@@ -424,18 +520,34 @@ mod tests {
         let (served, count) = std::sync::mpsc::channel();
         let all = answers.to_vec();
         std::thread::spawn(move || {
-            for (answer, mut stream) in
-                all.into_iter().zip(listener.incoming().map_while(std::io::Result::ok))
+            for (answer, mut stream) in all
+                .into_iter()
+                .zip(listener.incoming().map_while(std::io::Result::ok))
             {
-                let lines = BufReader::new(&stream).lines().map_while(std::io::Result::ok);
+                let lines = BufReader::new(&stream)
+                    .lines()
+                    .map_while(std::io::Result::ok);
                 lines.take_while(|line| !line.is_empty()).for_each(drop);
                 let _ = served.send(());
-                let _ = write!(stream, "HTTP/1.1 {answer}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+                let _ = write!(
+                    stream,
+                    "HTTP/1.1 {answer}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+                );
             }
         });
-        let agent = ureq::Agent::config_builder().http_status_as_error(false).proxy(None).build().into();
-        let client = Client { agent, endpoints: Endpoints::new(&[url]), token: None };
-        let code = client.delete("/v1/numbers/1").map_or_else(|failure| failure.code(), |_| 0);
+        let agent = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            .proxy(None)
+            .build()
+            .into();
+        let client = Client {
+            agent,
+            endpoints: Endpoints::new(&[url]),
+            token: None,
+        };
+        let code = client
+            .delete("/v1/numbers/1")
+            .map_or_else(|failure| failure.code(), |_| 0);
         (code, answers.len() - count.try_iter().count())
     }
 

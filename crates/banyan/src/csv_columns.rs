@@ -11,12 +11,17 @@ pub fn header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<Stri
         (Some(item), _) => item.keys().cloned().collect(),
         (None, Some(kind)) => config::printed_keys(kind),
         (None, None) => listed(output)
-            .filter(|(name, is_optional)| !is_optional || shown.iter().any(|column| column.path == *name))
+            .filter(|(name, is_optional)| {
+                !is_optional || shown.iter().any(|column| column.path == *name)
+            })
             .map(|(name, _)| name.to_owned())
             .collect(),
     };
-    names
-        .sort_by_cached_key(|name| listed(output).position(|(known, _)| known == name).unwrap_or(usize::MAX));
+    names.sort_by_cached_key(|name| {
+        listed(output)
+            .position(|(known, _)| known == name)
+            .unwrap_or(usize::MAX)
+    });
     names
 }
 
@@ -26,8 +31,9 @@ fn resource_kind(output: &str) -> Option<trunk::Kind> {
 
 /// The listed columns of an output, each with whether only some items have it.
 fn listed(output: &str) -> impl Iterator<Item = (&'static str, bool)> {
-    let line =
-        include_str!("csv_columns.txt").lines().find_map(|line| line.strip_prefix(output)?.strip_prefix(' '));
+    let line = include_str!("csv_columns.txt")
+        .lines()
+        .find_map(|line| line.strip_prefix(output)?.strip_prefix(' '));
     line.into_iter()
         .flat_map(|line| line.split(','))
         .map(|name| (name.trim_end_matches('?'), name.ends_with('?')))
@@ -50,15 +56,24 @@ mod tests {
             let mut keys: Vec<&str> = expected.rsplit(',').collect();
             keys.insert(keys.len() / 2, "new");
             let item: Value = keys.into_iter().map(|key| (key, 1)).collect();
-            assert_eq!(header(output, Some(&item), &[]).join(","), format!("{expected},new"));
+            assert_eq!(
+                header(output, Some(&item), &[]).join(","),
+                format!("{expected},new")
+            );
         }
     }
 
     #[test]
     fn every_kind_has_its_released_columns_even_without_items() {
         for kind in crate::resources::KINDS {
-            assert!(listed(kind.name).next().is_some(), "add {} to csv_columns.txt", kind.name);
-            let Some((_, expected)) = released().find(|(output, _)| *output == kind.name) else { continue };
+            assert!(
+                listed(kind.name).next().is_some(),
+                "add {} to csv_columns.txt",
+                kind.name
+            );
+            let Some((_, expected)) = released().find(|(output, _)| *output == kind.name) else {
+                continue;
+            };
             // Only a sink with a secret has that column.
             let expected = expected.replace("secret_stored,", "") + ",";
             let found = header(kind.name, None, &[]).join(",") + ",";

@@ -9,18 +9,36 @@ use crate::output::{self, Column, say};
 use crate::resources::escape;
 
 const FINDINGS: &[Column] = &[
-    Column { title: "RESULT", path: "result" },
-    Column { title: "CHECK", path: "check" },
-    Column { title: "FOUND", path: "found" },
-    Column { title: "ADVICE", path: "advice" },
+    Column {
+        title: "RESULT",
+        path: "result",
+    },
+    Column {
+        title: "CHECK",
+        path: "check",
+    },
+    Column {
+        title: "FOUND",
+        path: "found",
+    },
+    Column {
+        title: "ADVICE",
+        path: "advice",
+    },
 ];
 
 /// Prints what was found; fails where something did.
 pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
     let Some(answer) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
-        return Err(Failure::No(format!("no trunk is called {trunk}; `banyan get trunks` lists them")));
+        return Err(Failure::No(format!(
+            "no trunk is called {trunk}; `banyan get trunks` lists them"
+        )));
     };
-    let findings = answer.get("findings").and_then(Value::as_array).cloned().unwrap_or_default();
+    let findings = answer
+        .get("findings")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
     match format {
         Format::Table => say(&findings.iter().map(told).collect::<String>()),
         other => output::list("doctor", &findings, other, FINDINGS)?,
@@ -34,14 +52,22 @@ pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
 /// A finding, and what to do below it.
 fn told(finding: &Value) -> String {
     let text = |name: &str| {
-        let text = finding.get(name).and_then(Value::as_str).unwrap_or_default();
+        let text = finding
+            .get(name)
+            .and_then(Value::as_str)
+            .unwrap_or_default();
         text.replace(char::is_control, " ")
     };
     let advice = match text("advice") {
         advice if advice.is_empty() => advice,
         advice => format!("{:8}{:14}do: {advice}\n", "", ""),
     };
-    format!("{:8}{:14}{}\n{advice}", text("result"), text("check"), text("found"))
+    format!(
+        "{:8}{:14}{}\n{advice}",
+        text("result"),
+        text("check"),
+        text("found")
+    )
 }
 
 #[cfg(test)]
@@ -52,8 +78,7 @@ mod tests {
 
     #[test]
     fn what_to_do_stands_below_what_was_found() {
-        let finding =
-            json!({"check": "options", "result": "failed", "found": "x\u{1b}[2J", "advice": "see y"});
+        let finding = json!({"check": "options", "result": "failed", "found": "x\u{1b}[2J", "advice": "see y"});
         let lines = "failed  options       x [2J\n                      do: see y\n";
         assert_eq!(told(&finding), lines);
         assert_eq!(

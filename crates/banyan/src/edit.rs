@@ -21,10 +21,18 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
     }
     let path = format!("/v1/{}/{}", kind.name, escape(name));
     let (there, tag) = client.tagged(&format!("{path}?format=toml"))?;
-    let there = there.get("toml").and_then(Value::as_str).unwrap_or_default();
-    let refused = |error: std::io::Error| Failure::No(format!("no file can be made for the editor: {error}"));
+    let there = there
+        .get("toml")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    let refused =
+        |error: std::io::Error| Failure::No(format!("no file can be made for the editor: {error}"));
     // Readable by the owner only: passwords may be typed into it.
-    let mut file = tempfile::Builder::new().prefix("banyan-").suffix(".toml").tempfile().map_err(refused)?;
+    let mut file = tempfile::Builder::new()
+        .prefix("banyan-")
+        .suffix(".toml")
+        .tempfile()
+        .map_err(refused)?;
     file.write_all(there.as_bytes()).map_err(refused)?;
     open(file.path())?;
     // Some editors put another file in its place.
@@ -51,7 +59,14 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
     Ok(())
 }
 
-fn send(client: &Client, path: &str, file: &Path, original: &str, text: &[u8], tag: Option<&str>) -> Result {
+fn send(
+    client: &Client,
+    path: &str,
+    file: &Path,
+    original: &str,
+    text: &[u8],
+    tag: Option<&str>,
+) -> Result {
     let name = file.display().to_string();
     let text = config::text(text).map_err(|error| Failure::Usage(format!("{name}:{error}")))?;
     let env = |name: &str| std::env::var(name).ok();
@@ -60,13 +75,25 @@ fn send(client: &Client, path: &str, file: &Path, original: &str, text: &[u8], t
         config::text(&bytes).map_err(|error| error.to_string())
     };
     let source = [Source { path: name, text }];
-    let set = config::read_resources(&source, Notation::Toml, &Passwords::Read { env: &env, file: &read });
+    let set = config::read_resources(
+        &source,
+        Notation::Toml,
+        &Passwords::Read {
+            env: &env,
+            file: &read,
+        },
+    );
     let mut set = set.map_err(|problems| {
         problems.iter().for_each(|problem| eprintln!("{problem}"));
         Failure::Said(2)
     })?;
-    set.warnings.iter().for_each(|warning| eprintln!("{warning}"));
-    let original = [Source { path: path.to_owned(), text: original.to_owned() }];
+    set.warnings
+        .iter()
+        .for_each(|warning| eprintln!("{warning}"));
+    let original = [Source {
+        path: path.to_owned(),
+        text: original.to_owned(),
+    }];
     if let Ok(original) = config::read_resources(&original, Notation::Toml, &Passwords::Ignore) {
         set.mark_as_edit_of(&original);
     }
@@ -77,16 +104,28 @@ fn send(client: &Client, path: &str, file: &Path, original: &str, text: &[u8], t
 
 /// Waits until the user has closed the editor.
 fn open(path: &Path) -> Result {
-    let wanted = ["VISUAL", "EDITOR"].iter().find_map(|name| std::env::var(name).ok());
-    let wanted = wanted.filter(|words| !words.trim().is_empty()).unwrap_or_else(|| "vi".to_owned());
+    let wanted = ["VISUAL", "EDITOR"]
+        .iter()
+        .find_map(|name| std::env::var(name).ok());
+    let wanted = wanted
+        .filter(|words| !words.trim().is_empty())
+        .unwrap_or_else(|| "vi".to_owned());
     let mut words = wanted.split_whitespace();
     let program = words.next().unwrap_or_default();
-    let ended = Command::new(program).args(words).arg(path).status().map_err(|error| {
-        Failure::Usage(format!("the editor `{wanted}` can't be started: {error}; EDITOR says which"))
-    })?;
+    let ended = Command::new(program)
+        .args(words)
+        .arg(path)
+        .status()
+        .map_err(|error| {
+            Failure::Usage(format!(
+                "the editor `{wanted}` can't be started: {error}; EDITOR says which"
+            ))
+        })?;
     if ended.success() {
         Ok(())
     } else {
-        Err(Failure::No(format!("`{wanted}` failed, and nothing was changed")))
+        Err(Failure::No(format!(
+            "`{wanted}` failed, and nothing was changed"
+        )))
     }
 }

@@ -36,8 +36,14 @@ pub struct Miss {
 impl Endpoints {
     /// In the order of preference.
     pub fn new(urls: &[String]) -> Endpoints {
-        let urls = urls.iter().map(|url| url.trim().trim_end_matches('/').to_owned()).collect();
-        Endpoints { urls, current: Mutex::default() }
+        let urls = urls
+            .iter()
+            .map(|url| url.trim().trim_end_matches('/').to_owned())
+            .collect();
+        Endpoints {
+            urls,
+            current: Mutex::default(),
+        }
     }
 
     /// Whether any of them needs TLS.
@@ -57,11 +63,16 @@ impl Endpoints {
     ) -> Result<Response<Body>, Vec<Miss>> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut left, mut misses, mut unavailable) = (self.urls.clone(), Vec::new(), None);
-        while let Some(url) = current.take().or_else(|| choose(agent, &mut left, &mut misses)) {
+        while let Some(url) = current
+            .take()
+            .or_else(|| choose(agent, &mut left, &mut misses))
+        {
             left.retain(|it| *it != url);
             match request(&url) {
                 // The node is starting, or has no majority.
-                Ok(answer) if answer.status() == 503 && effect == Effect::Reads => unavailable = Some(answer),
+                Ok(answer) if answer.status() == 503 && effect == Effect::Reads => {
+                    unavailable = Some(answer)
+                }
                 Ok(answer) => {
                     misses.iter().for_each(|it| {
                         eprintln!("banyan: cannot reach {}: {}; using {url}", it.url, it.error)
@@ -71,7 +82,11 @@ impl Endpoints {
                 }
                 Err(error) => {
                     let may_have_written = effect == Effect::Writes && !is_unsent(&error);
-                    misses.push(Miss { url, error, may_have_written });
+                    misses.push(Miss {
+                        url,
+                        error,
+                        may_have_written,
+                    });
                     if may_have_written {
                         break;
                     }
@@ -89,12 +104,22 @@ fn choose(agent: &Agent, left: &mut Vec<String>, misses: &mut Vec<Miss>) -> Opti
         if left.len() == 1 {
             break;
         }
-        match agent.get(format!("{url}/readyz")).config().timeout_global(Some(PROBE)).build().call() {
+        match agent
+            .get(format!("{url}/readyz"))
+            .config()
+            .timeout_global(Some(PROBE))
+            .build()
+            .call()
+        {
             Ok(answer) if answer.status().is_success() => return Some(url),
             Ok(_) => {}
             Err(error) => {
                 left.retain(|it| *it != url);
-                misses.push(Miss { url, error, may_have_written: false });
+                misses.push(Miss {
+                    url,
+                    error,
+                    may_have_written: false,
+                });
             }
         }
     }
@@ -158,7 +183,11 @@ mod tests {
 
     /// The status, or for each node that was tried whether it may have written.
     fn send(endpoints: &Endpoints, effect: Effect) -> Result<u16, Vec<bool>> {
-        let agent: Agent = Agent::config_builder().http_status_as_error(false).proxy(None).build().into();
+        let agent: Agent = Agent::config_builder()
+            .http_status_as_error(false)
+            .proxy(None)
+            .build()
+            .into();
         let answer = endpoints.send(&agent, effect, |url| match effect {
             Effect::Reads => agent.get(url).call(),
             Effect::Writes => agent.delete(url).call(),
@@ -171,7 +200,9 @@ mod tests {
     fn closed_port() -> String {
         format!(
             "http://{}",
-            TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port")
+            TcpListener::bind("127.0.0.1:0")
+                .and_then(|it| it.local_addr())
+                .expect("a free port")
         )
     }
 
@@ -182,7 +213,10 @@ mod tests {
         assert_eq!(send(&Endpoints::new(&all), Effect::Writes), Ok(202));
         assert_eq!(send(&Endpoints::new(&all[..3]), Effect::Writes), Ok(201));
         assert_eq!(
-            send(&Endpoints::new(&[closed_port(), closed_port()]), Effect::Writes),
+            send(
+                &Endpoints::new(&[closed_port(), closed_port()]),
+                Effect::Writes
+            ),
             Err(vec![false, false])
         );
     }
@@ -192,7 +226,10 @@ mod tests {
         for status in [0, 503] {
             let (first, second) = (node(200, status), node(200, 200));
             let endpoints = Endpoints::new(&[first.0, second.0]);
-            assert_eq!([Effect::Reads, Effect::Writes].map(|it| send(&endpoints, it)), [Ok(200), Ok(200)]);
+            assert_eq!(
+                [Effect::Reads, Effect::Writes].map(|it| send(&endpoints, it)),
+                [Ok(200), Ok(200)]
+            );
             assert_eq!(first.1.try_iter().collect::<Vec<_>>(), ["GET"]);
             assert_eq!(second.1.try_iter().collect::<Vec<_>>(), ["GET", "DELETE"]);
         }
@@ -202,15 +239,24 @@ mod tests {
     fn a_write_that_a_node_has_received_is_not_repeated() {
         for (status, expected) in [(0, Err(vec![true])), (503, Ok(503))] {
             let (first, second) = (node(200, status), node(200, 200));
-            assert_eq!(send(&Endpoints::new(&[first.0, second.0]), Effect::Writes), expected);
-            assert_eq!((first.1.try_iter().count(), second.1.try_iter().count()), (1, 0));
+            assert_eq!(
+                send(&Endpoints::new(&[first.0, second.0]), Effect::Writes),
+                expected
+            );
+            assert_eq!(
+                (first.1.try_iter().count(), second.1.try_iter().count()),
+                (1, 0)
+            );
         }
     }
 
     #[test]
     fn a_write_goes_on_when_the_node_in_use_refuses_the_connection() {
         let urls = [closed_port(), node(200, 200).0];
-        let endpoints = Endpoints { current: Mutex::new(Some(urls[0].clone())), ..Endpoints::new(&urls) };
+        let endpoints = Endpoints {
+            current: Mutex::new(Some(urls[0].clone())),
+            ..Endpoints::new(&urls)
+        };
         assert_eq!(send(&endpoints, Effect::Writes), Ok(200));
     }
 }

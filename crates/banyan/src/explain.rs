@@ -15,8 +15,10 @@ use crate::failure::{Failure, Result};
 use crate::resources::read;
 
 /// The default source of a message: a documentation address (RFC 5737).
-const ANYWHERE: SocketAddr =
-    SocketAddr::V4(std::net::SocketAddrV4::new(std::net::Ipv4Addr::new(192, 0, 2, 1), 5060));
+const ANYWHERE: SocketAddr = SocketAddr::V4(std::net::SocketAddrV4::new(
+    std::net::Ipv4Addr::new(192, 0, 2, 1),
+    5060,
+));
 
 /// Names and values, in the order in which they are printed. A name may repeat.
 type Lines = Vec<(String, String)>;
@@ -35,7 +37,11 @@ pub fn explain(args: &ExplainArgs) -> Result {
     if let Some(message) = &reading.message {
         fields(message, &mut more);
         if let (true, true, Some(resources)) = (accepted, message.is_request(), &resources) {
-            let policy = Policy { args, node: node.as_ref(), resources };
+            let policy = Policy {
+                args,
+                node: node.as_ref(),
+                resources,
+            };
             if let Err(no) = policy.judge(message, &mut more) {
                 verdict = no;
                 accepted = false;
@@ -44,32 +50,55 @@ pub fn explain(args: &ExplainArgs) -> Result {
     }
     let text = more
         .iter()
-        .fold(format!("verdict: {verdict}\n"), |text, (name, value)| text + name + ": " + value + "\n");
-    let fields: Vec<Value> = more.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
-    args.report.print(&text, &json!({"verdict": verdict, "accepted": accepted, "fields": fields}));
-    if accepted { Ok(()) } else { Err(Failure::Said(1)) }
+        .fold(format!("verdict: {verdict}\n"), |text, (name, value)| {
+            text + name + ": " + value + "\n"
+        });
+    let fields: Vec<Value> = more
+        .iter()
+        .map(|(name, value)| json!({"name": name, "value": value}))
+        .collect();
+    args.report.print(
+        &text,
+        &json!({"verdict": verdict, "accepted": accepted, "fields": fields}),
+    );
+    if accepted {
+        Ok(())
+    } else {
+        Err(Failure::Said(1))
+    }
 }
 
 fn node_file(path: &Path) -> Result<NodeFile> {
-    config::read_node(&read(path)?).map(|(node, _)| node).map_err(|problems| {
-        problems.iter().for_each(|problem| eprintln!("{problem}"));
-        Failure::Said(2)
-    })
+    config::read_node(&read(path)?)
+        .map(|(node, _)| node)
+        .map_err(|problems| {
+            problems.iter().for_each(|problem| eprintln!("{problem}"));
+            Failure::Said(2)
+        })
 }
 
 fn resources(args: &ExplainArgs) -> Result<Option<Resources>> {
     if args.resources.is_empty() {
         return Ok(None);
     }
-    let sources = args.resources.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?;
+    let sources = args
+        .resources
+        .iter()
+        .map(|path| read(path))
+        .collect::<Result<Vec<_>>>()?;
     let checked = config::check(&sources);
-    let errors = checked.problems.iter().filter(|problem| problem.severity == Severity::Error);
+    let errors = checked
+        .problems
+        .iter()
+        .filter(|problem| problem.severity == Severity::Error);
     errors.for_each(|problem| eprintln!("{problem}"));
     if checked.has_errors() {
         return Err(Failure::Said(2));
     }
     let mut resources = Resources::default();
-    resources.apply(checked.resources).map_err(|error| Failure::Usage(error.to_string()))?;
+    resources
+        .apply(checked.resources)
+        .map_err(|error| Failure::Usage(error.to_string()))?;
     Ok(Some(resources))
 }
 
@@ -88,7 +117,10 @@ impl Policy<'_> {
             return Ok(());
         }
         let (party, strip) = self.caller(message, out)?;
-        if let Some(trunk) = party.trunk().and_then(|name| self.resources.trunks.get(name)) {
+        if let Some(trunk) = party
+            .trunk()
+            .and_then(|name| self.resources.trunks.get(name))
+        {
             under_rules_of(trunk, message)?;
         }
         if message.method() == Some(Method::Invite) {
@@ -98,7 +130,11 @@ impl Policy<'_> {
         }
     }
 
-    fn caller(&self, message: &Message<'_>, out: &mut Lines) -> std::result::Result<(Party, usize), String> {
+    fn caller(
+        &self,
+        message: &Message<'_>,
+        out: &mut Lines,
+    ) -> std::result::Result<(Party, usize), String> {
         let uri = message.request_uri().ok();
         let from = message.from().ok().and_then(|from| from.parse_uri().ok());
         let source = self.args.from.unwrap_or(ANYWHERE);
@@ -107,15 +143,26 @@ impl Policy<'_> {
             Transport::Tcp => trunk::Transport::Tcp,
             Transport::Tls => trunk::Transport::Tls,
         };
-        let listen = self.node.and_then(|node| node.sip.listen.iter().find(|it| it.transport == transport));
+        let listen = self
+            .node
+            .and_then(|node| node.sip.listen.iter().find(|it| it.transport == transport));
         let header = |name: &str| message.find(name.as_bytes()).and_then(text);
         let asked = RequestOrigin {
             source,
             transport,
             local_port: listen.map_or(transport.default_port(), |it| it.address.port()),
-            request_user: uri.as_ref().and_then(|uri| text(uri.user?)).unwrap_or_default(),
-            request_host: uri.as_ref().and_then(|uri| text(uri.host)).unwrap_or_default(),
-            from_host: from.as_ref().and_then(|uri| text(uri.host)).unwrap_or_default(),
+            request_user: uri
+                .as_ref()
+                .and_then(|uri| text(uri.user?))
+                .unwrap_or_default(),
+            request_host: uri
+                .as_ref()
+                .and_then(|uri| text(uri.host))
+                .unwrap_or_default(),
+            from_host: from
+                .as_ref()
+                .and_then(|uri| text(uri.host))
+                .unwrap_or_default(),
             username: None,
             header: &header,
             // A file has no connection: over TLS, the peer is taken to have the certificate that is demanded.
@@ -124,11 +171,22 @@ impl Policy<'_> {
         match self.resources.identify(&asked) {
             Identified::Trunk { trunk, strip } => {
                 line(out, "caller", &format!("trunk {}", trunk.name));
-                Ok((Party::Trunk { name: trunk.name.clone(), account: None }, strip))
+                Ok((
+                    Party::Trunk {
+                        name: trunk.name.clone(),
+                        account: None,
+                    },
+                    strip,
+                ))
             }
             Identified::Gateway { gateway } => {
                 line(out, "caller", &format!("gateway {}", gateway.name));
-                Ok((Party::Gateway { name: gateway.name.clone() }, 0))
+                Ok((
+                    Party::Gateway {
+                        name: gateway.name.clone(),
+                    },
+                    0,
+                ))
             }
             Identified::Refuse(reject) => {
                 line(out, "rule", reject.rule());
@@ -136,13 +194,21 @@ impl Policy<'_> {
             }
             Identified::Claimed { .. } | Identified::Challenge { .. } => {
                 line(out, "rule", "access.auth");
-                let status = if message.method() == Some(Method::Register) { 401 } else { 407 };
-                Err(format!("reject {status} the source must authenticate by digest"))
+                let status = if message.method() == Some(Method::Register) {
+                    401
+                } else {
+                    407
+                };
+                Err(format!(
+                    "reject {status} the source must authenticate by digest"
+                ))
             }
             Identified::Unknown => {
                 line(out, "rule", "access.networks");
                 Err(match self.node.map(|node| node.sip.unknown_sources) {
-                    Some(config::node::UnknownSources::Reject) => "reject 403 unknown source".to_owned(),
+                    Some(config::node::UnknownSources::Reject) => {
+                        "reject 403 unknown source".to_owned()
+                    }
                     _ => format!("drop {source} is admitted by no trunk and no gateway"),
                 })
             }
@@ -156,7 +222,9 @@ impl Policy<'_> {
         strip: usize,
         out: &mut Lines,
     ) -> std::result::Result<(), String> {
-        message.request_uri().map_err(|error| format!("reject 400 {error}"))?;
+        message
+            .request_uri()
+            .map_err(|error| format!("reject 400 {error}"))?;
         let called = call::called_user(message, strip);
         let plan = self
             .resources
@@ -173,7 +241,10 @@ impl Policy<'_> {
         line(out, "called", &plan.called);
         line(out, "direction", &plan.direction.to_string());
         for (index, target) in plan.targets.iter().enumerate() {
-            let port = target.port.map(|port| format!(":{port}")).unwrap_or_default();
+            let port = target
+                .port
+                .map(|port| format!(":{port}"))
+                .unwrap_or_default();
             let party = match &target.party {
                 Party::Trunk { name, .. } => format!("trunk {name}"),
                 Party::Gateway { name } => format!("gateway {name}"),
@@ -181,9 +252,16 @@ impl Policy<'_> {
             let failover = if target.is_failover { ", failover" } else { "" };
             let way = match target.flow() {
                 Some(flow) => format!("flow {flow}"),
-                None => format!("INVITE {} to {}{port} by {}", target.uri, target.host, target.transport),
+                None => format!(
+                    "INVITE {} to {}{port} by {}",
+                    target.uri, target.host, target.transport
+                ),
             };
-            line(out, &format!("target {}", index + 1), &format!("{way} ({party}{failover})"));
+            line(
+                out,
+                &format!("target {}", index + 1),
+                &format!("{way} ({party}{failover})"),
+            );
         }
         Ok(())
     }
@@ -210,7 +288,10 @@ impl Bindings for Offline {
 /// The protocol's verdict once more, with what this trunk demands.
 fn under_rules_of(trunk: &Trunk, message: &Message<'_>) -> std::result::Result<(), String> {
     let access = &trunk.settings.access;
-    let method = message.method().and_then(|method| text(method.as_bytes())).unwrap_or_default();
+    let method = message
+        .method()
+        .and_then(|method| text(method.as_bytes()))
+        .unwrap_or_default();
     let always = matches!(method, "ACK" | "CANCEL");
     if !always && !access.methods.iter().any(|served| served == method) {
         return Err(format!("reject 405 {}", reason_of(405)));
@@ -229,11 +310,28 @@ fn under_rules_of(trunk: &Trunk, message: &Message<'_>) -> std::result::Result<(
 fn fields(message: &Message<'_>, out: &mut Lines) {
     match message.status() {
         Some(status) => {
-            line(out, "status", &format!("{status} {}", lossy(message.reason_phrase())));
+            line(
+                out,
+                "status",
+                &format!("{status} {}", lossy(message.reason_phrase())),
+            );
         }
         None => {
-            line(out, "method", &lossy(message.method().map(|m| m.as_bytes().to_vec()).unwrap_or_default()));
-            line(out, "request-uri", &lossy(message.uri().unwrap_or_default()));
+            line(
+                out,
+                "method",
+                &lossy(
+                    message
+                        .method()
+                        .map(|m| m.as_bytes().to_vec())
+                        .unwrap_or_default(),
+                ),
+            );
+            line(
+                out,
+                "request-uri",
+                &lossy(message.uri().unwrap_or_default()),
+            );
         }
     }
     let names = [
@@ -252,9 +350,13 @@ fn fields(message: &Message<'_>, out: &mut Lines) {
     ];
     for (label, name) in names {
         if name.is_list() {
-            message.values(name).for_each(|value| line(out, label, &lossy(value)));
+            message
+                .values(name)
+                .for_each(|value| line(out, label, &lossy(value)));
         } else {
-            message.all(name).for_each(|value| line(out, label, &lossy(value)));
+            message
+                .all(name)
+                .for_each(|value| line(out, label, &lossy(value)));
         }
     }
     line(out, "body", &format!("{} bytes", message.body().len()));
@@ -267,7 +369,15 @@ fn line(out: &mut Lines, label: &str, value: &str) {
 /// Bytes as text that no terminal obeys.
 fn lossy(bytes: impl AsRef<[u8]>) -> String {
     let text = String::from_utf8_lossy(bytes.as_ref()).into_owned();
-    text.chars().flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] }).collect()
+    text.chars()
+        .flat_map(|c| {
+            if c.is_control() {
+                c.escape_default().collect()
+            } else {
+                vec![c]
+            }
+        })
+        .collect()
 }
 
 fn text(bytes: &[u8]) -> Option<&str> {

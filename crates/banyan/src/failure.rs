@@ -30,7 +30,9 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::No(text) | Failure::Usage(text) | Failure::Unreachable(text) => f.write_str(text),
+            Failure::No(text) | Failure::Usage(text) | Failure::Unreachable(text) => {
+                f.write_str(text)
+            }
             Failure::Said(_) => Ok(()),
         }
     }

@@ -16,17 +16,21 @@ use crate::resources::{column, escape};
 #[derive(Debug, Subcommand)]
 pub enum ImportCommand {
     /// Import a rate deck into a tariff
-    #[command(after_help = "Examples:\n  banyan import rates deck.xlsx --tariff carrier-a --dry-run\n  \
+    #[command(
+        after_help = "Examples:\n  banyan import rates deck.xlsx --tariff carrier-a --dry-run\n  \
         banyan import rates changes.csv --tariff carrier-a --amend --effective 2027-01-08\n  \
         banyan import rates deck.csv --tariff retail --currency EUR --column prefix=A \\\n    \
         --column 'per_minute=New rate'\n\n\
         The deck replaces the tariff's rates, unless --amend is given. Old rates stay in force until the new ones begin.\n\
-        Options that describe the file stay with the tariff, for the next deck with the same headings.")]
+        Options that describe the file stay with the tariff, for the next deck with the same headings."
+    )]
     Rates(Box<RateArgs>),
     /// Import a list of numbers
-    #[command(after_help = "Examples:\n  banyan import numbers numbers.csv --country NL --dry-run\n  \
+    #[command(
+        after_help = "Examples:\n  banyan import numbers numbers.csv --country NL --dry-run\n  \
         banyan import numbers ported.xlsx --trunk easycall-ams\n\n\
-        A number that exists keeps the settings that the file has no column for. No number is deleted.")]
+        A number that exists keeps the settings that the file has no column for. No number is deleted."
+    )]
     Numbers(Box<NumberArgs>),
 }
 
@@ -144,8 +148,17 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
             import(client, "rates", &query, &args.file, (RATES, rate_summary))
         }
         ImportCommand::Numbers(args) => {
-            let query = [("country", args.country.clone()), ("trunk", args.trunk.clone())];
-            import(client, "numbers", &query, &args.file, (NUMBERS, number_summary))
+            let query = [
+                ("country", args.country.clone()),
+                ("trunk", args.trunk.clone()),
+            ];
+            import(
+                client,
+                "numbers",
+                &query,
+                &args.file,
+                (NUMBERS, number_summary),
+            )
         }
     }
 }
@@ -154,7 +167,9 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
 pub fn export_tariff(client: &Client, name: &str) -> Result {
     let bytes = client.download(&format!("/v1/tariffs/{}?format=csv", escape(name)))?;
     if bytes.starts_with(b"{") {
-        return Err(Failure::No("this node can't export a rate deck: upgrade it, or use -o toml".to_owned()));
+        return Err(Failure::No(
+            "this node can't export a rate deck: upgrade it, or use -o toml".to_owned(),
+        ));
     }
     say(&String::from_utf8_lossy(&bytes));
     Ok(())
@@ -171,7 +186,9 @@ fn import(
     summary: Summary,
 ) -> Result {
     if !matches!(args.output, Format::Table | Format::Json) {
-        return Err(Failure::Usage("an import prints a table or JSON".to_owned()));
+        return Err(Failure::Usage(
+            "an import prints a table or JSON".to_owned(),
+        ));
     }
     let common = [
         ("dry_run", flag(args.dry_run)),
@@ -185,8 +202,11 @@ fn import(
         .iter()
         .chain(&common)
         .filter_map(|(key, value)| Some(format!("{key}={}", escape(value.as_ref()?))));
-    let report =
-        send(client, &format!("/v1/import/{what}?{}", query.collect::<Vec<_>>().join("&")), &args.file)?;
+    let report = send(
+        client,
+        &format!("/v1/import/{what}?{}", query.collect::<Vec<_>>().join("&")),
+        &args.file,
+    )?;
     let name = args.file.display().to_string();
     match args.output {
         Format::Json => output::item("import", &report, Format::Json, &[])?,
@@ -194,9 +214,10 @@ fn import(
     }
     match report.get("status") {
         None => Ok(()),
-        Some(_) if report.get("file").is_some() => {
-            Err(Failure::Usage(format!("{name}: {}", text(&report["detail"]))))
-        }
+        Some(_) if report.get("file").is_some() => Err(Failure::Usage(format!(
+            "{name}: {}",
+            text(&report["detail"])
+        ))),
         Some(_) => Err(client::failure(&report)),
     }
 }
@@ -234,28 +255,43 @@ fn send(client: &Client, path: &str, file: &Path) -> Result<Value> {
 fn print(report: &Value, name: &str, (columns, summary): Summary) {
     let file = &report["file"];
     if !items(&file["columns"]).is_empty() {
-        let sheet = file["sheet"].as_str().map(|sheet| format!(", sheet {sheet}")).unwrap_or_default();
+        let sheet = file["sheet"]
+            .as_str()
+            .map(|sheet| format!(", sheet {sheet}"))
+            .unwrap_or_default();
         let header = file["header_line"]
             .as_u64()
-            .map_or("no headings".to_owned(), |it| format!("headings in line {it}"));
-        say(&format!("{name}: {}{sheet}, {header}", text(&file["format"])));
+            .map_or("no headings".to_owned(), |it| {
+                format!("headings in line {it}")
+            });
+        say(&format!(
+            "{name}: {}{sheet}, {header}",
+            text(&file["format"])
+        ));
         say(&output::table(items(&file["columns"]), COLUMNS));
     }
     let assumptions = items(&file["assumptions"]);
     if !assumptions.is_empty() {
         say(&format!("\n{}", output::table(assumptions, ASSUMPTIONS)));
     }
-    let ignored: Vec<String> = items(&file["ignored_lines"]).iter().map(Value::to_string).collect();
+    let ignored: Vec<String> = items(&file["ignored_lines"])
+        .iter()
+        .map(Value::to_string)
+        .collect();
     if !ignored.is_empty() {
         say(&format!("lines without data: {}", ignored.join(", ")));
     }
     let problems = items(&file["problems"]);
-    problems.iter().for_each(|problem| eprintln!("{name}: {}", text(problem)));
+    problems
+        .iter()
+        .for_each(|problem| eprintln!("{name}: {}", text(problem)));
     let bad_rows = file["bad_rows"].as_u64().unwrap_or(0);
     if bad_rows > problems.len() as u64 {
         eprintln!("{name}: {} more bad rows", bad_rows - problems.len() as u64);
     }
-    let warnings = items(&file["warnings"]).iter().chain(items(&report["summary"]["warnings"]));
+    let warnings = items(&file["warnings"])
+        .iter()
+        .chain(items(&report["summary"]["warnings"]));
     warnings.for_each(|warning| eprintln!("warning: {}", text(warning)));
     if report.get("summary").is_none() {
         return;
@@ -264,24 +300,53 @@ fn print(report: &Value, name: &str, (columns, summary): Summary) {
     if !examples.is_empty() {
         say(&format!("\n{}", output::table(examples, columns)));
     }
-    let skipped = if bad_rows > 0 { format!(", {bad_rows} skipped") } else { String::new() };
-    say(&format!("\n{} rows{skipped}: {}", file["rows"], summary(report)));
+    let skipped = if bad_rows > 0 {
+        format!(", {bad_rows} skipped")
+    } else {
+        String::new()
+    };
+    say(&format!(
+        "\n{} rows{skipped}: {}",
+        file["rows"],
+        summary(report)
+    ));
 }
 
 fn rate_summary(report: &Value) -> String {
     let summary = &report["summary"];
-    let counts = counts(summary, &["new", "dearer", "cheaper", "removed", "blocked", "changed", "unchanged"]);
+    let counts = counts(
+        summary,
+        &[
+            "new",
+            "dearer",
+            "cheaper",
+            "removed",
+            "blocked",
+            "changed",
+            "unchanged",
+        ],
+    );
     let scheduled = summary["first_scheduled"].as_str();
-    let scheduled =
-        scheduled.map(|at| format!("\n{} take effect later, the first at {at}", summary["scheduled"]));
+    let scheduled = scheduled.map(|at| {
+        format!(
+            "\n{} take effect later, the first at {at}",
+            summary["scheduled"]
+        )
+    });
     let kept = match summary["kept"].as_u64() {
         Some(kept @ 1..) => {
-            format!("\n{kept} kept: hand-made blocks, rates of the other direction, and rates without a plus")
+            format!(
+                "\n{kept} kept: hand-made blocks, rates of the other direction, and rates without a plus"
+            )
         }
         _ => String::new(),
     };
     let change = text(&report["change"]);
-    let would = if report["dry_run"] == true && change != "unchanged" { "would be " } else { "" };
+    let would = if report["dry_run"] == true && change != "unchanged" {
+        "would be "
+    } else {
+        ""
+    };
     format!(
         "{counts}{kept}{}\ntariff/{} {would}{change}: {} rates in {}",
         scheduled.unwrap_or_default(),
@@ -294,12 +359,20 @@ fn rate_summary(report: &Value) -> String {
 fn number_summary(report: &Value) -> String {
     let (summary, kinds) = (&report["summary"], ["new", "changed", "unchanged"]);
     let all: u64 = kinds.iter().filter_map(|kind| summary[kind].as_u64()).sum();
-    let would = if report["dry_run"] == true { "would be " } else { "" };
+    let would = if report["dry_run"] == true {
+        "would be "
+    } else {
+        ""
+    };
     format!("{}\n{all} numbers {would}imported", counts(summary, &kinds))
 }
 
 fn counts(summary: &Value, kinds: &[&str]) -> String {
-    kinds.iter().map(|kind| format!("{} {kind}", summary[kind])).collect::<Vec<_>>().join(", ")
+    kinds
+        .iter()
+        .map(|kind| format!("{} {kind}", summary[kind]))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn items(list: &Value) -> &[Value] {
@@ -307,7 +380,10 @@ fn items(list: &Value) -> &[Value] {
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().replace(char::is_control, " ")
+    value
+        .as_str()
+        .unwrap_or_default()
+        .replace(char::is_control, " ")
 }
 
 fn flag(is_set: bool) -> Option<String> {
@@ -326,8 +402,11 @@ const COLUMNS: &[Column] = &[
     column("TAKEN AS", "role"),
     column("FIRST VALUES", "examples"),
 ];
-const ASSUMPTIONS: &[Column] =
-    &[column("ASSUMED", "subject"), column("AS", "value"), column("SOURCE", "source")];
+const ASSUMPTIONS: &[Column] = &[
+    column("ASSUMED", "subject"),
+    column("AS", "value"),
+    column("SOURCE", "source"),
+];
 const RATES: &[Column] = &[
     column("CHANGE", "change"),
     column("PREFIX", "prefix"),
@@ -337,5 +416,9 @@ const RATES: &[Column] = &[
     column("NEW", "new"),
     column("FROM", "effective"),
 ];
-const NUMBERS: &[Column] =
-    &[column("CHANGE", "change"), column("E164", "e164"), column("TRUNK", "trunk"), column("KEYS", "keys")];
+const NUMBERS: &[Column] = &[
+    column("CHANGE", "change"),
+    column("E164", "e164"),
+    column("TRUNK", "trunk"),
+    column("KEYS", "keys"),
+];

@@ -11,10 +11,19 @@ const CSEQ: usize = 81;
 
 /// Draws the answer of `GET /v1/trace/{id}`.
 pub fn draw(document: &Value) -> String {
-    let list = |name: &str| document.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
+    let list = |name: &str| {
+        document
+            .get(name)
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default()
+    };
     let (calls, nodes, messages) = (list("calls"), list("nodes"), list("messages"));
     let calls: Vec<String> = calls.iter().map(|call| text(call, "id")).collect();
-    let began = messages.first().map(|first| text(first, "at")).unwrap_or_default();
+    let began = messages
+        .first()
+        .map(|first| text(first, "at"))
+        .unwrap_or_default();
     let mut out = format!("call {}, {began}\n\n", calls.join(", "));
     out += &Row::default()
         .put(6, "TIME")
@@ -34,7 +43,10 @@ pub fn draw(document: &Value) -> String {
             out += &Row::default().put(LINES[0] + 4, &plain(reason)).line();
         }
     }
-    for call in list("calls").iter().filter(|call| call.get("status").is_some_and(Value::is_null)) {
+    for call in list("calls")
+        .iter()
+        .filter(|call| call.get("status").is_some_and(Value::is_null))
+    {
         if call.get("reason").is_some_and(Value::is_string) {
             out += &format!("\n{}\n", text(call, "reason"));
         }
@@ -48,7 +60,9 @@ pub fn gaps(nodes: &[Value]) -> String {
     for node in nodes {
         let (name, state) = (text(node, "name"), text(node, "state"));
         match state.as_str() {
-            "silent" => out += &format!("\n{name} does not answer: what it sent and received is missing\n"),
+            "silent" => {
+                out += &format!("\n{name} does not answer: what it sent and received is missing\n")
+            }
             "off" => out += &format!("\n{name} keeps no messages ([trace] bytes = 0)\n"),
             _ if node.get("cut") == Some(&Value::Bool(true)) => {
                 out += &format!("\n{name} has more than is shown\n")
@@ -73,12 +87,27 @@ pub fn ending(record: &Value) -> String {
         format!("not answered, {}", number("sip_status"))
     };
     let mut out = format!("\n{how}: {} ({by})\n", text(record, "reason"));
-    let attempts = record.get("attempts").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    for tried in attempts.split_last().map(|(_, before)| before).unwrap_or_default() {
-        let status = tried.get("status").and_then(Value::as_u64).unwrap_or_default();
+    let attempts = record
+        .get("attempts")
+        .and_then(Value::as_array)
+        .map(Vec::as_slice)
+        .unwrap_or_default();
+    for tried in attempts
+        .split_last()
+        .map(|(_, before)| before)
+        .unwrap_or_default()
+    {
+        let status = tried
+            .get("status")
+            .and_then(Value::as_u64)
+            .unwrap_or_default();
         out += &format!("tried before: {}, {status}\n", text(tried, "target"));
     }
-    let events = record.get("events").and_then(Value::as_array).into_iter().flatten();
+    let events = record
+        .get("events")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
     for side in events.filter_map(|event| event.as_str()?.strip_prefix("no-audio-from-")) {
         out += &format!("for a while no audio came from the {}\n", plain(side));
     }
@@ -88,11 +117,22 @@ pub fn ending(record: &Value) -> String {
 /// The labels of the caller, the node and the callee; empty for a party that the message does not involve.
 fn names_of(message: &Value, nodes: &[Value]) -> [String; 3] {
     let id = message.get("node");
-    let node = nodes.iter().find(|node| node.get("node") == id).map(|node| text(node, "name"));
-    let peer = if is(message, "direction", "in") { "source" } else { "destination" };
+    let node = nodes
+        .iter()
+        .find(|node| node.get("node") == id)
+        .map(|node| text(node, "name"));
+    let peer = if is(message, "direction", "in") {
+        "source"
+    } else {
+        "destination"
+    };
     let peer = format!("{} {}", text(message, peer), text(message, "transport"));
     let node = node.unwrap_or_default();
-    if is(message, "leg", "egress") { [String::new(), node, peer] } else { [peer, node, String::new()] }
+    if is(message, "leg", "egress") {
+        [String::new(), node, peer]
+    } else {
+        [peer, node, String::new()]
+    }
 }
 
 /// Header rows for the labels that have changed.
@@ -111,7 +151,9 @@ fn changes(before: &[String; 3], now: &[String; 3]) -> String {
         row = row.around(LINES[1], node);
     }
     if let Some(callee) = callee {
-        let at = (LINES[2] + 1).saturating_sub(callee.chars().count()).max(LINES[0]);
+        let at = (LINES[2] + 1)
+            .saturating_sub(callee.chars().count())
+            .max(LINES[0]);
         if !row.is_free(at, callee.chars().count()) {
             out += &std::mem::take(&mut row).line();
         }
@@ -125,7 +167,11 @@ fn changes(before: &[String; 3], now: &[String; 3]) -> String {
 
 fn arrow(message: &Value) -> String {
     let (is_egress, is_in) = (is(message, "leg", "egress"), is(message, "direction", "in"));
-    let (left, right) = if is_egress { (LINES[1], LINES[2]) } else { (LINES[0], LINES[1]) };
+    let (left, right) = if is_egress {
+        (LINES[1], LINES[2])
+    } else {
+        (LINES[0], LINES[1])
+    };
     let (method, is_right) = (text(message, "method"), is_egress != is_in);
     let mut label = match message.get("status").and_then(Value::as_u64) {
         Some(status) => format!("{status} {}", text(message, "phrase")),
@@ -140,19 +186,29 @@ fn arrow(message: &Value) -> String {
     }
     let room = right - left - 6;
     let label: String = label.trim_end().chars().take(room).collect();
-    let after_us = message.get("after_us").and_then(Value::as_u64).unwrap_or_default();
+    let after_us = message
+        .get("after_us")
+        .and_then(Value::as_u64)
+        .unwrap_or_default();
     let time = format!("{:>4}.{:06}", after_us / 1_000_000, after_us % 1_000_000);
     let line = "-".repeat(right - left - 1);
-    let row =
-        LINES.iter().fold(Row::default().put(0, &time), |row, at| row.put(*at, "|")).put(left + 1, &line);
+    let row = LINES
+        .iter()
+        .fold(Row::default().put(0, &time), |row, at| row.put(*at, "|"))
+        .put(left + 1, &line);
     let row = match (is_right, is_lost) {
         (true, false) => row.put(right - 1, ">"),
         (false, false) => row.put(left + 1, "<"),
         (true, true) => row.put(right - 1, "x"),
         (false, true) => row.put(left + 1, "x"),
     };
-    let cseq = message.get("cseq").and_then(Value::as_u64).map(|number| format!("{number} {method}"));
-    row.put(left + 3, &format!(" {label} ")).put(CSEQ, &cseq.unwrap_or_default()).line()
+    let cseq = message
+        .get("cseq")
+        .and_then(Value::as_u64)
+        .map(|number| format!("{number} {method}"));
+    row.put(left + 3, &format!(" {label} "))
+        .put(CSEQ, &cseq.unwrap_or_default())
+        .line()
 }
 
 fn is(message: &Value, member: &str, word: &str) -> bool {
@@ -160,12 +216,19 @@ fn is(message: &Value, member: &str, word: &str) -> bool {
 }
 
 fn text(value: &Value, member: &str) -> String {
-    plain(value.get(member).and_then(Value::as_str).unwrap_or_default())
+    plain(
+        value
+            .get(member)
+            .and_then(Value::as_str)
+            .unwrap_or_default(),
+    )
 }
 
 /// A terminal gets no control characters.
 fn plain(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '?' } else { c }).collect()
+    text.chars()
+        .map(|c| if c.is_control() { '?' } else { c })
+        .collect()
 }
 
 /// A row that is filled in at any place.
@@ -190,7 +253,11 @@ impl Row {
     }
 
     fn is_free(&self, at: usize, length: usize) -> bool {
-        self.0.iter().skip(at.saturating_sub(1)).take(length + 2).all(|c| *c == ' ')
+        self.0
+            .iter()
+            .skip(at.saturating_sub(1))
+            .take(length + 2)
+            .all(|c| *c == ' ')
     }
 
     fn is_free_around(&self, middle: usize, text: &str) -> bool {
@@ -217,7 +284,11 @@ mod tests {
         reason: Option<&str>,
     ) -> Value {
         let (leg, direction, node) = way;
-        let peer = if leg == "ingress" { "192.0.2.1:5060" } else { "198.51.100.7:5061" };
+        let peer = if leg == "ingress" {
+            "192.0.2.1:5060"
+        } else {
+            "198.51.100.7:5061"
+        };
         json!({
             "at": "2026-12-20T02:00:00.000001Z", "after_us": after_us, "node": node, "direction": direction,
             "transport": if leg == "ingress" { "udp" } else { "tls" }, "source": peer, "destination": peer, "leg": leg,
@@ -279,9 +350,11 @@ node-3 does not answer: what it sent and received is missing
         assert_eq!(ending(&record), expected);
         record["answered_at"] = Value::Null;
         record["hangup_by"] = json!("system");
-        (record["sip_status"], record["events"], record["attempts"]) = (json!(503), json!([]), json!([]));
+        (record["sip_status"], record["events"], record["attempts"]) =
+            (json!(503), json!([]), json!([]));
         record["reason"] = json!("limits.concurrent: office carries 30 calls already");
-        let expected = "\nnot answered, 503: limits.concurrent: office carries 30 calls already (Banyan)\n";
+        let expected =
+            "\nnot answered, 503: limits.concurrent: office carries 30 calls already (Banyan)\n";
         assert_eq!(ending(&record), expected);
     }
 
@@ -291,8 +364,7 @@ node-3 does not answer: what it sent and received is missing
         bye["sent"] = json!(false);
         bye["sdp"] = json!(false);
         let drawn = draw(&json!({"calls": [{"id": "1"}], "nodes": [], "messages": [bye]}));
-        let expected =
-            "   0.000000 |                                |-- BYE not sent ---------------x|  1 BYE";
+        let expected = "   0.000000 |                                |-- BYE not sent ---------------x|  1 BYE";
         assert_eq!(drawn.lines().last(), Some(expected), "{drawn}");
     }
 }

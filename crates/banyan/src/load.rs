@@ -109,15 +109,23 @@ pub fn run(command: &LoadCommand) -> Result {
     let report = match command.transport {
         LoadTransport::Tls => {
             let (tls, host) = (tls(command)?, host(&command.target));
-            with_bar_over(&args, &progress, &|network| Arc::new(TlsNetwork::new(network, tls.clone(), host)))?
+            with_bar_over(&args, &progress, &|network| {
+                Arc::new(TlsNetwork::new(network, tls.clone(), host))
+            })?
         }
         LoadTransport::Udp | LoadTransport::Tcp => with_bar(&args, &progress)?,
     };
     match command.output {
-        LoadFormat::Json => crate::output::say(&serde_json::to_string_pretty(&report).unwrap_or_default()),
+        LoadFormat::Json => {
+            crate::output::say(&serde_json::to_string_pretty(&report).unwrap_or_default())
+        }
         LoadFormat::Table => crate::output::say(&table(&report)),
     }
-    if report.is_good() { Ok(()) } else { Err(Failure::Said(1)) }
+    if report.is_good() {
+        Ok(())
+    } else {
+        Err(Failure::Said(1))
+    }
 }
 
 /// Makes a run behind a progress bar. Ctrl-C places no more calls and lets the others end; a second one stops.
@@ -136,7 +144,9 @@ fn with_bar_over(
     stop_on_interrupt(progress);
     let bar = ProgressBar::new(args.calls);
     let style = "{bar:30} {pos}/{len} calls over, {msg} [{elapsed}]";
-    bar.set_style(ProgressStyle::with_template(style).unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar.set_style(
+        ProgressStyle::with_template(style).unwrap_or_else(|_| ProgressStyle::default_bar()),
+    );
     let watched = (progress.clone(), bar.clone());
     let done = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let finished = done.clone();
@@ -158,12 +168,13 @@ fn with_bar_over(
     done.store(true, Ordering::Relaxed);
     let _ = watcher.join();
     result.map_err(|error| match error {
-        LoadError::Socket(error) => {
-            Failure::No(format!("cannot use {} ({error}); is another process there?", listening(args)))
-        }
-        LoadError::Unregistered(_) => {
-            Failure::No(format!("{error}; look at --target, --username and --password"))
-        }
+        LoadError::Socket(error) => Failure::No(format!(
+            "cannot use {} ({error}); is another process there?",
+            listening(args)
+        )),
+        LoadError::Unregistered(_) => Failure::No(format!(
+            "{error}; look at --target, --username and --password"
+        )),
         other => Failure::Usage(other.to_string()),
     })
 }
@@ -185,7 +196,11 @@ fn arguments(command: &LoadCommand) -> Result<LoadArgs> {
     };
     let hold = Duration::try_from_secs_f64(command.hold)
         .map_err(|_| Failure::Usage("--hold must be a number of seconds".to_owned()))?;
-    let callee = command.callee.as_deref().map(|text| resolve("--callee", text)).transpose()?;
+    let callee = command
+        .callee
+        .as_deref()
+        .map(|text| resolve("--callee", text))
+        .transpose()?;
     Ok(LoadArgs {
         callee_listen: callee,
         rate: command.rate,
@@ -196,8 +211,14 @@ fn arguments(command: &LoadCommand) -> Result<LoadArgs> {
         media: command.media,
         account,
         register: command.register,
-        mix: Mix { hold, ..Mix::default() },
-        ..LoadArgs::new(resolve("--target", &command.target)?, resolve("--listen", &command.listen)?)
+        mix: Mix {
+            hold,
+            ..Mix::default()
+        },
+        ..LoadArgs::new(
+            resolve("--target", &command.target)?,
+            resolve("--listen", &command.listen)?,
+        )
     })
 }
 
@@ -207,8 +228,17 @@ fn tls(command: &LoadCommand) -> Result<Tls> {
         let why = "--transport tls needs --certificate and --key: the node calls back";
         return Err(Failure::Usage(why.to_owned()));
     };
-    let (certificate, key, ca) = (Some(certificate.clone()), Some(key.clone()), command.ca.clone());
-    let files = crate::tls::load(&TlsSection { certificate, key, ca, ..TlsSection::default() });
+    let (certificate, key, ca) = (
+        Some(certificate.clone()),
+        Some(key.clone()),
+        command.ca.clone(),
+    );
+    let files = crate::tls::load(&TlsSection {
+        certificate,
+        key,
+        ca,
+        ..TlsSection::default()
+    });
     let tls = files.and_then(|files| Ok(Tls::new(&files, Arc::new(SystemClock::start()))?));
     // The files are no node's here.
     tls.map_err(|mistake| Failure::Usage(mistake.words.replace("sip.tls.", "--")))
@@ -222,16 +252,22 @@ fn host(text: &str) -> &str {
 /// The IPv4 address of `host:port`.
 fn resolve(flag: &str, text: &str) -> Result<SocketAddr> {
     let found = text.to_socket_addrs().map_err(|error| {
-        Failure::Usage(format!("{flag} {text}: {error} (expected HOST:PORT, such as 127.0.0.1:5060)"))
+        Failure::Usage(format!(
+            "{flag} {text}: {error} (expected HOST:PORT, such as 127.0.0.1:5060)"
+        ))
     })?;
     let mut found = found.filter(SocketAddr::is_ipv4);
-    found.next().ok_or_else(|| Failure::Usage(format!("{flag} {text}: no IPv4 address")))
+    found
+        .next()
+        .ok_or_else(|| Failure::Usage(format!("{flag} {text}: no IPv4 address")))
 }
 
 fn stop_on_interrupt(progress: &Arc<Progress>) {
     let progress = progress.clone();
     std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
         let Ok(runtime) = runtime else { return };
         runtime.block_on(async {
             if tokio::signal::ctrl_c().await.is_ok() {
@@ -257,17 +293,32 @@ fn table(report: &Report) -> String {
     for (reason, count) in &report.failed {
         row(&format!("  {reason}"), count.to_string());
     }
-    row("post-dial delay p50", format!("{:.1} ms", report.pdd_ms.p50));
-    row("post-dial delay p99", format!("{:.1} ms", report.pdd_ms.p99));
+    row(
+        "post-dial delay p50",
+        format!("{:.1} ms", report.pdd_ms.p50),
+    );
+    row(
+        "post-dial delay p99",
+        format!("{:.1} ms", report.pdd_ms.p99),
+    );
     if report.rtp.sent > 0 {
         row("RTP sent", report.rtp.sent.to_string());
         row("RTP lost", report.rtp.lost.to_string());
-        row("longest audio gap", format!("{:.0} ms", report.rtp.longest_gap_ms));
-        row("calls with audio both ways", report.rtp.both_ways.to_string());
+        row(
+            "longest audio gap",
+            format!("{:.0} ms", report.rtp.longest_gap_ms),
+        );
+        row(
+            "calls with audio both ways",
+            report.rtp.both_ways.to_string(),
+        );
     }
     row("retransmissions", report.retransmissions.to_string());
     row("generator CPU", format!("{:.2} s", report.cpu_s));
-    table.lines().map(|line| line.trim().to_owned() + "\n").collect()
+    table
+        .lines()
+        .map(|line| line.trim().to_owned() + "\n")
+        .collect()
 }
 
 #[cfg(test)]
@@ -282,29 +333,57 @@ mod tests {
 
     fn parse(words: &str) -> LoadCommand {
         let line = format!("load --target 127.0.0.1:5060 --listen 127.0.0.1:5080 {words}");
-        <Line as clap::Parser>::try_parse_from(line.split_whitespace()).expect("known flags").load
+        <Line as clap::Parser>::try_parse_from(line.split_whitespace())
+            .expect("known flags")
+            .load
     }
 
     #[test]
     fn flags_become_a_run_with_the_contracts_defaults() {
         let args = arguments(&parse("")).expect("valid");
-        assert_eq!((args.to.as_str(), args.calls, args.media), ("+31201234567", 100, false));
-        let args = arguments(&parse("--rate 20 --hold 2.5 --transport tcp --media")).expect("valid");
-        assert_eq!((args.mix.hold, args.transport), (Duration::from_millis(2500), Transport::Tcp));
+        assert_eq!(
+            (args.to.as_str(), args.calls, args.media),
+            ("+31201234567", 100, false)
+        );
+        let args =
+            arguments(&parse("--rate 20 --hold 2.5 --transport tcp --media")).expect("valid");
+        assert_eq!(
+            (args.mix.hold, args.transport),
+            (Duration::from_millis(2500), Transport::Tcp)
+        );
     }
 
     #[test]
     fn an_account_has_both_its_words_and_a_call_no_negative_length() {
         let args = arguments(&parse("--username a --password b --register")).expect("valid");
-        assert_eq!(args.account, Some(Account { username: "a".into(), password: "b".into() }));
+        assert_eq!(
+            args.account,
+            Some(Account {
+                username: "a".into(),
+                password: "b".into()
+            })
+        );
         assert!(args.register);
-        assert_eq!(arguments(&parse("--hold=-1")).map(|_| ()).map_err(|failure| failure.code()), Err(2));
+        assert_eq!(
+            arguments(&parse("--hold=-1"))
+                .map(|_| ())
+                .map_err(|failure| failure.code()),
+            Err(2)
+        );
     }
 
     #[test]
     fn json_has_the_contracts_keys() {
         let value = serde_json::to_value(Report::default()).expect("plain data");
-        for path in ["/placed", "/answered", "/failed", "/pdd_ms/p50", "/pdd_ms/p99", "/rtp/sent", "/cpu_s"] {
+        for path in [
+            "/placed",
+            "/answered",
+            "/failed",
+            "/pdd_ms/p50",
+            "/pdd_ms/p99",
+            "/rtp/sent",
+            "/cpu_s",
+        ] {
             assert!(value.pointer(path).is_some(), "{path}");
         }
         for path in ["/rtp/received", "/rtp/lost", "/rtp/longest_gap_ms"] {

@@ -86,13 +86,25 @@ fn run(cli: Cli) -> Result {
         Command::Apply(args) => resources::apply(&client(), &args),
         Command::Import(command) => imports::run(&client(), &command),
         Command::Get(args) => resources::get(&client(), &args),
-        Command::Describe { kind, name, report } => resources::describe(&client(), &kind, &name, report),
-        Command::Delete { kind, name: Some(name), binding, many, report } if !many.is_given() => {
+        Command::Describe { kind, name, report } => {
+            resources::describe(&client(), &kind, &name, report)
+        }
+        Command::Delete {
+            kind,
+            name: Some(name),
+            binding,
+            many,
+            report,
+        } if !many.is_given() => {
             resources::delete(&client(), &kind, &name, binding.as_deref(), report)
         }
-        Command::Delete { kind, name, many, report, .. } => {
-            numbers::delete(&client(), &kind, name, &many, report)
-        }
+        Command::Delete {
+            kind,
+            name,
+            many,
+            report,
+            ..
+        } => numbers::delete(&client(), &kind, name, &many, report),
         Command::Suspend(args) => suspend::suspend(&client(), &args),
         Command::Resume(args) => suspend::resume(&client(), &args),
         Command::Blocklist(command) => blocklist::run(&client(), &command),
@@ -105,9 +117,11 @@ fn run(cli: Cli) -> Result {
         Command::Explain(args) => explain::explain(&args),
         Command::Load(command) => load::run(&command),
         Command::Demo(command) => demo::run(&command),
-        Command::Backup { file, records, report } => {
-            backup::backup(&client(), &file, records.as_deref(), report)
-        }
+        Command::Backup {
+            file,
+            records,
+            report,
+        } => backup::backup(&client(), &file, records.as_deref(), report),
         Command::Restore { file, report } => backup::restore(&client(), &file, report),
         Command::Config(ConfigCommand::Init) => {
             output::say(config::NODE_TEMPLATE);
@@ -130,9 +144,19 @@ fn run(cli: Cli) -> Result {
         Command::Usage(args) => usage::usage(&client(), &args),
         Command::Statement(args) => usage::statement(&client(), &args),
         Command::Month(command) => month::run(&client(), &command),
-        Command::Route { trunk, number, from, at, output } => {
-            route::route(&client(), &trunk, &number, [("from", from), ("at", at)], output)
-        }
+        Command::Route {
+            trunk,
+            number,
+            from,
+            at,
+            output,
+        } => route::route(
+            &client(),
+            &trunk,
+            &number,
+            [("from", from), ("at", at)],
+            output,
+        ),
         Command::Doctor { trunk, output } => doctor::doctor(&client(), &trunk, output),
     }
 }

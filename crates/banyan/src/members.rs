@@ -17,12 +17,19 @@ use crate::resources::{column, escape};
 pub fn run(client: &Client, command: &NodeCommand) -> Result {
     match command {
         NodeCommand::Status { node: None, output } => status(client, *output),
-        NodeCommand::Status { node: Some(node), output } => match client.find(&path(node, ""))? {
+        NodeCommand::Status {
+            node: Some(node),
+            output,
+        } => match client.find(&path(node, ""))? {
             Some(found) => output::item("nodes", &found, *output, COLUMNS),
             None => Err(unknown(node)),
         },
         NodeCommand::Join { node, report } => join(client, node, *report),
-        NodeCommand::Drain { node, timeout, report } => {
+        NodeCommand::Drain {
+            node,
+            timeout,
+            report,
+        } => {
             let (text, row) = drain(client, node, *timeout)?;
             report.print(&text, &row);
             Ok(())
@@ -32,7 +39,12 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
             report.print(&format!("node {node} takes homes and calls again"), &row);
             Ok(())
         }
-        NodeCommand::Remove { node, force, drain: drains, report } => {
+        NodeCommand::Remove {
+            node,
+            force,
+            drain: drains,
+            report,
+        } => {
             if *drains {
                 let (text, _) = drain(client, node, DRAIN_S)?;
                 if !report.is_json() {
@@ -40,20 +52,35 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
                 }
             }
             client.delete(&path(node, if *force { "?force=true" } else { "" }))?;
-            report.print(&format!("node {node} removed"), &json!({"node": node, "change": "removed"}));
+            report.print(
+                &format!("node {node} removed"),
+                &json!({"node": node, "change": "removed"}),
+            );
             Ok(())
         }
-        NodeCommand::NewSecret { current, new, report } => crate::keys::new_secret(current, new, *report),
+        NodeCommand::NewSecret {
+            current,
+            new,
+            report,
+        } => crate::keys::new_secret(current, new, *report),
         // These work on the disk of a stopped node, without the API.
         NodeCommand::Rebuild { config, report } => repair::rebuild(config, *report),
         NodeCommand::RestoreRecords(args) => crate::record_backup::restore(args),
-        NodeCommand::Alone { config, yes, report } => repair::alone(config, *yes, *report),
+        NodeCommand::Alone {
+            config,
+            yes,
+            report,
+        } => repair::alone(config, *yes, *report),
     }
 }
 
 fn status(client: &Client, format: Format) -> Result {
     let status = client.get("/v1/status")?;
-    let nodes = status.get("nodes").and_then(Value::as_array).cloned().unwrap_or_default();
+    let nodes = status
+        .get("nodes")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
     match format {
         Format::Table => {
             say(&headline(&status));
@@ -63,23 +90,40 @@ fn status(client: &Client, format: Format) -> Result {
             if nodes.iter().any(is_seated) {
                 say(&format!("\n{}", output::table(&nodes, SEATS)));
             }
-            if let Some(shards) = status.get("shards").and_then(Value::as_array).filter(|it| !it.is_empty()) {
+            if let Some(shards) = status
+                .get("shards")
+                .and_then(Value::as_array)
+                .filter(|it| !it.is_empty())
+            {
                 say(&format!("\n{}", output::table(shards, SHARDS)));
             }
-            if let Some(moves) = status.get("moves").and_then(Value::as_array).filter(|it| !it.is_empty()) {
+            if let Some(moves) = status
+                .get("moves")
+                .and_then(Value::as_array)
+                .filter(|it| !it.is_empty())
+            {
                 say(&format!(
                     "\n{} home(s) still to move, one at a time:\n{}",
                     moves.len(),
                     output::table(moves, MOVES)
                 ));
             }
-            print_keys(status.get("keys").and_then(Value::as_array).map_or(&[], Vec::as_slice));
+            print_keys(
+                status
+                    .get("keys")
+                    .and_then(Value::as_array)
+                    .map_or(&[], Vec::as_slice),
+            );
         }
         Format::Json => output::item("nodes", &status, format, COLUMNS)?,
         Format::Csv | Format::Toml => output::list("nodes", &nodes, format, COLUMNS)?,
     }
     // Scripts ask this before they go on.
-    if status.get("quorum").and_then(Value::as_bool) == Some(true) { Ok(()) } else { Err(Failure::Said(1)) }
+    if status.get("quorum").and_then(Value::as_bool) == Some(true) {
+        Ok(())
+    } else {
+        Err(Failure::Said(1))
+    }
 }
 
 /// Prints a line for each problem of these nodes.
@@ -87,7 +131,11 @@ fn print_problems(nodes: &[Value]) {
     let mut lines = String::new();
     for node in nodes {
         for problem in node["problems"].as_array().into_iter().flatten() {
-            lines += &format!("\nnode {}: {}", node["id"], problem["message"].as_str().unwrap_or_default());
+            lines += &format!(
+                "\nnode {}: {}",
+                node["id"],
+                problem["message"].as_str().unwrap_or_default()
+            );
         }
     }
     if !lines.is_empty() {
@@ -97,7 +145,10 @@ fn print_problems(nodes: &[Value]) {
 
 /// Prints the nodes' secrets during a replacement.
 fn print_keys(rows: &[Value]) {
-    if rows.iter().any(|row| row.get("secondary_secret").is_some_and(Value::is_string)) {
+    if rows
+        .iter()
+        .any(|row| row.get("secondary_secret").is_some_and(Value::is_string))
+    {
         say(&format!("\n{}", output::table(rows, SECRETS)));
     }
 }
@@ -114,19 +165,30 @@ fn kernel_path(status: &Value) -> String {
              process, because {why}"
         ),
         None if rules.is_null() => String::new(),
-        None => format!("media of node {node}: the kernel forwards {rules} direction(s) of streams"),
+        None => {
+            format!("media of node {node}: the kernel forwards {rules} direction(s) of streams")
+        }
     }
 }
 
 /// Whether a node has a zone, or a weight above 1.
 fn is_seated(node: &Value) -> bool {
-    node.get("zone").is_some_and(Value::is_string) || node.get("weight").and_then(Value::as_u64) > Some(1)
+    node.get("zone").is_some_and(Value::is_string)
+        || node.get("weight").and_then(Value::as_u64) > Some(1)
 }
 
 /// The cluster in a line or two.
 fn headline(status: &Value) -> String {
-    let text = |name: &str| status.get(name).map(ToString::to_string).unwrap_or_default();
-    let message = status.get("message").and_then(Value::as_str).unwrap_or_default();
+    let text = |name: &str| {
+        status
+            .get(name)
+            .map(ToString::to_string)
+            .unwrap_or_default()
+    };
+    let message = status
+        .get("message")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
     let leader = match status.get("leader").and_then(Value::as_u64) {
         Some(leader) => format!("node {leader} leads in term {}", text("term")),
         None => "nobody leads".to_owned(),
@@ -136,19 +198,30 @@ fn headline(status: &Value) -> String {
         .and_then(Value::as_str)
         .map(|it| format!("\nwarning: {it}"))
         .unwrap_or_default();
-    format!("{message}\n{leader}; {} home(s), {} call(s){warning}", text("homes"), text("calls"))
+    format!(
+        "{message}\n{leader}; {} home(s), {} call(s){warning}",
+        text("homes"),
+        text("calls")
+    )
 }
 
 fn join(client: &Client, node: &str, report: Report) -> Result {
-    let wrong =
-        || Failure::Usage(format!("{node}: a node is written as ID@ADDR:PORT, such as 4@192.0.2.4:7000"));
+    let wrong = || {
+        Failure::Usage(format!(
+            "{node}: a node is written as ID@ADDR:PORT, such as 4@192.0.2.4:7000"
+        ))
+    };
     let (id, address) = node.split_once('@').ok_or_else(wrong)?;
     let id: u64 = id.parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
     let address = resolve(address).ok_or_else(wrong)?;
     let body = json!({"id": id, "address": address}).to_string();
     let joined = client.post("/v1/nodes", "application/json", body.as_bytes())?;
     let votes = joined.get("voter").and_then(Value::as_bool) == Some(true);
-    let role = if votes { " and votes" } else { "; it learns and does not vote" };
+    let role = if votes {
+        " and votes"
+    } else {
+        "; it learns and does not vote"
+    };
     report.print(&format!("node {id} joined{role}"), &joined);
     Ok(())
 }
@@ -156,7 +229,11 @@ fn join(client: &Client, node: &str, report: Report) -> Result {
 /// A name is looked up here, where it was typed.
 fn resolve(address: &str) -> Option<String> {
     use std::net::ToSocketAddrs;
-    address.to_socket_addrs().ok()?.next().map(|found| found.to_string())
+    address
+        .to_socket_addrs()
+        .ok()?
+        .next()
+        .map(|found| found.to_string())
 }
 
 /// Gives the result as a sentence, and the node's status.
@@ -172,7 +249,9 @@ fn drain(client: &Client, node: &str, timeout_s: u64) -> Result<(String, Value)>
         }
         if timeout_s == 0 {
             return Ok((
-                format!("node {node} drains: {homes} floating home(s) and {calls} call(s) are left"),
+                format!(
+                    "node {node} drains: {homes} floating home(s) and {calls} call(s) are left"
+                ),
                 row,
             ));
         }
@@ -198,7 +277,9 @@ fn path(node: &str, rest: &str) -> String {
 }
 
 fn unknown(node: &str) -> Failure {
-    Failure::No(format!("no node is called {node}; `banyan get nodes` lists them"))
+    Failure::No(format!(
+        "no node is called {node}; `banyan get nodes` lists them"
+    ))
 }
 
 const POLLS_PER_S: u64 = 5;
@@ -243,8 +324,12 @@ const SHARDS: &[Column] = &[
     column("NEW CALLS OF", "users"),
     column("CALLS", "calls"),
 ];
-const MOVES: &[Column] =
-    &[column("HOME", "home"), column("FROM", "from"), column("TO", "to"), column("CALLS", "calls")];
+const MOVES: &[Column] = &[
+    column("HOME", "home"),
+    column("FROM", "from"),
+    column("TO", "to"),
+    column("CALLS", "calls"),
+];
 
 #[cfg(test)]
 mod tests {
@@ -255,9 +340,15 @@ mod tests {
         let mut status = json!({
             "message": "all voters answer", "leader": 2, "term": 7, "homes": 6, "calls": 41, "quorum": true,
         });
-        assert_eq!(headline(&status), "all voters answer\nnode 2 leads in term 7; 6 home(s), 41 call(s)");
+        assert_eq!(
+            headline(&status),
+            "all voters answer\nnode 2 leads in term 7; 6 home(s), 41 call(s)"
+        );
         status["leader"] = Value::Null;
-        assert_eq!(headline(&status), "all voters answer\nnobody leads; 6 home(s), 41 call(s)");
+        assert_eq!(
+            headline(&status),
+            "all voters answer\nnobody leads; 6 home(s), 41 call(s)"
+        );
     }
 
     #[test]

@@ -70,16 +70,28 @@ pub struct CloseArgs {
 pub fn run(client: &Client, command: &MonthCommand) -> Result {
     match command {
         MonthCommand::Close(args) => close(client, args),
-        MonthCommand::List { month, tenant, output } => {
+        MonthCommand::List {
+            month,
+            tenant,
+            output,
+        } => {
             let given = [("month", month), ("tenant", tenant)];
-            let answer =
-                client.get_slowly(&format!("/v1/statements?{}", crate::usage::query(given.into_iter())))?;
-            let rows: Vec<Value> = array(&answer["items"]).iter().flat_map(rows_by_currency).collect();
+            let answer = client.get_slowly(&format!(
+                "/v1/statements?{}",
+                crate::usage::query(given.into_iter())
+            ))?;
+            let rows: Vec<Value> = array(&answer["items"])
+                .iter()
+                .flat_map(rows_by_currency)
+                .collect();
             output::list("statements", &rows, *output, COLUMNS)
         }
         MonthCommand::Delete { before, report } => {
             let answer = client.delete(&format!("/v1/statements?before={}", escape(before)))?;
-            report.print(&format!("{} statement(s) deleted", answer["deleted"]), &answer);
+            report.print(
+                &format!("{} statement(s) deleted", answer["deleted"]),
+                &answer,
+            );
             Ok(())
         }
     }
@@ -95,18 +107,22 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         "incomplete": args.incomplete,
         "limit": if args.calls { TENANTS_AT_ONCE / 10 } else { TENANTS_AT_ONCE },
     });
-    let style =
-        ProgressStyle::with_template("closing {bar:30} {pos} of {len} tenants").expect("a valid template");
+    let style = ProgressStyle::with_template("closing {bar:30} {pos} of {len} tenants")
+        .expect("a valid template");
     let progress = ProgressBar::no_length().with_style(style);
     let (mut items, mut refused) = (Vec::new(), Vec::new());
     let (mut already_closed, mut unrated) = (0, 0);
     loop {
-        let answer = client.post_repeatable("/v1/statements", &order).inspect_err(|failure| {
-            progress.finish_and_clear();
-            if matches!(failure, Failure::Unreachable(_)) {
-                eprintln!("banyan: some tenants may be closed. Repeat the command to close the others");
-            }
-        })?;
+        let answer = client
+            .post_repeatable("/v1/statements", &order)
+            .inspect_err(|failure| {
+                progress.finish_and_clear();
+                if matches!(failure, Failure::Unreachable(_)) {
+                    eprintln!(
+                        "banyan: some tenants may be closed. Repeat the command to close the others"
+                    );
+                }
+            })?;
         items.extend_from_slice(array(&answer["items"]));
         refused.extend_from_slice(array(&answer["refused"]));
         already_closed += answer["already_closed"].as_u64().unwrap_or(0);
@@ -126,7 +142,12 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
             format!(": number {}, in {}", only["number"], text(only, "zone"))
         }
         (Some(first), Some(last)) => {
-            format!(": numbers {} to {}, in {}", first["number"], last["number"], text(first, "zone"))
+            format!(
+                ": numbers {} to {}, in {}",
+                first["number"],
+                last["number"],
+                text(first, "zone")
+            )
         }
         _ => String::new(),
     };
@@ -143,16 +164,27 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     if refused.is_empty() {
         Ok(())
     } else {
-        Err(Failure::No(format!("the month of {} tenant(s) stays open", refused.len())))
+        Err(Failure::No(format!(
+            "the month of {} tenant(s) stays open",
+            refused.len()
+        )))
     }
 }
 
 /// A flat row for each currency of a statement, or one without a total.
 fn rows_by_currency(statement: &Value) -> Vec<Value> {
     let row = |total: &Value| -> Value {
-        let own = ["number", "tenant", "tenant_id", "month", "zone", "closed_at"]
-            .map(|key| (key, statement[key].clone()));
-        let sums = ["currency", "total_minor", "total_rounded"].map(|key| (key, total[key].clone()));
+        let own = [
+            "number",
+            "tenant",
+            "tenant_id",
+            "month",
+            "zone",
+            "closed_at",
+        ]
+        .map(|key| (key, statement[key].clone()));
+        let sums =
+            ["currency", "total_minor", "total_rounded"].map(|key| (key, total[key].clone()));
         own.into_iter().chain(sums).collect()
     };
     match array(&statement["totals"]) {

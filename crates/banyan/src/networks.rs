@@ -13,7 +13,9 @@ use crate::failure::{Failure, Result};
 pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
     config.local_networks.clone_from(&file.sip.local_networks);
     config.tls_name = file.sip.tls_name.as_ref().map(ToString::to_string);
-    config.tenant_networks.clone_from(&file.media.tenant_networks);
+    config
+        .tenant_networks
+        .clone_from(&file.media.tenant_networks);
     for home in &file.homes {
         let network = HomeNetwork {
             advertise: home.advertised.host.as_ref().map(ToString::to_string),
@@ -29,11 +31,18 @@ pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
         config.interfaces.push(InterfaceConfig {
             name: Some(it.name.clone()),
             home: it.home.clone(),
-            listen: it.listen.iter().map(|listen| (listen.transport, listen.address)).collect(),
+            listen: it
+                .listen
+                .iter()
+                .map(|listen| (listen.transport, listen.address))
+                .collect(),
             advertise: it.advertised.host.as_ref().map(ToString::to_string),
             tls_name: it.advertised.tls_name.as_ref().map(ToString::to_string),
             media: it.media,
-            media_advertise: bound.map(|bound| media_address(&it.advertised, bound)).transpose()?.flatten(),
+            media_advertise: bound
+                .map(|bound| media_address(&it.advertised, bound))
+                .transpose()?
+                .flatten(),
             local_networks: it.advertised.local_networks.clone(),
         });
     }
@@ -46,9 +55,19 @@ fn media_address(advertised: &Advertised, bound: IpAddr) -> Result<Option<IpAddr
         (None, Some(Host::Name(name))) => name,
         (media, host) => return Ok(media.or(host.as_ref().and_then(Host::ip))),
     };
-    let mut found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten().map(|it| it.ip());
+    let mut found = (name.as_str(), 0)
+        .to_socket_addrs()
+        .into_iter()
+        .flatten()
+        .map(|it| it.ip());
     let family = if bound.is_ipv4() { "IPv4" } else { "IPv6" };
-    let missing =
-        || Failure::No(format!("advertise {name}: it has no {family} address for SDP; set media_advertise"));
-    found.find(|it| it.is_ipv4() == bound.is_ipv4()).map(Some).ok_or_else(missing)
+    let missing = || {
+        Failure::No(format!(
+            "advertise {name}: it has no {family} address for SDP; set media_advertise"
+        ))
+    };
+    found
+        .find(|it| it.is_ipv4() == bound.is_ipv4())
+        .map(Some)
+        .ok_or_else(missing)
 }

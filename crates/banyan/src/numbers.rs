@@ -36,8 +36,20 @@ pub struct ManyNumbers {
 impl ManyNumbers {
     /// Whether any of them is given.
     pub fn is_given(&self) -> bool {
-        let ManyNumbers { more, trunk, tenant, prefix, unassigned, dry_run } = self;
-        !more.is_empty() || trunk.is_some() || tenant.is_some() || prefix.is_some() || *unassigned || *dry_run
+        let ManyNumbers {
+            more,
+            trunk,
+            tenant,
+            prefix,
+            unassigned,
+            dry_run,
+        } = self;
+        !more.is_empty()
+            || trunk.is_some()
+            || tenant.is_some()
+            || prefix.is_some()
+            || *unassigned
+            || *dry_run
     }
 }
 
@@ -54,7 +66,14 @@ pub fn delete(
             "name one {kind}; only numbers are deleted several at once, by name or by --trunk, --tenant, --prefix or --unassigned"
         )));
     }
-    let ManyNumbers { more, trunk, tenant, prefix, unassigned, dry_run } = args;
+    let ManyNumbers {
+        more,
+        trunk,
+        tenant,
+        prefix,
+        unassigned,
+        dry_run,
+    } = args;
     let numbers: Vec<&String> = first.iter().chain(more).collect();
     let body = json!({"numbers": numbers, "trunk": trunk, "tenant": tenant, "prefix": prefix, "unassigned": unassigned});
     let path = format!("/v1/numbers/delete?dry_run={dry_run}");
@@ -65,7 +84,10 @@ pub fn delete(
         deleted.iter().for_each(|number| say(number));
     }
     let would = if *dry_run { "would be " } else { "" };
-    report.print(&format!("{} number(s) {would}deleted", deleted.len()), &answer);
+    report.print(
+        &format!("{} number(s) {would}deleted", deleted.len()),
+        &answer,
+    );
     Ok(())
 }
 
@@ -76,12 +98,24 @@ pub fn warn(answer: &Value) {
 
 /// The query parameters for the filters of `get numbers`.
 pub fn query(args: &GetArgs) -> Vec<String> {
-    let texts = [("trunk", &args.trunk), ("tenant", &args.tenant), ("prefix", &args.prefix)];
-    let texts =
-        texts.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", escape(value.as_ref()?))));
-    texts.chain(args.unassigned.then(|| "unassigned=true".to_owned())).collect()
+    let texts = [
+        ("trunk", &args.trunk),
+        ("tenant", &args.tenant),
+        ("prefix", &args.prefix),
+    ];
+    let texts = texts
+        .into_iter()
+        .filter_map(|(key, value)| Some(format!("{key}={}", escape(value.as_ref()?))));
+    texts
+        .chain(args.unassigned.then(|| "unassigned=true".to_owned()))
+        .collect()
 }
 
 fn texts<'a>(answer: &'a Value, key: &str) -> impl Iterator<Item = &'a str> {
-    answer.get(key).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
+    answer
+        .get(key)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
 }

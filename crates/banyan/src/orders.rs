@@ -25,7 +25,9 @@ pub fn start(
     clock: Arc<SystemClock>,
 ) -> Result<Option<acme::Certificates>> {
     let section = file.sip.tls.as_ref().and_then(|tls| tls.acme.as_ref());
-    let (Some(section), Some(certificates)) = (section, certificates.cloned()) else { return Ok(None) };
+    let (Some(section), Some(certificates)) = (section, certificates.cloned()) else {
+        return Ok(None);
+    };
     let authorities = match &section.ca {
         None => tls::system(),
         Some(path) => std::fs::read(path)
@@ -37,11 +39,18 @@ pub fn start(
         wanted: wanted(section),
         contact: section.contact.clone(),
         external: tls::external_account(section),
-        proof: section.hook.clone().map_or(Proof::Http(section.listen), |path| Proof::Dns(records(path))),
+        proof: section
+            .hook
+            .clone()
+            .map_or(Proof::Http(section.listen), |path| {
+                Proof::Dns(records(path))
+            }),
         put: Box::new(move |chain, key| certificates.give(chain, key)),
     };
     let started = acme::Certificates::start(node.clone(), options);
-    started.map(Some).map_err(|error| Failure::No(format!("cannot order certificates: {error}")))
+    started
+        .map(Some)
+        .map_err(|error| Failure::No(format!("cannot order certificates: {error}")))
 }
 
 /// Names are the same in any case and order.
@@ -50,7 +59,11 @@ fn wanted(section: &AcmeSection) -> Wanted {
     let mut names: Vec<String> = section.names.iter().map(plain).collect();
     names.sort_unstable();
     names.dedup();
-    Wanted { directory: section.directory.clone(), names, profile: section.profile.clone() }
+    Wanted {
+        directory: section.directory.clone(),
+        names,
+        profile: section.profile.clone(),
+    }
 }
 
 fn records(path: PathBuf) -> Hook {
@@ -71,10 +84,23 @@ mod tests {
             let text = format!(
                 "[node]\nid = 1\n[sip.tls.acme]\ndirectory = \"https://ca.test/d\"\nnames = {names:?}\n"
             );
-            let source = config::Source { path: "n.toml".to_owned(), text };
+            let source = config::Source {
+                path: "n.toml".to_owned(),
+                text,
+            };
             let (file, _) = config::read_node(&source).expect("a node file");
-            wanted(&file.sip.tls.and_then(|tls| tls.acme).expect("it asks for a certificate")).names
+            wanted(
+                &file
+                    .sip
+                    .tls
+                    .and_then(|tls| tls.acme)
+                    .expect("it asks for a certificate"),
+            )
+            .names
         };
-        assert_eq!(names(&["SIP.test.", "api.test", "sip.test"]), ["api.test", "sip.test"]);
+        assert_eq!(
+            names(&["SIP.test.", "api.test", "sip.test"]),
+            ["api.test", "sip.test"]
+        );
     }
 }

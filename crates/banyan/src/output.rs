@@ -23,7 +23,11 @@ pub fn list(name: &str, items: &[Value], format: Format, columns: &[Column]) -> 
         Format::Table => table(items, columns),
         Format::Json => json(&Value::Array(items.to_vec())),
         Format::Csv => csv(name, items, columns),
-        Format::Toml => return Err(Failure::Usage("-o toml works for resources and profiles".to_owned())),
+        Format::Toml => {
+            return Err(Failure::Usage(
+                "-o toml works for resources and profiles".to_owned(),
+            ));
+        }
     };
     say(&text);
     Ok(())
@@ -35,7 +39,11 @@ pub fn item(name: &str, item: &Value, format: Format, columns: &[Column]) -> Res
         Format::Table => fields(item),
         Format::Json => json(item),
         Format::Csv => csv(name, std::slice::from_ref(item), columns),
-        Format::Toml => return Err(Failure::Usage("-o toml works for resources and profiles".to_owned())),
+        Format::Toml => {
+            return Err(Failure::Usage(
+                "-o toml works for resources and profiles".to_owned(),
+            ));
+        }
     };
     say(&text);
     Ok(())
@@ -45,9 +53,13 @@ pub fn item(name: &str, item: &Value, format: Format, columns: &[Column]) -> Res
 pub fn say(text: &str) {
     let mut out = io::stdout().lock();
     // A reader that went away has seen enough.
-    let _ = out
-        .write_all(text.as_bytes())
-        .and_then(|()| if text.ends_with('\n') { Ok(()) } else { out.write_all(b"\n") });
+    let _ = out.write_all(text.as_bytes()).and_then(|()| {
+        if text.ends_with('\n') {
+            Ok(())
+        } else {
+            out.write_all(b"\n")
+        }
+    });
 }
 
 fn json(value: &Value) -> String {
@@ -65,7 +77,10 @@ pub fn table(items: &[Value], columns: &[Column]) -> String {
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
-    table.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
+    table
+        .lines()
+        .map(|line| line.trim_end().to_owned() + "\n")
+        .collect()
 }
 
 /// Every field of an object on a line of its own, nested ones with dots.
@@ -73,14 +88,20 @@ fn fields(value: &Value) -> String {
     let mut rows = Vec::new();
     flatten("", value, &mut rows);
     let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    rows.iter().map(|(name, value)| format!("{name:width$}  {value}\n")).collect()
+    rows.iter()
+        .map(|(name, value)| format!("{name:width$}  {value}\n"))
+        .collect()
 }
 
 fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
     match value {
         Value::Object(map) => {
             for (key, value) in map {
-                let name = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
+                let name = if prefix.is_empty() {
+                    key.clone()
+                } else {
+                    format!("{prefix}.{key}")
+                };
                 flatten(&name, value, rows);
             }
         }
@@ -95,11 +116,18 @@ fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
 
 fn csv(name: &str, items: &[Value], columns: &[Column]) -> String {
     let names = header(name, items.first(), columns);
-    items.iter().fold(row(&names, quoted), |out, item| out + &row(&names, |name| cell_csv(item.get(name))))
+    items.iter().fold(row(&names, quoted), |out, item| {
+        out + &row(&names, |name| cell_csv(item.get(name)))
+    })
 }
 
 fn row(names: &[String], cell: impl Fn(&str) -> String) -> String {
-    names.iter().map(|name| cell(name)).collect::<Vec<_>>().join(",") + "\n"
+    names
+        .iter()
+        .map(|name| cell(name))
+        .collect::<Vec<_>>()
+        .join(",")
+        + "\n"
 }
 
 /// A list that is printed as it comes.
@@ -121,7 +149,9 @@ impl<'a> Listing<'a> {
     /// A list without items yet.
     pub fn new(name: &'a str, format: Format, columns: &'a [Column]) -> Result<Listing<'a>> {
         if format == Format::Toml {
-            return Err(Failure::Usage("-o toml works for resources and profiles".to_owned()));
+            return Err(Failure::Usage(
+                "-o toml works for resources and profiles".to_owned(),
+            ));
         }
         let out = io::BufWriter::with_capacity(64 << 10, io::stdout());
         Ok(Listing {
@@ -192,7 +222,10 @@ impl<'a> Listing<'a> {
             return String::new();
         }
         let width = |column: &Column| {
-            self.first.iter().map(|it| cell(it, column).chars().count()).fold(column.title.len(), usize::max)
+            self.first
+                .iter()
+                .map(|it| cell(it, column).chars().count())
+                .fold(column.title.len(), usize::max)
         };
         self.widths = self.columns.iter().map(width).collect();
         table(&self.first, self.columns)
@@ -210,12 +243,23 @@ const MEASURED_ROWS: usize = 1_000;
 /// its sign.
 fn quoted(text: &str) -> String {
     let is_number = |text: &str| {
-        let digits = text.strip_prefix(['+', '-']).unwrap_or(text).replacen('.', "", 1);
+        let digits = text
+            .strip_prefix(['+', '-'])
+            .unwrap_or(text)
+            .replacen('.', "", 1);
         !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
     };
     let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']) && !is_number(text);
-    let text = if is_formula { format!("'{text}") } else { text.to_owned() };
-    if text.contains([',', '"', '\n', '\r']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
+    let text = if is_formula {
+        format!("'{text}")
+    } else {
+        text.to_owned()
+    };
+    if text.contains([',', '"', '\n', '\r']) {
+        format!("\"{}\"", text.replace('"', "\"\""))
+    } else {
+        text
+    }
 }
 
 fn cell_csv(value: Option<&Value>) -> String {
@@ -225,7 +269,11 @@ fn cell_csv(value: Option<&Value>) -> String {
         // Numbers, and what begins with a bracket, are no formulas.
         Some(other) => {
             let text = other.to_string();
-            if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
+            if text.contains([',', '"']) {
+                format!("\"{}\"", text.replace('"', "\"\""))
+            } else {
+                text
+            }
         }
     }
 }
@@ -237,7 +285,11 @@ fn cell(value: Option<&Value>) -> String {
         Some(Value::String(text)) if text.is_empty() => "-".to_owned(),
         Some(Value::String(text)) => text.chars().flat_map(visible).collect(),
         Some(Value::Array(items)) if items.is_empty() => "-".to_owned(),
-        Some(Value::Array(items)) => items.iter().map(|item| cell(Some(item))).collect::<Vec<_>>().join(", "),
+        Some(Value::Array(items)) => items
+            .iter()
+            .map(|item| cell(Some(item)))
+            .collect::<Vec<_>>()
+            .join(", "),
         Some(Value::Object(map)) => map
             .iter()
             .map(|(key, value)| format!("{key}={}", cell(Some(value))))
@@ -248,11 +300,16 @@ fn cell(value: Option<&Value>) -> String {
 }
 
 fn visible(c: char) -> Vec<char> {
-    if c.is_control() { c.escape_default().collect() } else { vec![c] }
+    if c.is_control() {
+        c.escape_default().collect()
+    } else {
+        vec![c]
+    }
 }
 
 fn at<'a>(item: &'a Value, path: &str) -> Option<&'a Value> {
-    path.split('.').try_fold(item, |value, name| value.get(name))
+    path.split('.')
+        .try_fold(item, |value, name| value.get(name))
 }
 
 #[cfg(test)]
@@ -275,7 +332,10 @@ mod tests {
 
     #[test]
     fn an_empty_list_is_an_array_and_a_header() {
-        let columns = [Column { title: "NAME", path: "name" }];
+        let columns = [Column {
+            title: "NAME",
+            path: "name",
+        }];
         assert_eq!(json(&Value::Array(Vec::new())), "[]");
         assert_eq!(csv("regions", &[], &columns), "name,signalling,media\n");
         assert_eq!(table(&[], &columns), "NAME\n");
@@ -284,7 +344,13 @@ mod tests {
     #[test]
     fn a_terminal_never_gets_control_characters() {
         let items = [json!({"name": "a\u{1b}[31mb\u{7}"})];
-        let text = table(&items, &[Column { title: "NAME", path: "name" }]);
+        let text = table(
+            &items,
+            &[Column {
+                title: "NAME",
+                path: "name",
+            }],
+        );
         assert!(!text.contains('\u{1b}') && !text.contains('\u{7}'));
     }
 }

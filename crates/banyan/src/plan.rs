@@ -41,9 +41,14 @@ pub fn plan(args: &PlanArgs) -> Result {
 fn channels(expected: &Expected) -> u64 {
     match expected {
         // FL5: 2 * 0.0015 for each call of an average week.
-        Expected { calls_per_week: Some(calls), .. } => calls.saturating_mul(3).div_ceil(1_000),
+        Expected {
+            calls_per_week: Some(calls),
+            ..
+        } => calls.saturating_mul(3).div_ceil(1_000),
         // One caller per seat, and half as many again in the queue.
-        Expected { seats: Some(seats), .. } => seats.saturating_mul(3).div_ceil(2),
+        Expected {
+            seats: Some(seats), ..
+        } => seats.saturating_mul(3).div_ceil(2),
         Expected { calls, .. } => calls.unwrap_or_default(),
     }
 }
@@ -91,19 +96,34 @@ impl Plan {
 
     /// Adds the work of the calls that the process must see. They are taken to be different calls, as far as there are enough.
     fn with(self, args: &PlanArgs) -> Self {
-        let [transcoded, recorded, srtp] =
-            [args.transcoded, args.recorded, args.srtp].map(|it| (self.channels * it).div_ceil(100));
+        let [transcoded, recorded, srtp] = [args.transcoded, args.recorded, args.srtp]
+            .map(|it| (self.channels * it).div_ceil(100));
         let waiting = args.expected.seats.map_or(0, |seats| self.channels - seats);
         let relayed = (recorded + srtp + waiting).min(self.channels - transcoded);
         let more = |calls: u64, per_core: u64| calls * (CALLS_PER_CORE / per_core - 1);
-        let load = self.channels + more(transcoded, TRANSCODED_PER_CORE) + more(relayed, RELAYED_PER_CORE);
-        Self { nodes: Plan::of(load, self.cores).nodes, transcoded, recorded, waiting, ..self }
+        let load =
+            self.channels + more(transcoded, TRANSCODED_PER_CORE) + more(relayed, RELAYED_PER_CORE);
+        Self {
+            nodes: Plan::of(load, self.cores).nodes,
+            transcoded,
+            recorded,
+            waiting,
+            ..self
+        }
     }
 
     /// The lines about transcoding and recording.
     fn services(&self) -> String {
-        let Self { transcoded, recorded, nodes, .. } = self;
-        let (each, megabits) = (transcoded.div_ceil(nodes - 1), (recorded * RECORDED_KBIT).div_ceil(1_000));
+        let Self {
+            transcoded,
+            recorded,
+            nodes,
+            ..
+        } = self;
+        let (each, megabits) = (
+            transcoded.div_ceil(nodes - 1),
+            (recorded * RECORDED_KBIT).div_ceil(1_000),
+        );
         let gigabytes = (recorded * RECORDED_KBIT * 3_600).div_ceil(8_000_000);
         let lines = [
             (
@@ -119,7 +139,11 @@ impl Plan {
                 ),
             ),
         ];
-        lines.into_iter().filter(|(calls, _)| **calls > 0).map(|(_, line)| line).collect()
+        lines
+            .into_iter()
+            .filter(|(calls, _)| **calls > 0)
+            .map(|(_, line)| line)
+            .collect()
     }
 
     fn json(&self, expected: &Expected) -> serde_json::Value {
@@ -140,24 +164,48 @@ impl Plan {
             ("calls", expected.calls),
         ];
         if let Some(plan) = plan.as_object_mut() {
-            plan.extend(asked.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.into()))));
+            plan.extend(
+                asked
+                    .into_iter()
+                    .filter_map(|(name, value)| Some((name.to_owned(), value?.into()))),
+            );
         }
         plan
     }
 
     fn table(&self) -> String {
-        let Self { channels, nodes, cores, ports, kbit_per_second, .. } = self;
+        let Self {
+            channels,
+            nodes,
+            cores,
+            ports,
+            kbit_per_second,
+            ..
+        } = self;
         let (first, services) = (10_000, self.services());
         let last = first + ports - 1;
         // A caller who waits takes a channel of the carrier, but none of the agents' trunk.
         let limit = match self.waiting {
             0 => channels.to_string(),
-            waiting => format!("{} for the agents; {waiting} callers wait", channels - waiting),
+            waiting => format!(
+                "{} for the agents; {waiting} callers wait",
+                channels - waiting
+            ),
         };
-        let shards = if *nodes >= SHARDED_FROM { USE_SHARDS } else { "" };
+        let shards = if *nodes >= SHARDED_FROM {
+            USE_SHARDS
+        } else {
+            ""
+        };
         let megabits = kbit_per_second.div_ceil(1_000);
-        let (each, mostly) =
-            (megabits.div_ceil(nodes - 1), if ports > &PORTS_MAX { TOO_MANY_PORTS } else { "" });
+        let (each, mostly) = (
+            megabits.div_ceil(nodes - 1),
+            if ports > &PORTS_MAX {
+                TOO_MANY_PORTS
+            } else {
+                ""
+            },
+        );
         format!(
             "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {limit}\n\
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
@@ -170,7 +218,8 @@ impl Plan {
 
 /// The size of the smallest cluster that can have shards.
 const SHARDED_FROM: u64 = 6;
-const USE_SHARDS: &str = "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n";
+const USE_SHARDS: &str =
+    "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n";
 
 /// From 10,000 on there are no more.
 const PORTS_MAX: u64 = 55_536;
@@ -186,17 +235,30 @@ mod tests {
     /// The plan for these arguments, as JSON.
     fn planned(words: &[&str]) -> serde_json::Value {
         let cli = Cli::try_parse_from([&["banyan", "plan"], words].concat()).expect("it is a plan");
-        let Command::Plan(args) = cli.command else { panic!("it is a plan") };
-        Plan::of(channels(&args.expected), args.cores).with(&args).json(&args.expected)
+        let Command::Plan(args) = cli.command else {
+            panic!("it is a plan")
+        };
+        Plan::of(channels(&args.expected), args.cores)
+            .with(&args)
+            .json(&args.expected)
     }
 
     #[test]
     fn fl5_a_week_of_calls_says_how_many_channels() {
         // Flip's own example is 100,000 calls a week; the rest by hand from 2 * 0.0015 * W.
-        for (week, channels) in
-            [(100_000, 300), (1, 1), (1_000, 3), (1_001, 4), (50_000, 150), (10_000_000, 30_000)]
-        {
-            assert_eq!(planned(&["--calls-per-week", &week.to_string()])["channels"], channels, "{week}");
+        for (week, channels) in [
+            (100_000, 300),
+            (1, 1),
+            (1_000, 3),
+            (1_001, 4),
+            (50_000, 150),
+            (10_000_000, 30_000),
+        ] {
+            assert_eq!(
+                planned(&["--calls-per-week", &week.to_string()])["channels"],
+                channels,
+                "{week}"
+            );
         }
     }
 
@@ -205,7 +267,10 @@ mod tests {
         // 87.2 kbit/s is what a leg of G.711 takes on Ethernet, one way.
         // 2 % of 307 calls are 7, and of 2,041 calls 41, rounded up.
         let plan = Plan::of(300, 2);
-        assert_eq!((plan.nodes, plan.ports, plan.kbit_per_second), (3, 1_228, 52_320));
+        assert_eq!(
+            (plan.nodes, plan.ports, plan.kbit_per_second),
+            (3, 1_228, 52_320)
+        );
         let plan = Plan::of(3_000, 2);
         assert_eq!((plan.nodes, plan.ports), (3, 8_164));
         assert_eq!(Plan::of(3_000, 8).nodes, 3);
@@ -227,7 +292,10 @@ mod tests {
         // 300 plain calls, 200 that count 3 times and 500 that count 20 times are 10,900: six nodes of 2,000, and a spare.
         // 200 times 256 kbit/s.
         let plan = planned(&["--calls", "1000", "--transcoded", "50", "--recorded", "20"]);
-        assert_eq!((&plan["nodes"], &plan["recording_kbit_per_second"]), (&7.into(), &51_200.into()));
+        assert_eq!(
+            (&plan["nodes"], &plan["recording_kbit_per_second"]),
+            (&7.into(), &51_200.into())
+        );
     }
 
     #[test]
@@ -241,9 +309,19 @@ mod tests {
         assert_eq!(planned(&["--calls", "7500"])["nodes"], 5);
         // 5,000 calls in the kernel and 2,500 waiting callers count as 12,500: seven nodes, and a spare.
         let plan = planned(&["--seats", "5000"]);
-        assert_eq!((&plan["waiting"], &plan["nodes"]), (&2_500.into(), &8.into()));
-        let table = Plan { waiting: 2_500, ..Plan::of(7_500, 2) }.table();
-        assert!(table.contains("limits.concurrent = 5000 for the agents"), "{table}");
+        assert_eq!(
+            (&plan["waiting"], &plan["nodes"]),
+            (&2_500.into(), &8.into())
+        );
+        let table = Plan {
+            waiting: 2_500,
+            ..Plan::of(7_500, 2)
+        }
+        .table();
+        assert!(
+            table.contains("limits.concurrent = 5000 for the agents"),
+            "{table}"
+        );
         assert!(Cli::try_parse_from(["banyan", "plan"]).is_err(), "of what?");
         assert!(Cli::try_parse_from(["banyan", "plan", "--calls", "5", "--seats", "5"]).is_err());
     }

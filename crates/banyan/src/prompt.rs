@@ -65,15 +65,26 @@ pub struct PromptOptions {
 /// `banyan prompt`.
 pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
     match command {
-        PromptCommand::Put { file, name, options } => {
+        PromptCommand::Put {
+            file,
+            name,
+            options,
+        } => {
             let own = file.file_name().unwrap_or_default().to_string_lossy();
-            let path = path(Some(name.as_deref().unwrap_or(&own)), options.tenant.as_deref());
+            let path = path(
+                Some(name.as_deref().unwrap_or(&own)),
+                options.tenant.as_deref(),
+            );
             let stored = client.upload(&path, "audio/wav", &converted(file)?, api::BODY_MAX)?;
             output::item("prompts", &stored, options.output, COLUMNS)
         }
         PromptCommand::List(options) => {
             let answer = client.get(&path(None, options.tenant.as_deref()))?;
-            let items = answer.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
+            let items = answer
+                .get("items")
+                .and_then(Value::as_array)
+                .cloned()
+                .unwrap_or_default();
             output::list("prompts", &items, options.output, COLUMNS)
         }
         PromptCommand::Get { name, file, tenant } => {
@@ -96,14 +107,20 @@ fn converted(file: &Path) -> Result<Vec<u8>> {
     let samples = media::read_wave(&bytes).map_err(|error| unusable(error.to_string()))?;
     let (seconds, max) = (samples.len().div_ceil(8_000), cluster::Prompts::ONE_S_MAX);
     if seconds > max {
-        return Err(unusable(format!("it lasts {seconds} s, and one prompt may last {max} s: shorten it")));
+        return Err(unusable(format!(
+            "it lasts {seconds} s, and one prompt may last {max} s: shorten it"
+        )));
     }
     Ok(media::write_wave(&samples))
 }
 
 fn path(name: Option<&str>, tenant: Option<&str>) -> String {
-    let name = name.map(|it| format!("/{}", escape(it))).unwrap_or_default();
-    let query = tenant.map(|it| format!("?tenant={}", escape(it))).unwrap_or_default();
+    let name = name
+        .map(|it| format!("/{}", escape(it)))
+        .unwrap_or_default();
+    let query = tenant
+        .map(|it| format!("?tenant={}", escape(it)))
+        .unwrap_or_default();
     format!("/v1/prompts{name}{query}")
 }
 

@@ -42,20 +42,33 @@ pub struct Saved {
 /// Adds the records and rollups that the folder lacks.
 pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
     let failed = |error| file_failure(folder, &error);
-    DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed)?;
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(folder)
+        .map_err(failed)?;
     let (mut writer, last_line) = Writer::resume(folder).map_err(failed)?;
     let mut summed = match rollup_paths(folder).map_err(failed)?.last() {
         Some(path) => read_rollup(path)?.up_to,
         None => 0,
     };
-    check_same_cluster(client, folder, writer.last.max(summed), last_line.as_deref())?;
+    check_same_cluster(
+        client,
+        folder,
+        writer.last.max(summed),
+        last_line.as_deref(),
+    )?;
 
     // Rollups come first, so that none sums a record that is newer than the folder's last.
     let mut lines = Lines::open(client, "usage", summed)?;
     let end = lines.last_seq;
     while let Some(line) = lines.next()? {
-        let bytes = serde_json::from_slice::<&str>(line).ok().and_then(|text| STANDARD.decode(text).ok());
-        let file = bytes.and_then(RollupFile::read).ok_or_else(|| broken("a usage rollup is damaged"))?;
+        let bytes = serde_json::from_slice::<&str>(line)
+            .ok()
+            .and_then(|text| STANDARD.decode(text).ok());
+        let file = bytes
+            .and_then(RollupFile::read)
+            .ok_or_else(|| broken("a usage rollup is damaged"))?;
         backup::write(&folder.join(&file.name), &file.bytes).map_err(failed)?;
         summed = summed.max(file.up_to);
     }
@@ -67,13 +80,18 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
         let mut lines = Lines::open(client, "records", writer.last)?;
         while let Some(line) = lines.next()? {
             let number = RecordFiles::number(line).filter(|number| *number > writer.last);
-            writer.push(number.ok_or_else(|| broken("a record is damaged"))?, line).map_err(failed)?;
+            writer
+                .push(number.ok_or_else(|| broken("a record is damaged"))?, line)
+                .map_err(failed)?;
             added += 1;
             progress.inc(1);
         }
         writer.finish().map_err(failed)?;
         if lines.complete_seq >= end {
-            return Ok(Saved { added, last_seq: writer.last.max(summed) });
+            return Ok(Saved {
+                added,
+                last_seq: writer.last.max(summed),
+            });
         }
         std::thread::sleep(PAUSE);
     }
@@ -147,10 +165,19 @@ pub fn restore(args: &RestoreArgs) -> Result {
 }
 
 /// Refuses a folder whose last record is not the cluster's record of that number.
-fn check_same_cluster(client: &Client, folder: &Path, last: u64, last_line: Option<&[u8]>) -> Result {
+fn check_same_cluster(
+    client: &Client,
+    folder: &Path,
+    last: u64,
+    last_line: Option<&[u8]>,
+) -> Result {
     let number = last_line.and_then(RecordFiles::number);
     let mut lines = Lines::open(client, "records", number.unwrap_or(last).saturating_sub(1))?;
-    let id = |line: &[u8]| serde_json::from_slice::<Value>(line).ok().map(|record| record["id"].clone());
+    let id = |line: &[u8]| {
+        serde_json::from_slice::<Value>(line)
+            .ok()
+            .map(|record| record["id"].clone())
+    };
     let differs = match (last_line, lines.next()?) {
         (Some(own), Some(line)) => RecordFiles::number(line) == number && id(line) != id(own),
         _ => false,
@@ -166,8 +193,11 @@ fn check_same_cluster(client: &Client, folder: &Path, last: u64, last_line: Opti
 
 /// Refuses a data directory in which a node has run.
 fn check_unused(data_dir: &Path) -> Result {
-    let is_used =
-        |name: &str| ["log-", "snapshot-", "cdrs-", "usage-"].iter().any(|prefix| name.starts_with(prefix));
+    let is_used = |name: &str| {
+        ["log-", "snapshot-", "cdrs-", "usage-"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+    };
     let names = names(data_dir).map_err(|error| file_failure(data_dir, &error))?;
     match names.iter().find(|name| is_used(name)) {
         Some(name) => Err(Failure::No(format!(
@@ -188,13 +218,19 @@ struct Writer {
 
 impl Writer {
     fn new(folder: &Path) -> Writer {
-        Writer { folder: folder.to_owned(), file: None, last: 0 }
+        Writer {
+            folder: folder.to_owned(),
+            file: None,
+            last: 0,
+        }
     }
 
     /// Continues the folder's newest file after its last whole line, which is returned too.
     fn resume(folder: &Path) -> io::Result<(Writer, Option<Vec<u8>>)> {
         let mut writer = Writer::new(folder);
-        let Some((first, path)) = record_paths(folder)?.pop_last() else { return Ok((writer, None)) };
+        let Some((first, path)) = record_paths(folder)?.pop_last() else {
+            return Ok((writer, None));
+        };
         let file = OpenOptions::new().read(true).append(true).open(path)?;
         let mut reader = BufReader::new(&file);
         let mut line = Vec::new();
@@ -216,10 +252,19 @@ impl Writer {
     }
 
     fn push(&mut self, number: u64, line: &[u8]) -> io::Result<()> {
-        if self.file.as_ref().is_none_or(|(_, length)| *length >= FILE_BYTES) || number != self.last + 1 {
+        if self
+            .file
+            .as_ref()
+            .is_none_or(|(_, length)| *length >= FILE_BYTES)
+            || number != self.last + 1
+        {
             self.finish()?;
             let path = self.folder.join(RecordFiles::name(number));
-            let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+            let file = OpenOptions::new()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(path)?;
             self.file = Some((BufWriter::new(file), 0));
         }
         let (file, length) = self.file.as_mut().expect("a file is open");
@@ -231,7 +276,9 @@ impl Writer {
 
     /// Puts all that was pushed on the disk.
     fn finish(&mut self) -> io::Result<()> {
-        let Some((file, _)) = &mut self.file else { return Ok(()) };
+        let Some((file, _)) = &mut self.file else {
+            return Ok(());
+        };
         file.flush()?;
         file.get_ref().sync_all()?;
         File::open(&self.folder)?.sync_all()
@@ -252,18 +299,32 @@ impl Lines {
     fn open(client: &Client, what: &str, after: u64) -> Result<Lines> {
         let response = client.open(&format!("/v1/backup/{what}?after={after}"))?;
         let number = |field: &str| {
-            let value = response.headers().get(field).and_then(|value| value.to_str().ok()?.parse().ok());
+            let value = response
+                .headers()
+                .get(field)
+                .and_then(|value| value.to_str().ok()?.parse().ok());
             value.ok_or_else(|| broken(&format!("it has no {field}")))
         };
         let last_seq = number("banyan-last-seq")?;
         let complete_seq = number("banyan-complete-seq")?;
-        let reader = BufReader::new(response.into_body().into_with_config().limit(u64::MAX).reader());
-        Ok(Lines { reader: Box::new(reader), line: Vec::new(), last_seq, complete_seq })
+        let reader = BufReader::new(
+            response
+                .into_body()
+                .into_with_config()
+                .limit(u64::MAX)
+                .reader(),
+        );
+        Ok(Lines {
+            reader: Box::new(reader),
+            line: Vec::new(),
+            last_seq,
+            complete_seq,
+        })
     }
 
     fn next(&mut self) -> Result<Option<&[u8]>> {
-        let is_whole =
-            read_line(&mut self.reader, &mut self.line).map_err(|error| broken(&error.to_string()))?;
+        let is_whole = read_line(&mut self.reader, &mut self.line)
+            .map_err(|error| broken(&error.to_string()))?;
         Ok(is_whole.then_some(&self.line))
     }
 }
@@ -276,7 +337,9 @@ fn read_line(reader: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> 
 }
 
 fn names(folder: &Path) -> io::Result<Vec<String>> {
-    fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    fs::read_dir(folder)?
+        .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+        .collect()
 }
 
 /// The files of records, by their first numbers.
@@ -298,14 +361,19 @@ fn rollup_paths(folder: &Path) -> io::Result<Vec<PathBuf>> {
 fn read_rollup(path: &Path) -> Result<RollupFile> {
     let bytes = fs::read(path).map_err(|error| file_failure(path, &error))?;
     RollupFile::read(bytes).ok_or_else(|| {
-        Failure::Usage(format!("{} is damaged: delete it, and repeat the command", path.display()))
+        Failure::Usage(format!(
+            "{} is damaged: delete it, and repeat the command",
+            path.display()
+        ))
     })
 }
 
 fn progress_bar(length: u64) -> ProgressBar {
-    let style =
-        ProgressStyle::with_template("copying records {bar:30} {percent}%").expect("a valid template");
-    ProgressBar::new(length).with_style(style).with_finish(ProgressFinish::AndClear)
+    let style = ProgressStyle::with_template("copying records {bar:30} {percent}%")
+        .expect("a valid template");
+    ProgressBar::new(length)
+        .with_style(style)
+        .with_finish(ProgressFinish::AndClear)
 }
 
 fn file_failure(path: &Path, error: &io::Error) -> Failure {

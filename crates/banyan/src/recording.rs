@@ -20,8 +20,10 @@ use crate::resources::{column, escape};
 #[derive(Debug, Subcommand)]
 pub enum RecordingCommand {
     /// Save a recording to a file, and compare it with its stored SHA-256
-    #[command(after_help = "Example:\n  banyan recording download 0000010000000001 call.wav\n\n\
-        Exit 1 if the two differ. The file is kept then.")]
+    #[command(
+        after_help = "Example:\n  banyan recording download 0000010000000001 call.wav\n\n\
+        Exit 1 if the two differ. The file is kept then."
+    )]
     Download {
         /// The call's id, or a FILE of `banyan get recordings`
         id: String,
@@ -77,8 +79,10 @@ pub struct RightsArgs {
 impl RightsArgs {
     /// Adds the given ones to a request. An older node rejects their keys.
     pub fn added_to(&self, mut body: Value) -> Value {
-        let rights =
-            [("play_recordings", self.play_recordings), ("delete_recordings", self.delete_recordings)];
+        let rights = [
+            ("play_recordings", self.play_recordings),
+            ("delete_recordings", self.delete_recordings),
+        ];
         for (key, value) in rights {
             if let Some(value) = value {
                 body[key] = value.into();
@@ -91,7 +95,11 @@ impl RightsArgs {
 /// `banyan recording`.
 pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
     let path = |id: &str, rest: &str, RecordingOptions { tenant, day, .. }: &RecordingOptions| {
-        format!("/v1/recordings/{}{rest}?{}", escape(id), query(&[("tenant", tenant), ("day", day)]))
+        format!(
+            "/v1/recordings/{}{rest}?{}",
+            escape(id),
+            query(&[("tenant", tenant), ("day", day)])
+        )
     };
     match command {
         RecordingCommand::Download { id, file, options } => {
@@ -103,9 +111,10 @@ pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
         }
         RecordingCommand::Delete { id, options } => {
             let answer = client.delete(&path(id, "", options))?;
-            let result =
-                json!({"kind": "recording", "name": id, "change": "deleted", "files": answer["items"]});
-            options.report.print(&format!("recording {id} deleted"), &result);
+            let result = json!({"kind": "recording", "name": id, "change": "deleted", "files": answer["items"]});
+            options
+                .report
+                .print(&format!("recording {id} deleted"), &result);
             Ok(())
         }
     }
@@ -113,15 +122,24 @@ pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
 
 /// `banyan get recordings`.
 pub fn list(client: &Client, args: &GetArgs) -> Result {
-    let others = [&args.trunk, &args.gateway, &args.number, &args.status, &args.call_id];
+    let others = [
+        &args.trunk,
+        &args.gateway,
+        &args.number,
+        &args.status,
+        &args.call_id,
+    ];
     if args.after.is_some() || args.bad_audio || others.iter().any(|option| option.is_some()) {
         return Err(Failure::Usage(
-            "recordings are selected by a call's id, --tenant, --since, --until and --limit".to_owned(),
+            "recordings are selected by a call's id, --tenant, --since, --until and --limit"
+                .to_owned(),
         ));
     }
     let mut listing = Listing::new("recordings", args.output, COLUMNS)?;
     let is_table = args.output == Format::Table;
-    let mut left = args.limit.unwrap_or(if is_table { TABLE_ROWS } else { usize::MAX });
+    let mut left = args
+        .limit
+        .unwrap_or(if is_table { TABLE_ROWS } else { usize::MAX });
     let mut after = None;
     while left > 0 && !listing.is_closed() {
         let parameters = [
@@ -150,7 +168,8 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
 }
 
 fn download(client: &Client, path: &str, target: &Path, report: Report) -> Result {
-    let unwritable = |error: io::Error| Failure::No(format!("cannot write {}: {error}", target.display()));
+    let unwritable =
+        |error: io::Error| Failure::No(format!("cannot write {}: {error}", target.display()));
     // The rename would replace a device such as /dev/null.
     if target.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(Failure::Usage(format!(
@@ -158,13 +177,22 @@ fn download(client: &Client, path: &str, target: &Path, report: Report) -> Resul
             target.display()
         )));
     }
-    let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = target
+        .parent()
+        .filter(|folder| !folder.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     let mut file = tempfile::NamedTempFile::new_in(folder).map_err(unwritable)?;
     let response = client.open(path)?;
-    let stored = response.headers().get("repr-digest").and_then(|field| read_digest(field.to_str().ok()?));
+    let stored = response
+        .headers()
+        .get("repr-digest")
+        .and_then(|field| read_digest(field.to_str().ok()?));
     let mut body = HashingReader::new(response.into_body().into_reader());
-    let bytes = io::copy(&mut body, &mut file)
-        .map_err(|error| Failure::No(format!("the download broke off, and no file is written: {error}")))?;
+    let bytes = io::copy(&mut body, &mut file).map_err(|error| {
+        Failure::No(format!(
+            "the download broke off, and no file is written: {error}"
+        ))
+    })?;
     file.persist(target)
         .map_err(|error| error.error)
         .and_then(|file: File| file.sync_all())
@@ -199,14 +227,16 @@ fn print_checksum(result: &Value, report: Report) -> Result {
 
 /// Reads `Repr-Digest` (RFC 9530 §3).
 fn read_digest(field: &str) -> Option<Checksum> {
-    let encoded =
-        field.split(',').find_map(|member| member.trim().strip_prefix("sha-256=:")?.strip_suffix(':'))?;
+    let encoded = field
+        .split(',')
+        .find_map(|member| member.trim().strip_prefix("sha-256=:")?.strip_suffix(':'))?;
     STANDARD.decode(encoded).ok()?.try_into().ok().map(Checksum)
 }
 
 fn query(parameters: &[(&str, &Option<String>)]) -> String {
-    let given =
-        parameters.iter().filter_map(|(key, value)| Some(format!("{key}={}", escape(value.as_ref()?))));
+    let given = parameters
+        .iter()
+        .filter_map(|(key, value)| Some(format!("{key}={}", escape(value.as_ref()?))));
     given.collect::<Vec<_>>().join("&")
 }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use attachments::{
-    Bucket, BucketSettings, Credentials, Directory, RecordingSettings, Recordings, SpoolDirectory, Store,
+    Bucket, BucketSettings, Credentials, Directory, RecordingSettings, Recordings, SpoolDirectory,
+    Store,
 };
 use config::node::NodeFile;
 use config::recording::RecordingSection;
@@ -18,7 +19,9 @@ use crate::failure::{Failure, Result};
 
 /// Applies `[recording]` of the node file.
 pub fn configure(file: &NodeFile, config: &mut NodeConfig) -> Result<()> {
-    let Some(section) = &file.recording else { return Ok(()) };
+    let Some(section) = &file.recording else {
+        return Ok(());
+    };
     let folder = file.node.data_dir.join("spool");
     let store = open_store(section, &folder, file.cluster.is_some())?;
     let mut boot = [0; 8];
@@ -40,13 +43,21 @@ pub fn configure(file: &NodeFile, config: &mut NodeConfig) -> Result<()> {
 
 fn open_store(section: &RecordingSection, spool: &Path, is_shared: bool) -> Result<Arc<dyn Store>> {
     if let Some(directory) = &section.directory {
-        return Ok(Arc::new(Directory::new(directory.clone(), spool.join("directory"), is_shared)));
+        return Ok(Arc::new(Directory::new(
+            directory.clone(),
+            spool.join("directory"),
+            is_shared,
+        )));
     }
     let variable = |name: &str| std::env::var(name).ok();
     let credentials = match (&section.s3_key_file, section.s3_role) {
         (Some(path), _) => Credentials::File(path),
         (None, true) => Credentials::Role(&variable),
-        (None, false) => return Err(Failure::No("recording.s3 needs s3_key_file or s3_role".to_owned())),
+        (None, false) => {
+            return Err(Failure::No(
+                "recording.s3 needs s3_key_file or s3_role".to_owned(),
+            ));
+        }
     };
     let settings = BucketSettings {
         url: section.s3.as_deref().unwrap_or_default(),
@@ -56,26 +67,39 @@ fn open_store(section: &RecordingSection, spool: &Path, is_shared: bool) -> Resu
         encryption: section.s3_encryption.as_deref(),
         sends_checksum: section.s3_checksum,
     };
-    let bucket =
-        Bucket::new(&settings, &crate::tls::system()).map_err(|error| Failure::No(error.to_string()))?;
+    let bucket = Bucket::new(&settings, &crate::tls::system())
+        .map_err(|error| Failure::No(error.to_string()))?;
     Ok(Arc::new(bucket))
 }
 
 /// Starts the threads that spool, upload, watch and delete recordings.
 pub fn start(node: &NodeHandle, clock: Arc<dyn Clock>) -> Result<()> {
-    let Some(recordings) = node.config().recordings.clone() else { return Ok(()) };
+    let Some(recordings) = node.config().recordings.clone() else {
+        return Ok(());
+    };
     spawn_threads(node.clone(), recordings, clock)
         .map_err(|error| Failure::No(format!("cannot start the threads for recordings: {error}")))
 }
 
-fn spawn_threads(node: NodeHandle, recordings: Arc<Recordings>, clock: Arc<dyn Clock>) -> io::Result<()> {
-    attachments::start_pool(&recordings, &clock, node.spool_link(), node::world::step_behind_calls)?;
+fn spawn_threads(
+    node: NodeHandle,
+    recordings: Arc<Recordings>,
+    clock: Arc<dyn Clock>,
+) -> io::Result<()> {
+    attachments::start_pool(
+        &recordings,
+        &clock,
+        node.spool_link(),
+        node::world::step_behind_calls,
+    )?;
     let retention = {
         let node = node.clone();
         let recordings = recordings.clone();
         move || expire(&node, &recordings)
     };
-    std::thread::Builder::new().name("retention".into()).spawn(retention)?;
+    std::thread::Builder::new()
+        .name("retention".into())
+        .spawn(retention)?;
     std::thread::Builder::new()
         .name("recordings".into())
         .spawn(move || watch(&node, &recordings, &*clock))?;
@@ -84,7 +108,9 @@ fn spawn_threads(node: NodeHandle, recordings: Arc<Recordings>, clock: Arc<dyn C
 
 /// Gives the recordings of the last calls some time to reach the storage. The rest is uploaded after the next start.
 pub async fn finish(node: &NodeHandle) {
-    let Some(recordings) = &node.config().recordings else { return };
+    let Some(recordings) = &node.config().recordings else {
+        return;
+    };
     let uploads = async {
         while recordings.is_finishing() {
             tokio::time::sleep(FINISH_POLL).await;
@@ -101,7 +127,9 @@ pub async fn finish(node: &NodeHandle) {
 
 fn watch(node: &NodeHandle, recordings: &Recordings, clock: &dyn Clock) {
     loop {
-        recordings.tend(clock.now(), &node.recording_membership(), &|id| node.has_call_ended(id));
+        recordings.tend(clock.now(), &node.recording_membership(), &|id| {
+            node.has_call_ended(id)
+        });
         node.set_recording_problems(recordings.status().problems());
         std::thread::sleep(Recordings::TEND_INTERVAL);
     }

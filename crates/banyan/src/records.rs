@@ -14,12 +14,19 @@ use crate::resources::{column, escape};
 /// Prints call detail records. A table has the newest, or the first ones after a seq or a time; for machines there are all.
 pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
     if args.output == Format::Table {
-        let columns = if args.bad_audio { AUDIO_COLUMNS } else { columns };
+        let columns = if args.bad_audio {
+            AUDIO_COLUMNS
+        } else {
+            columns
+        };
         let mut items = Vec::new();
-        let next = client.each(&format!("/v1/cdrs{}", query(args, args.after, args.limit)), &mut |item| {
-            items.push(item);
-            true
-        })?;
+        let next = client.each(
+            &format!("/v1/cdrs{}", query(args, args.after, args.limit)),
+            &mut |item| {
+                items.push(item);
+                true
+            },
+        )?;
         output::list("cdrs", &items, args.output, columns)?;
         if let (true, Some(number)) = (items.is_empty(), &args.number) {
             eprintln!(
@@ -44,12 +51,23 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
 /// Gives all records that are asked for, page by page, for as long as they are wanted.
 pub fn each(client: &Client, args: &GetArgs, take: &mut dyn FnMut(Value) -> bool) -> Result {
     let is_newest = args.after.is_none() && args.since.is_none() && args.limit.is_some();
-    let from = if is_newest || args.since.is_some() { args.after } else { args.after.or(Some(0)) };
-    let mut course = Course { after: from, left: args.limit, waits: 0 };
+    let from = if is_newest || args.since.is_some() {
+        args.after
+    } else {
+        args.after.or(Some(0))
+    };
+    let mut course = Course {
+        after: from,
+        left: args.limit,
+        waits: 0,
+    };
     let mut is_wanted = true;
     while course.left != Some(0) && is_wanted {
-        let limit =
-            if is_newest { course.left } else { Some(course.left.map_or(PAGE, |left| left.min(PAGE))) };
+        let limit = if is_newest {
+            course.left
+        } else {
+            Some(course.left.map_or(PAGE, |left| left.min(PAGE)))
+        };
         let path = format!("/v1/cdrs{}", query(args, course.after, limit));
         let (mut count, mut last) = (0, None);
         let next = client.each(&path, &mut |item| {
@@ -98,8 +116,20 @@ impl Course {
 }
 
 fn query(args: &GetArgs, after: Option<u64>, limit: Option<usize>) -> String {
-    let GetArgs { since, until, trunk, tenant, number, status, call_id, .. } = args;
-    let (after, limit) = (after.map(|seq| seq.to_string()), limit.map(|limit| limit.to_string()));
+    let GetArgs {
+        since,
+        until,
+        trunk,
+        tenant,
+        number,
+        status,
+        call_id,
+        ..
+    } = args;
+    let (after, limit) = (
+        after.map(|seq| seq.to_string()),
+        limit.map(|limit| limit.to_string()),
+    );
     let bad_audio = args.bad_audio.then(|| "true".to_owned());
     let all = [
         ("after", &after),
@@ -114,9 +144,15 @@ fn query(args: &GetArgs, after: Option<u64>, limit: Option<usize>) -> String {
         ("bad_audio", &bad_audio),
         ("call_id", call_id),
     ];
-    let given = all.iter().filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
+    let given = all
+        .iter()
+        .filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
     let given: Vec<String> = given.collect();
-    if given.is_empty() { String::new() } else { format!("?{}", given.join("&")) }
+    if given.is_empty() {
+        String::new()
+    } else {
+        format!("?{}", given.join("&"))
+    }
 }
 
 /// The table of calls with bad audio.

@@ -20,9 +20,19 @@ pub fn withhold_bpf_from_children() {
 /// Adds the kernel path to a server's relay, and logs why if there is none.
 pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> Arc<SocketRelay> {
     let home = config.own_home().ok();
-    let own: BTreeSet<IpAddr> = home.iter().flat_map(|it| &it.interfaces).map(|it| it.media).collect();
-    let is_loopback = own.iter().chain(config.floating.iter().map(|it| &it.address)).all(IpAddr::is_loopback);
-    let (id, mode) = (FilterId::of((file.media.address, file.media.ports.first).into()), file.media.kernel);
+    let own: BTreeSet<IpAddr> = home
+        .iter()
+        .flat_map(|it| &it.interfaces)
+        .map(|it| it.media)
+        .collect();
+    let is_loopback = own
+        .iter()
+        .chain(config.floating.iter().map(|it| &it.address))
+        .all(IpAddr::is_loopback);
+    let (id, mode) = (
+        FilterId::of((file.media.address, file.media.ports.first).into()),
+        file.media.kernel,
+    );
     let forwarder = match mode {
         KernelPath::Off => Err("media.kernel is \"off\"".to_owned()),
         KernelPath::Auto if is_loopback => {
@@ -35,9 +45,15 @@ pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> 
         Forwarder::remove_filters(id);
     }
     let relay = Arc::new(relay.with_kernel(forwarder, own));
-    match relay.kernel_rules().err().or_else(|| relay.kernel_obstacle()) {
+    match relay
+        .kernel_rules()
+        .err()
+        .or_else(|| relay.kernel_obstacle())
+    {
         None => tracing::info!("the kernel forwards plain RTP"),
-        Some(why) if mode == KernelPath::On => tracing::warn!("the process relays all media: {why}"),
+        Some(why) if mode == KernelPath::On => {
+            tracing::warn!("the process relays all media: {why}")
+        }
         Some(why) => tracing::info!("the process relays all media: {why}"),
     }
     relay

@@ -32,7 +32,9 @@ pub fn alone(file: &Path, is_sure: bool, report: Report) -> Result {
         let result = |changed: bool| json!({"may_be_lost": at_risk, "changed": changed});
         if !is_sure {
             report.print(&at_risk, &result(false));
-            return Err(Failure::No("nothing was changed; add --yes if this is what you want".to_owned()));
+            return Err(Failure::No(
+                "nothing was changed; add --yes if this is what you want".to_owned(),
+            ));
         }
         if !report.is_json() {
             say(&at_risk);
@@ -69,7 +71,12 @@ fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
         };
         let id = call::NodeId(file.node.id);
         let segment_len = Config::alone(id, file.node.name.clone()).segment_len;
-        work(Repair::open(id, seams, segment_len).await.map_err(refused)?).await
+        work(
+            Repair::open(id, seams, segment_len)
+                .await
+                .map_err(refused)?,
+        )
+        .await
     })
 }
 

@@ -29,7 +29,11 @@ impl Report {
 
     /// Prints the result in the chosen form.
     pub fn print(self, text: &str, object: &Value) {
-        if self.is_json() { say(&format!("{object:#}")) } else { say(text) }
+        if self.is_json() {
+            say(&format!("{object:#}"))
+        } else {
+            say(text)
+        }
     }
 }
 
@@ -40,19 +44,34 @@ mod tests {
     use crate::cli::Cli;
 
     /// They print a log, or give a file in the format that its reader needs.
-    const WITHOUT_JSON: [&str; 4] =
-        ["banyan server", "banyan prompt get", "banyan config init", "banyan completions"];
+    const WITHOUT_JSON: [&str; 4] = [
+        "banyan server",
+        "banyan prompt get",
+        "banyan config init",
+        "banyan completions",
+    ];
 
     /// The visible commands without subcommands that don't take `-o json`.
     fn without_json(command: &Command, path: &str) -> Vec<String> {
         if command.has_subcommands() {
             let visible = command.get_subcommands().filter(|it| !it.is_hide_set());
-            return visible.flat_map(|it| without_json(it, &format!("{path} {}", it.get_name()))).collect();
+            return visible
+                .flat_map(|it| without_json(it, &format!("{path} {}", it.get_name())))
+                .collect();
         }
-        let output = command.get_arguments().find(|it| it.get_short() == Some('o'));
-        let has_json =
-            output.is_some_and(|it| it.get_possible_values().iter().any(|it| it.get_name() == "json"));
-        if has_json { Vec::new() } else { vec![path.to_owned()] }
+        let output = command
+            .get_arguments()
+            .find(|it| it.get_short() == Some('o'));
+        let has_json = output.is_some_and(|it| {
+            it.get_possible_values()
+                .iter()
+                .any(|it| it.get_name() == "json")
+        });
+        if has_json {
+            Vec::new()
+        } else {
+            vec![path.to_owned()]
+        }
     }
 
     #[test]
@@ -66,6 +85,11 @@ mod tests {
 
     #[test]
     fn the_help_begins_with_the_product() {
-        assert!(Cli::command().render_help().to_string().starts_with("Banyan: a SIP trunk cluster"));
+        assert!(
+            Cli::command()
+                .render_help()
+                .to_string()
+                .starts_with("Banyan: a SIP trunk cluster")
+        );
     }
 }

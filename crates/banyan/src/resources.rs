@@ -20,21 +20,36 @@ use crate::server::{MEDIA_REST, vouchers};
 
 /// `banyan check`.
 pub fn check(files: &[PathBuf], report: Report) -> Result {
-    let sources = files.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?;
+    let sources = files
+        .iter()
+        .map(|path| read(path))
+        .collect::<Result<Vec<_>>>()?;
     let mut checked = config::check(&sources);
     if !checked.has_errors() {
         if checked.node.is_none() && checked.resources.is_empty() {
             return Err(nothing_in(&sources));
         }
-        checked.problems.extend(sources.iter().flat_map(certificates));
-        checked.problems.extend(sources.iter().flat_map(tls_contacts));
+        checked
+            .problems
+            .extend(sources.iter().flat_map(certificates));
+        checked
+            .problems
+            .extend(sources.iter().flat_map(tls_contacts));
         let folder = checked.node.as_ref().map(NodeFile::prompts);
-        checked.problems.extend(folder.iter().flat_map(|folder| prompts(&sources, folder)));
-        checked.problems.extend(sources.iter().filter_map(authorities));
+        checked
+            .problems
+            .extend(folder.iter().flat_map(|folder| prompts(&sources, folder)));
+        checked
+            .problems
+            .extend(sources.iter().filter_map(authorities));
     }
     if report.is_json() {
         report.print("", &checked_json(&checked));
-        return if checked.has_errors() { Err(Failure::Said(2)) } else { Ok(()) };
+        return if checked.has_errors() {
+            Err(Failure::Said(2))
+        } else {
+            Ok(())
+        };
     }
     for problem in &checked.problems {
         match problem.severity {
@@ -45,15 +60,26 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
     if checked.has_errors() {
         return Err(Failure::Said(2));
     }
-    checked.node.iter().flat_map(capacities).for_each(|line| say(&line));
+    checked
+        .node
+        .iter()
+        .flat_map(capacities)
+        .for_each(|line| say(&line));
     let nodes = usize::from(checked.node.is_some());
-    say(&format!("ok: {nodes} node file(s), {} resource(s)", checked.resources.len()));
+    say(&format!(
+        "ok: {nodes} node file(s), {} resource(s)",
+        checked.resources.len()
+    ));
     Ok(())
 }
 
 fn checked_json(checked: &config::Checked) -> Value {
     let problem = |it: &Problem| {
-        let severity = if it.severity == Severity::Error { "error" } else { "warning" };
+        let severity = if it.severity == Severity::Error {
+            "error"
+        } else {
+            "warning"
+        };
         json!({
             "file": it.path, "line": it.line, "column": it.column, "severity": severity, "message": it.message,
             "hint": it.hint,
@@ -71,8 +97,12 @@ fn checked_json(checked: &config::Checked) -> Value {
 /// The call capacity of the node's and each home's RTP ports.
 fn capacities(node: &NodeFile) -> Vec<String> {
     let own = ("media.ports".to_owned(), node.media.ports);
-    let homes =
-        node.homes.iter().map(|home| (format!("media_ports of home {}", home.name), home.media_ports));
+    let homes = node.homes.iter().map(|home| {
+        (
+            format!("media_ports of home {}", home.name),
+            home.media_ports,
+        )
+    });
     let line = |(whose, ports): (String, PortRange)| {
         let capacity = Capacity::of(&(ports.first..=ports.last), MEDIA_REST);
         format!(
@@ -89,42 +119,66 @@ fn capacities(node: &NodeFile) -> Vec<String> {
 
 /// Checks the certificates that a node file names.
 fn certificates(source: &Source) -> Vec<Problem> {
-    let Ok((node, _)) = config::read_node(source) else { return Vec::new() };
+    let Ok((node, _)) = config::read_node(source) else {
+        return Vec::new();
+    };
     let mut problems = Vec::new();
     let mut files = CertificateFile::read_at_start(&node);
     match node.sip.tls.as_ref().map(crate::tls::check) {
         Some(Ok(sip)) => files.extend(sip),
         Some(Err(mistake)) => {
             let found = config::problem_at(source, &["sip", "tls", mistake.key], mistake.words);
-            problems.extend(found.map(|problem| Problem { severity: Severity::Error, ..problem }));
+            problems.extend(found.map(|problem| Problem {
+                severity: Severity::Error,
+                ..problem
+            }));
         }
         None => {}
     }
     let now = env::Clock::wall(&node::SystemClock::start());
     for file in files {
         let path: Vec<&str> = file.setting.split('.').take(3).collect();
-        let found = file.warning(now).and_then(|warning| config::problem_at(source, &path, warning.message));
-        problems.extend(found.map(|problem| Problem { severity: Severity::Warning, ..problem }));
+        let found = file
+            .warning(now)
+            .and_then(|warning| config::problem_at(source, &path, warning.message));
+        problems.extend(found.map(|problem| Problem {
+            severity: Severity::Warning,
+            ..problem
+        }));
     }
     problems
 }
 
 /// Checks that the certificate of a node file covers its Contacts.
 fn tls_contacts(source: &Source) -> Vec<Problem> {
-    let Ok((node, _)) = config::read_node(source) else { return Vec::new() };
+    let Ok((node, _)) = config::read_node(source) else {
+        return Vec::new();
+    };
     let warnings = crate::tls::uncovered_contacts(&node).into_iter();
     let found = warnings.filter_map(|warning| config::problem_at(source, &["sip", "tls"], warning));
-    found.map(|problem| Problem { severity: Severity::Warning, ..problem }).collect()
+    found
+        .map(|problem| Problem {
+            severity: Severity::Warning,
+            ..problem
+        })
+        .collect()
 }
 
 /// Checks the audio files that flows play. Files on a remote node can't be checked.
 fn prompts(sources: &[Source], folder: &Path) -> Vec<Problem> {
     config::prompts(sources, &|name| {
         let path = folder.join(name);
-        let severity = if path.exists() { Severity::Error } else { Severity::Warning };
+        let severity = if path.exists() {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
         let why = node::relay::read_prompt(&path).err()?;
-        let uploaded =
-            if path.exists() { "" } else { "; no file is needed if it is uploaded with `banyan prompt put`" };
+        let uploaded = if path.exists() {
+            ""
+        } else {
+            "; no file is needed if it is uploaded with `banyan prompt put`"
+        };
         Some((severity, format!("{}: {why}{uploaded}", path.display())))
     })
 }
@@ -142,13 +196,23 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     for path in &args.files {
         collect(path, &mut paths)?;
     }
-    let sources = paths.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?;
+    let sources = paths
+        .iter()
+        .map(|path| read(path))
+        .collect::<Result<Vec<_>>>()?;
     let env = |name: &str| std::env::var(name).ok();
     let file = |path: &str| {
         let bytes = fs::read(path).map_err(|error| error.to_string())?;
         config::text(&bytes).map_err(|error| error.to_string())
     };
-    let set = config::read_resources(&sources, Notation::Toml, &Passwords::Read { env: &env, file: &file });
+    let set = config::read_resources(
+        &sources,
+        Notation::Toml,
+        &Passwords::Read {
+            env: &env,
+            file: &file,
+        },
+    );
     let set = set.map_err(|problems| {
         problems.iter().for_each(|problem| eprintln!("{problem}"));
         Failure::Said(2)
@@ -156,14 +220,24 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     if set.resources.is_empty() {
         return Err(nothing_in(&sources));
     }
-    set.warnings.iter().for_each(|warning| eprintln!("{warning}"));
+    set.warnings
+        .iter()
+        .for_each(|warning| eprintln!("{warning}"));
     let body = set.to_wire_json();
-    let path = if args.dry_run { "/v1/apply?dry_run=true" } else { "/v1/apply" };
+    let path = if args.dry_run {
+        "/v1/apply?dry_run=true"
+    } else {
+        "/v1/apply"
+    };
     let answer = client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX);
     let answer = answer.map_err(|failure| locate(&set, failure))?;
     // The cluster repeats the warnings about the file, with places in what it was sent.
-    let warnings =
-        answer.get("warnings").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+    let warnings = answer
+        .get("warnings")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
     let (located, others): (Vec<&str>, Vec<&str>) =
         warnings.partition(|warning| warning.contains("warning:"));
     for warning in set.flow_mistakes_in(&located.join("\n"), Severity::Warning) {
@@ -172,7 +246,11 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     for warning in others {
         eprintln!("warning: {warning}");
     }
-    let results = answer.get("results").and_then(Value::as_array).cloned().unwrap_or_default();
+    let results = answer
+        .get("results")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
     match args.output {
         Format::Table => {
             for result in &results {
@@ -186,8 +264,11 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
 
 /// Prints the mistakes of a refusal at their places in the operator's files. The cluster names places in what it was sent.
 pub fn locate(set: &config::ResourceSet, failure: Failure) -> Failure {
-    let Failure::Usage(text) = &failure else { return failure };
-    let mut problems = set.unresolved(|kind, name| !text.contains(&format!("there is no {kind} `{name}`")));
+    let Failure::Usage(text) = &failure else {
+        return failure;
+    };
+    let mut problems =
+        set.unresolved(|kind, name| !text.contains(&format!("there is no {kind} `{name}`")));
     problems.extend(set.flow_mistakes_in(text, Severity::Error));
     if problems.is_empty() {
         return failure;
@@ -200,11 +281,30 @@ pub fn locate(set: &config::ResourceSet, failure: Failure) -> Failure {
 
 fn summary(result: &Value, dry_run: bool) -> String {
     let member = |name: &str| result.get(name).and_then(Value::as_str).unwrap_or_default();
-    let would = if dry_run && member("change") != "unchanged" { "would be " } else { "" };
-    let mut text = format!("{}/{} {would}{}", member("kind"), member("name"), member("change"));
-    for difference in result.get("differences").and_then(Value::as_array).into_iter().flatten() {
+    let would = if dry_run && member("change") != "unchanged" {
+        "would be "
+    } else {
+        ""
+    };
+    let mut text = format!(
+        "{}/{} {would}{}",
+        member("kind"),
+        member("name"),
+        member("change")
+    );
+    for difference in result
+        .get("differences")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+    {
         let member = |name: &str| difference.get(name).and_then(Value::as_str).unwrap_or("-");
-        text += &format!("\n  {}: {} -> {}", member("key"), member("old"), member("new"));
+        text += &format!(
+            "\n  {}: {} -> {}",
+            member("key"),
+            member("old"),
+            member("new")
+        );
     }
     text
 }
@@ -213,24 +313,34 @@ fn summary(result: &Value, dry_run: bool) -> String {
 pub fn get(client: &Client, args: &GetArgs) -> Result {
     if args.kind == "all" {
         return match filter(args, "all").or(args.name.as_ref().map(|_| "a name")) {
-            Some(option) => {
-                Err(Failure::Usage(format!("`get all` prints every resource: leave out {option}")))
-            }
+            Some(option) => Err(Failure::Usage(format!(
+                "`get all` prints every resource: leave out {option}"
+            ))),
             None => crate::all::print(client, args),
         };
     }
     let kind = kind_of(&args.kind)?;
-    if (args.prefix.is_some() || args.unassigned) && (kind.name != "numbers" || args.name.is_some()) {
-        return Err(Failure::Usage("--prefix and --unassigned are for lists of numbers".to_owned()));
+    if (args.prefix.is_some() || args.unassigned) && (kind.name != "numbers" || args.name.is_some())
+    {
+        return Err(Failure::Usage(
+            "--prefix and --unassigned are for lists of numbers".to_owned(),
+        ));
     }
     if kind.name == "recordings" {
         return crate::recording::list(client, args);
     }
-    if let Some(option) = filter(args, kind.name).filter(|_| kind.name != "cdrs" || args.name.is_some()) {
+    if let Some(option) =
+        filter(args, kind.name).filter(|_| kind.name != "cdrs" || args.name.is_some())
+    {
         return Err(Failure::Usage(format!("{option} is for lists of cdrs")));
     }
     if args.output == Format::Toml {
-        return print_toml(client, kind, args.name.as_deref(), &crate::numbers::query(args));
+        return print_toml(
+            client,
+            kind,
+            args.name.as_deref(),
+            &crate::numbers::query(args),
+        );
     }
     let Some(name) = &args.name else {
         if kind.name == "cdrs" {
@@ -239,12 +349,25 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         if kind.is_resource {
             return list(client, args, kind);
         }
-        let query = if kind.name == "audit" { audit_query(args) } else { String::new() };
+        let query = if kind.name == "audit" {
+            audit_query(args)
+        } else {
+            String::new()
+        };
         let items = client.get(&format!("/v1/{}{query}", kind.name))?;
-        for node in items.get("silent_nodes").and_then(Value::as_array).into_iter().flatten() {
+        for node in items
+            .get("silent_nodes")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+        {
             eprintln!("node {node} does not answer: what it knows is not in this list");
         }
-        let items = items.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
+        let items = items
+            .get("items")
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default();
         return output::list(kind.name, &items, args.output, kind.columns);
     };
     if kind.name == "tariffs" && args.output == Format::Csv {
@@ -272,8 +395,10 @@ pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
     let mut listing = output::Listing::new(kind.name, args.output, kind.columns)?;
     let limit = args.limit.map(|limit| format!("limit={limit}"));
     let filters = crate::numbers::query(args);
-    let balances =
-        crate::usage::Balances::fetch(client, kind.name == "tenants" && args.output == Format::Table);
+    let balances = crate::usage::Balances::fetch(
+        client,
+        kind.name == "tenants" && args.output == Format::Table,
+    );
     let mut print = |summary: bool| {
         let query: Vec<&str> = limit
             .as_deref()
@@ -281,10 +406,13 @@ pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
             .chain(summary.then_some("summary=true"))
             .chain(filters.iter().map(String::as_str))
             .collect();
-        client.each(&format!("/v1/{}?{}", kind.name, query.join("&")), &mut |item| {
-            listing.push(&balances.added_to(item));
-            !listing.is_closed()
-        })
+        client.each(
+            &format!("/v1/{}?{}", kind.name, query.join("&")),
+            &mut |item| {
+                listing.push(&balances.added_to(item));
+                !listing.is_closed()
+            },
+        )
     };
     let summary = kind.name == "tariffs" && args.output == Format::Table;
     match print(summary) {
@@ -302,23 +430,37 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
         return Ok(());
     }
     if !kind.is_resource {
-        return Err(Failure::Usage("-o toml works for resources and profiles".to_owned()));
+        return Err(Failure::Usage(
+            "-o toml works for resources and profiles".to_owned(),
+        ));
     }
     let path = match name {
         Some(name) => format!("/v1/{}/{}?format=toml", kind.name, escape(name)),
-        None => filters.iter().fold(format!("/v1/{}?format=toml", kind.name), |path, it| path + "&" + it),
+        None => filters
+            .iter()
+            .fold(format!("/v1/{}?format=toml", kind.name), |path, it| {
+                path + "&" + it
+            }),
     };
     let answer = match name {
         Some(_) => client.find(&path)?,
         // A long list takes longer than other answers may.
         None => serde_json::from_slice(&client.download(&path)?).ok(),
     };
-    match answer.as_ref().and_then(|answer| answer.get("toml")).and_then(Value::as_str) {
+    match answer
+        .as_ref()
+        .and_then(|answer| answer.get("toml"))
+        .and_then(Value::as_str)
+    {
         Some(text) => {
             say(text);
             Ok(())
         }
-        None => Err(Failure::No(format!("no {} is called {}", kind.name, name.unwrap_or_default()))),
+        None => Err(Failure::No(format!(
+            "no {} is called {}",
+            kind.name,
+            name.unwrap_or_default()
+        ))),
     }
 }
 
@@ -326,29 +468,54 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
 pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Result {
     let kind = kind_of(kind)?;
     if !["trunks", "gateways", "numbers", "sinks", "tenants"].contains(&kind.name) {
-        return Err(Failure::Usage("describe knows trunk, gateway, number, sink and tenant".to_owned()));
+        return Err(Failure::Usage(
+            "describe knows trunk, gateway, number, sink and tenant".to_owned(),
+        ));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
-        Some(found) => {
-            output::item(kind.name, &found, if report.is_json() { Format::Json } else { Format::Table }, &[])
-        }
-        None => Err(Failure::No(format!("{name} is not there; `banyan get {}` lists what is", kind.name))),
+        Some(found) => output::item(
+            kind.name,
+            &found,
+            if report.is_json() {
+                Format::Json
+            } else {
+                Format::Table
+            },
+            &[],
+        ),
+        None => Err(Failure::No(format!(
+            "{name} is not there; `banyan get {}` lists what is",
+            kind.name
+        ))),
     }
 }
 
 /// `banyan delete`.
-pub fn delete(client: &Client, kind: &str, name: &str, binding: Option<&str>, report: Report) -> Result {
+pub fn delete(
+    client: &Client,
+    kind: &str,
+    name: &str,
+    binding: Option<&str>,
+    report: Report,
+) -> Result {
     let kind = kind_of(kind)?;
     if !kind.is_resource && !["registrations", "recordings"].contains(&kind.name) {
         return Err(Failure::Usage(format!("{} can't be deleted", kind.name)));
     }
     if binding.is_some() && kind.name != "registrations" {
-        return Err(Failure::Usage("--binding is only for registrations".to_owned()));
+        return Err(Failure::Usage(
+            "--binding is only for registrations".to_owned(),
+        ));
     }
-    let query = binding.map(|id| format!("?binding={}", escape(id))).unwrap_or_default();
+    let query = binding
+        .map(|id| format!("?binding={}", escape(id)))
+        .unwrap_or_default();
     crate::numbers::warn(&client.delete(&format!("/v1/{}/{}{query}", kind.name, escape(name)))?);
-    let part = binding.map(|id| format!("binding {id} of ")).unwrap_or_default();
-    let result = json!({"kind": kind.singular, "name": name, "binding": binding, "change": "deleted"});
+    let part = binding
+        .map(|id| format!("binding {id} of "))
+        .unwrap_or_default();
+    let result =
+        json!({"kind": kind.singular, "name": name, "binding": binding, "change": "deleted"});
     report.print(&format!("{part}{} {name} deleted", kind.singular), &result);
     Ok(())
 }
@@ -368,14 +535,30 @@ pub fn escape(text: &str) -> String {
 
 /// Without `--limit`, a table has the newest 100 entries, and other formats have 1,000.
 fn audit_query(args: &GetArgs) -> String {
-    let all = if args.output == Format::Table { 100 } else { 1_000 };
+    let all = if args.output == Format::Table {
+        100
+    } else {
+        1_000
+    };
     let limit = format!("?limit={}", args.limit.unwrap_or(all));
-    args.after.map_or(limit.clone(), |after| format!("{limit}&after={after}"))
+    args.after
+        .map_or(limit.clone(), |after| format!("{limit}&after={after}"))
 }
 
 /// A given CDR filter option that does not apply to this kind.
 fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
-    let GetArgs { after, since, until, limit, trunk, tenant, number, status, call_id, .. } = args;
+    let GetArgs {
+        after,
+        since,
+        until,
+        limit,
+        trunk,
+        tenant,
+        number,
+        status,
+        call_id,
+        ..
+    } = args;
     let texts = [
         ("--since", since),
         ("--until", until),
@@ -386,12 +569,16 @@ fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
         ("--status", status),
         ("--call-id", call_id),
     ];
-    let is_taken =
-        |option: &str| kind == "numbers" && args.name.is_none() && matches!(option, "--trunk" | "--tenant");
-    let texts = texts.into_iter().map(|(option, value)| (option, value.is_some() && !is_taken(option)));
+    let is_taken = |option: &str| {
+        kind == "numbers" && args.name.is_none() && matches!(option, "--trunk" | "--tenant")
+    };
+    let texts = texts
+        .into_iter()
+        .map(|(option, value)| (option, value.is_some() && !is_taken(option)));
     let pages = kind != "audit";
-    let is_list =
-        args.name.is_none() && args.output != Format::Toml && kind_of(kind).is_ok_and(|it| it.is_resource);
+    let is_list = args.name.is_none()
+        && args.output != Format::Toml
+        && kind_of(kind).is_ok_and(|it| it.is_resource);
     let mut all = texts.chain([
         ("--bad-audio", args.bad_audio),
         ("--after", pages && after.is_some()),
@@ -402,12 +589,22 @@ fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
 
 /// Reads a file as text.
 pub fn read(path: &Path) -> Result<Source> {
-    let name = if path == STANDARD_INPUT { "standard input".to_owned() } else { path.display().to_string() };
-    let is_table = |ending: &str| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
+    let name = if path == STANDARD_INPUT {
+        "standard input".to_owned()
+    } else {
+        path.display().to_string()
+    };
+    let is_table = |ending: &str| {
+        path.extension()
+            .is_some_and(|it| it.eq_ignore_ascii_case(ending))
+    };
     if ["csv", "xlsx", "zip"].into_iter().any(is_table) {
-        return Err(Failure::Usage(format!("{name}: `banyan import` reads rate decks and lists of numbers")));
+        return Err(Failure::Usage(format!(
+            "{name}: `banyan import` reads rate decks and lists of numbers"
+        )));
     }
-    let text = config::text(&bytes(path)?).map_err(|error| Failure::Usage(format!("{name}:{error}")))?;
+    let text =
+        config::text(&bytes(path)?).map_err(|error| Failure::Usage(format!("{name}:{error}")))?;
     if text.trim().is_empty() {
         return Err(Failure::Usage(format!("{name} is empty")));
     }
@@ -437,13 +634,20 @@ fn collect(path: &Path, into: &mut Vec<PathBuf>) -> Result {
         into.push(path.to_owned());
         return Ok(());
     }
-    let entries = fs::read_dir(path).map_err(|e| Failure::Usage(format!("{}: {e}", path.display())))?;
+    let entries =
+        fs::read_dir(path).map_err(|e| Failure::Usage(format!("{}: {e}", path.display())))?;
     let mut files: Vec<PathBuf> = entries
         .filter_map(|entry| entry.ok().map(|entry| entry.path()))
-        .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
+        .filter(|path| {
+            path.extension()
+                .is_some_and(|extension| extension == "toml")
+        })
         .collect();
     if files.is_empty() {
-        return Err(Failure::Usage(format!("{}: no .toml file in it", path.display())));
+        return Err(Failure::Usage(format!(
+            "{}: no .toml file in it",
+            path.display()
+        )));
     }
     files.sort();
     into.append(&mut files);
@@ -465,7 +669,11 @@ pub const fn column(title: &'static str, path: &'static str) -> Column {
     Column { title, path }
 }
 
-const APPLIED: &[Column] = &[column("KIND", "kind"), column("NAME", "name"), column("CHANGE", "change")];
+const APPLIED: &[Column] = &[
+    column("KIND", "kind"),
+    column("NAME", "name"),
+    column("CHANGE", "change"),
+];
 /// The columns of `calls`.
 pub const CALLS: &[Column] = &[
     column("ID", "id"),
@@ -535,18 +743,31 @@ pub const KINDS: &[Kind] = &[
             column("CONCURRENT", "concurrent"),
         ],
     },
-    Kind { name: "flows", singular: "flow", is_resource: true, columns: &[column("NAME", "name")] },
+    Kind {
+        name: "flows",
+        singular: "flow",
+        is_resource: true,
+        columns: &[column("NAME", "name")],
+    },
     Kind {
         name: "tariffs",
         singular: "tariff",
         is_resource: true,
-        columns: &[column("NAME", "name"), column("CURRENCY", "currency"), column("RATES", "rate_count")],
+        columns: &[
+            column("NAME", "name"),
+            column("CURRENCY", "currency"),
+            column("RATES", "rate_count"),
+        ],
     },
     Kind {
         name: "regions",
         singular: "region",
         is_resource: true,
-        columns: &[column("NAME", "name"), column("SIGNALLING", "signalling"), column("MEDIA", "media")],
+        columns: &[
+            column("NAME", "name"),
+            column("SIGNALLING", "signalling"),
+            column("MEDIA", "media"),
+        ],
     },
     Kind {
         name: "sinks",
@@ -587,10 +808,30 @@ pub const KINDS: &[Kind] = &[
             column("HOURS", "hours"),
         ],
     },
-    Kind { name: "emergency", singular: "emergency", is_resource: true, columns: &[] },
-    Kind { name: "cnam", singular: "cnam", is_resource: true, columns: &[] },
-    Kind { name: "stir", singular: "stir", is_resource: true, columns: &[] },
-    Kind { name: "profiles", singular: "profile", is_resource: false, columns: &[column("NAME", "name")] },
+    Kind {
+        name: "emergency",
+        singular: "emergency",
+        is_resource: true,
+        columns: &[],
+    },
+    Kind {
+        name: "cnam",
+        singular: "cnam",
+        is_resource: true,
+        columns: &[],
+    },
+    Kind {
+        name: "stir",
+        singular: "stir",
+        is_resource: true,
+        columns: &[],
+    },
+    Kind {
+        name: "profiles",
+        singular: "profile",
+        is_resource: false,
+        columns: &[column("NAME", "name")],
+    },
     Kind {
         name: "nodes",
         singular: "node",
@@ -663,7 +904,12 @@ pub const KINDS: &[Kind] = &[
             column("LAST ERROR", "last_error"),
         ],
     },
-    Kind { name: "calls", singular: "call", is_resource: false, columns: CALLS },
+    Kind {
+        name: "calls",
+        singular: "call",
+        is_resource: false,
+        columns: CALLS,
+    },
     Kind {
         name: "cdrs",
         singular: "cdr",
@@ -724,9 +970,15 @@ pub fn resource_kinds() -> impl Iterator<Item = &'static Kind> {
 
 /// The kind that a user names.
 pub fn kind_of(word: &str) -> Result<&'static Kind> {
-    if let Some(kind) = KINDS.iter().find(|kind| kind.name == word || kind.singular == word) {
+    if let Some(kind) = KINDS
+        .iter()
+        .find(|kind| kind.name == word || kind.singular == word)
+    {
         return Ok(kind);
     }
     let names: Vec<&str> = KINDS.iter().map(|kind| kind.name).collect();
-    Err(Failure::Usage(format!("{word} is not a kind; kinds are {}", names.join(", "))))
+    Err(Failure::Usage(format!(
+        "{word} is not a kind; kinds are {}",
+        names.join(", ")
+    )))
 }

@@ -24,18 +24,39 @@ pub fn route(
     options: [(&str, Option<String>); 2],
     format: Format,
 ) -> Result {
-    let given =
-        options.iter().filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
+    let given = options
+        .iter()
+        .filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
     let query = given.collect::<Vec<_>>().join("&");
-    let Some(answer) = client.find(&format!("/v1/way/{}/{}?{query}", escape(trunk), escape(number)))? else {
-        return Err(Failure::No(format!("no trunk is called {trunk}; `banyan get trunks` lists them")));
+    let Some(answer) = client.find(&format!(
+        "/v1/way/{}/{}?{query}",
+        escape(trunk),
+        escape(number)
+    ))?
+    else {
+        return Err(Failure::No(format!(
+            "no trunk is called {trunk}; `banyan get trunks` lists them"
+        )));
     };
-    let targets = answer.get("targets").and_then(Value::as_array).cloned().unwrap_or_default();
+    let targets = answer
+        .get("targets")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
     match format {
         Format::Table => {
             say(&summary(&answer));
-            answer["schedules"].as_array().into_iter().flatten().for_each(|it| say(&schedule(it)));
-            for lookup in answer.get("portability").and_then(Value::as_array).into_iter().flatten() {
+            answer["schedules"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .for_each(|it| say(&schedule(it)));
+            for lookup in answer
+                .get("portability")
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten()
+            {
                 let text = |key| lookup.get(key).and_then(Value::as_str).unwrap_or_default();
                 say(&format!("{}: {}", text("number"), text("result")));
             }
@@ -46,22 +67,39 @@ pub fn route(
         Format::Json => output::item("route", &answer, format, TARGETS)?,
         other => output::list("route", &targets, other, TARGETS)?,
     }
-    if answer.get("refused").is_some_and(Value::is_null) { Ok(()) } else { Err(Failure::Said(1)) }
+    if answer.get("refused").is_some_and(Value::is_null) {
+        Ok(())
+    } else {
+        Err(Failure::Said(1))
+    }
 }
 
 /// One line with the call's rejection, or its price.
 fn summary(answer: &Value) -> String {
     let text = |pointer: &str| answer.pointer(pointer).and_then(Value::as_str);
-    let called = text("/called").unwrap_or_default().replace(char::is_control, " ");
+    let called = text("/called")
+        .unwrap_or_default()
+        .replace(char::is_control, " ");
     if let Some(status) = answer.pointer("/refused/status") {
-        let reason = text("/refused/reason").unwrap_or_default().replace(char::is_control, " ");
+        let reason = text("/refused/reason")
+            .unwrap_or_default()
+            .replace(char::is_control, " ");
         return format!("{called}: refused with {status}, {reason}");
     }
-    match (text("/price/tariff"), text("/price/amount"), text("/price/currency")) {
+    match (
+        text("/price/tariff"),
+        text("/price/amount"),
+        text("/price/currency"),
+    ) {
         (Some(tariff), Some(amount), Some(currency)) => {
-            let name = text("/price/destination")
-                .filter(|it| !called.trim_start_matches('+').starts_with(it.trim_start_matches('+')));
-            let name = name.map(|it| format!(" ({})", it.replace(char::is_control, " "))).unwrap_or_default();
+            let name = text("/price/destination").filter(|it| {
+                !called
+                    .trim_start_matches('+')
+                    .starts_with(it.trim_start_matches('+'))
+            });
+            let name = name
+                .map(|it| format!(" ({})", it.replace(char::is_control, " ")))
+                .unwrap_or_default();
             format!("{called}: {amount} {currency} for three minutes, by tariff {tariff}{name}")
         }
         (Some(tariff), ..) => format!("{called}: tariff {tariff} has no rate for it"),
@@ -77,7 +115,12 @@ fn schedule(state: &Value) -> String {
         None if state["is_open"] == true => "open".to_owned(),
         None => "closed".to_owned(),
     };
-    format!("schedule {} is {opening} ({} in {})", text("name"), text("local_time"), text("time_zone"))
+    format!(
+        "schedule {} is {opening} ({} in {})",
+        text("name"),
+        text("local_time"),
+        text("time_zone")
+    )
 }
 
 #[cfg(test)]
@@ -92,11 +135,23 @@ mod tests {
             summary(&json!({"called": "+31\u{1b}1", "refused": refused, "price": price}))
         };
         let refused = json!({"status": 404, "reason": "number: none"});
-        assert_eq!(with(refused, Value::Null), "+31 1: refused with 404, number: none");
+        assert_eq!(
+            with(refused, Value::Null),
+            "+31 1: refused with 404, number: none"
+        );
         let price = json!({"tariff": "nl", "currency": "EUR", "amount": "0.08"});
-        assert_eq!(with(Value::Null, price), "+31 1: 0.08 EUR for three minutes, by tariff nl");
+        assert_eq!(
+            with(Value::Null, price),
+            "+31 1: 0.08 EUR for three minutes, by tariff nl"
+        );
         let unknown = json!({"tariff": "nl", "currency": "EUR", "amount": null});
-        assert_eq!(with(Value::Null, unknown), "+31 1: tariff nl has no rate for it");
-        assert_eq!(with(Value::Null, Value::Null), "+31 1: costs nothing, for want of a tariff");
+        assert_eq!(
+            with(Value::Null, unknown),
+            "+31 1: tariff nl has no rate for it"
+        );
+        assert_eq!(
+            with(Value::Null, Value::Null),
+            "+31 1: costs nothing, for want of a tariff"
+        );
     }
 }

@@ -49,7 +49,8 @@ const RELAY_THREADS_MAX: usize = 8;
 pub fn server(args: &ServerArgs) -> Result {
     if args.ends_with_parent {
         // If the system does not support this, the demo's own cleanup must suffice.
-        let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
+        let _ =
+            rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
     }
     crate::relay::withhold_bpf_from_children();
     let file = load(&args.config)?;
@@ -69,12 +70,22 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let mut config = settings(file, certificates.as_ref());
     crate::networks::configure(&mut config, file)?;
     config.prompts = Some(file.prompts());
-    config.authorities = vouchers(file).map_err(|(_, why)| Failure::No(why))?.map(Arc::new);
-    let https = certificates.as_ref().filter(|_| file.http.tls).map(Certificates::https);
+    config.authorities = vouchers(file)
+        .map_err(|(_, why)| Failure::No(why))?
+        .map(Arc::new);
+    let https = certificates
+        .as_ref()
+        .filter(|_| file.http.tls)
+        .map(Certificates::https);
     let mut signals = Signals::new(certificates.clone())?;
     let key = cluster_keys(file)?;
     config.cluster = cluster(file, key.as_ref())?;
-    let monitor = Monitor::new(file, certificates.clone(), key.clone(), env::Clock::wall(&*clock));
+    let monitor = Monitor::new(
+        file,
+        certificates.clone(),
+        key.clone(),
+        env::Clock::wall(&*clock),
+    );
     config.first_id = env::Clock::wall(&*clock).0.unsigned_abs();
     check_files(&mut config);
     if let Some(cluster) = &file.cluster {
@@ -82,7 +93,14 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     }
     let (listen, per_minute) = (file.http.listen, file.http.rate_per_minute);
     let trusted_proxies = file.http.trusted_proxies.clone();
-    let options = api::Options { listen, token, per_minute, trusted_proxies, https, clock: clock.clone() };
+    let options = api::Options {
+        listen,
+        token,
+        per_minute,
+        trusted_proxies,
+        https,
+        clock: clock.clone(),
+    };
     // Every port first: a process that can't have them all leaves no trace in the log.
     let http = api::bind(options).map_err(|error| Failure::No(error.to_string()))?;
     config.sound = sound(file, clock.clone());
@@ -117,7 +135,10 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let _ = seat.set(node.clone());
     watch(&node, file);
     crate::recordings::start(&node, clock.clone())?;
-    let options = sinks::Options { clock, authorities: crate::tls::system().into() };
+    let options = sinks::Options {
+        clock,
+        authorities: crate::tls::system().into(),
+    };
     let traces = traces(&node, file, &options);
     let records = records(&node, file, options)?;
     if let (Some(keeper), Some(key)) = (keeper.clone(), key.as_ref()) {
@@ -171,10 +192,16 @@ fn watch(node: &NodeHandle, file: &NodeFile) {
     }
     let id = file.node.id;
     let mut places = places(file);
-    for home in file.homes.iter().filter(|home| !home.nodes.is_empty() && !home.nodes.contains(&id)) {
+    for home in file
+        .homes
+        .iter()
+        .filter(|home| !home.nodes.is_empty() && !home.nodes.contains(&id))
+    {
         places.remove(&home.address.addr());
-        for interface in
-            file.interfaces.iter().filter(|interface| interface.home.as_ref() == Some(&home.name))
+        for interface in file
+            .interfaces
+            .iter()
+            .filter(|interface| interface.home.as_ref() == Some(&home.name))
         {
             places.retain(|address, _| interface.ips().all(|ip| ip != *address));
         }
@@ -191,7 +218,9 @@ fn watch(node: &NodeHandle, file: &NodeFile) {
 }
 
 fn tell_collector(node: &NodeHandle) {
-    let Some(to) = &node.config().collector else { return };
+    let Some(to) = &node.config().collector else {
+        return;
+    };
     if let Err(error) = node::world::collector::tell(node, to) {
         tracing::warn!(%error, "trace.hep {to}: it is told of no SIP message");
     }
@@ -200,7 +229,10 @@ fn tell_collector(node: &NodeHandle) {
 /// Begins to write the SIP messages of chosen trunks to the disk.
 fn keep_traces(node: &NodeHandle, file: &NodeFile) {
     let (days, bytes) = (file.trace.disk_days, u64::from(file.trace.disk_mib) << 20);
-    let limits = Limits { bytes, age: (days > 0).then(|| Duration::from_secs(u64::from(days) * 86_400)) };
+    let limits = Limits {
+        bytes,
+        age: (days > 0).then(|| Duration::from_secs(u64::from(days) * 86_400)),
+    };
     if bytes == 0 {
         return;
     }
@@ -223,19 +255,32 @@ fn traces(node: &NodeHandle, file: &NodeFile, options: &sinks::Options) -> Optio
 }
 
 /// Begins to deliver call detail records to the sinks that are this node's, and then to remove old ones.
-fn records(node: &NodeHandle, file: &NodeFile, options: sinks::Options) -> Result<(Deliveries, Records)> {
+fn records(
+    node: &NodeHandle,
+    file: &NodeFile,
+    options: sinks::Options,
+) -> Result<(Deliveries, Records)> {
     let failed = |error: std::io::Error| {
-        Failure::No(format!("cannot start a thread for call detail records: {error}"))
+        Failure::No(format!(
+            "cannot start a thread for call detail records: {error}"
+        ))
     };
     let deliveries = Deliveries::start(node.clone(), options).map_err(failed)?;
-    Ok((deliveries, node::world::records::keep(node, retention(file)).map_err(failed)?))
+    Ok((
+        deliveries,
+        node::world::records::keep(node, retention(file)).map_err(failed)?,
+    ))
 }
 
 /// The CDR retention limits.
 fn retention(file: &NodeFile) -> cluster::Retention {
     let NodeFile { records, .. } = file;
-    let age = (records.keep_days > 0).then(|| Duration::from_secs(u64::from(records.keep_days) * 86_400));
-    cluster::Retention { age, bytes: (records.max_gib > 0).then(|| u64::from(records.max_gib) << 30) }
+    let age =
+        (records.keep_days > 0).then(|| Duration::from_secs(u64::from(records.keep_days) * 86_400));
+    cluster::Retention {
+        age,
+        bytes: (records.max_gib > 0).then(|| u64::from(records.max_gib) << 30),
+    }
 }
 
 /// Until a signal or a failure ends it.
@@ -250,7 +295,10 @@ async fn serve(node: &NodeHandle, signals: &mut Signals, drain: Duration) -> Res
         }
     }
     systemd::stopping();
-    tracing::info!(calls = node.calls(), "draining: no new calls; a second signal stops at once");
+    tracing::info!(
+        calls = node.calls(),
+        "draining: no new calls; a second signal stops at once"
+    );
     tokio::select! {
         biased;
         () = signals.stop() => tracing::warn!(calls = node.calls(), "stopped before its calls have ended"),
@@ -277,8 +325,9 @@ struct Signals {
 
 impl Signals {
     fn new(certificates: Option<Certificates>) -> Result<Signals> {
-        let listen =
-            |kind| signal(kind).map_err(|error| Failure::No(format!("cannot hear signals: {error}")));
+        let listen = |kind| {
+            signal(kind).map_err(|error| Failure::No(format!("cannot hear signals: {error}")))
+        };
         Ok(Signals {
             terminate: listen(SignalKind::terminate())?,
             interrupt: listen(SignalKind::interrupt())?,
@@ -336,7 +385,9 @@ fn start_logging(file: &NodeFile) {
         eprintln!("log.filter: {error}; \"info\" is used");
         EnvFilter::new(format!("{LIBRARIES},info"))
     });
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    let builder = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr);
     match file.log.format {
         LogFormat::Text => builder.with_target(false).with_ansi(false).init(),
         LogFormat::Json => builder.json().init(),
@@ -344,21 +395,31 @@ fn start_logging(file: &NodeFile) {
 }
 
 fn token(file: &NodeFile) -> Result<Option<String>> {
-    let Some(path) = &file.http.token_file else { return Ok(None) };
-    let failed =
-        |error: &dyn std::fmt::Display| Failure::No(format!("http.token_file {}: {error}", path.display()));
+    let Some(path) = &file.http.token_file else {
+        return Ok(None);
+    };
+    let failed = |error: &dyn std::fmt::Display| {
+        Failure::No(format!("http.token_file {}: {error}", path.display()))
+    };
     let text = config::text(&std::fs::read(path).map_err(|error| failed(&error))?);
     let text = text.map_err(|error| failed(&error))?;
     let token = text.trim().to_owned();
     if token.is_empty() {
-        return Err(Failure::No(format!("http.token_file {}: it is empty", path.display())));
+        return Err(Failure::No(format!(
+            "http.token_file {}: it is empty",
+            path.display()
+        )));
     }
     Ok(Some(token))
 }
 
 fn settings(file: &NodeFile, certificates: Option<&Certificates>) -> NodeConfig {
-    let listen: Vec<(trunk::Transport, SocketAddr)> =
-        file.sip.listen.iter().map(|it| (it.transport, it.address)).collect();
+    let listen: Vec<(trunk::Transport, SocketAddr)> = file
+        .sip
+        .listen
+        .iter()
+        .map(|it| (it.transport, it.address))
+        .collect();
     let mut config = NodeConfig::new(call::NodeId(file.node.id), file.node.name.as_str(), listen);
     config.region.clone_from(&file.node.region);
     config.seat.zone.clone_from(&file.node.zone);
@@ -396,7 +457,11 @@ fn floating(home: &config::node::Home) -> FloatingHome {
     FloatingHome {
         name: home.name.clone(),
         address: home.address.addr(),
-        sip: home.sip.iter().map(|port| (port.transport, port.port)).collect(),
+        sip: home
+            .sip
+            .iter()
+            .map(|port| (port.transport, port.port))
+            .collect(),
         media_ports: home.media_ports,
         nodes: home.nodes.iter().copied().map(call::NodeId).collect(),
         region: home.region.clone(),
@@ -414,11 +479,21 @@ fn places(file: &NodeFile) -> BTreeMap<IpAddr, Place> {
         })),
         (None, None) => None,
     };
-    let mut all: BTreeMap<_, _> =
-        file.homes.iter().filter_map(|home| Some((home.address.addr(), place(home)?))).collect();
+    let mut all: BTreeMap<_, _> = file
+        .homes
+        .iter()
+        .filter_map(|home| Some((home.address.addr(), place(home)?)))
+        .collect();
     for interface in &file.interfaces {
-        let home = file.homes.iter().find(|home| Some(&home.name) == interface.home.as_ref());
-        let place = interface.device.clone().map(Place::Interface).or_else(|| place(home?));
+        let home = file
+            .homes
+            .iter()
+            .find(|home| Some(&home.name) == interface.home.as_ref());
+        let place = interface
+            .device
+            .clone()
+            .map(Place::Interface)
+            .or_else(|| place(home?));
         all.extend(interface.ips().filter_map(|ip| Some((ip, place.clone()?))));
     }
     all
@@ -431,7 +506,9 @@ async fn keeper(file: &NodeFile, clock: Arc<SystemClock>) -> Result<Option<Arc<K
         return Ok(None);
     }
     let keeper = Keeper::start(places, sends_notices, clock).await;
-    keeper.map(Some).map_err(|error| Failure::No(format!("the homes' addresses can't be kept: {error}")))
+    keeper
+        .map(Some)
+        .map_err(|error| Failure::No(format!("the homes' addresses can't be kept: {error}")))
 }
 
 /// Binds the port for the death notices of other nodes, if this one has a guard.
@@ -439,24 +516,36 @@ async fn notice_listener(
     file: &NodeFile,
     keeper: Option<&Keeper>,
 ) -> Result<Option<tokio::net::TcpListener>> {
-    let (Some(cluster), Some(keeper)) = (&file.cluster, keeper) else { return Ok(None) };
+    let (Some(cluster), Some(keeper)) = (&file.cluster, keeper) else {
+        return Ok(None);
+    };
     match guard::bind(cluster.listen).await {
         Ok(listener) => Ok(Some(listener)),
         Err(error) if keeper.has_interfaces() => Err(error),
         // Such a node started without this port in release 0.4.
         Err(error) => {
-            tracing::warn!(?error, "the death of another node is detected only by its silence");
+            tracing::warn!(
+                ?error,
+                "the death of another node is detected only by its silence"
+            );
             Ok(None)
         }
     }
 }
 
 fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterConfig>> {
-    let (Some(cluster), Some(key)) = (&file.cluster, key) else { return Ok(None) };
+    let (Some(cluster), Some(key)) = (&file.cluster, key) else {
+        return Ok(None);
+    };
     let find = |peer: &config::node::Peer| {
         let failed = |why: String| Failure::No(format!("cluster.peers {}: {why}", peer.address));
-        let mut found = peer.address.to_socket_addrs().map_err(|error| failed(error.to_string()))?;
-        let at = found.next().ok_or_else(|| failed("it has no address".to_owned()))?;
+        let mut found = peer
+            .address
+            .to_socket_addrs()
+            .map_err(|error| failed(error.to_string()))?;
+        let at = found
+            .next()
+            .ok_or_else(|| failed("it has no address".to_owned()))?;
         Ok(env::Peer { node: peer.id, at })
     };
     let peers: Vec<env::Peer> = cluster.peers.iter().map(find).collect::<Result<_>>()?;
@@ -489,10 +578,18 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterC
 pub fn vouchers(
     file: &NodeFile,
 ) -> std::result::Result<Option<passport::Authorities>, (&'static str, String)> {
-    let Some(stir) = &file.sip.stir else { return Ok(None) };
-    let mut authorities = read_stir_file("authorities", &stir.authorities, passport::Authorities::read)?;
+    let Some(stir) = &file.sip.stir else {
+        return Ok(None);
+    };
+    let mut authorities = read_stir_file(
+        "authorities",
+        &stir.authorities,
+        passport::Authorities::read,
+    )?;
     if let Some(path) = &stir.crl_authorities {
-        authorities = read_stir_file("crl_authorities", path, |pem| authorities.with_crl_authorities(pem))?;
+        authorities = read_stir_file("crl_authorities", path, |pem| {
+            authorities.with_crl_authorities(pem)
+        })?;
     }
     Ok(Some(authorities))
 }
@@ -509,7 +606,9 @@ fn read_stir_file(
 
 /// The links to the other nodes.
 pub fn links(file: &NodeFile, key: Option<ClusterKeys>) -> Result<Option<Arc<Quic>>> {
-    let (Some(cluster), Some(key)) = (&file.cluster, key) else { return Ok(None) };
+    let (Some(cluster), Some(key)) = (&file.cluster, key) else {
+        return Ok(None);
+    };
     let config = LinkConfig {
         node: file.node.id,
         listen: cluster.listen,
@@ -519,14 +618,16 @@ pub fn links(file: &NodeFile, key: Option<ClusterKeys>) -> Result<Option<Arc<Qui
     };
     let mut seed = [0; 32];
     env::Entropy::fill(&SystemEntropy, &mut seed);
-    let links =
-        Quic::start(config, machine::Rng::seeded(seed)).map_err(|error| Failure::No(error.to_string()))?;
+    let links = Quic::start(config, machine::Rng::seeded(seed))
+        .map_err(|error| Failure::No(error.to_string()))?;
     Ok(Some(links))
 }
 
 /// This node's identity towards other nodes: an operator's certificate, or one based on the cluster secret.
 fn identity(cluster: &config::node::ClusterSection, key: ClusterKeys) -> Result<Identity> {
-    let (Some(certificate), Some(own), Some(ca)) = (&cluster.certificate, &cluster.key, &cluster.ca) else {
+    let (Some(certificate), Some(own), Some(ca)) =
+        (&cluster.certificate, &cluster.key, &cluster.ca)
+    else {
         return Ok(Identity::Key(key));
     };
     let read = |name: &str, path: &Path| {
@@ -542,22 +643,37 @@ fn identity(cluster: &config::node::ClusterSection, key: ClusterKeys) -> Result<
 
 /// Raises the limit on open files to what the node may need; where that fails, fewer connections are taken.
 fn check_files(config: &mut NodeConfig) {
-    let ports = u64::from(config.media_ports.end().saturating_sub(*config.media_ports.start()));
+    let ports = u64::from(
+        config
+            .media_ports
+            .end()
+            .saturating_sub(*config.media_ports.start()),
+    );
     let wanted = ports + config.streams.connections_max as u64 + SPARE_FILES;
     let limit = raise_open_files(wanted);
-    if let Some(last) = limit.as_ref().ok().and_then(|now| i32::try_from(wanted.min(*now) - 1).ok()) {
+    if let Some(last) = limit
+        .as_ref()
+        .ok()
+        .and_then(|now| i32::try_from(wanted.min(*now) - 1).ok())
+    {
         // The kernel stops a process for 8 ms or more each time that it doubles its table of files, so it grows it now.
         let _ = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), last);
     }
     match limit {
         Ok(now) if now >= wanted => {}
         Ok(now) => {
-            let left = usize::try_from(now.saturating_sub(ports + SPARE_FILES)).unwrap_or(usize::MAX);
+            let left =
+                usize::try_from(now.saturating_sub(ports + SPARE_FILES)).unwrap_or(usize::MAX);
             let streams = &mut config.streams;
             streams.connections_max = left.clamp(CONNECTIONS_MIN, streams.connections_max);
             streams.strangers_max = streams.strangers_max.min(streams.connections_max / 2);
             let connections = streams.connections_max;
-            tracing::info!(now, wanted, connections, "open files are limited: `ulimit -n` or LimitNOFILE");
+            tracing::info!(
+                now,
+                wanted,
+                connections,
+                "open files are limited: `ulimit -n` or LimitNOFILE"
+            );
         }
         Err(error) => tracing::warn!(%error, "the limit on open files can't be read"),
     }
@@ -581,28 +697,45 @@ fn threads(file: &NodeFile, clock: &Arc<SystemClock>) -> Result<Vec<CallThread>>
         0 => cores().min(CALL_THREADS_MAX),
         count => count as usize,
     };
-    let started: std::io::Result<_> =
-        (1..count).map(|number| CallThread::start(number, clock.clone())).collect();
+    let started: std::io::Result<_> = (1..count)
+        .map(|number| CallThread::start(number, clock.clone()))
+        .collect();
     started.map_err(|error| {
-        Failure::No(format!("cannot start {count} threads for calls: {error}; node.threads sets fewer"))
+        Failure::No(format!(
+            "cannot start {count} threads for calls: {error}; node.threads sets fewer"
+        ))
     })
 }
 
 /// The system as the node sees it.
-pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfig>) -> Result<World> {
+pub fn world(
+    file: &NodeFile,
+    clock: Arc<SystemClock>,
+    config: Option<&NodeConfig>,
+) -> Result<World> {
     let directory = &file.node.data_dir;
     let disk = FileDisk::open(directory)
         .map_err(|error| Failure::No(format!("node.data_dir {}: {error}", directory.display())))?;
     // One core is left to signalling.
     let threads = cores().saturating_sub(1).clamp(1, RELAY_THREADS_MAX);
-    let relay = SocketRelay::start_keeping(threads, clock.clone(), config.and_then(|it| it.sound.clone()))
-        .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
+    let relay = SocketRelay::start_keeping(
+        threads,
+        clock.clone(),
+        config.and_then(|it| it.sound.clone()),
+    )
+    .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
     let floating: BTreeSet<IpAddr> = places(file).into_keys().collect();
-    let relay = relay.with_floating(floating.clone()).with_prompts(file.prompts());
+    let relay = relay
+        .with_floating(floating.clone())
+        .with_prompts(file.prompts());
     let relay = relay.with_traffic_class(file.media.dscp.traffic_class());
     let (authorities, allowed) = (crate::tls::system(), &file.media.tenant_networks);
     let servers = Arc::new(SystemResolve::by(file.sip.dns.clone()));
-    let resolver = Resolver::new(servers, clock.clone(), Arc::new(TokioSpawn::new(clock.clone())));
+    let resolver = Resolver::new(
+        servers,
+        clock.clone(),
+        Arc::new(TokioSpawn::new(clock.clone())),
+    );
 
     let services = attachments::Services::start(
         &authorities,
@@ -612,17 +745,30 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
     )
     .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
     let budget = Some(file.media.transcoded_calls as usize).filter(|it| *it > 0);
-    let relay = relay.with_services(Arc::new(services)).with_codec_budget(budget);
+    let relay = relay
+        .with_services(Arc::new(services))
+        .with_codec_budget(budget);
     let relay = match config {
         Some(config) => crate::relay::with_kernel(relay, file, config),
         None => Arc::new(relay),
     };
     let mut world = World::system(clock, Arc::new(disk), relay);
-    let network = SystemNetwork::with_floating(floating).with_traffic_class(file.sip.dscp.traffic_class());
+    let network =
+        SystemNetwork::with_floating(floating).with_traffic_class(file.sip.dscp.traffic_class());
     world.network = Arc::new(network);
     world.resolver = resolver.clone();
-    let hosts = file.sip.stir.as_ref().map(|stir| stir.hosts.clone()).unwrap_or_default();
-    world.documents = Some(Arc::new(Web::new(&authorities, hosts, allowed.clone(), &resolver)));
+    let hosts = file
+        .sip
+        .stir
+        .as_ref()
+        .map(|stir| stir.hosts.clone())
+        .unwrap_or_default();
+    world.documents = Some(Arc::new(Web::new(
+        &authorities,
+        hosts,
+        allowed.clone(),
+        &resolver,
+    )));
     Ok(world)
 }
 
@@ -632,7 +778,10 @@ mod tests {
 
     #[test]
     fn the_node_file_and_the_node_have_the_same_overload_defaults() {
-        assert_eq!(overload_limits(&OverloadSection::default()), OverloadLimits::default());
+        assert_eq!(
+            overload_limits(&OverloadSection::default()),
+            OverloadLimits::default()
+        );
     }
 
     #[test]
@@ -643,7 +792,19 @@ mod tests {
             retention(&file)
         };
         let day = Duration::from_secs(86_400);
-        assert_eq!(kept(0, 0), cluster::Retention { age: None, bytes: None });
-        assert_eq!(kept(30, 2), cluster::Retention { age: Some(30 * day), bytes: Some(2_147_483_648) });
+        assert_eq!(
+            kept(0, 0),
+            cluster::Retention {
+                age: None,
+                bytes: None
+            }
+        );
+        assert_eq!(
+            kept(30, 2),
+            cluster::Retention {
+                age: Some(30 * day),
+                bytes: Some(2_147_483_648)
+            }
+        );
     }
 }

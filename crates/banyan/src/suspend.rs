@@ -33,7 +33,12 @@ pub struct SuspendArgs {
 /// `banyan suspend`.
 pub fn suspend(client: &Client, args: &SuspendArgs) -> Result {
     match args.hang_up {
-        true => order(client, &args.customer, "suspend?hang_up=true", "suspended; its calls are being ended"),
+        true => order(
+            client,
+            &args.customer,
+            "suspend?hang_up=true",
+            "suspended; its calls are being ended",
+        ),
         false => order(
             client,
             &args.customer,
@@ -48,7 +53,12 @@ pub fn resume(client: &Client, customer: &Customer) -> Result {
     order(client, customer, "resume", "resumed")
 }
 
-fn order(client: &Client, Customer { kind, name, output }: &Customer, action: &str, done: &str) -> Result {
+fn order(
+    client: &Client,
+    Customer { kind, name, output }: &Customer,
+    action: &str,
+    done: &str,
+) -> Result {
     let answer = client.order(&format!("/v1/{kind}s/{}/{action}", escape(name)))?;
     if answer.get("tenant_suspended") == Some(&Value::Bool(true)) && action == "resume" {
         eprintln!("warning: its tenant is suspended, so its calls are still rejected");

@@ -17,7 +17,9 @@ pub(crate) fn stopping() {
 
 /// Sends the watchdog ping twice per interval. It runs on the signalling thread, so a hang there stops the pings.
 pub(crate) async fn live() {
-    let Some(every) = sd_notify::watchdog_enabled().map(|interval| interval / 2) else { return };
+    let Some(every) = sd_notify::watchdog_enabled().map(|interval| interval / 2) else {
+        return;
+    };
     loop {
         say(NotifyState::Watchdog);
         tokio::time::sleep(every.max(LEAST)).await;

@@ -39,15 +39,24 @@ impl Certificates {
     /// # Errors
     /// A file can't be read, or its content can't be used.
     pub fn read(file: &NodeFile, clock: Arc<SystemClock>) -> Result<Option<Certificates>> {
-        let Some(files) = &file.sip.tls else { return Ok(None) };
-        files.key.iter().chain(files.clients.iter().map(|it| &it.key)).for_each(|key| warn_of_readers(key));
+        let Some(files) = &file.sip.tls else {
+            return Ok(None);
+        };
+        files
+            .key
+            .iter()
+            .chain(files.clients.iter().map(|it| &it.key))
+            .for_each(|key| warn_of_readers(key));
         let own = own(files).map_err(|mistake| Failure::No(mistake.words))?;
         let given = files.acme.as_ref().map(|_| own.clone());
         let read = with(files, own).map_err(|mistake| Failure::No(mistake.words))?;
         let tls = Tls::new(&read, clock).map_err(|error| Failure::No(error.to_string()))?;
         let https = api::Https::new(&read.certificate, &read.key);
         let https = https.map_err(|error| Failure::No(format!("sip.tls: {error}")))?;
-        let in_use = Arc::new(Mutex::new(CertificateFile::of_sip(&read, files.acme.is_some())));
+        let in_use = Arc::new(Mutex::new(CertificateFile::of_sip(
+            &read,
+            files.acme.is_some(),
+        )));
         Ok(Some(Certificates {
             files: files.clone(),
             tls,
@@ -59,7 +68,10 @@ impl Certificates {
 
     /// The validity periods of the files that new connections use.
     pub fn in_use(&self) -> Vec<CertificateFile> {
-        self.in_use.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.in_use
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// For the node.
@@ -74,7 +86,11 @@ impl Certificates {
 
     /// Reads the files again; what can't be used changes nothing.
     pub fn reload(&self) {
-        let given = self.given.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let given = self
+            .given
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         let own = given.map_or_else(|| own(&self.files), Ok);
         match own.and_then(|own| self.replace(&with(&self.files, own)?)) {
             Ok(()) => {
@@ -95,7 +111,11 @@ impl Certificates {
     /// # Errors
     /// It can't be used; then nothing changes.
     pub fn give(&self, chain: &str, key: &str) -> std::result::Result<(), String> {
-        let own = Own { certificate: chain.into(), key: key.into(), is_interim: false };
+        let own = Own {
+            certificate: chain.into(),
+            key: key.into(),
+            is_interim: false,
+        };
         let read = with(&self.files, own.clone()).map_err(|mistake| mistake.words)?;
         self.replace(&read).map_err(|mistake| mistake.words)?;
         *self.given.lock().unwrap_or_else(PoisonError::into_inner) = Some(own);
@@ -107,7 +127,9 @@ impl Certificates {
         *self.in_use.lock().unwrap_or_else(PoisonError::into_inner) =
             CertificateFile::of_sip(read, self.files.acme.is_some());
         // The same files were just taken.
-        self.https.replace(&read.certificate, &read.key).map_err(|error| TlsError::from(error).into())
+        self.https
+            .replace(&read.certificate, &read.key)
+            .map_err(|error| TlsError::from(error).into())
     }
 }
 
@@ -121,7 +143,10 @@ pub struct Mistake {
 
 impl From<TlsError> for Mistake {
     fn from(error: TlsError) -> Mistake {
-        Mistake { key: error.key(), words: error.to_string() }
+        Mistake {
+            key: error.key(),
+            words: error.to_string(),
+        }
     }
 }
 
@@ -131,7 +156,9 @@ impl From<TlsError> for Mistake {
 /// The first file that can't be used.
 pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, Mistake> {
     let external = files.acme.as_ref().and_then(external_account);
-    external.map_or(Ok(()), |it| it.check()).map_err(|words| Mistake { key: "acme", words })?;
+    external
+        .map_or(Ok(()), |it| it.check())
+        .map_err(|words| Mistake { key: "acme", words })?;
     let read = load(files)?;
     Tls::new(&read, Arc::new(SystemClock::start()))?;
     Ok(CertificateFile::of_sip(&read, files.acme.is_some()))
@@ -139,9 +166,16 @@ pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, Mi
 
 /// A warning for each host in our Contacts over TLS that the certificate does not cover.
 pub fn uncovered_contacts(file: &NodeFile) -> Vec<String> {
-    let Some(Ok(files)) = file.sip.tls.as_ref().map(load) else { return Vec::new() };
-    let Ok(tls) = Tls::new(&files, Arc::new(SystemClock::start())) else { return Vec::new() };
-    let uncovered = file.tls_contacts().into_iter().filter(|(_, host)| !tls.covers(host));
+    let Some(Ok(files)) = file.sip.tls.as_ref().map(load) else {
+        return Vec::new();
+    };
+    let Ok(tls) = Tls::new(&files, Arc::new(SystemClock::start())) else {
+        return Vec::new();
+    };
+    let uncovered = file
+        .tls_contacts()
+        .into_iter()
+        .filter(|(_, host)| !tls.covers(host));
     let warning = |(table, host)| {
         format!(
             "the certificate does not cover {host}, our Contact over TLS, so a peer that verifies it can't reconnect \
@@ -153,7 +187,10 @@ pub fn uncovered_contacts(file: &NodeFile) -> Vec<String> {
 
 /// The external account that `[sip.tls.acme]` names.
 pub fn external_account(section: &AcmeSection) -> Option<acme::ExternalAccount> {
-    Some(acme::ExternalAccount { id: section.eab_id.clone()?, key_file: section.eab_key_file.clone()? })
+    Some(acme::ExternalAccount {
+        id: section.eab_id.clone()?,
+        key_file: section.eab_key_file.clone()?,
+    })
 }
 
 /// Reads the files.
@@ -168,9 +205,15 @@ pub fn load(files: &TlsSection) -> std::result::Result<TlsFiles, Mistake> {
 fn own(files: &TlsSection) -> std::result::Result<Own, Mistake> {
     if let Some(acme) = &files.acme {
         let made = acme::interim(&acme.names);
-        let (certificate, key) =
-            made.map_err(|error| Mistake { key: "acme", words: format!("sip.tls.acme.names: {error}") })?;
-        return Ok(Own { certificate: certificate.into(), key: key.into(), is_interim: true });
+        let (certificate, key) = made.map_err(|error| Mistake {
+            key: "acme",
+            words: format!("sip.tls.acme.names: {error}"),
+        })?;
+        return Ok(Own {
+            certificate: certificate.into(),
+            key: key.into(),
+            is_interim: true,
+        });
     }
     let file = |key, path: &Option<PathBuf>| bytes(key, path.as_deref().unwrap_or(Path::new("")));
     Ok(Own {
@@ -181,10 +224,17 @@ fn own(files: &TlsSection) -> std::result::Result<Own, Mistake> {
 }
 
 fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, Mistake> {
-    let ca = files.ca.as_deref().map(|path| bytes("ca", path)).transpose()?;
+    let ca = files
+        .ca
+        .as_deref()
+        .map(|path| bytes("ca", path))
+        .transpose()?;
     let mut clients = BTreeMap::new();
     for client in &files.clients {
-        let pair = (bytes("client", &client.certificate)?, bytes("client", &client.key)?);
+        let pair = (
+            bytes("client", &client.certificate)?,
+            bytes("client", &client.key)?,
+        );
         if client.name.is_empty() || clients.insert(client.name.clone(), pair).is_some() {
             return Err(Mistake {
                 key: "client",
@@ -198,7 +248,11 @@ fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, Mistake> 
         clients,
         certificate: own.certificate,
         key: own.key,
-        client_ca: files.client_ca.as_deref().map(|path| bytes("client_ca", path)).transpose()?,
+        client_ca: files
+            .client_ca
+            .as_deref()
+            .map(|path| bytes("client_ca", path))
+            .transpose()?,
         authorities: match ca {
             Some(file) => Authorities::File(file),
             None => Authorities::System(system()),
@@ -210,7 +264,10 @@ fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, Mistake> 
 pub fn system() -> Vec<u8> {
     let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
     let places = named.into_iter().chain(SYSTEM.map(PathBuf::from));
-    places.filter_map(|path| fs::read(path).ok()).next().unwrap_or_default()
+    places
+        .filter_map(|path| fs::read(path).ok())
+        .next()
+        .unwrap_or_default()
 }
 
 /// Debian and Arch, Fedora and its kin, openSUSE, Alpine.
@@ -222,12 +279,16 @@ const SYSTEM: [&str; 4] = [
 ];
 
 fn bytes(key: &'static str, path: &Path) -> std::result::Result<Vec<u8>, Mistake> {
-    fs::read(path)
-        .map_err(|error| Mistake { key, words: format!("sip.tls.{key} {}: {error}", path.display()) })
+    fs::read(path).map_err(|error| Mistake {
+        key,
+        words: format!("sip.tls.{key} {}: {error}", path.display()),
+    })
 }
 
 fn warn_of_readers(key: &Path) {
-    let mode = fs::metadata(key).map(|meta| meta.permissions().mode()).unwrap_or_default();
+    let mode = fs::metadata(key)
+        .map(|meta| meta.permissions().mode())
+        .unwrap_or_default();
     if mode & 0o007 != 0 {
         tracing::warn!(
             "sip.tls.key {0} can be read by everybody on this machine (mode {1:o}); `chmod 640 {0}`",

@@ -11,10 +11,22 @@ use crate::resources::{column, escape};
 /// `banyan token`.
 pub fn token(client: &Client, command: &TokenCommand) -> Result {
     match command {
-        TokenCommand::Create { name, role, tenant, expires, rights, output } => {
-            let body = rights
-                .added_to(json!({"name": name, "role": role.word(), "tenant": tenant, "expires": expires}));
-            let made = client.post("/v1/tokens", "application/json", body.to_string().as_bytes())?;
+        TokenCommand::Create {
+            name,
+            role,
+            tenant,
+            expires,
+            rights,
+            output,
+        } => {
+            let body = rights.added_to(
+                json!({"name": name, "role": role.word(), "tenant": tenant, "expires": expires}),
+            );
+            let made = client.post(
+                "/v1/tokens",
+                "application/json",
+                body.to_string().as_bytes(),
+            )?;
             output::item("tokens", &made, *output, &[])?;
             if *output == Format::Table {
                 eprintln!("The secret is not shown again: --token and BANYAN_TOKEN take it.");
@@ -23,18 +35,31 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
         }
         TokenCommand::List { output } => {
             let answer = client.get("/v1/tokens")?;
-            let items = answer.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
+            let items = answer
+                .get("items")
+                .and_then(Value::as_array)
+                .cloned()
+                .unwrap_or_default();
             output::list("tokens", &items, *output, COLUMNS)
         }
-        TokenCommand::Set { name, rights, report } => {
-            let token = client.patch(&format!("/v1/tokens/{}", escape(name)), &rights.added_to(json!({})))?;
+        TokenCommand::Set {
+            name,
+            rights,
+            report,
+        } => {
+            let token = client.patch(
+                &format!("/v1/tokens/{}", escape(name)),
+                &rights.added_to(json!({})),
+            )?;
             report.print(&format!("token/{name} changed"), &token);
             Ok(())
         }
         TokenCommand::Revoke { name, report } => {
             client.delete(&format!("/v1/tokens/{}", escape(name)))?;
-            report
-                .print(&format!("token {name} counts no more"), &json!({"name": name, "change": "revoked"}));
+            report.print(
+                &format!("token {name} counts no more"),
+                &json!({"name": name, "change": "revoked"}),
+            );
             Ok(())
         }
     }

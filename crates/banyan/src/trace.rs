@@ -16,10 +16,16 @@ use crate::resources::escape;
 pub fn trace(client: &Client, args: &TraceArgs) -> Result {
     let path = format!("/v1/trace/{}", escape(&args.id));
     if args.sound && args.output == TraceFormat::Json {
-        return Err(Failure::Usage("--sound makes a capture: leave out `-o json`".to_owned()));
+        return Err(Failure::Usage(
+            "--sound makes a capture: leave out `-o json`".to_owned(),
+        ));
     }
     if args.sound || args.output == TraceFormat::Pcap {
-        let (option, query) = if args.sound { ("--sound", "&sound=true") } else { ("-o pcap", "") };
+        let (option, query) = if args.sound {
+            ("--sound", "&sound=true")
+        } else {
+            ("-o pcap", "")
+        };
         if args.file.is_none() && io::stdout().is_terminal() {
             let id = &args.id;
             return Err(Failure::Usage(format!(
@@ -27,14 +33,26 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
             )));
         }
         let download = client.download(&format!("{path}?format=pcapng{query}"));
-        let bytes = download.map_err(|it| if args.sound { it } else { explained(client, args, it) })?;
+        let bytes = download.map_err(|it| {
+            if args.sound {
+                it
+            } else {
+                explained(client, args, it)
+            }
+        })?;
         return write(args, &bytes);
     }
-    let document = client.get(&path).map_err(|it| explained(client, args, it))?;
+    let document = client
+        .get(&path)
+        .map_err(|it| explained(client, args, it))?;
     let text = match args.output {
         TraceFormat::Json => serde_json::to_string_pretty(&document).unwrap_or_default() + "\n",
         TraceFormat::Ladder | TraceFormat::Pcap => {
-            let calls = document.get("calls").and_then(Value::as_array).cloned().unwrap_or_default();
+            let calls = document
+                .get("calls")
+                .and_then(Value::as_array)
+                .cloned()
+                .unwrap_or_default();
             match &calls[..] {
                 [] => ladder::draw(&document),
                 [call] => ladder::draw(&document) + &ending(client, call),
@@ -53,18 +71,35 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
 /// Whether `name` is a call's id or a Call-ID. The other calls of its trace are then those of its transfers.
 fn names_a_call(document: &Value, name: &str) -> bool {
     let has = |message: &Value, member| {
-        message.get(member).and_then(Value::as_str).is_some_and(|it| it.eq_ignore_ascii_case(name))
+        message
+            .get(member)
+            .and_then(Value::as_str)
+            .is_some_and(|it| it.eq_ignore_ascii_case(name))
     };
-    let mut messages = document.get("messages").and_then(Value::as_array).into_iter().flatten();
+    let mut messages = document
+        .get("messages")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
     messages.any(|message| has(message, "call") || has(message, "call_id"))
 }
 
 /// The calls of a number. A busy one has had more than are kept, or shown.
 fn list(args: &TraceArgs, document: &Value, calls: &[Value]) -> String {
-    let nodes = document.get("nodes").and_then(Value::as_array).cloned().unwrap_or_default();
+    let nodes = document
+        .get("nodes")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
     let mut text = table(calls, CALLS) + &ladder::gaps(&nodes);
-    if nodes.iter().any(|node| node.get("cut") == Some(&Value::Bool(true))) {
-        text += &format!("`banyan get cdrs --number {} --since TIME` has the calls before these\n", args.id);
+    if nodes
+        .iter()
+        .any(|node| node.get("cut") == Some(&Value::Bool(true)))
+    {
+        text += &format!(
+            "`banyan get cdrs --number {} --since TIME` has the calls before these\n",
+            args.id
+        );
     }
     text
 }
@@ -73,9 +108,14 @@ fn list(args: &TraceArgs, document: &Value, calls: &[Value]) -> String {
 fn ending(client: &Client, call: &Value) -> String {
     let member = |name: &str| call.get(name).and_then(Value::as_str).unwrap_or_default();
     // From its hour on: clocks of nodes may differ, and the records of years need not be searched.
-    let Some(hour) = member("at").get(..13) else { return String::new() };
-    let path =
-        format!("/v1/cdrs?call_id={}&since={}&limit=1", escape(member("id")), escape(&format!("{hour}:00Z")));
+    let Some(hour) = member("at").get(..13) else {
+        return String::new();
+    };
+    let path = format!(
+        "/v1/cdrs?call_id={}&since={}&limit=1",
+        escape(member("id")),
+        escape(&format!("{hour}:00Z"))
+    );
     let found = client.get(&path).ok();
     let record = found.as_ref().and_then(|found| found.get("items")?.get(0));
     record.map(ladder::ending).unwrap_or_default()
@@ -83,13 +123,34 @@ fn ending(client: &Client, call: &Value) -> String {
 
 /// The calls of a number.
 const CALLS: &[Column] = &[
-    Column { title: "ID", path: "id" },
-    Column { title: "AT", path: "at" },
-    Column { title: "SOURCE", path: "source" },
-    Column { title: "FROM", path: "from" },
-    Column { title: "TO", path: "to" },
-    Column { title: "STATUS", path: "status" },
-    Column { title: "REASON", path: "reason" },
+    Column {
+        title: "ID",
+        path: "id",
+    },
+    Column {
+        title: "AT",
+        path: "at",
+    },
+    Column {
+        title: "SOURCE",
+        path: "source",
+    },
+    Column {
+        title: "FROM",
+        path: "from",
+    },
+    Column {
+        title: "TO",
+        path: "to",
+    },
+    Column {
+        title: "STATUS",
+        path: "status",
+    },
+    Column {
+        title: "REASON",
+        path: "reason",
+    },
 ];
 
 fn write(args: &TraceArgs, bytes: &[u8]) -> Result {
@@ -103,12 +164,26 @@ fn write(args: &TraceArgs, bytes: &[u8]) -> Result {
 
 /// A call whose messages are gone may still have its record.
 fn explained(client: &Client, args: &TraceArgs, failure: Failure) -> Failure {
-    let Failure::No(text) = &failure else { return failure };
-    let record = client.find(&format!("/v1/cdrs/{}", escape(&args.id))).ok().flatten();
+    let Failure::No(text) = &failure else {
+        return failure;
+    };
+    let record = client
+        .find(&format!("/v1/cdrs/{}", escape(&args.id)))
+        .ok()
+        .flatten();
     let Some(record) = record else { return failure };
-    let member = |name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let member = |name: &str| {
+        record
+            .get(name)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     let (ended, reason) = (member("ended_at"), member("reason"));
-    let status = record.get("sip_status").and_then(Value::as_u64).unwrap_or_default();
+    let status = record
+        .get("sip_status")
+        .and_then(Value::as_u64)
+        .unwrap_or_default();
     Failure::No(format!(
         "{text}\nits record says that it ended at {ended} with {status}, {reason}; a larger `bytes` in [trace] of \
          the node files keeps messages for longer"

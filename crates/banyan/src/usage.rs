@@ -12,7 +12,12 @@ use crate::resources::{column, escape};
 #[derive(Debug, Args)]
 pub struct UsageArgs {
     /// tenant, trunk, gateway, destination, direction, minute, quarter, hour, day or month; several with commas
-    #[arg(long, default_value = "tenant", value_delimiter = ',', value_name = "GROUP")]
+    #[arg(
+        long,
+        default_value = "tenant",
+        value_delimiter = ',',
+        value_name = "GROUP"
+    )]
     by: Vec<String>,
     /// Calls that ended at this time or later: 2026-12, 2026-12-26, "2026-12-26 08:00", 1h
     #[arg(long, value_name = "TIME")]
@@ -89,26 +94,49 @@ const FIGURES: [Column; 11] = [
 
 /// `banyan usage`.
 pub fn usage(client: &Client, args: &UsageArgs) -> Result {
-    let UsageArgs { since, until, zone, tenant, trunk, gateway, .. } = args;
+    let UsageArgs {
+        since,
+        until,
+        zone,
+        tenant,
+        trunk,
+        gateway,
+        ..
+    } = args;
     let by = Some(args.by.join(","));
-    let given =
-        [("since", since), ("until", until), ("tenant", tenant), ("trunk", trunk), ("gateway", gateway)];
-    let answer = client
-        .get(&format!("/v1/usage?{}", query(given.into_iter().chain([("by", &by), ("zone", zone)]))))?;
+    let given = [
+        ("since", since),
+        ("until", until),
+        ("tenant", tenant),
+        ("trunk", trunk),
+        ("gateway", gateway),
+    ];
+    let answer = client.get(&format!(
+        "/v1/usage?{}",
+        query(given.into_iter().chain([("by", &by), ("zone", zone)]))
+    ))?;
     let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
     let is_by = |group: &str| args.by.iter().any(|it| it.trim() == group);
     let is_shown = |it: &Column| match it.path {
         "attempts" => is_by("gateway") || gateway.is_some(),
         "cost" | "margin" => items.iter().any(|item| !item["cost"].is_null()),
-        "cost_currency" => {
-            items.iter().any(|item| !item["cost"].is_null() && item[it.path] != item["currency"])
-        }
+        "cost_currency" => items
+            .iter()
+            .any(|item| !item["cost"].is_null() && item[it.path] != item["currency"]),
         _ => true,
     };
-    let columns: Vec<Column> =
-        GROUPS.into_iter().filter(|it| is_by(it.path)).chain(FIGURES.into_iter().filter(is_shown)).collect();
+    let columns: Vec<Column> = GROUPS
+        .into_iter()
+        .filter(|it| is_by(it.path))
+        .chain(FIGURES.into_iter().filter(is_shown))
+        .collect();
     output::list("usage", items, args.output, &columns)?;
-    let count = |key: &str| items.iter().filter_map(|item| item[key].as_u64()).sum::<u64>();
+    let count = |key: &str| {
+        items
+            .iter()
+            .filter_map(|item| item[key].as_u64())
+            .sum::<u64>()
+    };
     if count("unrated") > 0 {
         eprintln!(
             "warning: {} answered call(s) have no amount: their tariff has no rate for them",
@@ -116,7 +144,10 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
         );
     }
     if count("uncosted") > 0 && items.iter().any(|item| !item["margin"].is_null()) {
-        eprintln!("warning: {} answered call(s) have no cost, so the margin is too high", count("uncosted"));
+        eprintln!(
+            "warning: {} answered call(s) have no cost, so the margin is too high",
+            count("uncosted")
+        );
     }
     warn_if_incomplete(&answer);
     Ok(())
@@ -125,8 +156,16 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
 /// `banyan statement`.
 pub fn statement(client: &Client, args: &StatementArgs) -> Result {
     let format = (args.output == StatementFormat::Html).then(|| "html".to_owned());
-    let given = [("month", &args.month), ("zone", &args.zone), ("format", &format)];
-    let path = format!("/v1/statements/{}?{}", escape(&args.tenant), query(given.into_iter()));
+    let given = [
+        ("month", &args.month),
+        ("zone", &args.zone),
+        ("format", &format),
+    ];
+    let path = format!(
+        "/v1/statements/{}?{}",
+        escape(&args.tenant),
+        query(given.into_iter())
+    );
     if format.is_some() {
         output::say(&String::from_utf8_lossy(&client.download(&path)?));
         return Ok(());

@@ -14,8 +14,10 @@ use crate::resources::{column, escape};
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
     /// Add a user; a password is generated and shown once
-    #[command(after_help = "Examples:\n  banyan user create anna@example.net --role admin\n  \
-        banyan user create owner@bakery.example --tenant bakery")]
+    #[command(
+        after_help = "Examples:\n  banyan user create anna@example.net --role admin\n  \
+        banyan user create owner@bakery.example --tenant bakery"
+    )]
     Create {
         /// The sign-in name, such as an e-mail address
         name: String,
@@ -74,10 +76,18 @@ pub enum UserCommand {
 pub fn user(client: &Client, command: &UserCommand) -> Result {
     let path = |name: &str| format!("/v1/users/{}", escape(name));
     match command {
-        UserCommand::Create { name, role, tenant, password_stdin, rights, report } => {
+        UserCommand::Create {
+            name,
+            role,
+            tenant,
+            password_stdin,
+            rights,
+            report,
+        } => {
             let password = read_password(*password_stdin)?;
-            let body = rights
-                .added_to(json!({"name": name, "role": role.word(), "tenant": tenant, "password": password}));
+            let body = rights.added_to(
+                json!({"name": name, "role": role.word(), "tenant": tenant, "password": password}),
+            );
             print(
                 *report,
                 "created",
@@ -86,27 +96,52 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
         }
         UserCommand::List { output } => {
             let answer = client.get("/v1/users")?;
-            output::list("users", answer["items"].as_array().map_or(&[], Vec::as_slice), *output, COLUMNS)?;
+            output::list(
+                "users",
+                answer["items"].as_array().map_or(&[], Vec::as_slice),
+                *output,
+                COLUMNS,
+            )?;
         }
-        UserCommand::Set { name, role, reset_password, password_stdin, rights, report } => {
+        UserCommand::Set {
+            name,
+            role,
+            reset_password,
+            password_stdin,
+            rights,
+            report,
+        } => {
             let (role, password) = (role.map(Role::word), read_password(*password_stdin)?);
-            let body = json!({"role": role, "password": password, "reset_password": reset_password});
-            print(*report, "changed", &client.patch(&path(name), &rights.added_to(body))?);
+            let body =
+                json!({"role": role, "password": password, "reset_password": reset_password});
+            print(
+                *report,
+                "changed",
+                &client.patch(&path(name), &rights.added_to(body))?,
+            );
         }
-        UserCommand::Delete { name, report } => print(*report, "deleted", &client.delete(&path(name))?),
+        UserCommand::Delete { name, report } => {
+            print(*report, "deleted", &client.delete(&path(name))?)
+        }
     }
     Ok(())
 }
 
 fn read_password(is_wanted: bool) -> Result<Option<String>> {
     let line = is_wanted.then(|| std::io::stdin().lines().next().unwrap_or(Ok(String::new())));
-    line.transpose().map_err(|error| Failure::Usage(format!("cannot read the password: {error}")))
+    line.transpose()
+        .map_err(|error| Failure::Usage(format!("cannot read the password: {error}")))
 }
 
 fn print(report: Report, change: &str, user: &Value) {
-    let password = user["password"].as_str().map(|it| format!("\npassword, shown once: {it}"));
+    let password = user["password"]
+        .as_str()
+        .map(|it| format!("\npassword, shown once: {it}"));
     let name = user["name"].as_str().unwrap_or_default();
-    report.print(&format!("user/{name} {change}{}", password.unwrap_or_default()), user);
+    report.print(
+        &format!("user/{name} {change}{}", password.unwrap_or_default()),
+        user,
+    );
 }
 
 const COLUMNS: &[Column] = &[

@@ -11,9 +11,14 @@ mod course;
 mod ladder;
 
 fn whole_call(criterion: &mut Criterion) {
-    for (name, mode) in [("direct", MediaMode::Direct), ("anchored", MediaMode::Anchored)] {
+    for (name, mode) in [
+        ("direct", MediaMode::Direct),
+        ("anchored", MediaMode::Anchored),
+    ] {
         let course = course::Course::new(mode);
-        criterion.bench_function(&format!("a whole call, {name} media"), |b| b.iter(|| course.play()));
+        criterion.bench_function(&format!("a whole call, {name} media"), |b| {
+            b.iter(|| course.play())
+        });
     }
 }
 

@@ -15,7 +15,9 @@ mod setup;
 mod transfer;
 mod wire;
 
-pub use base::io::{Arrival, Event, Input, Output, Proof, Question, RelayChange, Remains, TakePorts};
+pub use base::io::{
+    Arrival, Event, Input, Output, Proof, Question, RelayChange, Remains, TakePorts,
+};
 pub use base::io::{Findings, HostFailure};
 pub use base::order::Target as TransferTarget;
 pub use base::order::{Action, Control, Order};

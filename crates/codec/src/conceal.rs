@@ -13,7 +13,11 @@ pub(crate) struct Concealer {
 
 impl Concealer {
     pub fn new(rate: Rate) -> Concealer {
-        Concealer { per_ms: rate.per_ms(), history: vec![0; HISTORY_MS * rate.per_ms()], loss: None }
+        Concealer {
+            per_ms: rate.per_ms(),
+            history: vec![0; HISTORY_MS * rate.per_ms()],
+            loss: None,
+        }
     }
 
     /// Takes received audio. After a loss, its start is cross-faded with the generated signal.
@@ -42,7 +46,9 @@ impl Concealer {
     /// Full level for 10 ms, then 20 % less in each further 10 ms (§I.2.4).
     fn generated(&self, period: usize, position: usize) -> f32 {
         let gain = (1.2 - position as f32 / (50 * self.per_ms) as f32).clamp(0.0, 1.0);
-        let sample = self.history.get(self.history.len() - period + position % period);
+        let sample = self
+            .history
+            .get(self.history.len() - period + position % period);
         f32::from(sample.copied().unwrap_or(0)) * gain
     }
 
@@ -51,14 +57,21 @@ impl Concealer {
         let start = self.history.len() - 20 * self.per_ms;
         let recent = self.history.get(start..).unwrap_or_default();
         let score = |lag: usize| {
-            let pairs = recent.iter().zip(self.history.get(start - lag..).unwrap_or_default());
+            let pairs = recent
+                .iter()
+                .zip(self.history.get(start - lag..).unwrap_or_default());
             let (product, energy) = pairs.fold((0.0, 1.0), |(product, energy), (now, then)| {
-                (product + f32::from(*now) * f32::from(*then), energy + f32::from(*then).powi(2))
+                (
+                    product + f32::from(*now) * f32::from(*then),
+                    energy + f32::from(*then).powi(2),
+                )
             });
             product / f32::sqrt(energy)
         };
         let scores = (5 * self.per_ms..=15 * self.per_ms).map(|lag| (score(lag), lag));
-        scores.max_by(|a, b| a.0.total_cmp(&b.0)).map_or(self.per_ms, |(_, lag)| lag)
+        scores
+            .max_by(|a, b| a.0.total_cmp(&b.0))
+            .map_or(self.per_ms, |(_, lag)| lag)
     }
 }
 

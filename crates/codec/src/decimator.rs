@@ -11,7 +11,10 @@ pub(crate) struct Decimator {
 
 impl Decimator {
     pub fn new() -> Decimator {
-        Decimator { earlier: EARLIER.map(AllPass::new), later: LATER.map(AllPass::new) }
+        Decimator {
+            earlier: EARLIER.map(AllPass::new),
+            later: LATER.map(AllPass::new),
+        }
     }
 
     /// The output for the next two samples.
@@ -29,14 +32,19 @@ struct AllPass {
 
 impl AllPass {
     const fn new(coefficient: f32) -> AllPass {
-        AllPass { coefficient, last_input: 0.0, last_output: 0.0 }
+        AllPass {
+            coefficient,
+            last_input: 0.0,
+            last_output: 0.0,
+        }
     }
 }
 
 fn filter(chain: &mut [AllPass], input: f32) -> f32 {
     let mut sample = input + OFFSET;
     for section in chain {
-        section.last_output = section.coefficient * (sample - section.last_output) + section.last_input;
+        section.last_output =
+            section.coefficient * (sample - section.last_output) + section.last_input;
         section.last_input = sample;
         sample = section.last_output;
     }

@@ -47,11 +47,16 @@ impl Decoder {
             State::Opus(decoder, decimator) => {
                 // At 8 kHz the library down-samples such a packet without a filter. The stream stays at 16 kHz from
                 // here on, since each change of rate loses the decoder's state.
-                if self.rate == Rate::Narrow && decimator.is_none() && is_silk_above_narrowband(payload) {
+                if self.rate == Rate::Narrow
+                    && decimator.is_none()
+                    && is_silk_above_narrowband(payload)
+                {
                     *decoder = None;
                     *decimator = Some(Box::new(Decimator::new()));
                 }
-                return self.opus(PACKET_MS_MAX, out, |it, size, to| it.decode(payload, size, to));
+                return self.opus(PACKET_MS_MAX, out, |it, size, to| {
+                    it.decode(payload, size, to)
+                });
             }
             _ if payload.len() > PACKET_MS_MAX * 8 => return false,
             State::G711(law, concealer) => {
@@ -73,7 +78,9 @@ impl Decoder {
         match &mut self.state {
             State::G711(_, concealer) | State::G722(_, concealer) => concealer.conceal(count, out),
             State::Opus(..) if ms >= 10 => {
-                _ = self.opus(ms / 10 * 10, out, |it, size, to| it.decode_fec(next, size, to))
+                _ = self.opus(ms / 10 * 10, out, |it, size, to| {
+                    it.decode_fec(next, size, to)
+                })
             }
             State::Opus(..) => {}
         }
@@ -86,23 +93,36 @@ impl Decoder {
         out: &mut Vec<i16>,
         run: impl FnOnce(&mut OpusDecoder, usize, &mut [f32]) -> Result<usize, &'static str>,
     ) -> bool {
-        let State::Opus(slot, decimator) = &mut self.state else { return false };
-        let rate = if decimator.is_some() { Rate::Wide } else { self.rate };
+        let State::Opus(slot, decimator) = &mut self.state else {
+            return false;
+        };
+        let rate = if decimator.is_some() {
+            Rate::Wide
+        } else {
+            self.rate
+        };
         let new = || OpusDecoder::new(rate.hertz(), 1).ok().map(Box::new);
-        let Some(mut decoder) = slot.take().or_else(new) else { return false };
+        let Some(mut decoder) = slot.take().or_else(new) else {
+            return false;
+        };
         let mut samples = [0.0; PACKET_MS_MAX * 16];
         let size = (ms * rate.per_ms()).min(samples.len());
         // Peers choose the packets. A panic of the library must cost one packet, and not the thread's other calls.
-        let Ok(result) = catch_unwind(AssertUnwindSafe(|| run(&mut decoder, size, &mut samples))) else {
+        let Ok(result) = catch_unwind(AssertUnwindSafe(|| run(&mut decoder, size, &mut samples)))
+        else {
             return false;
         };
         *slot = Some(decoder);
         let decoded = samples.get(..result.unwrap_or(0)).unwrap_or_default();
         let quantize = |sample: f32| (sample * 32_768.0) as i16;
         match decimator {
-            Some(decimator) => {
-                out.extend(decoded.as_chunks().0.iter().map(|pair| quantize(decimator.convert(*pair))))
-            }
+            Some(decimator) => out.extend(
+                decoded
+                    .as_chunks()
+                    .0
+                    .iter()
+                    .map(|pair| quantize(decimator.convert(*pair))),
+            ),
             None => out.extend(decoded.iter().copied().map(quantize)),
         }
         result.is_ok()
@@ -111,7 +131,9 @@ impl Decoder {
 
 impl std::fmt::Debug for Decoder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Decoder").field("rate", &self.rate).finish_non_exhaustive()
+        f.debug_struct("Decoder")
+            .field("rate", &self.rate)
+            .finish_non_exhaustive()
     }
 }
 

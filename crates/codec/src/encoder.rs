@@ -54,8 +54,10 @@ impl Encoder {
                     *encoder = opus(self.rate, *parameters);
                 }
                 // Peers choose the parameters. A panic of the library must cost one packet, and not the thread's other calls.
-                if catch_unwind(AssertUnwindSafe(|| encode_opus(encoder, samples, samples.len(), out)))
-                    .is_err()
+                if catch_unwind(AssertUnwindSafe(|| {
+                    encode_opus(encoder, samples, samples.len(), out)
+                }))
+                .is_err()
                 {
                     *encoder = None;
                 }
@@ -66,7 +68,9 @@ impl Encoder {
 
 impl std::fmt::Debug for Encoder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Encoder").field("rate", &self.rate).finish_non_exhaustive()
+        f.debug_struct("Encoder")
+            .field("rate", &self.rate)
+            .finish_non_exhaustive()
     }
 }
 
@@ -84,21 +88,32 @@ impl StereoOpus {
 
 impl Default for StereoOpus {
     fn default() -> StereoOpus {
-        let mut encoder = OpusEncoder::new(8_000, 2, Application::RestrictedLowDelay).ok().map(Box::new);
-        encoder.iter_mut().for_each(|it| (it.bitrate_bps, it.complexity) = (40_000, COMPLEXITY));
+        let mut encoder = OpusEncoder::new(8_000, 2, Application::RestrictedLowDelay)
+            .ok()
+            .map(Box::new);
+        encoder
+            .iter_mut()
+            .for_each(|it| (it.bitrate_bps, it.complexity) = (40_000, COMPLEXITY));
         StereoOpus(encoder)
     }
 }
 
 fn opus(rate: Rate, parameters: OpusParameters) -> Option<Box<OpusEncoder>> {
     let usual = if rate == Rate::Wide { 28_000 } else { 20_000 };
-    let limit = parameters.bits_per_s_max.and_then(|limit| i32::try_from(limit).ok()).unwrap_or(i32::MAX);
+    let limit = parameters
+        .bits_per_s_max
+        .and_then(|limit| i32::try_from(limit).ok())
+        .unwrap_or(i32::MAX);
     let mut encoder = Box::new(OpusEncoder::new(rate.hertz(), 1, Application::Voip).ok()?);
     encoder.complexity = COMPLEXITY;
     // At a constant rate, the library turns a frame that does not fit into loud noise. So it needs room, and has no FEC.
     encoder.use_cbr = parameters.wants_cbr && limit >= CBR_BITS_PER_S_MIN;
     // A constant rate has whole octets in 10 ms. A variable one can exceed its target by a tenth.
-    encoder.bitrate_bps = usual.min(if encoder.use_cbr { limit / 800 * 800 } else { limit / 10 * 9 });
+    encoder.bitrate_bps = usual.min(if encoder.use_cbr {
+        limit / 800 * 800
+    } else {
+        limit / 10 * 9
+    });
     if parameters.wants_fec && !encoder.use_cbr {
         encoder.use_inband_fec = true;
         encoder.packet_loss_perc = EXPECTED_LOSS_PERCENT;
@@ -106,9 +121,16 @@ fn opus(rate: Rate, parameters: OpusParameters) -> Option<Box<OpusEncoder>> {
     Some(encoder)
 }
 
-fn encode_opus(encoder: &mut Option<Box<OpusEncoder>>, samples: &[i16], frame: usize, out: &mut Vec<u8>) {
+fn encode_opus(
+    encoder: &mut Option<Box<OpusEncoder>>,
+    samples: &[i16],
+    frame: usize,
+    out: &mut Vec<u8>,
+) {
     let mut packet = [0; OPUS_PACKET_MAX];
-    let length = encoder.as_mut().and_then(|it| it.encode_i16(samples, frame, &mut packet).ok());
+    let length = encoder
+        .as_mut()
+        .and_then(|it| it.encode_i16(samples, frame, &mut packet).ok());
     out.extend(packet.iter().take(length.unwrap_or(0)));
 }
 

@@ -53,16 +53,28 @@ pub fn translation(from: Law) -> &'static [u8; 256] {
 
 /// Eight segments, each twice as wide as the one before it; every second bit is inverted.
 fn to_a_law(sample: i16) -> u8 {
-    let (sign, size) = if sample < 0 { (0, !sample) } else { (0x80, sample) };
+    let (sign, size) = if sample < 0 {
+        (0, !sample)
+    } else {
+        (0x80, sample)
+    };
     let segment = segment_of(size.unsigned_abs());
-    let step = if segment == 0 { size >> 4 } else { size >> (segment + 3) } & 0xF;
+    let step = if segment == 0 {
+        size >> 4
+    } else {
+        size >> (segment + 3)
+    } & 0xF;
     (sign | segment << 4 | step as u8) ^ 0x55
 }
 
 const fn from_a_law(octet: u8) -> i16 {
     let code = octet ^ 0x55;
     let (segment, step) = (code >> 4 & 7, ((code & 0xF) as i16) << 4 | 8);
-    let size = if segment == 0 { step } else { (step | 0x100) << (segment - 1) };
+    let size = if segment == 0 {
+        step
+    } else {
+        (step | 0x100) << (segment - 1)
+    };
     if code & 0x80 == 0 { -size } else { size }
 }
 
@@ -125,7 +137,13 @@ mod tests {
 
     #[test]
     fn the_loudest_samples_are_clipped_and_nothing_more() {
-        assert_eq!([i16::MIN, i16::MAX].map(|it| decode(Law::Mu, encode(Law::Mu, it))), [-32_124, 32_124]);
-        assert_eq!([i16::MIN, i16::MAX].map(|it| decode(Law::A, encode(Law::A, it))), [-32_256, 32_256]);
+        assert_eq!(
+            [i16::MIN, i16::MAX].map(|it| decode(Law::Mu, encode(Law::Mu, it))),
+            [-32_124, 32_124]
+        );
+        assert_eq!(
+            [i16::MIN, i16::MAX].map(|it| decode(Law::A, encode(Law::A, it))),
+            [-32_256, 32_256]
+        );
     }
 }

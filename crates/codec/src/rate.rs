@@ -16,9 +16,8 @@ impl Rate {
     /// The rate at which a codec works beside another. Opus has every rate, and takes the lowest that loses nothing.
     pub fn of(codec: AudioCodec, other: Option<AudioCodec>) -> Rate {
         match (codec, other) {
-            (AudioCodec::G722, _) | (AudioCodec::Opus, Some(AudioCodec::G722 | AudioCodec::Opus)) => {
-                Rate::Wide
-            }
+            (AudioCodec::G722, _)
+            | (AudioCodec::Opus, Some(AudioCodec::G722 | AudioCodec::Opus)) => Rate::Wide,
             _ => Rate::Narrow,
         }
     }
@@ -50,13 +49,20 @@ pub struct Resampler(Option<BoxedResampler>);
 impl Resampler {
     /// From this rate to the other one.
     pub fn new(from: Rate) -> Resampler {
-        let to = if from == Rate::Narrow { Rate::Wide } else { Rate::Narrow };
+        let to = if from == Rate::Narrow {
+            Rate::Wide
+        } else {
+            Rate::Narrow
+        };
         Resampler(BoxedResampler::new(from.per_ms() * 1_000, to.per_ms() * 1_000).ok())
     }
 
     /// Converts the next samples.
     pub fn convert(&mut self, samples: &[i16]) -> Vec<i16> {
-        self.0.as_mut().map(|it| it.resample(samples)).unwrap_or_default()
+        self.0
+            .as_mut()
+            .map(|it| it.resample(samples))
+            .unwrap_or_default()
     }
 }
 

@@ -14,8 +14,9 @@ fn tone(rate: Rate, ms: usize) -> Vec<i16> {
 /// The amplitude of the 440 Hz component.
 fn level(rate: Rate, samples: &[i16]) -> f32 {
     let sum = |wave: fn(f32) -> f32| {
-        let each =
-            |(n, it): (usize, &i16)| f32::from(*it) * wave(TAU * 440.0 * n as f32 / rate.hertz() as f32);
+        let each = |(n, it): (usize, &i16)| {
+            f32::from(*it) * wave(TAU * 440.0 * n as f32 / rate.hertz() as f32)
+        };
         samples.iter().enumerate().map(each).sum::<f32>()
     };
     sum(f32::sin).hypot(sum(f32::cos)) * 2.0 / samples.len() as f32
@@ -28,21 +29,32 @@ fn packets(codec: AudioCodec, rate: Rate, ptime: usize) -> Vec<Vec<u8>> {
         encoder.encode(frame, &mut packet);
         packet
     };
-    tone(rate, 600).chunks(ptime * rate.per_ms()).map(encode).collect()
+    tone(rate, 600)
+        .chunks(ptime * rate.per_ms())
+        .map(encode)
+        .collect()
 }
 
 #[test]
 fn every_codec_carries_a_tone_at_every_packet_time() {
-    for (codec, other) in
-        AudioCodec::ALL.into_iter().flat_map(|it| [(it, None), (it, Some(AudioCodec::G722))])
+    for (codec, other) in AudioCodec::ALL
+        .into_iter()
+        .flat_map(|it| [(it, None), (it, Some(AudioCodec::G722))])
     {
         for ptime in [10, 20, 40, 60] {
             let rate = Rate::of(codec, other);
             let (mut decoder, mut out) = (Decoder::new(codec, rate), Vec::new());
-            assert!(packets(codec, rate, ptime).iter().all(|packet| decoder.decode(packet, &mut out)));
+            assert!(
+                packets(codec, rate, ptime)
+                    .iter()
+                    .all(|packet| decoder.decode(packet, &mut out))
+            );
             assert_eq!(out.len(), 600 * rate.per_ms(), "{codec:?} {ptime}");
             let level = level(rate, &out[out.len() / 2..]);
-            assert!((6_500.0..9_000.0).contains(&level), "{codec:?} {rate:?} {ptime} ms: {level}");
+            assert!(
+                (6_500.0..9_000.0).contains(&level),
+                "{codec:?} {rate:?} {ptime} ms: {level}"
+            );
         }
     }
 }
@@ -51,13 +63,22 @@ fn every_codec_carries_a_tone_at_every_packet_time() {
 fn a_lost_packet_is_replaced_by_the_sound_before_it() {
     for codec in AudioCodec::ALL {
         let rate = Rate::of(codec, None);
-        let (packets, mut decoder, mut out) =
-            (packets(codec, rate, 20), Decoder::new(codec, rate), Vec::new());
-        packets[..20].iter().for_each(|packet| _ = decoder.decode(packet, &mut out));
+        let (packets, mut decoder, mut out) = (
+            packets(codec, rate, 20),
+            Decoder::new(codec, rate),
+            Vec::new(),
+        );
+        packets[..20]
+            .iter()
+            .for_each(|packet| _ = decoder.decode(packet, &mut out));
         out.clear();
         decoder.conceal(20, &packets[21], &mut out);
         assert_eq!(out.len(), 20 * rate.per_ms());
-        assert!(level(rate, &out) > 4_000.0, "{codec:?}: {}", level(rate, &out));
+        assert!(
+            level(rate, &out) > 4_000.0,
+            "{codec:?}: {}",
+            level(rate, &out)
+        );
     }
 }
 
@@ -78,7 +99,11 @@ fn a_decoder_recovers_from_damaged_packets() {
     let mut rng = machine::Rng::from_u64(7);
     for codec in [AudioCodec::G722, AudioCodec::Opus] {
         let rate = Rate::of(codec, None);
-        let (good, mut decoder, mut out) = (packets(codec, rate, 20), Decoder::new(codec, rate), Vec::new());
+        let (good, mut decoder, mut out) = (
+            packets(codec, rate, 20),
+            Decoder::new(codec, rate),
+            Vec::new(),
+        );
         for _ in 0..2_000 {
             let damaged: Vec<u8> = (0..rng.below(200)).map(|_| rng.below(256) as u8).collect();
             out.clear();
@@ -86,8 +111,12 @@ fn a_decoder_recovers_from_damaged_packets() {
             assert!(out.len() <= 120 * rate.per_ms());
         }
         out.clear();
-        good.iter().for_each(|packet| _ = decoder.decode(packet, &mut out));
-        assert!((6_500.0..9_000.0).contains(&level(rate, &out[out.len() * 3 / 4..])), "{codec:?}");
+        good.iter()
+            .for_each(|packet| _ = decoder.decode(packet, &mut out));
+        assert!(
+            (6_500.0..9_000.0).contains(&level(rate, &out[out.len() * 3 / 4..])),
+            "{codec:?}"
+        );
     }
 }
 
@@ -102,6 +131,12 @@ fn resampling_keeps_a_tone() {
 /// Silence and the two extremes, from G.711 tables 3 and 4 with their bit inversions.
 #[test]
 fn the_laws_are_translated_by_table() {
-    assert_eq!([0xFF, 0x80, 0x00].map(|it| translation(Law::Mu)[it]), [0xD5, 0xAA, 0x2A]);
-    assert_eq!([0xD5, 0xAA, 0x2A].map(|it| translation(Law::A)[it]), [0xFE, 0x80, 0x00]);
+    assert_eq!(
+        [0xFF, 0x80, 0x00].map(|it| translation(Law::Mu)[it]),
+        [0xD5, 0xAA, 0x2A]
+    );
+    assert_eq!(
+        [0xD5, 0xAA, 0x2A].map(|it| translation(Law::A)[it]),
+        [0xFE, 0x80, 0x00]
+    );
 }

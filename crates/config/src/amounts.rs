@@ -12,7 +12,12 @@ use crate::visit::Complaint;
 const NAME_BYTES_MAX: usize = 200;
 
 /// Reads a value from its text. A number or date without quotes is taken as it is written, so no digit is lost.
-fn read<T>(node: &Node, sink: &mut Sink<'_, '_>, what: [&str; 3], parse: fn(&str) -> Option<T>) -> Option<T> {
+fn read<T>(
+    node: &Node,
+    sink: &mut Sink<'_, '_>,
+    what: [&str; 3],
+    parse: fn(&str) -> Option<T>,
+) -> Option<T> {
     let [expected, noun, hint] = what;
     let text = match &node.value {
         Value::Text(text) | Value::Float(text) | Value::Moment(text) => text.clone(),
@@ -23,7 +28,10 @@ fn read<T>(node: &Node, sink: &mut Sink<'_, '_>, what: [&str; 3], parse: fn(&str
         }
     };
     parse(&text).or_else(|| {
-        sink.error(&node.span, Complaint::new(format!("`{}` is no {noun}", clip(&text)), hint));
+        sink.error(
+            &node.span,
+            Complaint::new(format!("`{}` is no {noun}", clip(&text)), hint),
+        );
         None
     })
 }
@@ -34,7 +42,16 @@ impl Field for Money {
     }
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Money> {
-        read(node, sink, ["an amount", "amount", "such as 0.0120, at most six decimals"], Money::parse)
+        read(
+            node,
+            sink,
+            [
+                "an amount",
+                "amount",
+                "such as 0.0120, at most six decimals",
+            ],
+            Money::parse,
+        )
     }
 
     fn write(&self) -> Out {
@@ -48,7 +65,16 @@ impl Field for UnitPrice {
     }
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<UnitPrice> {
-        read(node, sink, ["an amount", "amount", "such as 0.0120, at most nine decimals"], UnitPrice::parse)
+        read(
+            node,
+            sink,
+            [
+                "an amount",
+                "amount",
+                "such as 0.0120, at most nine decimals",
+            ],
+            UnitPrice::parse,
+        )
     }
 
     fn write(&self) -> Out {
@@ -63,7 +89,12 @@ impl Field for WallTime {
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<WallTime> {
         let hint = "such as 2027-01-08, which is midnight in UTC, or 2027-01-08T00:00:00+01:00";
-        read(node, sink, ["a date or time", "date or time", hint], trunk::parse_time)
+        read(
+            node,
+            sink,
+            ["a date or time", "date or time", hint],
+            trunk::parse_time,
+        )
     }
 
     fn write(&self) -> Out {
@@ -81,7 +112,10 @@ impl Field for SmolStr {
         if text.len() > NAME_BYTES_MAX {
             sink.error(
                 &node.span,
-                Complaint::new(format!("this name has more than {NAME_BYTES_MAX} bytes"), ""),
+                Complaint::new(
+                    format!("this name has more than {NAME_BYTES_MAX} bytes"),
+                    "",
+                ),
             );
             return None;
         }

@@ -36,7 +36,11 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
         }
         let (kind, name) = (item.resource.kind(), item.resource.name());
         if let Some(first) = names.insert((kind, name), item) {
-            let what = if kind.is_single() { format!("[{kind}]") } else { format!("{kind} `{name}`") };
+            let what = if kind.is_single() {
+                format!("[{kind}]")
+            } else {
+                format!("{kind} `{name}`")
+            };
             let place = problems.place(first.file, &first.name_span());
             problems.error(
                 item.file,
@@ -46,10 +50,13 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
             );
             continue;
         }
-        let Resource::Trunk(trunk) = &item.resource else { continue };
+        let Resource::Trunk(trunk) = &item.resource else {
+            continue;
+        };
         for (at, account) in trunk.accounts.iter().enumerate() {
             let span = account_span(&item.node, at);
-            if let Some((first, first_span)) = users.insert(&account.username, (item, span.clone())) {
+            if let Some((first, first_span)) = users.insert(&account.username, (item, span.clone()))
+            {
                 let place = problems.place(first.file, &first_span);
                 let message = format!("two accounts have the username `{}`", account.username);
                 problems.error(item.file, &span, message, Some(format!("first at {place}")));
@@ -64,9 +71,17 @@ fn account_span(node: &Node, at: usize) -> Range<usize> {
 
 /// References that no resource of the set meets.
 pub(crate) fn unmet(loaded: &Loaded) -> Vec<Unmet> {
-    let mut there: BTreeSet<(Kind, &str)> =
-        loaded.items.iter().map(|item| (item.resource.kind(), item.resource.name())).collect();
-    there.extend(loaded.broken.iter().map(|(kind, name)| (*kind, name.as_str())));
+    let mut there: BTreeSet<(Kind, &str)> = loaded
+        .items
+        .iter()
+        .map(|item| (item.resource.kind(), item.resource.name()))
+        .collect();
+    there.extend(
+        loaded
+            .broken
+            .iter()
+            .map(|(kind, name)| (*kind, name.as_str())),
+    );
     let mut found = Vec::new();
     for item in &loaded.items {
         for reference in item.resource.references() {
@@ -95,12 +110,23 @@ pub(crate) fn report_unmet<'a>(
         if problems.is_full(Severity::Error) {
             return;
         }
-        let of_kind = || set.iter().filter(|it| it.kind() == one.kind).map(Resource::name).collect();
-        let hint = match nearest::nearest(&one.name, names.entry(one.kind).or_insert_with(of_kind)) {
+        let of_kind = || {
+            set.iter()
+                .filter(|it| it.kind() == one.kind)
+                .map(Resource::name)
+                .collect()
+        };
+        let hint = match nearest::nearest(&one.name, names.entry(one.kind).or_insert_with(of_kind))
+        {
             Some((best, true)) => format!("did you mean `{best}`?"),
             _ => format!("add a [[{}]] of this name", one.kind),
         };
-        problems.error(one.file, &one.span, format!("there is no {} `{}`", one.kind, one.name), Some(hint));
+        problems.error(
+            one.file,
+            &one.span,
+            format!("there is no {} `{}`", one.kind, one.name),
+            Some(hint),
+        );
     }
 }
 
@@ -130,19 +156,34 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
             Resource::Trunk(trunk) => {
                 peak(item, problems);
                 crate::paid_legs::advise(item, trunk, problems);
-                proofs(item, &trunk.settings.access, !trunk.accounts.is_empty(), problems);
+                proofs(
+                    item,
+                    &trunk.settings.access,
+                    !trunk.accounts.is_empty(),
+                    problems,
+                );
                 if undelivered
                     .range((trunk.name.as_str(), "")..)
                     .next()
                     .is_some_and(|(it, _)| *it == trunk.name.as_str())
                 {
-                    deliveries(item, &trunk.settings.delivery.targets, trunk.accounts.len(), problems);
+                    deliveries(
+                        item,
+                        &trunk.settings.delivery.targets,
+                        trunk.accounts.len(),
+                        problems,
+                    );
                 }
                 leading_back(item, trunk, &undelivered, problems);
                 media_ports(item, trunk.settings.media.ports, loaded, problems);
                 stays_put(item, trunk.settings.media.reinvite, loaded, problems);
                 within_region(item, trunk.region.as_ref(), loaded, problems);
-                secured(item, &trunk.settings, trunk.settings.delivery.targets.iter().map(sip_of), problems);
+                secured(
+                    item,
+                    &trunk.settings,
+                    trunk.settings.delivery.targets.iter().map(sip_of),
+                    problems,
+                );
                 uninformed(item, &trunk.settings, problems);
                 direct_without_reinvite(item, &trunk.settings, problems);
             }
@@ -150,23 +191,41 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
                 peak(item, problems);
                 media_ports(item, gateway.settings.media.ports, loaded, problems);
                 stays_put(item, gateway.settings.media.reinvite, loaded, problems);
-                secured(item, &gateway.settings, gateway.targets.iter().map(Some), problems);
+                secured(
+                    item,
+                    &gateway.settings,
+                    gateway.targets.iter().map(Some),
+                    problems,
+                );
                 unpaid(item, &gateway.settings.redirect, problems);
                 uninformed(item, &gateway.settings, problems);
                 if gateway.targets.is_empty() && item.node.key_span_at(&["targets"]).is_some() {
                     let span = item.node.span_at(&["targets"], None);
-                    problems.error(item.file, &span, "a gateway without a target".to_owned(), None);
+                    problems.error(
+                        item.file,
+                        &span,
+                        "a gateway without a target".to_owned(),
+                        None,
+                    );
                 }
             }
             Resource::Flow(flow) if flow.steps.is_empty() && flow.fallout.is_none() => {
                 let message = "a flow without steps refuses every call".to_owned();
-                problems.warning(item.file, &item.name_span(), message, Some("add `steps`".to_owned()));
+                problems.warning(
+                    item.file,
+                    &item.name_span(),
+                    message,
+                    Some("add `steps`".to_owned()),
+                );
             }
             Resource::Tariff(tariff) => crate::rate_checks::check(item, tariff, problems),
             Resource::Stir(stir) => unfetched(item, &stir.certificate_url, problems),
-            Resource::Number(number) => {
-                stored_name(item, number, number.trunk.as_ref().and_then(|it| trunks.get(it)), problems)
-            }
+            Resource::Number(number) => stored_name(
+                item,
+                number,
+                number.trunk.as_ref().and_then(|it| trunks.get(it)),
+                problems,
+            ),
             _ => {}
         }
     }
@@ -178,10 +237,19 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
 
 /// FR15: registers of names have none for some kinds of numbers.
 fn stored_name(item: &Item, number: &Number, owner: Option<&&Trunk>, problems: &mut Problems<'_>) {
-    if let Some((trunk, kind)) = owner.and_then(|trunk| Some((trunk, number.refuses_name(trunk)?))) {
-        let hint = format!("leave cnam out; trunk `{}` shows stored names alone", trunk.name);
+    if let Some((trunk, kind)) = owner.and_then(|trunk| Some((trunk, number.refuses_name(trunk)?)))
+    {
+        let hint = format!(
+            "leave cnam out; trunk `{}` shows stored names alone",
+            trunk.name
+        );
         let message = format!("no name can be stored for {kind}");
-        problems.error(item.file, &item.node.span_at(&["cnam"], None), message, Some(hint));
+        problems.error(
+            item.file,
+            &item.node.span_at(&["cnam"], None),
+            message,
+            Some(hint),
+        );
     }
 }
 
@@ -192,7 +260,9 @@ fn peak(item: &Item, problems: &mut Problems<'_>) {
         Resource::Gateway(gateway) => &gateway.settings.limits,
         _ => return,
     };
-    let (Some(concurrent), Some(peak)) = (limits.concurrent, limits.expected_peak) else { return };
+    let (Some(concurrent), Some(peak)) = (limits.concurrent, limits.expected_peak) else {
+        return;
+    };
     let advised = u64::from(peak) * 2;
     if u64::from(concurrent) < advised {
         let path = if item.node.key_span_at(&["concurrent"]).is_some() {
@@ -201,8 +271,14 @@ fn peak(item: &Item, problems: &mut Problems<'_>) {
             vec!["limits", "concurrent"]
         };
         let span = item.node.span_at(&path, None);
-        let message = format!("concurrent = {concurrent} is less than twice the expected peak of {peak}");
-        problems.warning(item.file, &span, message, Some(format!("{advised} or more")));
+        let message =
+            format!("concurrent = {concurrent} is less than twice the expected peak of {peak}");
+        problems.warning(
+            item.file,
+            &span,
+            message,
+            Some(format!("{advised} or more")),
+        );
     }
 }
 
@@ -214,11 +290,17 @@ fn free_of_charge(loaded: &Loaded, problems: &mut Problems<'_>) {
     });
     let limited: BTreeSet<&Name> = limited.collect();
     for item in &loaded.items {
-        let Resource::Trunk(trunk) = &item.resource else { continue };
-        let tenant = trunk.tenant.as_ref().filter(|tenant| limited.contains(tenant));
+        let Resource::Trunk(trunk) = &item.resource else {
+            continue;
+        };
+        let tenant = trunk
+            .tenant
+            .as_ref()
+            .filter(|tenant| limited.contains(tenant));
         if let (Some(tenant), None) = (tenant, &trunk.tariff) {
-            let message =
-                format!("the credit of tenant `{tenant}` does not limit this trunk: its calls cost nothing");
+            let message = format!(
+                "the credit of tenant `{tenant}` does not limit this trunk: its calls cost nothing"
+            );
             let span = item.node.span_at(&["tenant"], None);
             problems.warning(item.file, &span, message, Some("name a tariff".to_owned()));
         }
@@ -272,25 +354,46 @@ fn leading_back(
     for (at, target) in trunk.settings.delivery.failover.iter().enumerate() {
         if matches!(target.plain(), TargetSpec::Number(called) if is_back(called)) {
             let span = item.node.span_at(&["delivery", "failover"], Some(at));
-            let message = "this number goes where the failed call went, so it is passed over".to_owned();
-            let hint = "name another trunk's number, or give this one a delivery of its own".to_owned();
+            let message =
+                "this number goes where the failed call went, so it is passed over".to_owned();
+            let hint =
+                "name another trunk's number, or give this one a delivery of its own".to_owned();
             problems.warning(item.file, &span, message, Some(hint));
         }
     }
 }
 
 /// FL12, EX12: a trunk's RTP ports lie within every node's, and within those of every home.
-fn media_ports(item: &Item, ports: Option<PortRange>, loaded: &Loaded, problems: &mut Problems<'_>) {
+fn media_ports(
+    item: &Item,
+    ports: Option<PortRange>,
+    loaded: &Loaded,
+    problems: &mut Problems<'_>,
+) {
     let Some(ports) = ports else { return };
     let span = item.node.span_at(&["media", "ports"], None);
     for (_, node, _) in &loaded.nodes {
-        let own = (node.media.ports, format!("node {}", node.node.id), "[media] ports");
-        let homes =
-            node.homes.iter().map(|it| (it.media_ports, format!("home `{}`", it.name), "its media_ports"));
+        let own = (
+            node.media.ports,
+            format!("node {}", node.node.id),
+            "[media] ports",
+        );
+        let homes = node.homes.iter().map(|it| {
+            (
+                it.media_ports,
+                format!("home `{}`", it.name),
+                "its media_ports",
+            )
+        });
         for (outer, whose, key) in std::iter::once(own).chain(homes) {
             if !outer.contains(&ports) {
                 let message = format!("ports {ports} are not within the {outer} of {whose}");
-                problems.error(item.file, &span, message, Some(format!("widen {key} in the node file")));
+                problems.error(
+                    item.file,
+                    &span,
+                    message,
+                    Some(format!("widen {key} in the node file")),
+                );
             }
         }
     }
@@ -298,20 +401,32 @@ fn media_ports(item: &Item, ports: Option<PortRange>, loaded: &Loaded, problems:
 
 /// Warns if a party forbids re-INVITEs and a node has no floating home to move its calls with.
 fn stays_put(item: &Item, reinvite: Reinvite, loaded: &Loaded, problems: &mut Problems<'_>) {
-    let fixed = loaded.nodes.iter().find(|(_, node, _)| node.cluster.is_some() && node.homes.is_empty());
-    let (Some((_, node, _)), Reinvite::Never) = (fixed, reinvite) else { return };
+    let fixed = loaded
+        .nodes
+        .iter()
+        .find(|(_, node, _)| node.cluster.is_some() && node.homes.is_empty());
+    let (Some((_, node, _)), Reinvite::Never) = (fixed, reinvite) else {
+        return;
+    };
     let path = ["media", "reinvite"];
     let given = item.node.key_span_at(&path).is_some();
-    let span = if given { item.node.span_at(&path, None) } else { item.name_span() };
+    let span = if given {
+        item.node.span_at(&path, None)
+    } else {
+        item.name_span()
+    };
     let id = node.node.id;
-    let message = format!("its calls can't leave node {id} without a re-INVITE, which `never` forbids");
+    let message =
+        format!("its calls can't leave node {id} without a re-INVITE, which `never` forbids");
     let hint = "add a [[home]] that floats to the node files, or say `failover`".to_owned();
     problems.warning(item.file, &span, message, Some(hint));
 }
 
 /// FL17: a trunk is served from the published addresses of its region, and some node has to hold them.
 fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: &mut Problems<'_>) {
-    let Some(name) = region.filter(|_| !loaded.nodes.is_empty()) else { return };
+    let Some(name) = region.filter(|_| !loaded.nodes.is_empty()) else {
+        return;
+    };
     let region = loaded.items.iter().find_map(|other| match &other.resource {
         Resource::Region(it) if it.name == *name => Some(it),
         _ => None,
@@ -320,16 +435,24 @@ fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: 
     // The signalling addresses and the media address of each node and home.
     let shown = loaded.nodes.iter().flat_map(|(_, node, _)| {
         let listens = node.sip.listen.iter().map(|listen| listen.address.ip());
-        let advertised = node.sip.advertise.iter().filter_map(|host| host.to_string().parse().ok());
+        let advertised = node
+            .sip
+            .advertise
+            .iter()
+            .filter_map(|host| host.to_string().parse().ok());
         let own = (
             listens.chain(advertised).collect::<Vec<IpAddr>>(),
             node.media.advertise.unwrap_or(node.media.address),
         );
-        let homes = node.homes.iter().map(|home| (home.address.addr(), None, &home.advertised));
-        let more = node
-            .interfaces
+        let homes = node
+            .homes
             .iter()
-            .flat_map(|it| it.listen.iter().map(move |at| (at.address.ip(), it.media, &it.advertised)));
+            .map(|home| (home.address.addr(), None, &home.advertised));
+        let more = node.interfaces.iter().flat_map(|it| {
+            it.listen
+                .iter()
+                .map(move |at| (at.address.ip(), it.media, &it.advertised))
+        });
         std::iter::once(own).chain(homes.chain(more).map(|(bound, media, advertised)| {
             let public = advertised.host.as_ref().and_then(trunk::Host::ip);
             (
@@ -338,21 +461,36 @@ fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: 
             )
         }))
     });
-    let shown: Vec<(Vec<IpAddr>, IpAddr)> =
-        shown.filter(|(signalling, _)| signalling.iter().any(|at| region.signalling.contains(at))).collect();
+    let shown: Vec<(Vec<IpAddr>, IpAddr)> = shown
+        .filter(|(signalling, _)| signalling.iter().any(|at| region.signalling.contains(at)))
+        .collect();
     let list = match &shown[..] {
         [] => "signalling",
         shown if shown.iter().any(|(_, media)| region.media.contains(media)) => return,
         _ => "media",
     };
     // Only a node with a region of its own refuses them.
-    let is_refused = loaded.nodes.iter().all(|(_, node, _)| node.node.region.is_some());
-    let effect =
-        if is_refused { "are refused" } else { "leave from other addresses where a node has no `region`" };
-    let message =
-        format!("no node file has a {list} address of region `{}`: this trunk's calls {effect}", region.name);
-    let hint = "correct the region, or give one of its addresses to a node or a [[home]]".to_owned();
-    problems.warning(item.file, &item.node.span_at(&["region"], None), message, Some(hint));
+    let is_refused = loaded
+        .nodes
+        .iter()
+        .all(|(_, node, _)| node.node.region.is_some());
+    let effect = if is_refused {
+        "are refused"
+    } else {
+        "leave from other addresses where a node has no `region`"
+    };
+    let message = format!(
+        "no node file has a {list} address of region `{}`: this trunk's calls {effect}",
+        region.name
+    );
+    let hint =
+        "correct the region, or give one of its addresses to a node or a [[home]]".to_owned();
+    problems.warning(
+        item.file,
+        &item.node.span_at(&["region"], None),
+        message,
+        Some(hint),
+    );
 }
 
 /// EX11: SRTP keys are sent over TLS only, so required SRTP needs TLS on every path.
@@ -368,18 +506,42 @@ fn secured<'a>(
     recorded_in_clear(item, settings, problems);
     let path = ["media", "srtp"];
     let given = item.node.key_span_at(&path).is_some();
-    let here = if given { item.node.span_at(&path, None) } else { item.name_span() };
+    let here = if given {
+        item.node.span_at(&path, None)
+    } else {
+        item.name_span()
+    };
     if settings.media.mode == MediaMode::Direct {
         let message = "media that goes from end to end can't be required to be secured".to_owned();
-        problems.error(item.file, &here, message, Some("say `anchored`, or `optional`".to_owned()));
+        problems.error(
+            item.file,
+            &here,
+            message,
+            Some("say `anchored`, or `optional`".to_owned()),
+        );
     }
     if !settings.access.transports.contains(&Transport::Tls) {
         let message = "keys travel under TLS, which access.transports does not name".to_owned();
-        problems.error(item.file, &here, message, Some("add \"tls\" to it, or say `optional`".to_owned()));
+        problems.error(
+            item.file,
+            &here,
+            message,
+            Some("add \"tls\" to it, or say `optional`".to_owned()),
+        );
     }
-    let is_bare =
-        |target: &SipTarget| settings.outbound.proxy.as_ref().unwrap_or(target).transport() != Transport::Tls;
-    for (at, _) in targets.enumerate().filter(|(_, target)| target.is_some_and(is_bare)) {
+    let is_bare = |target: &SipTarget| {
+        settings
+            .outbound
+            .proxy
+            .as_ref()
+            .unwrap_or(target)
+            .transport()
+            != Transport::Tls
+    };
+    for (at, _) in targets
+        .enumerate()
+        .filter(|(_, target)| target.is_some_and(is_bare))
+    {
         let path: &[&str] = if matches!(item.resource, Resource::Gateway(_)) {
             &["targets"]
         } else {
@@ -395,9 +557,10 @@ fn secured<'a>(
 fn recorded_in_clear(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     for (at, recorder) in settings.recording.siprec.iter().enumerate() {
         if recorder.target.transport() != Transport::Tls || !settings.recording.siprec_srtp {
-            let message =
-                "media.srtp is `required`, but this recorder gets the audio as plain RTP".to_owned();
-            let hint = "give the recorder a sips: URI, and leave recording.siprec_srtp on".to_owned();
+            let message = "media.srtp is `required`, but this recorder gets the audio as plain RTP"
+                .to_owned();
+            let hint =
+                "give the recorder a sips: URI, and leave recording.siprec_srtp on".to_owned();
             problems.warning(
                 item.file,
                 &item.node.span_at(&["recording", "siprec"], Some(at)),
@@ -412,29 +575,59 @@ fn recorded_in_clear(item: &Item, settings: &Settings, problems: &mut Problems<'
 fn direct_without_reinvite(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     let message = match (settings.media.mode, settings.media.reinvite) {
         (MediaMode::Anchored, _) | (_, Reinvite::Yes) => return,
-        (_, Reinvite::Failover) => "media is anchored all the same, since media.reinvite is `failover`",
+        (_, Reinvite::Failover) => {
+            "media is anchored all the same, since media.reinvite is `failover`"
+        }
         (_, Reinvite::Never) => {
             "with direct media it gets the far side's re-INVITEs, though media.reinvite is `never`"
         }
     };
     let hint = "say mode = \"anchored\", or reinvite = \"yes\"".to_owned();
-    problems.warning(item.file, &item.node.span_at(&["media", "mode"], None), message.to_owned(), Some(hint));
+    problems.warning(
+        item.file,
+        &item.node.span_at(&["media", "mode"], None),
+        message.to_owned(),
+        Some(hint),
+    );
 }
 
 /// Gateways whose target is the address and port from which a trunk sends: its calls would be taken for the gateway's.
 fn shadowed(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut targets = BTreeMap::new();
     for item in &loaded.items {
-        let Resource::Gateway(gateway) = &item.resource else { continue };
+        let Resource::Gateway(gateway) = &item.resource else {
+            continue;
+        };
         targets.extend(
-            gateway.targets.iter().enumerate().filter_map(|(at, it)| Some((address(it)?, (item, at)))),
+            gateway
+                .targets
+                .iter()
+                .enumerate()
+                .filter_map(|(at, it)| Some((address(it)?, (item, at)))),
         );
     }
     for item in &loaded.items {
-        let Resource::Trunk(trunk) = &item.resource else { continue };
-        let hosts = trunk.access.networks.iter().filter(|it| it.prefix_len() == it.max_prefix_len());
-        let own = || trunk.delivery.targets.iter().filter_map(sip_of).filter_map(address);
-        let sources = hosts.map(|it| own().find(|(ip, _)| *ip == it.addr()).unwrap_or((it.addr(), 5060)));
+        let Resource::Trunk(trunk) = &item.resource else {
+            continue;
+        };
+        let hosts = trunk
+            .access
+            .networks
+            .iter()
+            .filter(|it| it.prefix_len() == it.max_prefix_len());
+        let own = || {
+            trunk
+                .delivery
+                .targets
+                .iter()
+                .filter_map(sip_of)
+                .filter_map(address)
+        };
+        let sources = hosts.map(|it| {
+            own()
+                .find(|(ip, _)| *ip == it.addr())
+                .unwrap_or((it.addr(), 5060))
+        });
         for (gateway, at) in sources.filter_map(|source| targets.get(&source)) {
             let message = format!(
                 "this is also the address of trunk `{}`, whose calls would be taken for this gateway's",
@@ -452,7 +645,10 @@ fn shadowed(loaded: &Loaded, problems: &mut Problems<'_>) {
 }
 
 fn address(target: &SipTarget) -> Option<(IpAddr, u16)> {
-    Some((target.host.ip()?, target.port.unwrap_or(target.transport().default_port())))
+    Some((
+        target.host.ip()?,
+        target.port.unwrap_or(target.transport().default_port()),
+    ))
 }
 
 /// Warns of DTMF by INFO for a party whose INFO requests are rejected.
@@ -460,15 +656,22 @@ fn uninformed(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     if settings.media.dtmf == Dtmf::Info && !settings.access.serves("INFO") {
         let message = "digits come by INFO, which access.methods does not name".to_owned();
         let hint = Some("add \"INFO\" to it".to_owned());
-        problems.warning(item.file, &item.node.span_at(&["media", "dtmf"], None), message, hint);
+        problems.warning(
+            item.file,
+            &item.node.span_at(&["media", "dtmf"], None),
+            message,
+            hint,
+        );
     }
 }
 
 /// Verifiers fetch a certificate only from a URL that SHAKEN allows.
 fn unfetched(item: &Item, url: &str, problems: &mut Problems<'_>) {
     if let (Err(why), false) = (passport::check_url(url), url.is_empty()) {
-        let (span, hint) =
-            (item.node.span_at(&["certificate_url"], None), "such as https://certs.example.net/sti.pem");
+        let (span, hint) = (
+            item.node.span_at(&["certificate_url"], None),
+            "such as https://certs.example.net/sti.pem",
+        );
         let message = format!("verifiers will not fetch this certificate: {why}");
         problems.warning(item.file, &span, message, Some(hint.to_owned()));
     }
@@ -479,8 +682,13 @@ fn unpaid(item: &Item, redirect: &Redirect, problems: &mut Problems<'_>) {
     if redirect.untrusted == Untrusted::Reauthorize && redirect.reauthorize_as.is_none() {
         let path = ["redirect", "untrusted"];
         let given = item.node.key_span_at(&path).is_some();
-        let span = if given { item.node.span_at(&path, None) } else { item.name_span() };
-        let message = "no trunk would pay for the calls that this gateway forwards, so it forwards none";
+        let span = if given {
+            item.node.span_at(&path, None)
+        } else {
+            item.name_span()
+        };
+        let message =
+            "no trunk would pay for the calls that this gateway forwards, so it forwards none";
         let hint = "add reauthorize_as = \"a trunk\"".to_owned();
         problems.warning(item.file, &span, message.to_owned(), Some(hint));
     }
@@ -501,7 +709,9 @@ fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
         if problems.is_full(Severity::Warning) {
             return;
         }
-        let Some(access) = by_address(&item.resource) else { continue };
+        let Some(access) = by_address(&item.resource) else {
+            continue;
+        };
         for (at, network) in access.networks.iter().enumerate() {
             let others = seen.entry(*network).or_default();
             let tied = others.iter().find(|(other, _)| {
@@ -511,10 +721,16 @@ fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
             if let Some((other, other_at)) = tied {
                 let (kind, name) = (other.resource.kind(), other.resource.name());
                 let place = problems.place(other.file, &network_span(other, *other_at));
-                let message =
-                    format!("{network} is also {kind} `{name}`: an address alone can't tell them apart");
+                let message = format!(
+                    "{network} is also {kind} `{name}`: an address alone can't tell them apart"
+                );
                 let span = network_span(item, at);
-                problems.warning(item.file, &span, message, Some(format!("the other is at {place}")));
+                problems.warning(
+                    item.file,
+                    &span,
+                    message,
+                    Some(format!("the other is at {place}")),
+                );
             }
             others.push((item, at));
         }
@@ -537,13 +753,22 @@ pub(crate) fn trunk_by_address(trunk: &trunk::Trunk) -> Option<&Access> {
 
 fn network_span(item: &Item, at: usize) -> Range<usize> {
     let top = item.node.key_span_at(&["networks"]).is_some();
-    let path: &[&str] = if top { &["networks"] } else { &["access", "networks"] };
+    let path: &[&str] = if top {
+        &["networks"]
+    } else {
+        &["access", "networks"]
+    };
     item.node.span_at(path, Some(at))
 }
 
 pub(crate) fn overlap(a: &Access, b: &Access) -> bool {
-    let transports = a.transports.iter().any(|transport| b.transports.contains(transport));
-    let ports = a.ports.is_empty() || b.ports.is_empty() || a.ports.iter().any(|port| b.ports.contains(port));
+    let transports = a
+        .transports
+        .iter()
+        .any(|transport| b.transports.contains(transport));
+    let ports = a.ports.is_empty()
+        || b.ports.is_empty()
+        || a.ports.iter().any(|port| b.ports.contains(port));
     transports && ports
 }
 
@@ -551,24 +776,52 @@ pub(crate) fn overlap(a: &Access, b: &Access) -> bool {
 pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
     let span = |path: &[&str]| tree.span_at(path, None);
     if node.node.id == 0 {
-        problems.error(file, &span(&["node", "id"]), "id 0 is none".to_owned(), Some("1 or more".to_owned()));
+        problems.error(
+            file,
+            &span(&["node", "id"]),
+            "id 0 is none".to_owned(),
+            Some("1 or more".to_owned()),
+        );
     }
     if !node.http.listen.ip().is_loopback() && node.http.token_file.is_none() {
         let message = "the API may not listen beyond loopback without a token".to_owned();
-        problems.error(file, &span(&["http", "listen"]), message, Some("set token_file".to_owned()));
+        problems.error(
+            file,
+            &span(&["http", "listen"]),
+            message,
+            Some("set token_file".to_owned()),
+        );
     }
     if node.http.tls && node.sip.tls.is_none() {
         let message = "the API has no certificate to show".to_owned();
-        problems.error(file, &span(&["http", "tls"]), message, Some("add [sip.tls]".to_owned()));
+        problems.error(
+            file,
+            &span(&["http", "tls"]),
+            message,
+            Some("add [sip.tls]".to_owned()),
+        );
     }
     certificate(file, node, tree, problems);
     listens(file, node, tree, problems);
     if node.media.address.is_unspecified() && node.media.advertise.is_none() {
-        let message = format!("{} is no address that a peer can send to", node.media.address);
-        problems.error(file, &span(&["media", "address"]), message, Some("set advertise".to_owned()));
+        let message = format!(
+            "{} is no address that a peer can send to",
+            node.media.address
+        );
+        problems.error(
+            file,
+            &span(&["media", "address"]),
+            message,
+            Some("set advertise".to_owned()),
+        );
     }
     if node.media.ports.last - node.media.ports.first < 3 {
-        problems.error(file, &span(&["media", "ports"]), "a call needs four ports".to_owned(), None);
+        problems.error(
+            file,
+            &span(&["media", "ports"]),
+            "a call needs four ports".to_owned(),
+            None,
+        );
     }
     cluster::section(file, node, tree, problems);
     cluster::homes(file, node, tree, problems);
@@ -583,7 +836,12 @@ fn certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problem
         for (key, path) in [("certificate", &tls.certificate), ("key", &tls.key)] {
             if path.is_none() {
                 let hint = Some("or [sip.tls.acme], where an authority gives both".to_owned());
-                problems.error(file, &span(&["sip", "tls"]), format!("[sip.tls] needs `{key}`"), hint);
+                problems.error(
+                    file,
+                    &span(&["sip", "tls"]),
+                    format!("[sip.tls] needs `{key}`"),
+                    hint,
+                );
             }
         }
         return;
@@ -591,7 +849,12 @@ fn certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problem
     for (key, path) in [("certificate", &tls.certificate), ("key", &tls.key)] {
         if path.is_some() {
             let message = format!("{key} beside [sip.tls.acme]");
-            problems.error(file, &span(&["sip", "tls", key]), message, Some("one or the other".to_owned()));
+            problems.error(
+                file,
+                &span(&["sip", "tls", key]),
+                message,
+                Some("one or the other".to_owned()),
+            );
         }
     }
     let above = span(&["sip", "tls", "acme"]);
@@ -605,7 +868,12 @@ fn certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problem
         if name.starts_with("*.") && acme.hook.is_none() {
             let span = tree.span_at(&["sip", "tls", "acme", "names"], Some(at));
             let hint = Some("set hook, or name each host".to_owned());
-            problems.error(file, &span, format!("authorities check {name} in DNS alone"), hint);
+            problems.error(
+                file,
+                &span,
+                format!("authorities check {name} in DNS alone"),
+                hint,
+            );
         }
     }
 }
@@ -624,7 +892,12 @@ fn listens(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_
     for (at, one) in listen.iter().enumerate() {
         let span = tree.span_at(&["sip", "listen"], Some(at));
         if listen.iter().take(at).any(|other| other == one) {
-            problems.error(file, &span, format!("{}://{} is there twice", one.transport, one.address), None);
+            problems.error(
+                file,
+                &span,
+                format!("{}://{} is there twice", one.transport, one.address),
+                None,
+            );
         }
         // TCP and TLS share a port space; UDP has its own.
         let clash = listen.iter().take(at).any(|other| {
@@ -634,7 +907,12 @@ fn listens(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_
                 && one.transport != Transport::Udp
         });
         if clash {
-            problems.error(file, &span, format!("tcp and tls can't share {}", one.address), None);
+            problems.error(
+                file,
+                &span,
+                format!("tcp and tls can't share {}", one.address),
+                None,
+            );
         }
         if one.transport == Transport::Tls && node.sip.tls.is_none() {
             let hint = Some("add [sip.tls] with certificate and key".to_owned());
@@ -659,8 +937,15 @@ mod tests {
                 "[[trunk]]\nname = \"t\"\nprofile = \"{profile}\"\ndelivery.targets = [\"sip:192.0.2.1\"]\n\
                  [[number]]\ne164 = \"{e164}\"\ntrunk = \"t\"\ncnam = \"ACME\"\n"
             );
-            let checked = check(&[Source { path: "r.toml".into(), text }]);
-            checked.problems.iter().map(ToString::to_string).collect::<Vec<_>>()
+            let checked = check(&[Source {
+                path: "r.toml".into(),
+                text,
+            }]);
+            checked
+                .problems
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
         };
         for (e164, kind) in [
             ("+18885550100", "a toll-free number"),

@@ -19,11 +19,22 @@ pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut 
     let span = |key: &str| tree.span_at(&["cluster", key], None);
     if !(DETECT_MIN..=DETECT_MAX).contains(&cluster.detect) {
         let hint = Some("500ms where the network is calm".to_owned());
-        problems.error(file, &span("detect"), "detect is not from 100ms to 1m".to_owned(), hint);
+        problems.error(
+            file,
+            &span("detect"),
+            "detect is not from 100ms to 1m".to_owned(),
+            hint,
+        );
     }
     if ![0, 3, 5].contains(&cluster.shard_size) {
-        let hint = Some("3 outlive the death of one of them, 5 that of two; 0: no shards".to_owned());
-        problems.error(file, &span("shard_size"), "shard_size is not 0, 3 or 5".to_owned(), hint);
+        let hint =
+            Some("3 outlive the death of one of them, 5 that of two; 0: no shards".to_owned());
+        problems.error(
+            file,
+            &span("shard_size"),
+            "shard_size is not 0, 3 or 5".to_owned(),
+            hint,
+        );
     }
     if !(KEEP_MIN..=KEEP_MAX).contains(&cluster.keep_floating_for) {
         let message = "keep_floating_for is not from 1s to 24h".to_owned();
@@ -31,15 +42,27 @@ pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut 
     }
     if keeps_floating(cluster) && node.homes.iter().all(|home| home.interface.is_none()) {
         let hint = Some(
-            "only a [[home]] with `interface` is kept; without one this is the same as \"keep\"".to_owned(),
+            "only a [[home]] with `interface` is kept; without one this is the same as \"keep\""
+                .to_owned(),
         );
-        problems.warning(file, &span("on_quorum_loss"), "no home has an interface".to_owned(), hint);
+        problems.warning(
+            file,
+            &span("on_quorum_loss"),
+            "no home has an interface".to_owned(),
+            hint,
+        );
     }
     peers(file, node, cluster, tree, problems);
     identity(file, cluster, tree, problems);
 }
 
-fn peers(file: usize, node: &NodeFile, cluster: &ClusterSection, tree: &Node, problems: &mut Problems<'_>) {
+fn peers(
+    file: usize,
+    node: &NodeFile,
+    cluster: &ClusterSection,
+    tree: &Node,
+    problems: &mut Problems<'_>,
+) {
     let whole = tree.span_at(&["cluster", "peers"], None);
     let peers = &cluster.peers;
     if !peers.is_empty() && !peers.iter().any(|peer| peer.id == node.node.id) {
@@ -48,26 +71,52 @@ fn peers(file: usize, node: &NodeFile, cluster: &ClusterSection, tree: &Node, pr
     }
     if peers.len() == 2 {
         let message = "two nodes can do nothing without each other".to_owned();
-        problems.warning(file, &whole, message, Some("three survive the loss of one".to_owned()));
+        problems.warning(
+            file,
+            &whole,
+            message,
+            Some("three survive the loss of one".to_owned()),
+        );
     }
     for (at, peer) in peers.iter().enumerate() {
         let span = tree.span_at(&["cluster", "peers"], Some(at));
         let before = peers.get(..at).unwrap_or_default();
         if peer.id == 0 {
-            problems.error(file, &span, "id 0 is none".to_owned(), Some("1 or more".to_owned()));
+            problems.error(
+                file,
+                &span,
+                "id 0 is none".to_owned(),
+                Some("1 or more".to_owned()),
+            );
         }
         if before.iter().any(|other| other.id == peer.id) {
-            problems.error(file, &span, format!("node {} is there twice", peer.id), None);
+            problems.error(
+                file,
+                &span,
+                format!("node {} is there twice", peer.id),
+                None,
+            );
             continue;
         }
         if let Some(other) = before.iter().find(|other| other.address == peer.address) {
             let message = format!("nodes {} and {} have one address", other.id, peer.id);
-            problems.error(file, &span, message, Some("each process has its own".to_owned()));
+            problems.error(
+                file,
+                &span,
+                message,
+                Some("each process has its own".to_owned()),
+            );
         }
         let listen = cluster.listen;
-        let is_elsewhere = peer.address.parse::<SocketAddr>().is_ok_and(|address| address != listen);
+        let is_elsewhere = peer
+            .address
+            .parse::<SocketAddr>()
+            .is_ok_and(|address| address != listen);
         if peer.id == node.node.id && is_elsewhere && !listen.ip().is_unspecified() {
-            let message = format!("node {} listens on {listen}, and is to be dialled here", peer.id);
+            let message = format!(
+                "node {} listens on {listen}, and is to be dialled here",
+                peer.id
+            );
             let hint = "the same, unless addresses are translated";
             problems.warning(file, &span, message, Some(hint.to_owned()));
         }
@@ -76,19 +125,40 @@ fn peers(file: usize, node: &NodeFile, cluster: &ClusterSection, tree: &Node, pr
 
 /// A secret, and with it all three files of certificates or none.
 fn identity(file: usize, cluster: &ClusterSection, tree: &Node, problems: &mut Problems<'_>) {
-    let files = [("certificate", &cluster.certificate), ("key", &cluster.key), ("ca", &cluster.ca)];
-    let given = files.iter().find(|(_, it)| it.is_some()).map(|(key, _)| *key);
-    let missing: Vec<&str> = files.iter().filter(|(_, it)| it.is_none()).map(|(key, _)| *key).collect();
+    let files = [
+        ("certificate", &cluster.certificate),
+        ("key", &cluster.key),
+        ("ca", &cluster.ca),
+    ];
+    let given = files
+        .iter()
+        .find(|(_, it)| it.is_some())
+        .map(|(key, _)| *key);
+    let missing: Vec<&str> = files
+        .iter()
+        .filter(|(_, it)| it.is_none())
+        .map(|(key, _)| *key)
+        .collect();
     match given {
         None if cluster.secret_file.is_none() => {
             let span = tree.span_at(&["cluster"], None);
             let hint = "set secret_file, the same on every node";
-            problems.error(file, &span, "nodes must know each other".to_owned(), Some(hint.to_owned()));
+            problems.error(
+                file,
+                &span,
+                "nodes must know each other".to_owned(),
+                Some(hint.to_owned()),
+            );
         }
         Some(first) if cluster.secret_file.is_none() => {
             let span = tree.span_at(&["cluster", first], None);
             let hint = "nodes seal passwords and mark calls with it";
-            problems.error(file, &span, format!("{first} without secret_file"), Some(hint.to_owned()));
+            problems.error(
+                file,
+                &span,
+                format!("{first} without secret_file"),
+                Some(hint.to_owned()),
+            );
         }
         Some(first) if !missing.is_empty() => {
             let span = tree.span_at(&["cluster", first], None);
@@ -104,17 +174,28 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
     for (at, home) in node.homes.iter().enumerate() {
         let table = table_of(tree, at);
         let before = node.homes.get(..at).unwrap_or_default();
-        let is_same = |other: &&Home| other.address.addr() == home.address.addr() || other.name == home.name;
+        let is_same =
+            |other: &&Home| other.address.addr() == home.address.addr() || other.name == home.name;
         if let Some(other) = before.iter().find(is_same) {
-            let message = format!("home `{}` and home `{}` are the same", home.name, other.name);
+            let message = format!(
+                "home `{}` and home `{}` are the same",
+                home.name, other.name
+            );
             problems.error(file, &table.span, message, None);
         }
         if home.address.prefix_len() != home.address.max_prefix_len() {
             let message = format!("home `{}` must be one address", home.name);
-            let hint = format!("such as {}/{}", home.address.addr(), home.address.max_prefix_len());
+            let hint = format!(
+                "such as {}/{}",
+                home.address.addr(),
+                home.address.max_prefix_len()
+            );
             problems.error(file, &table.span, message, Some(hint));
         } else if home.address.addr().is_unspecified() {
-            let message = format!("{} is no address that a peer can send to", home.address.addr());
+            let message = format!(
+                "{} is no address that a peer can send to",
+                home.address.addr()
+            );
             problems.error(file, &table.span_at(&["address"], None), message, None);
         }
         if home.interface.is_some() && home.hook.is_some() {
@@ -122,7 +203,10 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             problems.error(file, &table.span, message, None);
         }
         if !(HOOK_TIMEOUT_MIN..=HOOK_TIMEOUT_MAX).contains(&home.hook_timeout) {
-            let (span, hint) = (table.span_at(&["hook_timeout"], None), "each shipped hook names its own");
+            let (span, hint) = (
+                table.span_at(&["hook_timeout"], None),
+                "each shipped hook names its own",
+            );
             problems.error(
                 file,
                 &span,
@@ -143,17 +227,39 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
 fn holders(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut Problems<'_>) {
     let distinct: BTreeSet<u64> = home.nodes.iter().copied().collect();
     if distinct.len() == 1 {
-        let message = format!("home `{}` can be held by one node alone, and dies with it", home.name);
-        problems.warning(file, &table.span, message, Some("list at least two".to_owned()));
+        let message = format!(
+            "home `{}` can be held by one node alone, and dies with it",
+            home.name
+        );
+        problems.warning(
+            file,
+            &table.span,
+            message,
+            Some("list at least two".to_owned()),
+        );
     }
-    let peers = node.cluster.as_ref().map(|it| it.peers.as_slice()).unwrap_or_default();
+    let peers = node
+        .cluster
+        .as_ref()
+        .map(|it| it.peers.as_slice())
+        .unwrap_or_default();
     for (at, id) in home.nodes.iter().enumerate() {
         let span = table.span_at(&["nodes"], Some(at));
         if *id == 0 {
-            problems.error(file, &span, "id 0 is none".to_owned(), Some("1 or more".to_owned()));
+            problems.error(
+                file,
+                &span,
+                "id 0 is none".to_owned(),
+                Some("1 or more".to_owned()),
+            );
         } else if !peers.is_empty() && !peers.iter().any(|peer| peer.id == *id) {
             let message = format!("node {id} is not among the peers");
-            problems.warning(file, &span, message, Some("fine if it joins later".to_owned()));
+            problems.warning(
+                file,
+                &span,
+                message,
+                Some("fine if it joins later".to_owned()),
+            );
         }
     }
 }
@@ -166,11 +272,17 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
         problems.error(file, &span, message, Some("udp:5060".to_owned()));
     }
     let has_tls = |transport: Transport| transport == Transport::Tls;
-    if node.sip.listen.iter().any(|listen| has_tls(listen.transport))
+    if node
+        .sip
+        .listen
+        .iter()
+        .any(|listen| has_tls(listen.transport))
         && !home.sip.iter().any(|port| has_tls(port.transport))
     {
-        let message =
-            format!("home `{}` has no TLS, so its calls can't use TLS with any PBX or carrier", home.name);
+        let message = format!(
+            "home `{}` has no TLS, so its calls can't use TLS with any PBX or carrier",
+            home.name
+        );
         let hint = Some("add \"tls:5061\" to its `sip`".to_owned());
         problems.warning(file, &table.span_at(&["sip"], None), message, hint);
     }
@@ -179,16 +291,24 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
         let before = home.sip.get(..at).unwrap_or_default();
         // TCP and TLS share a port space; UDP has its own.
         let is_stream = |transport: Transport| transport != Transport::Udp;
-        let clash = before
-            .iter()
-            .find(|other| other.port == one.port && is_stream(other.transport) == is_stream(one.transport));
+        let clash = before.iter().find(|other| {
+            other.port == one.port && is_stream(other.transport) == is_stream(one.transport)
+        });
         match clash {
             Some(other) if other == one => {
-                problems.error(file, &span, format!("{}:{} is there twice", one.transport, one.port), None);
+                problems.error(
+                    file,
+                    &span,
+                    format!("{}:{} is there twice", one.transport, one.port),
+                    None,
+                );
             }
-            Some(_) => {
-                problems.error(file, &span, format!("tcp and tls can't share port {}", one.port), None)
-            }
+            Some(_) => problems.error(
+                file,
+                &span,
+                format!("tcp and tls can't share port {}", one.port),
+                None,
+            ),
             None => {}
         }
         if one.transport == Transport::Tls && node.sip.tls.is_none() {
@@ -196,7 +316,8 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
             problems.error(file, &span, "tls without a certificate".to_owned(), hint);
         }
         let address = SocketAddr::new(home.address.addr(), one.port);
-        let is_own = |it: &crate::node::Listen| it.address == address && it.transport == one.transport;
+        let is_own =
+            |it: &crate::node::Listen| it.address == address && it.transport == one.transport;
         // A missing address has already been reported.
         let has_address = table.key_span_at(&["address"]).is_some();
         if has_address && node.sip.listen.iter().any(is_own) {
@@ -219,18 +340,28 @@ pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
         }
         ids.entry(node.node.id).or_insert((*file, span));
     }
-    let Some((_, first, _)) = loaded.nodes.first() else { return };
+    let Some((_, first, _)) = loaded.nodes.first() else {
+        return;
+    };
     for (file, node, tree) in loaded.nodes.iter().skip(1) {
         let floating = |node: &NodeFile| {
-            node.interfaces.iter().filter(|it| it.home.is_some()).cloned().collect::<Vec<_>>()
+            node.interfaces
+                .iter()
+                .filter(|it| it.home.is_some())
+                .cloned()
+                .collect::<Vec<_>>()
         };
         if node.homes != first.homes || floating(node) != floating(first) {
-            let span = tree.key_span_at(&["home"]).or_else(|| tree.key_span_at(&["node"]));
+            let span = tree
+                .key_span_at(&["home"])
+                .or_else(|| tree.key_span_at(&["node"]));
             let message = format!("its homes are not those of node {}", first.node.id);
             let hint = Some("the same [[home]] list belongs into every node's file".to_owned());
             problems.error(*file, &span.unwrap_or(0..0), message, hint);
         }
-        let (Some(cluster), Some(other)) = (&node.cluster, &first.cluster) else { continue };
+        let (Some(cluster), Some(other)) = (&node.cluster, &first.cluster) else {
+            continue;
+        };
         let span = |key: &str| tree.span_at(&["cluster", key], None);
         if cluster.peers.iter().any(|peer| !other.peers.contains(peer))
             || cluster.peers.len() != other.peers.len()
@@ -259,7 +390,9 @@ fn keeps_floating(cluster: &ClusterSection) -> bool {
 }
 
 fn table_of(tree: &Node, at: usize) -> &Node {
-    let Value::Table(top) = &tree.value else { return tree };
+    let Value::Table(top) = &tree.value else {
+        return tree;
+    };
     match top.get("home").map(|entry| &entry.node.value) {
         Some(Value::List(homes)) => homes.get(at).unwrap_or(tree),
         _ => tree,

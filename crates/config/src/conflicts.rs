@@ -10,8 +10,14 @@ use crate::checks::{by_address, overlap, trunk_by_address};
 /// and a number that changes tenant.
 pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
     let mut warnings = shared_sources(set, all);
-    warnings.extend(set.iter().filter_map(|it| resumed(it, all).or_else(|| block_replaced(it, all))));
-    warnings.extend(set.iter().filter_map(|resource| rates_at_risk(resource, all)));
+    warnings.extend(
+        set.iter()
+            .filter_map(|it| resumed(it, all).or_else(|| block_replaced(it, all))),
+    );
+    warnings.extend(
+        set.iter()
+            .filter_map(|resource| rates_at_risk(resource, all)),
+    );
     let in_set: BTreeMap<&Name, Option<&Name>> = set
         .iter()
         .filter_map(|it| match it {
@@ -20,26 +26,48 @@ pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
         })
         .collect();
     let before = |trunk: &Name| all.trunks.get(trunk).map(|it| it.tenant.as_ref());
-    let whose =
-        |tenant: Option<&Name>| tenant.map_or_else(|| "no tenant".to_owned(), |it| format!("tenant `{it}`"));
+    let whose = |tenant: Option<&Name>| {
+        tenant.map_or_else(|| "no tenant".to_owned(), |it| format!("tenant `{it}`"))
+    };
     let moved = set.iter().filter_map(|it| match it {
-        Resource::Number(new) => all.numbers.get(&new.e164).filter(|old| old.trunk != new.trunk),
+        Resource::Number(new) => all
+            .numbers
+            .get(&new.e164)
+            .filter(|old| old.trunk != new.trunk),
         _ => None,
     });
-    let moved = moved.filter(|old| old.trunk.as_ref().is_some_and(|trunk| !in_set.contains_key(trunk)));
+    let moved = moved.filter(|old| {
+        old.trunk
+            .as_ref()
+            .is_some_and(|trunk| !in_set.contains_key(trunk))
+    });
     warnings.extend(moved.flat_map(|old| stale_caller_ids(old, all)));
     for resource in set {
         let (what, from, to) = match resource {
             Resource::Number(new) => {
-                let from = all.number(&new.e164).and_then(|old| before(old.trunk.as_ref()?));
+                let from = all
+                    .number(&new.e164)
+                    .and_then(|old| before(old.trunk.as_ref()?));
                 let to = |trunk: &Name| in_set.get(trunk).copied().or_else(|| before(trunk));
                 ("number", from, new.trunk.as_ref().map_or(Some(None), to))
             }
-            Resource::Trunk(new) => ("every number of trunk", before(&new.name), Some(new.tenant.as_ref())),
+            Resource::Trunk(new) => (
+                "every number of trunk",
+                before(&new.name),
+                Some(new.tenant.as_ref()),
+            ),
             _ => continue,
         };
-        if let Some((from, to)) = from.zip(to).filter(|(from, to)| from.is_some() && from != to) {
-            warnings.push(format!("{what} {} moves from {} to {}", resource.name(), whose(from), whose(to)));
+        if let Some((from, to)) = from
+            .zip(to)
+            .filter(|(from, to)| from.is_some() && from != to)
+        {
+            warnings.push(format!(
+                "{what} {} moves from {} to {}",
+                resource.name(),
+                whose(from),
+                whose(to)
+            ));
         }
     }
     warnings
@@ -47,14 +75,26 @@ pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
 
 /// Warnings about taking a number from its trunk, if that trunk lists it as a caller ID.
 pub fn stale_caller_ids(number: &Number, all: &Resources) -> Vec<String> {
-    let Some(trunk) = all.trunk_of(number) else { return Vec::new() };
-    let default = trunk.default_caller_id.iter().map(|it| ("default_caller_id", it));
+    let Some(trunk) = all.trunk_of(number) else {
+        return Vec::new();
+    };
+    let default = trunk
+        .default_caller_id
+        .iter()
+        .map(|it| ("default_caller_id", it));
     let listed = default.chain(trunk.caller_ids.iter().map(|it| ("caller_ids", it)));
-    let is_it =
-        |written: &str| all.number(&trunk.identity.number(written)).is_some_and(|it| it.e164 == number.e164);
+    let is_it = |written: &str| {
+        all.number(&trunk.identity.number(written))
+            .is_some_and(|it| it.e164 == number.e164)
+    };
     let stale = listed.filter(|(_, written)| is_it(written));
     stale
-        .map(|(key, written)| format!("trunk `{}` still presents {written}: change its `{key}`", trunk.name))
+        .map(|(key, written)| {
+            format!(
+                "trunk `{}` still presents {written}: change its `{key}`",
+                trunk.name
+            )
+        })
         .collect()
 }
 
@@ -76,11 +116,18 @@ fn resumed(new: &Resource, all: &Resources) -> Option<String> {
 
 /// A warning if a tariff loses all its rates, or keeps them in another currency.
 fn rates_at_risk(new: &Resource, all: &Resources) -> Option<String> {
-    let Resource::Tariff(new) = new else { return None };
-    let old = all.tariffs.get(&new.name).filter(|old| !old.rates.is_empty())?;
+    let Resource::Tariff(new) = new else {
+        return None;
+    };
+    let old = all
+        .tariffs
+        .get(&new.name)
+        .filter(|old| !old.rates.is_empty())?;
     let name = &new.name;
     if new.rates.is_empty() {
-        return Some(format!("tariff `{name}` loses all its rates: a file without `rates` keeps them"));
+        return Some(format!(
+            "tariff `{name}` loses all its rates: a file without `rates` keeps them"
+        ));
     }
     let is_relabelled = new.currency != old.currency && new.rates == old.rates;
     is_relabelled.then(|| {
@@ -93,32 +140,50 @@ fn rates_at_risk(new: &Resource, all: &Resources) -> Option<String> {
 
 /// A warning if a single number has the name of a block, and so replaces all of it.
 fn block_replaced(new: &Resource, all: &Resources) -> Option<String> {
-    let Resource::Number(number @ Number { e164, .. }) = new else { return None };
+    let Resource::Number(number @ Number { e164, .. }) = new else {
+        return None;
+    };
     if number.last.is_some() {
         return None;
     }
     let last = all.numbers.get(e164)?.last.as_ref()?;
-    Some(format!("number {e164} has no `last`, so the rest of its block up to {last} is removed"))
+    Some(format!(
+        "number {e164} has no `last`, so the rest of its block up to {last} is removed"
+    ))
 }
 
 fn shared_sources(set: &[Resource], all: &Resources) -> Vec<String> {
     let mut claimed: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (new, access) in set.iter().filter_map(|it| Some((it, by_address(it)?))) {
-        access.networks.iter().for_each(|network| claimed.entry(*network).or_default().push((new, access)));
+        access
+            .networks
+            .iter()
+            .for_each(|network| claimed.entry(*network).or_default().push((new, access)));
     }
     if claimed.is_empty() {
         return Vec::new();
     }
     // Those of the set were compared with each other when it was read.
     let replaced: BTreeSet<(Kind, &str)> = set.iter().map(|it| (it.kind(), it.name())).collect();
-    let trunks = all.trunks.values().map(|it| (Kind::Trunk, it.name.as_str(), trunk_by_address(it)));
-    let others =
-        trunks.chain(all.gateways.values().map(|it| (Kind::Gateway, it.name.as_str(), Some(&it.access))));
+    let trunks = all
+        .trunks
+        .values()
+        .map(|it| (Kind::Trunk, it.name.as_str(), trunk_by_address(it)));
+    let others = trunks.chain(
+        all.gateways
+            .values()
+            .map(|it| (Kind::Gateway, it.name.as_str(), Some(&it.access))),
+    );
     let mut warnings = Vec::new();
-    for (kind, name, theirs) in others.filter(|(kind, name, _)| !replaced.contains(&(*kind, name))) {
+    for (kind, name, theirs) in others.filter(|(kind, name, _)| !replaced.contains(&(*kind, name)))
+    {
         let Some(theirs) = theirs else { continue };
         for network in &theirs.networks {
-            let tied = claimed.get(network).into_iter().flatten().filter(|(_, ours)| overlap(ours, theirs));
+            let tied = claimed
+                .get(network)
+                .into_iter()
+                .flatten()
+                .filter(|(_, ours)| overlap(ours, theirs));
             warnings.extend(tied.map(|(new, _)| {
                 format!(
                     "{} `{}`: {network} is also {kind} `{name}`: an address alone can't tell them apart",

@@ -1,11 +1,12 @@
 //! Checks of a table's values that the declaration of one setting can't express.
 
 use trunk::settings::{
-    Access, Answers, Delivery, Destinations, Headers, Identity, Limits, Media, Probe, Redirect, Timers, Tls,
-    Transfer,
+    Access, Answers, Delivery, Destinations, Headers, Identity, Limits, Media, Probe, Redirect,
+    Timers, Tls, Transfer,
 };
 use trunk::{
-    Cnam, Emergency, Flow, Gateway, Number, Rate, Region, Route, Settings, Stir, Tariff, Tenant, Trunk,
+    Cnam, Emergency, Flow, Gateway, Number, Rate, Region, Route, Settings, Stir, Tariff, Tenant,
+    Trunk,
 };
 
 use crate::header_rules::RULES_MAX;
@@ -47,8 +48,14 @@ impl Consistent for Trunk {
             ("refuse_loss", self.refuse_loss),
             ("max_per_minute", self.max_per_minute.is_some()),
         ];
-        for (key, _) in priced.into_iter().filter(|(_, is_set)| *is_set && self.tariff.is_none()) {
-            v.complain(key, Complaint::new(format!("`{key}` needs a tariff"), "add `tariff`"));
+        for (key, _) in priced
+            .into_iter()
+            .filter(|(_, is_set)| *is_set && self.tariff.is_none())
+        {
+            v.complain(
+                key,
+                Complaint::new(format!("`{key}` needs a tariff"), "add `tariff`"),
+            );
         }
     }
 }
@@ -59,8 +66,12 @@ impl Consistent for Access {
             v.complain("ports", Complaint::new("port 0 is none", "1 to 65535"));
         }
         // A file may lower the maximum alone. Its export, which has every key, must be valid too.
-        if self.expires_min > self.expires_max && self.expires_min != Access::default().expires_min {
-            v.complain("expires_min", Complaint::new("expires_min is above expires_max", ""));
+        if self.expires_min > self.expires_max && self.expires_min != Access::default().expires_min
+        {
+            v.complain(
+                "expires_min",
+                Complaint::new("expires_min is above expires_max", ""),
+            );
         }
     }
 }
@@ -68,10 +79,16 @@ impl Consistent for Access {
 impl Consistent for Headers {
     fn complain(&self, v: &mut impl Visit) {
         if self.rule.len() > RULES_MAX {
-            v.complain("rule", Complaint::new(format!("more than {RULES_MAX} header rules"), ""));
+            v.complain(
+                "rule",
+                Complaint::new(format!("more than {RULES_MAX} header rules"), ""),
+            );
         }
         if let Some(name) = self.add.keys().find(|name| trunk::is_hidden(name)) {
-            v.complain("add", Complaint::new(format!("`{name}` is written by the node itself"), ""));
+            v.complain(
+                "add",
+                Complaint::new(format!("`{name}` is written by the node itself"), ""),
+            );
         }
     }
 }
@@ -79,7 +96,10 @@ impl Consistent for Headers {
 impl Consistent for Media {
     fn complain(&self, v: &mut impl Visit) {
         if self.codecs.is_empty() {
-            v.complain("codecs", Complaint::new("without a codec no call can be made", ""));
+            v.complain(
+                "codecs",
+                Complaint::new("without a codec no call can be made", ""),
+            );
         }
     }
 }
@@ -94,7 +114,10 @@ impl Consistent for Timers {
                 .any(|profile| profile.timers.min_se == self.min_se)
         };
         if self.min_se > self.session_expires && !is_inherited() {
-            v.complain("min_se", Complaint::new("min_se is above session_expires", ""));
+            v.complain(
+                "min_se",
+                Complaint::new("min_se is above session_expires", ""),
+            );
         }
         if self.ring.is_zero() {
             v.complain("ring", Complaint::new("a target must be let ring", ""));
@@ -108,7 +131,10 @@ impl Consistent for Delivery {
             v.complain("max_duration", Complaint::new("a call must last", ""));
         }
         if self.stream_timeout.is_zero() || self.stream_timeout > Delivery::STREAM_TIMEOUT_MAX {
-            v.complain("stream_timeout", Complaint::new("the timeout is out of range", "1ms to 20s"));
+            v.complain(
+                "stream_timeout",
+                Complaint::new("the timeout is out of range", "1ms to 20s"),
+            );
         }
     }
 }
@@ -123,6 +149,9 @@ impl Consistent for Number {
 pub(crate) fn contact_name(tls: &Tls, v: &mut impl Visit) {
     if tls.requires_contact_name && tls.contact_name.is_none() {
         let hint = "the name by which the peer calls this cluster";
-        v.complain("name", Complaint::new("tls.requires_contact_name needs tls.contact_name", hint));
+        v.complain(
+            "name",
+            Complaint::new("tls.requires_contact_name needs tls.contact_name", hint),
+        );
     }
 }

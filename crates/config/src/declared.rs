@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use trunk::declare::{
-    Any, Apart, AtGatewayTop, Declared, DialPrefixes, Key, Needed, OneOf, OrOff, SentPrefixes, Shared,
-    SomeOf, Status, Steps, Table, Tables, Telephone, Text, TextKind, Walk, Walker, Within,
+    Any, Apart, AtGatewayTop, Declared, DialPrefixes, Key, Needed, OneOf, OrOff, SentPrefixes,
+    Shared, SomeOf, Status, Steps, Table, Tables, Telephone, Text, TextKind, Walk, Walker, Within,
 };
 use trunk::{FlowValue, Name, SmolStr, Word};
 
@@ -43,12 +43,24 @@ walker!(where T: Field; T, Any, |v, key, value, _| v.field(key, value));
 walker!(where T: Field; T, Needed, |v, key, value, _| v.needed(key, value));
 walker!(where T: Field; T, AtGatewayTop, |v, key, value, _| if OF_GATEWAY { v.alias(key, value) } else { v.field(key, value) });
 walker!(where T: Field, Copy, Into<i64>; T, Within, |v, key, value, Within(least, most)| v.number(key, value, least..=most));
-walker!(String, Text, |v, key, value, Text(kind)| v.checked(key, value, rule(kind)));
-walker!(Option<String>, Text, |v, key, value, Text(kind)| match kind {
-    TextKind::Note => *value = visited(v, key, value.take().map(numbers::Note)).map(|it| it.0),
-    _ => v.text(key, value, rule(kind)),
-});
-walker!(Vec<String>, Text, |v, key, value, Text(kind)| v.texts(key, value, rule(kind)));
+walker!(String, Text, |v, key, value, Text(kind)| v.checked(
+    key,
+    value,
+    rule(kind)
+));
+walker!(
+    Option<String>,
+    Text,
+    |v, key, value, Text(kind)| match kind {
+        TextKind::Note => *value = visited(v, key, value.take().map(numbers::Note)).map(|it| it.0),
+        _ => v.text(key, value, rule(kind)),
+    }
+);
+walker!(Vec<String>, Text, |v, key, value, Text(kind)| v.texts(
+    key,
+    value,
+    rule(kind)
+));
 walker!(SmolStr, Text, |v, key, value, Text(kind)| {
     let mut text = value.to_string();
     v.checked(key, &mut text, rule(kind));
@@ -59,8 +71,10 @@ walker!(where T: Word; Vec<T>, SomeOf, |v, key, value, _| {
     let words: Vec<_> = value.drain(..).map(Worded).collect();
     value.extend(visited(v, key, words).into_iter().map(|word| word.0));
 });
-walker!(Option<Duration>, OrOff, |v, key, value, _| *value = visited(v, key, field::OrOff(*value)).0);
-walker!(u16, Status, |v, key, value, _| *value = visited(v, key, field::Status::<true>(*value)).0);
+walker!(Option<Duration>, OrOff, |v, key, value, _| *value =
+    visited(v, key, field::OrOff(*value)).0);
+walker!(u16, Status, |v, key, value, _| *value =
+    visited(v, key, field::Status::<true>(*value)).0);
 walker!(Option<u16>, Status, |v, key, value, _| {
     *value = visited(v, key, value.map(field::Status::<false>)).map(|status| status.0);
 });
@@ -77,7 +91,8 @@ walker!(Name, Telephone, |v, key, value, _| {
 });
 walker!(Option<Name>, Telephone, |v, key, value, _| *value =
     visited(v, key, value.take().map(E164)).map(|it| it.0));
-walker!(Vec<FlowValue>, Steps, |v, key, value, _| v.steps(key, value));
+walker!(Vec<FlowValue>, Steps, |v, key, value, _| v
+    .steps(key, value));
 
 impl<V: Visit, T: Declared + Consistent + Walk<Self, V>, const OF_GATEWAY: bool> Walker<V, T, Table>
     for Keys<OF_GATEWAY>

@@ -23,7 +23,10 @@ impl Dscp {
     }
 
     fn from_name(name: &str) -> Option<Dscp> {
-        (0..=MAX).map(Dscp).find(|dscp| dscp.name().is_some_and(|known| known.eq_ignore_ascii_case(name)))
+        (0..=MAX).map(Dscp).find(|dscp| {
+            dscp.name()
+                .is_some_and(|known| known.eq_ignore_ascii_case(name))
+        })
     }
 
     /// Its name in RFC 2474, RFC 2597 or RFC 3246.
@@ -31,7 +34,9 @@ impl Dscp {
         match (self.0 / 8, self.0 % 8) {
             (5, 6) => Some("EF".to_owned()),
             (class, 0) => Some(format!("CS{class}")),
-            (class @ 1..=4, precedence @ (2 | 4 | 6)) => Some(format!("AF{class}{}", precedence / 2)),
+            (class @ 1..=4, precedence @ (2 | 4 | 6)) => {
+                Some(format!("AF{class}{}", precedence / 2))
+            }
             _ => None,
         }
     }
@@ -68,8 +73,7 @@ impl Field for Dscp {
 }
 
 const MAX: u8 = 63;
-const HINT: &str =
-    "write \"EF\", \"CS0\" to \"CS7\", \"AF11\" to \"AF43\", or a number from 0 to 63 without quotes";
+const HINT: &str = "write \"EF\", \"CS0\" to \"CS7\", \"AF11\" to \"AF43\", or a number from 0 to 63 without quotes";
 
 #[cfg(test)]
 mod tests {
@@ -78,7 +82,10 @@ mod tests {
     /// The code point of `media.dscp = value`.
     fn read(value: &str) -> Result<u8, String> {
         let text = format!("[node]\nid = 1\n[media]\ndscp = {value}\n");
-        match read_node(&Source { path: "n.toml".into(), text }) {
+        match read_node(&Source {
+            path: "n.toml".into(),
+            text,
+        }) {
             Ok((file, _)) => Ok(file.media.dscp.traffic_class() >> 2),
             Err(problems) => Err(problems.iter().map(ToString::to_string).collect()),
         }
@@ -98,9 +105,14 @@ mod tests {
         for (value, expected) in valid {
             assert_eq!(read(value), Ok(expected), "{value}");
         }
-        for value in ["64", "184", "-1", "'46'", "'CS8'", "'AF44'", "'AF51'", "''", "true"] {
+        for value in [
+            "64", "184", "-1", "'46'", "'CS8'", "'AF44'", "'AF51'", "''", "true",
+        ] {
             let error = read(value).expect_err(value);
-            assert!(error.starts_with("n.toml:4:8: ") && error.contains("from 0 to 63"), "{error}");
+            assert!(
+                error.starts_with("n.toml:4:8: ") && error.contains("from 0 to 63"),
+                "{error}"
+            );
         }
     }
 }

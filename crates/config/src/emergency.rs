@@ -11,7 +11,9 @@ use crate::problem::Problems;
 pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
     let resources = routing_resources(loaded);
     for item in &loaded.items {
-        let Resource::Trunk(trunk) = &item.resource else { continue };
+        let Resource::Trunk(trunk) = &item.resource else {
+            continue;
+        };
         if let Some((message, mut hint)) = emergency_problem(&resources, trunk) {
             if resources.gateways.is_empty() {
                 hint = "these files have no [[gateway]]: add one, or check them together with its file"
@@ -24,7 +26,10 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
 
 /// A message and a hint, if a trunk can't reach all emergency numbers of its country.
 pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String, String)> {
-    if trunk.accounts.is_empty() && trunk.access.networks.is_empty() && trunk.access.hosts.is_empty() {
+    if trunk.accounts.is_empty()
+        && trunk.access.networks.is_empty()
+        && trunk.access.hosts.is_empty()
+    {
         return None;
     }
     let dial_plan = DialPlan::new(resources, trunk);
@@ -32,11 +37,21 @@ pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String
     if numbers.is_empty() {
         return None;
     }
-    let message = format!("trunk `{}` can't make emergency calls to {}", trunk.name, numbers.join(", "));
+    let message = format!(
+        "trunk `{}` can't make emergency calls to {}",
+        trunk.name,
+        numbers.join(", ")
+    );
     let mut hint = "add [emergency] with these `numbers` and its `gateways`".to_owned();
     if let Some(plan) = dial_plan.national_plan() {
-        let with_country = Trunk { country: Some(plan.country.to_owned()), ..trunk.clone() };
-        if DialPlan::new(resources, &with_country).unreachable_emergency_numbers().is_empty() {
+        let with_country = Trunk {
+            country: Some(plan.country.to_owned()),
+            ..trunk.clone()
+        };
+        if DialPlan::new(resources, &with_country)
+            .unreachable_emergency_numbers()
+            .is_empty()
+        {
             hint = format!("set country = \"{}\", or {hint}", plan.country);
         }
     }
@@ -46,7 +61,11 @@ pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String
 /// The resources of the set that decide such a call. Of the numbers, those are extensions and each trunk's first.
 fn routing_resources(loaded: &Loaded) -> Resources {
     let mut draft = Draft::default();
-    let mut put = |resource| draft.put(Row::Resource(resource)).expect("only a password can be refused");
+    let mut put = |resource| {
+        draft
+            .put(Row::Resource(resource))
+            .expect("only a password can be refused")
+    };
     let mut first_numbers: BTreeMap<&Option<Name>, &Number> = BTreeMap::new();
     for item in &loaded.items {
         match &item.resource {
@@ -57,7 +76,10 @@ fn routing_resources(loaded: &Loaded) -> Resources {
                 }
             }
             Resource::Trunk(trunk) => {
-                let owner = Trunk { tenant: trunk.tenant.clone(), ..Trunk::new(trunk.name.clone()) };
+                let owner = Trunk {
+                    tenant: trunk.tenant.clone(),
+                    ..Trunk::new(trunk.name.clone())
+                };
                 put(Resource::Trunk(Box::new(owner)));
             }
             Resource::Gateway(gateway) => {

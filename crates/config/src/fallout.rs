@@ -8,7 +8,11 @@ use crate::load::Loaded;
 use crate::problem::Problems;
 
 /// Such an entry needs a number of the tenant beside it, or a gateway that takes it.
-pub(crate) fn check(loaded: &Loaded, trunks: &BTreeMap<&Name, &Trunk>, problems: &mut Problems<'_>) {
+pub(crate) fn check(
+    loaded: &Loaded,
+    trunks: &BTreeMap<&Name, &Trunk>,
+    problems: &mut Problems<'_>,
+) {
     if trunks.values().all(|it| it.destinations.fallout.is_empty()) {
         return;
     }
@@ -22,11 +26,15 @@ pub(crate) fn check(loaded: &Loaded, trunks: &BTreeMap<&Name, &Trunk>, problems:
         }
     }
     for item in &loaded.items {
-        let Resource::Trunk(trunk) = &item.resource else { continue };
+        let Resource::Trunk(trunk) = &item.resource else {
+            continue;
+        };
         // What the files don't have may be in the cluster.
         let is_own = |owner: &Name| {
             *owner == trunk.name
-                || trunks.get(owner).is_none_or(|it| it.tenant.is_some() && it.tenant == trunk.tenant)
+                || trunks
+                    .get(owner)
+                    .is_none_or(|it| it.tenant.is_some() && it.tenant == trunk.tenant)
         };
         let is_queue = |entry: &String| match find(&numbers, entry) {
             Some(number) => number.trunk.as_ref().is_some_and(is_own),
@@ -39,8 +47,14 @@ pub(crate) fn check(loaded: &Loaded, trunks: &BTreeMap<&Name, &Trunk>, problems:
         for (at, entry) in entries.iter().enumerate() {
             if trunk::is_extension(entry) && !ways_out.iter().any(|it| takes(it, trunk, entry)) {
                 let span = item.node.span_at(&["destinations", "fallout"], Some(at));
-                let hint = "add the queue's number, which a trunk of this tenant must have, to the list";
-                problems.warning(item.file, &span, format!("`{entry}` leads nowhere"), Some(hint.to_owned()));
+                let hint =
+                    "add the queue's number, which a trunk of this tenant must have, to the list";
+                problems.warning(
+                    item.file,
+                    &span,
+                    format!("`{entry}` leads nowhere"),
+                    Some(hint.to_owned()),
+                );
             }
         }
     }
@@ -71,7 +85,9 @@ fn takes(way_out: &Resource, trunk: &Trunk, extension: &str) -> bool {
     if prefixes.is_empty() {
         return takes_extensions || tenant.is_some();
     }
-    prefixes.iter().any(|prefix| extension.starts_with(prefix.as_str()))
+    prefixes
+        .iter()
+        .any(|prefix| extension.starts_with(prefix.as_str()))
 }
 
 #[cfg(test)]
@@ -81,7 +97,8 @@ mod tests {
     #[test]
     fn a_name_needs_a_number_of_the_tenant_or_a_gateway() {
         let number = "[[number]]\ne164 = '+12025550100'\nlast = '+12025550109'\ntrunk = 't'";
-        let gateway = "[[gateway]]\nname = 'g'\ntargets = ['sip:192.0.2.1']\ntakes_extensions = true";
+        let gateway =
+            "[[gateway]]\nname = 'g'\ntargets = ['sip:192.0.2.1']\ntakes_extensions = true";
         for (list, more, warns) in [
             ("'MainQueue'", number, true),
             ("'8001', '+12025550110'", number, true),
@@ -90,9 +107,15 @@ mod tests {
             ("'MainQueue'", gateway, false),
         ] {
             let text = format!("[[trunk]]\nname = 't'\ndestinations.fallout = [{list}]\n{more}");
-            let problems = crate::check(&[Source { path: "r.toml".to_owned(), text }]).problems;
+            let problems = crate::check(&[Source {
+                path: "r.toml".to_owned(),
+                text,
+            }])
+            .problems;
             assert_eq!(
-                problems.iter().any(|it| it.message.ends_with("leads nowhere")),
+                problems
+                    .iter()
+                    .any(|it| it.message.ends_with("leads nowhere")),
                 warns,
                 "{list} {more}"
             );

@@ -9,7 +9,9 @@ use std::time::Duration;
 use ipnet::IpNet;
 use serde_json::json;
 use trunk::settings::{HostPattern, PortRange, StatusPattern, StirPolicy, StirSign, parse_network};
-use trunk::{BodyFormat, FalloutVia, Host, Name, Sasl, SipTarget, Start, TargetSpec, Transport, Word};
+use trunk::{
+    BodyFormat, FalloutVia, Host, Name, Sasl, SipTarget, Start, TargetSpec, Transport, Word,
+};
 
 use crate::nearest;
 use crate::node::{HomePort, KernelPath, Listen, LogFormat, OnQuorumLoss, Peer, UnknownSources};
@@ -26,7 +28,8 @@ pub(crate) struct Sink<'p, 's> {
 
 impl Sink<'_, '_> {
     pub(crate) fn error(&mut self, span: &Range<usize>, complaint: Complaint) {
-        self.problems.error(self.file, span, complaint.message, complaint.hint);
+        self.problems
+            .error(self.file, span, complaint.message, complaint.hint);
     }
 
     /// Reports a value of the wrong type.
@@ -137,7 +140,10 @@ pub(crate) trait Textual: Sized {
 
     /// The accepted values, for the reference page.
     fn what() -> String {
-        Self::WHAT.trim_start_matches("a ").trim_start_matches("an ").to_owned()
+        Self::WHAT
+            .trim_start_matches("a ")
+            .trim_start_matches("an ")
+            .to_owned()
     }
 }
 
@@ -146,7 +152,9 @@ fn read_text<T: Textual>(node: &Node, sink: &mut Sink<'_, '_>) -> Option<T> {
         sink.wrong_type(node, T::WHAT, "in quotes");
         return None;
     };
-    T::parse(text).map_err(|complaint| sink.error(&node.span, complaint)).ok()
+    T::parse(text)
+        .map_err(|complaint| sink.error(&node.span, complaint))
+        .ok()
 }
 
 macro_rules! textual {
@@ -167,10 +175,29 @@ macro_rules! textual {
     )+};
 }
 
-textual!(String, PathBuf, Name, Duration, IpAddr, SocketAddr, IpNet, Host, PortRange, HostPattern);
+textual!(
+    String,
+    PathBuf,
+    Name,
+    Duration,
+    IpAddr,
+    SocketAddr,
+    IpNet,
+    Host,
+    PortRange,
+    HostPattern
+);
 textual!(crate::numbers::Note);
 textual!(trunk::Zone, trunk::Hours, trunk::Holiday);
-textual!(TargetSpec, SipTarget, trunk::RecorderUri, FalloutVia, Listen, Peer, HomePort);
+textual!(
+    TargetSpec,
+    SipTarget,
+    trunk::RecorderUri,
+    FalloutVia,
+    Listen,
+    Peer,
+    HomePort
+);
 
 /// A value that files name by a word.
 pub(crate) struct Worded<T>(pub(crate) T);
@@ -192,7 +219,10 @@ impl<T: Word> Textual for Worded<T> {
 
 impl<T: Word> Field for Worded<T> {
     fn what() -> String {
-        let words: Vec<String> = T::ALL.iter().map(|value| format!("`{}`", value.word())).collect();
+        let words: Vec<String> = T::ALL
+            .iter()
+            .map(|value| format!("`{}`", value.word()))
+            .collect();
         words.join(", ")
     }
 
@@ -224,7 +254,16 @@ macro_rules! words {
     )+};
 }
 
-words!(StirSign, UnknownSources, KernelPath, OnQuorumLoss, LogFormat, Start, BodyFormat, Sasl);
+words!(
+    StirSign,
+    UnknownSources,
+    KernelPath,
+    OnQuorumLoss,
+    LogFormat,
+    Start,
+    BodyFormat,
+    Sasl
+);
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
 
@@ -268,8 +307,9 @@ impl Textual for Name {
     const WHAT: &'static str = "a name";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        Name::new(text)
-            .map_err(|error| Complaint::new(format!("`{}` is no name", clip(text)), &error.to_string()))
+        Name::new(text).map_err(|error| {
+            Complaint::new(format!("`{}` is no name", clip(text)), &error.to_string())
+        })
     }
 
     fn print(&self) -> String {
@@ -282,7 +322,10 @@ impl Textual for Duration {
 
     fn parse(text: &str) -> Result<Self, Complaint> {
         trunk::span::parse(text).ok_or_else(|| {
-            Complaint::new(format!("`{}` is no time span", clip(text)), "such as 500ms, 10s, 2m or 4h")
+            Complaint::new(
+                format!("`{}` is no time span", clip(text)),
+                "such as 500ms, 10s, 2m or 4h",
+            )
         })
     }
 
@@ -296,7 +339,10 @@ impl Textual for IpAddr {
 
     fn parse(text: &str) -> Result<Self, Complaint> {
         text.parse().map_err(|_| {
-            Complaint::new(format!("`{}` is no address", clip(text)), "such as 192.0.2.10 or 2001:db8::1")
+            Complaint::new(
+                format!("`{}` is no address", clip(text)),
+                "such as 192.0.2.10 or 2001:db8::1",
+            )
         })
     }
 
@@ -310,9 +356,14 @@ impl Textual for SocketAddr {
 
     fn parse(text: &str) -> Result<Self, Complaint> {
         let hint = "such as 127.0.0.1:8080 or [::1]:8080";
-        let complaint = || Complaint::new(format!("`{}` is no address with a port", clip(text)), hint);
+        let complaint =
+            || Complaint::new(format!("`{}` is no address with a port", clip(text)), hint);
         let address: SocketAddr = text.parse().map_err(|_| complaint())?;
-        if address.port() == 0 { Err(Complaint::new("port 0 is none", "1 to 65535")) } else { Ok(address) }
+        if address.port() == 0 {
+            Err(Complaint::new("port 0 is none", "1 to 65535"))
+        } else {
+            Ok(address)
+        }
     }
 
     fn print(&self) -> String {
@@ -330,7 +381,10 @@ impl Textual for IpNet {
         match text.parse::<IpNet>() {
             Ok(written) if written.addr() != network.network() => {
                 let message = format!("`{}` has bits set beyond its prefix length", clip(text));
-                Err(Complaint::new(message, &format!("the network is {network}")))
+                Err(Complaint::new(
+                    message,
+                    &format!("the network is {network}"),
+                ))
             }
             _ => Ok(network),
         }
@@ -345,9 +399,15 @@ impl Textual for Host {
     const WHAT: &'static str = "a host";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        let bare_v6 = text.parse::<std::net::Ipv6Addr>().ok().map(|ip| Host::Ip(ip.into()));
+        let bare_v6 = text
+            .parse::<std::net::Ipv6Addr>()
+            .ok()
+            .map(|ip| Host::Ip(ip.into()));
         bare_v6.or_else(|| Host::parse(text)).ok_or_else(|| {
-            Complaint::new(format!("`{}` is neither an address nor a DNS name", clip(text)), "")
+            Complaint::new(
+                format!("`{}` is neither an address nor a DNS name", clip(text)),
+                "",
+            )
         })
     }
 
@@ -377,8 +437,12 @@ impl Textual for HostPattern {
     const WHAT: &'static str = "an address, a network or a domain";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        HostPattern::parse(text)
-            .ok_or_else(|| Complaint::new(format!("`{}` is no address, network or domain", clip(text)), ""))
+        HostPattern::parse(text).ok_or_else(|| {
+            Complaint::new(
+                format!("`{}` is no address, network or domain", clip(text)),
+                "",
+            )
+        })
     }
 
     fn print(&self) -> String {
@@ -402,7 +466,10 @@ impl Textual for trunk::RecorderUri {
     const WHAT: &'static str = "a SIP URI";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        Ok(trunk::RecorderUri { target: Textual::parse(text)?, is_restricted: false })
+        Ok(trunk::RecorderUri {
+            target: Textual::parse(text)?,
+            is_restricted: false,
+        })
     }
 
     fn print(&self) -> String {
@@ -433,7 +500,10 @@ impl Textual for FalloutVia {
         match text.split_once(':') {
             None if text == "trunk" => Ok(FalloutVia::Trunk),
             Some(("gateway", name)) => Name::parse(name).map(FalloutVia::Gateway),
-            _ => Err(Complaint::new(format!("`{}` is no way back", clip(text)), "`trunk` or `gateway:NAME`")),
+            _ => Err(Complaint::new(
+                format!("`{}` is no way back", clip(text)),
+                "`trunk` or `gateway:NAME`",
+            )),
         }
     }
 
@@ -449,8 +519,12 @@ impl Textual for Listen {
     const WHAT: &'static str = "a socket";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        let complaint =
-            || Complaint::new(format!("`{}` is no socket", clip(text)), "such as udp://127.0.0.1:5060");
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is no socket", clip(text)),
+                "such as udp://127.0.0.1:5060",
+            )
+        };
         let (word, address) = text.split_once("://").ok_or_else(complaint)?;
         let transport = Worded::<Transport>::parse(word)?.0;
         let address = SocketAddr::parse(address)?;
@@ -466,11 +540,19 @@ impl Textual for HomePort {
     const WHAT: &'static str = "a transport and port";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        let complaint =
-            || Complaint::new(format!("`{}` is no transport and port", clip(text)), "such as udp:5060");
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is no transport and port", clip(text)),
+                "such as udp:5060",
+            )
+        };
         let (word, port) = text.split_once(':').ok_or_else(complaint)?;
         let transport = Worded::<Transport>::parse(word)?.0;
-        let port = port.parse().ok().filter(|port| *port > 0).ok_or_else(complaint)?;
+        let port = port
+            .parse()
+            .ok()
+            .filter(|port| *port > 0)
+            .ok_or_else(complaint)?;
         Ok(HomePort { transport, port })
     }
 
@@ -483,8 +565,12 @@ impl Textual for Peer {
     const WHAT: &'static str = "a node and its address";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
-        let complaint =
-            || Complaint::new(format!("`{}` is no node and address", clip(text)), "such as 1@127.0.0.1:7000");
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is no node and address", clip(text)),
+                "such as 1@127.0.0.1:7000",
+            )
+        };
         let (id, address) = text.split_once('@').ok_or_else(complaint)?;
         let id = id.parse().map_err(|_| complaint())?;
         let is_name = |address: &str| {
@@ -493,7 +579,10 @@ impl Textual for Peer {
             })
         };
         if address.parse::<SocketAddr>().is_ok() || is_name(address) {
-            Ok(Peer { id, address: address.to_owned() })
+            Ok(Peer {
+                id,
+                address: address.to_owned(),
+            })
         } else {
             Err(complaint())
         }
@@ -524,15 +613,24 @@ impl<const TEXT: bool> Field for Status<TEXT> {
             _ => None,
         };
         let status = number.and_then(|number: i64| u16::try_from(number).ok());
-        let good = status.filter(|status| (400..700).contains(status)).map(Status);
+        let good = status
+            .filter(|status| (400..700).contains(status))
+            .map(Status);
         if good.is_none() {
-            sink.error(&node.span, Complaint::new("not a status that refuses a call", "400 to 699"));
+            sink.error(
+                &node.span,
+                Complaint::new("not a status that refuses a call", "400 to 699"),
+            );
         }
         good
     }
 
     fn write(&self) -> Out {
-        if TEXT { Out::Text(self.0.to_string()) } else { Out::Integer(i64::from(self.0)) }
+        if TEXT {
+            Out::Text(self.0.to_string())
+        } else {
+            Out::Integer(i64::from(self.0))
+        }
     }
 }
 
@@ -551,7 +649,10 @@ impl Field for StatusPattern {
         if read.is_none() {
             sink.error(
                 &node.span,
-                Complaint::new("not a status or a class of them", "such as \"408\" or \"5xx\""),
+                Complaint::new(
+                    "not a status or a class of them",
+                    "such as \"408\" or \"5xx\"",
+                ),
             );
         }
         read
@@ -639,9 +740,14 @@ impl Field for [u32; 2] {
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
         let read = Vec::<u32>::read(node, sink)?;
-        let pair = <[u32; 2]>::try_from(read).ok().filter(|pair| !pair.contains(&0));
+        let pair = <[u32; 2]>::try_from(read)
+            .ok()
+            .filter(|pair| !pair.contains(&0));
         if pair.is_none() {
-            sink.error(&node.span, Complaint::new("expected two numbers, both above 0", "such as [60, 1]"));
+            sink.error(
+                &node.span,
+                Complaint::new("expected two numbers, both above 0", "such as [60, 1]"),
+            );
         }
         pair
     }
@@ -684,7 +790,11 @@ impl Field for BTreeMap<String, String> {
     }
 
     fn write(&self) -> Out {
-        Out::Inline(self.iter().map(|(key, value)| (key.clone(), Out::Text(value.clone()))).collect())
+        Out::Inline(
+            self.iter()
+                .map(|(key, value)| (key.clone(), Out::Text(value.clone())))
+                .collect(),
+        )
     }
 }
 
@@ -700,7 +810,11 @@ impl Field for StirPolicy {
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
         let Value::Table(table) = &node.value else {
-            sink.wrong_type(node, "a table", "such as { sign = \"auto\", verify = true }");
+            sink.wrong_type(
+                node,
+                "a table",
+                "such as { sign = \"auto\", verify = true }",
+            );
             return None;
         };
         let mut policy = trunk::settings::Identity::default().stir;
@@ -716,7 +830,10 @@ impl Field for StirPolicy {
                     None => is_good = false,
                 },
                 key => {
-                    sink.error(&entry.key_span, nearest::unknown_key(key, "stir", &["sign", "verify"]));
+                    sink.error(
+                        &entry.key_span,
+                        nearest::unknown_key(key, "stir", &["sign", "verify"]),
+                    );
                     is_good = false;
                 }
             }
@@ -734,7 +851,11 @@ impl Field for StirPolicy {
 
 /// A text for a message: not longer than a line can bear, and without control characters.
 pub(crate) fn clip(text: &str) -> String {
-    let mut clipped: String = text.chars().take(60).map(|c| if c.is_control() { '·' } else { c }).collect();
+    let mut clipped: String = text
+        .chars()
+        .take(60)
+        .map(|c| if c.is_control() { '·' } else { c })
+        .collect();
     if text.chars().nth(60).is_some() {
         clipped.push('…');
     }

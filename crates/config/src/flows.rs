@@ -31,19 +31,41 @@ pub(crate) fn findings(loaded: &Loaded) -> Vec<Finding> {
     let mut in_set = None;
     let mut found = Vec::new();
     for item in &loaded.items {
-        let Resource::Flow(flow) = &item.resource else { continue };
+        let Resource::Flow(flow) = &item.resource else {
+            continue;
+        };
         let in_set: &BTreeSet<(Kind, &str)> = in_set.get_or_insert_with(|| {
-            let resources = loaded.items.iter().map(|item| (item.resource.kind(), item.resource.name()));
-            resources.filter(|(kind, _)| *kind != Kind::Number).collect()
+            let resources = loaded
+                .items
+                .iter()
+                .map(|item| (item.resource.kind(), item.resource.name()));
+            resources
+                .filter(|(kind, _)| *kind != Kind::Number)
+                .collect()
         });
         let outline = flow.outline();
-        let unreadable = outline.mistakes.iter().map(|mistake| (mistake.clone(), None));
-        let missing = outline.names().filter(|(_, kind, name)| !in_set.contains(&(*kind, name.as_str())));
-        let missing = missing
-            .map(|(field, kind, name)| (Mistake::missing(field, kind, name), Some((kind, name.clone()))));
+        let unreadable = outline
+            .mistakes
+            .iter()
+            .map(|mistake| (mistake.clone(), None));
+        let missing = outline
+            .names()
+            .filter(|(_, kind, name)| !in_set.contains(&(*kind, name.as_str())));
+        let missing = missing.map(|(field, kind, name)| {
+            (
+                Mistake::missing(field, kind, name),
+                Some((kind, name.clone())),
+            )
+        });
         for (mistake, missing) in unreadable.chain(missing) {
             let span = item.node.span_of(&mistake.field);
-            found.push(Finding { flow: flow.name.clone(), mistake, missing, file: item.file, span });
+            found.push(Finding {
+                flow: flow.name.clone(),
+                mistake,
+                missing,
+                file: item.file,
+                span,
+            });
         }
     }
     found
@@ -58,24 +80,36 @@ pub(crate) fn check_owners(loaded: &Loaded, problems: &mut Problems<'_>) {
     {
         return;
     }
-    let set: Vec<Resource> = loaded.items.iter().map(|item| item.resource.clone()).collect();
+    let set: Vec<Resource> = loaded
+        .items
+        .iter()
+        .map(|item| item.resource.clone())
+        .collect();
     for foreign in Owners::after(&Resources::default(), &set).foreign_uses(&set) {
         let item = &loaded.items[foreign.position];
         let span = item.node.span_of(&foreign.field);
-        problems.error(item.file, &span, foreign.message, Some(foreign.hint.to_owned()));
+        problems.error(
+            item.file,
+            &span,
+            foreign.message,
+            Some(foreign.hint.to_owned()),
+        );
     }
 }
 
 /// Warns of each `number:` target with a letter. It is no error, since a route may carry any user part.
 pub(crate) fn check_numbers(loaded: &Loaded, problems: &mut Problems<'_>) {
     for item in &loaded.items {
-        let Resource::Flow(flow) = &item.resource else { continue };
+        let Resource::Flow(flow) = &item.resource else {
+            continue;
+        };
         for (field, target) in flow.outline().targets {
             if let TargetSpec::Number(number) = target.plain()
                 && number.contains(|symbol: char| symbol.is_ascii_alphabetic())
             {
                 let message = format!("`{number}` is no telephone number");
-                let hint = "write its digits, or `trunk:NAME:USER` for a user of a trunk".to_owned();
+                let hint =
+                    "write its digits, or `trunk:NAME:USER` for a user of a trunk".to_owned();
                 problems.warning(item.file, &item.node.span_of(&field), message, Some(hint));
             }
         }
@@ -89,10 +123,18 @@ pub(crate) fn check_prompts(
     problems: &mut Problems<'_>,
 ) {
     for item in &loaded.items {
-        let Resource::Flow(flow) = &item.resource else { continue };
+        let Resource::Flow(flow) = &item.resource else {
+            continue;
+        };
         for (field, name) in flow.outline().prompts {
             if let Some((severity, message)) = look(&name) {
-                problems.add(severity, item.file, &item.node.span_of(&field), message, None);
+                problems.add(
+                    severity,
+                    item.file,
+                    &item.node.span_of(&field),
+                    message,
+                    None,
+                );
             }
         }
     }
@@ -101,12 +143,12 @@ pub(crate) fn check_prompts(
 /// The JSON Schema of one step.
 pub(crate) fn step_schema() -> serde_json::Value {
     use serde_json::json;
-    let table =
-        |properties| json!({"type": "object", "properties": properties, "additionalProperties": false});
+    let table = |properties| json!({"type": "object", "properties": properties, "additionalProperties": false});
     let text = |meaning: &str| json!({"type": "string", "description": meaning});
     let time = text("A time span, such as `20s`");
     let prompt = text("The name of a prompt");
-    let target = text("A target, as in `delivery`. In `gather` also `next`, `again`, `fallout` or `hangup`");
+    let target =
+        text("A target, as in `delivery`. In `gather` also `next`, `again`, `fallout` or `hangup`");
     let targets = json!({"oneOf": [target, {"type": "array", "items": target, "minItems": 1}]});
     let connect = json!({"oneOf": [targets, table(json!({"targets": targets, "ring": time}))]});
     let status = json!({"type": "integer", "minimum": 400, "maximum": 699});

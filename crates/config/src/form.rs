@@ -35,8 +35,14 @@ pub struct FormField {
 /// The settings of a kind of resource, as one table.
 pub fn form(kind: Kind) -> FormField {
     let meanings = meanings();
-    let top = Collector { path: String::new(), meanings: &meanings, fields: Vec::new() };
-    top.table_of(kind.word(), "table", |v| schema::resource(&mut blank_of(kind), v))
+    let top = Collector {
+        path: String::new(),
+        meanings: &meanings,
+        fields: Vec::new(),
+    };
+    top.table_of(kind.word(), "table", |v| {
+        schema::resource(&mut blank_of(kind), v)
+    })
 }
 
 /// Collects the fields of one table.
@@ -48,26 +54,60 @@ struct Collector<'a> {
 
 impl Collector<'_> {
     fn add(&mut self, key: &'static str, field: FormField) {
-        let help = meaning(self.meanings, &self.path, key).unwrap_or_default().to_owned();
+        let help = meaning(self.meanings, &self.path, key)
+            .unwrap_or_default()
+            .to_owned();
         self.fields.push(FormField { key, help, ..field });
     }
 
-    fn table_of(&self, key: &'static str, input: &'static str, visit: impl FnOnce(&mut Self)) -> FormField {
-        let path = if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) };
-        let help = meaning(self.meanings, &path, "").unwrap_or_default().to_owned();
-        let mut below = Collector { path, meanings: self.meanings, fields: Vec::new() };
+    fn table_of(
+        &self,
+        key: &'static str,
+        input: &'static str,
+        visit: impl FnOnce(&mut Self),
+    ) -> FormField {
+        let path = if self.path.is_empty() {
+            key.to_owned()
+        } else {
+            format!("{}.{key}", self.path)
+        };
+        let help = meaning(self.meanings, &path, "")
+            .unwrap_or_default()
+            .to_owned();
+        let mut below = Collector {
+            path,
+            meanings: self.meanings,
+            fields: Vec::new(),
+        };
         visit(&mut below);
-        FormField { key, input, help, fields: below.fields, ..FormField::default() }
+        FormField {
+            key,
+            input,
+            help,
+            fields: below.fields,
+            ..FormField::default()
+        }
     }
 }
 
 fn described<T: Field>(value: &T) -> FormField {
     let (input, takes) = (input(&T::schema()), T::what());
     let words = takes.trim_start_matches("list: ").split(", ");
-    let choices: Option<Vec<&str>> =
-        words.map(|it| it.strip_prefix('`')?.strip_suffix('`').filter(|it| !it.contains('`'))).collect();
+    let choices: Option<Vec<&str>> = words
+        .map(|it| {
+            it.strip_prefix('`')?
+                .strip_suffix('`')
+                .filter(|it| !it.contains('`'))
+        })
+        .collect();
     let choices = choices.into_iter().flatten().map(str::to_owned).collect();
-    FormField { input, takes, choices, default: value.write().to_json(), ..FormField::default() }
+    FormField {
+        input,
+        takes,
+        choices,
+        default: value.write().to_json(),
+        ..FormField::default()
+    }
 }
 
 /// The kind of input for a JSON Schema.
@@ -90,7 +130,14 @@ impl Visit for Collector<'_> {
     }
 
     fn needed<T: Field>(&mut self, key: &'static str, value: &mut T) {
-        self.add(key, FormField { is_required: true, default: Value::Null, ..described(value) });
+        self.add(
+            key,
+            FormField {
+                is_required: true,
+                default: Value::Null,
+                ..described(value)
+            },
+        );
     }
 
     fn text(&mut self, key: &'static str, value: &mut Option<String>, _rule: Rule) {
@@ -108,7 +155,13 @@ impl Visit for Collector<'_> {
         bounds: RangeInclusive<i64>,
     ) {
         let takes = format!("{} to {}", bounds.start(), bounds.end());
-        self.add(key, FormField { takes, ..described(value) });
+        self.add(
+            key,
+            FormField {
+                takes,
+                ..described(value)
+            },
+        );
     }
 
     fn table(&mut self, key: &'static str, visit: impl FnOnce(&mut Self)) {
@@ -116,7 +169,13 @@ impl Visit for Collector<'_> {
     }
 
     fn checked(&mut self, key: &'static str, value: &mut String, rule: Rule) {
-        self.add(key, FormField { is_required: rule(value).is_some(), ..described(value) });
+        self.add(
+            key,
+            FormField {
+                is_required: rule(value).is_some(),
+                ..described(value)
+            },
+        );
     }
 
     fn alias<T: Field>(&mut self, _key: &'static str, _value: &mut T) {}
@@ -138,19 +197,40 @@ impl Visit for Collector<'_> {
         new: fn() -> T,
         visit: impl Fn(&mut T, &mut Self),
     ) {
-        self.fields.push(self.table_of(key, "tables", |v| visit(&mut new(), v)));
+        self.fields
+            .push(self.table_of(key, "tables", |v| visit(&mut new(), v)));
     }
 
     fn password(&mut self, _password: &mut Secret) {
-        self.add("password", FormField { input: "secret", is_required: true, ..FormField::default() });
+        self.add(
+            "password",
+            FormField {
+                input: "secret",
+                is_required: true,
+                ..FormField::default()
+            },
+        );
     }
 
     fn secret(&mut self, [key, ..]: &'static [&'static str; 4], _secret: &mut Option<Secret>) {
-        self.add(key, FormField { input: "secret", ..FormField::default() });
+        self.add(
+            key,
+            FormField {
+                input: "secret",
+                ..FormField::default()
+            },
+        );
     }
 
     fn steps(&mut self, key: &'static str, _steps: &mut Vec<FlowValue>) {
-        self.add(key, FormField { input: "json", takes: "list of steps".to_owned(), ..FormField::default() });
+        self.add(
+            key,
+            FormField {
+                input: "json",
+                takes: "list of steps".to_owned(),
+                ..FormField::default()
+            },
+        );
     }
 
     fn complain(&mut self, _key: &'static str, _complaint: Complaint) {}
@@ -162,7 +242,11 @@ mod tests {
 
     fn at(kind: Kind, path: &str) -> FormField {
         path.split('.').fold(form(kind), |table, key| {
-            table.fields.into_iter().find(|it| it.key == key).expect("the key is declared")
+            table
+                .fields
+                .into_iter()
+                .find(|it| it.key == key)
+                .expect("the key is declared")
         })
     }
 
@@ -193,8 +277,13 @@ mod tests {
     fn every_field_has_help() {
         fn check(field: &FormField, path: &str) {
             assert!(!field.help.is_empty(), "{path}");
-            field.fields.iter().for_each(|it| check(it, &format!("{path}.{}", it.key)));
+            field
+                .fields
+                .iter()
+                .for_each(|it| check(it, &format!("{path}.{}", it.key)));
         }
-        Kind::ALL.iter().for_each(|kind| check(&form(*kind), kind.word()));
+        Kind::ALL
+            .iter()
+            .for_each(|kind| check(&form(*kind), kind.word()));
     }
 }

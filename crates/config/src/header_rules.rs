@@ -26,7 +26,10 @@ impl Field for Pattern {
             Some(Err(error)) => error.to_string(),
             None => format!("at most {PATTERN_BYTES_MAX} bytes"),
         };
-        sink.error(&node.span, Complaint::new(format!("`{}` is not a usable pattern", clip(&text)), &why));
+        sink.error(
+            &node.span,
+            Complaint::new(format!("`{}` is not a usable pattern", clip(&text)), &why),
+        );
         None
     }
 
@@ -44,28 +47,44 @@ impl Consistent for HeaderRule {
         if let Some(from) = self.from.as_ref().filter(|it| HeaderRule::is_secret(it)) {
             v.complain(
                 "from",
-                Complaint::new(format!("no rule may read `{from}`: it holds credentials"), ""),
+                Complaint::new(
+                    format!("no rule may read `{from}`: it holds credentials"),
+                    "",
+                ),
             );
         }
         match (self.action, &self.value) {
             (RuleAction::Set | RuleAction::Add, None) => {
-                v.complain("header", Complaint::new(format!("`{}` needs a `value`", self.action), ""));
+                v.complain(
+                    "header",
+                    Complaint::new(format!("`{}` needs a `value`", self.action), ""),
+                );
             }
             (RuleAction::Remove, Some(_)) => {
                 v.complain(
                     "value",
-                    Complaint::new("`remove` takes no `value`", "to select lines, use `matches`"),
+                    Complaint::new(
+                        "`remove` takes no `value`",
+                        "to select lines, use `matches`",
+                    ),
                 );
             }
             (RuleAction::Copy, _) if self.from.is_none() => {
-                v.complain("action", Complaint::new("`copy` needs `from`", "the field that is copied"));
+                v.complain(
+                    "action",
+                    Complaint::new("`copy` needs `from`", "the field that is copied"),
+                );
             }
-            (_, value) => {
-                value.iter().filter_map(|it| template(self, it)).for_each(|it| v.complain("value", it))
-            }
+            (_, value) => value
+                .iter()
+                .filter_map(|it| template(self, it))
+                .for_each(|it| v.complain("value", it)),
         }
         if self.messages.is_empty() {
-            v.complain("messages", Complaint::new("the rule applies to no message", "such as [\"invite\"]"));
+            v.complain(
+                "messages",
+                Complaint::new("the rule applies to no message", "such as [\"invite\"]"),
+            );
         }
         if self.direction == RuleDirection::In && self.messages.contains(&RuleMessage::Register) {
             v.complain(
@@ -93,10 +112,18 @@ fn instead(header: &str) -> &'static str {
 /// Checks the placeholders of a rule's value.
 fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
     if value.len() > VALUE_BYTES_MAX {
-        return Some(Complaint::new("the value is too long", &format!("at most {VALUE_BYTES_MAX} bytes")));
+        return Some(Complaint::new(
+            "the value is too long",
+            &format!("at most {VALUE_BYTES_MAX} bytes"),
+        ));
     }
-    let known: Vec<&str> = PLACEHOLDERS.iter().copied().filter(|it| *it != "node.name").collect();
-    let has_call = rule.direction == RuleDirection::Out && !rule.messages.contains(&RuleMessage::Register);
+    let known: Vec<&str> = PLACEHOLDERS
+        .iter()
+        .copied()
+        .filter(|it| *it != "node.name")
+        .collect();
+    let has_call =
+        rule.direction == RuleDirection::Out && !rule.messages.contains(&RuleMessage::Register);
     let groups = rule.matches.as_ref().map_or(0, Pattern::groups);
     value.split('{').skip(1).find_map(|after| {
         let Some((key, _)) = after.split_once('}') else {
@@ -111,6 +138,9 @@ fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
             Err(_) if !has_call => ("has a value only in `out` rules for calls", String::new()),
             _ => return None,
         };
-        Some(Complaint::new(format!("`{{{}}}` {problem}", clip(key)), &hint))
+        Some(Complaint::new(
+            format!("`{{{}}}` {problem}", clip(key)),
+            &hint,
+        ))
     })
 }

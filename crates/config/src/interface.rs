@@ -78,7 +78,10 @@ impl Interface {
 
     /// The addresses that its sockets are bound to.
     pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
-        self.listen.iter().map(|it| it.address.ip()).chain(self.media)
+        self.listen
+            .iter()
+            .map(|it| it.address.ip())
+            .chain(self.media)
     }
 }
 
@@ -88,14 +91,19 @@ impl NodeFile {
         let mut contacts = Vec::new();
         let mut add = |table: String, name: Option<&Host>, bound: Vec<IpAddr>| {
             for address in bound {
-                let contact = (table.clone(), name.map_or_else(|| address.to_string(), ToString::to_string));
+                let contact = (
+                    table.clone(),
+                    name.map_or_else(|| address.to_string(), ToString::to_string),
+                );
                 if !contacts.contains(&contact) {
                     contacts.push(contact);
                 }
             }
         };
         let secure = |sockets: &[Listen]| {
-            let secure = sockets.iter().filter(|listen| listen.transport == Transport::Tls);
+            let secure = sockets
+                .iter()
+                .filter(|listen| listen.transport == Transport::Tls);
             secure.map(|listen| listen.address.ip()).collect()
         };
         // Peers of a cluster with floating homes are not told the nodes' own addresses.
@@ -106,10 +114,16 @@ impl NodeFile {
                 secure(&self.sip.listen),
             );
         }
-        for home in
-            self.homes.iter().filter(|home| home.sip.iter().any(|port| port.transport == Transport::Tls))
+        for home in self
+            .homes
+            .iter()
+            .filter(|home| home.sip.iter().any(|port| port.transport == Transport::Tls))
         {
-            add(format!("[[home]] `{}`", home.name), home.advertised.tls_host(), vec![home.address.addr()]);
+            add(
+                format!("[[home]] `{}`", home.name),
+                home.advertised.tls_host(),
+                vec![home.address.addr()],
+            );
         }
         for interface in &self.interfaces {
             add(
@@ -124,12 +138,23 @@ impl NodeFile {
 
 /// Checks the interfaces of a node file against each other, its `[sip]` and its homes.
 pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
-    let is_wildcard = node.sip.listen.iter().any(|it| it.address.ip().is_unspecified())
+    let is_wildcard = node
+        .sip
+        .listen
+        .iter()
+        .any(|it| it.address.ip().is_unspecified())
         || node.media.address.is_unspecified();
     if is_wildcard && !node.sip.local_networks.is_empty() {
-        let (span, hint) =
-            (tree.span_at(&["sip", "local_networks"], None), "bind each socket to one address".to_owned());
-        problems.error(file, &span, "local peers can't be told a wildcard address".to_owned(), Some(hint));
+        let (span, hint) = (
+            tree.span_at(&["sip", "local_networks"], None),
+            "bind each socket to one address".to_owned(),
+        );
+        problems.error(
+            file,
+            &span,
+            "local peers can't be told a wildcard address".to_owned(),
+            Some(hint),
+        );
     }
     for (at, interface) in node.interfaces.iter().enumerate() {
         let table = match &tree.value {
@@ -140,7 +165,11 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             }
             _ => None,
         };
-        for (key, message, hint) in faults(node, node.interfaces.get(..at).unwrap_or_default(), interface) {
+        for (key, message, hint) in faults(
+            node,
+            node.interfaces.get(..at).unwrap_or_default(),
+            interface,
+        ) {
             problems.error(
                 file,
                 &table.unwrap_or(tree).span_at(&[key], None),
@@ -158,25 +187,45 @@ fn faults(
     it: &Interface,
 ) -> Vec<(&'static str, String, &'static str)> {
     let mut all = Vec::new();
-    if before.iter().any(|other| (&other.name, &other.home) == (&it.name, &it.home)) {
+    if before
+        .iter()
+        .any(|other| (&other.name, &other.home) == (&it.name, &it.home))
+    {
         all.push((
             "name",
             format!("interface `{}` is there twice", it.name),
             "one for the node, and one for each home",
         ));
     }
-    let home = it.home.as_ref().and_then(|name| node.homes.iter().find(|home| home.name == *name));
+    let home = it
+        .home
+        .as_ref()
+        .and_then(|name| node.homes.iter().find(|home| home.name == *name));
     if let Some(name) = it.home.as_ref().filter(|_| home.is_none()) {
-        all.push(("home", format!("there is no home `{name}`"), "name a [[home]], or leave home out"));
+        all.push((
+            "home",
+            format!("there is no home `{name}`"),
+            "name a [[home]], or leave home out",
+        ));
     }
     if it.device.is_some() && home.is_none_or(|home| home.interface.is_none()) {
-        all.push(("device", "device is for a home that has an interface".to_owned(), "leave it out"));
+        all.push((
+            "device",
+            "device is for a home that has an interface".to_owned(),
+            "leave it out",
+        ));
     }
     if it.listen.is_empty() {
-        all.push(("listen", format!("interface `{}` has no socket", it.name), "udp://10.0.0.1:5060"));
+        all.push((
+            "listen",
+            format!("interface `{}` has no socket", it.name),
+            "udp://10.0.0.1:5060",
+        ));
     }
-    if let Some(ip) =
-        it.ips().find(IpAddr::is_unspecified).or(Some(node.media.address).filter(IpAddr::is_unspecified))
+    if let Some(ip) = it
+        .ips()
+        .find(IpAddr::is_unspecified)
+        .or(Some(node.media.address).filter(IpAddr::is_unspecified))
     {
         all.push((
             "listen",
@@ -185,8 +234,13 @@ fn faults(
         ));
     }
     let own = node.sip.listen.iter().map(|listen| listen.address.ip());
-    let others = before.iter().flat_map(|other| &other.listen).map(|listen| listen.address.ip());
-    let mut taken = own.chain(others).chain(node.homes.iter().map(|home| home.address.addr()));
+    let others = before
+        .iter()
+        .flat_map(|other| &other.listen)
+        .map(|listen| listen.address.ip());
+    let mut taken = own
+        .chain(others)
+        .chain(node.homes.iter().map(|home| home.address.addr()));
     if let Some(ip) = taken.find(|ip| it.listen.iter().any(|listen| listen.address.ip() == *ip)) {
         all.push((
             "listen",
@@ -194,17 +248,27 @@ fn faults(
             "list all its sockets in one place",
         ));
     }
-    let port =
-        |listen: &Listen| -> (SocketAddr, bool) { (listen.address, listen.transport == Transport::Udp) };
-    if let Some((_, twice)) = it
-        .listen
-        .iter()
-        .enumerate()
-        .find(|(at, one)| it.listen.iter().take(*at).any(|other| port(other) == port(one)))
-    {
-        all.push(("listen", format!("{} is there twice", twice.address), "tcp and tls need a port each"));
+    let port = |listen: &Listen| -> (SocketAddr, bool) {
+        (listen.address, listen.transport == Transport::Udp)
+    };
+    if let Some((_, twice)) = it.listen.iter().enumerate().find(|(at, one)| {
+        it.listen
+            .iter()
+            .take(*at)
+            .any(|other| port(other) == port(one))
+    }) {
+        all.push((
+            "listen",
+            format!("{} is there twice", twice.address),
+            "tcp and tls need a port each",
+        ));
     }
-    if node.sip.tls.is_none() && it.listen.iter().any(|listen| listen.transport == Transport::Tls) {
+    if node.sip.tls.is_none()
+        && it
+            .listen
+            .iter()
+            .any(|listen| listen.transport == Transport::Tls)
+    {
         all.push((
             "listen",
             "tls without a certificate".to_owned(),
@@ -219,27 +283,54 @@ mod tests {
     use crate::{Source, read_node};
 
     fn problems(text: &str) -> Vec<String> {
-        let source = Source { path: "n.toml".into(), text: format!("[node]\nid = 1\n{text}") };
-        read_node(&source).err().unwrap_or_default().into_iter().map(|it| it.message).collect()
+        let source = Source {
+            path: "n.toml".into(),
+            text: format!("[node]\nid = 1\n{text}"),
+        };
+        read_node(&source)
+            .err()
+            .unwrap_or_default()
+            .into_iter()
+            .map(|it| it.message)
+            .collect()
     }
 
     #[test]
     fn interfaces_that_contradict_each_other_are_refused() {
-        let interface = |name: &str, rest: &str| format!("[[interface]]\nname = '{name}'\n{rest}\n");
+        let interface =
+            |name: &str, rest: &str| format!("[[interface]]\nname = '{name}'\n{rest}\n");
         let inside = interface("inside", "listen = ['udp://10.0.0.1:5060']");
         assert_eq!(problems(&inside), [""; 0]);
         for (rest, expected) in [
-            ("listen = ['udp://10.0.0.1:5070']", "10.0.0.1 belongs to another interface or home"),
-            ("listen = ['udp://0.0.0.0:5070']", "0.0.0.0 would cover the addresses of every interface"),
-            ("listen = ['tls://10.0.0.2:5061']", "tls without a certificate"),
-            ("listen = ['tcp://10.0.0.2:5060', 'tcp://10.0.0.2:5060']", "10.0.0.2:5060 is there twice"),
-            ("listen = ['udp://10.0.0.2:5060']\nhome = 'main'", "there is no home `main`"),
+            (
+                "listen = ['udp://10.0.0.1:5070']",
+                "10.0.0.1 belongs to another interface or home",
+            ),
+            (
+                "listen = ['udp://0.0.0.0:5070']",
+                "0.0.0.0 would cover the addresses of every interface",
+            ),
+            (
+                "listen = ['tls://10.0.0.2:5061']",
+                "tls without a certificate",
+            ),
+            (
+                "listen = ['tcp://10.0.0.2:5060', 'tcp://10.0.0.2:5060']",
+                "10.0.0.2:5060 is there twice",
+            ),
+            (
+                "listen = ['udp://10.0.0.2:5060']\nhome = 'main'",
+                "there is no home `main`",
+            ),
             (
                 "listen = ['udp://10.0.0.2:5060']\ndevice = 'eth1'",
                 "device is for a home that has an interface",
             ),
         ] {
-            assert_eq!(problems(&(inside.clone() + &interface("other", rest))), [expected]);
+            assert_eq!(
+                problems(&(inside.clone() + &interface("other", rest))),
+                [expected]
+            );
         }
         let twice = inside + &interface("inside", "listen = ['udp://10.0.0.2:5060']");
         assert_eq!(problems(&twice), ["interface `inside` is there twice"]);

@@ -54,7 +54,10 @@ impl Reader<'_> {
             Some(b'n') => self.word("null", Value::Null)?,
             _ => return Err(self.complaint("expected a value")),
         };
-        Ok(Node { span: start..self.at, value })
+        Ok(Node {
+            span: start..self.at,
+            value,
+        })
     }
 
     fn table(&mut self, depth: usize) -> Result<Value, Complaint> {
@@ -81,7 +84,11 @@ impl Reader<'_> {
                 return Err(self.complaint("expected `:`"));
             }
             let node = self.value(depth + 1)?;
-            table.entries.push(Entry { key, key_span, node });
+            table.entries.push(Entry {
+                key,
+                key_span,
+                node,
+            });
             self.skip_blanks();
             if self.take(b'}') {
                 table.entries.shrink_to_fit();
@@ -118,12 +125,16 @@ impl Reader<'_> {
         let mut text = String::new();
         loop {
             let rest = self.text.get(self.at..).unwrap_or_default();
-            let Some(next) = rest.chars().next() else { return Err((start..self.at, "text without an end")) };
+            let Some(next) = rest.chars().next() else {
+                return Err((start..self.at, "text without an end"));
+            };
             self.at += next.len_utf8();
             match next {
                 '"' => return Ok(text),
                 '\\' => text.push(self.escape()?),
-                '\0'..='\u{1f}' => return Err((self.at - 1..self.at, "a control character in text")),
+                '\0'..='\u{1f}' => {
+                    return Err((self.at - 1..self.at, "a control character in text"));
+                }
                 other => text.push(other),
             }
         }
@@ -157,7 +168,9 @@ impl Reader<'_> {
         let code = if (0xd800..0xdc00).contains(&first) {
             let marked = self.take(b'\\') && self.take(b'u');
             let second = if marked { self.four_digits() } else { None };
-            let second = second.filter(|low| (0xdc00..0xe000).contains(low)).ok_or_else(|| wrong(self))?;
+            let second = second
+                .filter(|low| (0xdc00..0xe000).contains(low))
+                .ok_or_else(|| wrong(self))?;
             0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00)
         } else {
             first
@@ -180,11 +193,18 @@ impl Reader<'_> {
         let length = rest.bytes().take_while(is_part).count();
         self.at += length;
         let digits = rest.get(..length).unwrap_or_default();
-        digits.parse().map_or_else(|_| Value::Float(digits.to_owned()), Value::Integer)
+        digits
+            .parse()
+            .map_or_else(|_| Value::Float(digits.to_owned()), Value::Integer)
     }
 
     fn word(&mut self, word: &'static str, value: Value) -> Result<Value, Complaint> {
-        if !self.text.get(self.at..).unwrap_or_default().starts_with(word) {
+        if !self
+            .text
+            .get(self.at..)
+            .unwrap_or_default()
+            .starts_with(word)
+        {
             return Err(self.complaint("expected a value"));
         }
         self.at += word.len();

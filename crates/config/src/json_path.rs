@@ -72,7 +72,11 @@ mod tests {
             ("2,", "trunk[1].delivery.targets[1]"),
             ("[]", "trunk[1].delivery.targets[2].k"),
         ] {
-            assert_eq!(super::at(text, text.find(start).unwrap()), expected, "{start}");
+            assert_eq!(
+                super::at(text, text.find(start).unwrap()),
+                expected,
+                "{start}"
+            );
         }
     }
 }

@@ -105,7 +105,9 @@ pub struct Checked {
 impl Checked {
     /// Whether there is a mistake, and not only warnings.
     pub fn has_errors(&self) -> bool {
-        self.problems.iter().any(|problem| problem.severity == Severity::Error)
+        self.problems
+            .iter()
+            .any(|problem| problem.severity == Severity::Error)
     }
 }
 
@@ -162,7 +164,11 @@ impl ResourceSet {
 
     /// Gives each kept key that the files omit its stored value, or that of a new resource in a cluster at this
     /// `apply_version`. Returns whether the result is valid only while the stored resources stay the same.
-    pub fn keep_omitted(&mut self, stored: impl Fn(Kind, &str) -> Option<Resource>, version: u32) -> bool {
+    pub fn keep_omitted(
+        &mut self,
+        stored: impl Fn(Kind, &str) -> Option<Resource>,
+        version: u32,
+    ) -> bool {
         self.omitted.fill(&mut self.resources, stored, version)
     }
 
@@ -202,13 +208,25 @@ impl ResourceSet {
         let mut known: BTreeMap<&Name, Vec<Mistake>> = BTreeMap::new();
         let mistakes_of = |flow: &Flow| flow.mistakes(|kind, name| stored.contains(kind, name));
         for finding in &self.findings {
-            if finding.missing.as_ref().is_some_and(|(kind, name)| may_name(&finding.flow, *kind, name)) {
+            if finding
+                .missing
+                .as_ref()
+                .is_some_and(|(kind, name)| may_name(&finding.flow, *kind, name))
+            {
                 continue;
             }
             let known = known.entry(&finding.flow).or_insert_with(|| {
-                stored.flows.get(&finding.flow).map(|flow| mistakes_of(flow)).unwrap_or_default()
+                stored
+                    .flows
+                    .get(&finding.flow)
+                    .map(|flow| mistakes_of(flow))
+                    .unwrap_or_default()
             });
-            let severity = if known.contains(&finding.mistake) { Severity::Warning } else { Severity::Error };
+            let severity = if known.contains(&finding.mistake) {
+                Severity::Warning
+            } else {
+                Severity::Error
+            };
             finding.report(severity, &mut problems);
         }
         problems.finish()
@@ -217,7 +235,11 @@ impl ResourceSet {
     /// The mistakes in its flows that a response of the cluster names, at their places in the files.
     pub fn flow_mistakes_in(&self, response: &str, severity: Severity) -> Vec<Problem> {
         let mut problems = Problems::new(&self.sources);
-        for finding in self.findings.iter().filter(|finding| response.contains(&finding.mistake.message)) {
+        for finding in self
+            .findings
+            .iter()
+            .filter(|finding| response.contains(&finding.mistake.message))
+        {
             finding.report(severity, &mut problems);
         }
         problems.finish()
@@ -263,7 +285,11 @@ pub fn read_resources_within(
     let external = checks::unmet(&loaded);
     Ok(ResourceSet {
         omitted: Omitted::of(&loaded.items),
-        sources: if external.is_empty() && findings.is_empty() { Vec::new() } else { sources.to_vec() },
+        sources: if external.is_empty() && findings.is_empty() {
+            Vec::new()
+        } else {
+            sources.to_vec()
+        },
         resources: loaded.items.into_iter().map(|item| item.resource).collect(),
         warnings: problems.finish(),
         external,
@@ -274,7 +300,11 @@ pub fn read_resources_within(
 /// The top-level keys that [`resource_to_json`] prints for every resource of a kind.
 pub fn printed_keys(kind: Kind) -> Vec<String> {
     let blank = resource_to_json(&load::blank_of(kind));
-    blank.as_object().into_iter().flat_map(|keys| keys.keys().cloned()).collect()
+    blank
+        .as_object()
+        .into_iter()
+        .flat_map(|keys| keys.keys().cloned())
+        .collect()
 }
 
 /// Reads one node file; with it come its warnings.
@@ -298,7 +328,12 @@ pub fn read_node(source: &Source) -> Result<(NodeFile, Vec<Problem>), Vec<Proble
 /// An error about something that a node file names, such as a certificate, located at its key.
 pub fn problem_at(source: &Source, keys: &[&str], message: String) -> Option<Problem> {
     let sources = std::slice::from_ref(source);
-    let loaded = load(sources, Notation::Toml, &Passwords::Ignore, &mut Problems::new(sources));
+    let loaded = load(
+        sources,
+        Notation::Toml,
+        &Passwords::Ignore,
+        &mut Problems::new(sources),
+    );
     let (file, _, tree) = loaded.nodes.first()?;
     let mut problems = Problems::new(sources);
     problems.error(*file, &tree.span_at(keys, None), message, None);
@@ -306,8 +341,16 @@ pub fn problem_at(source: &Source, keys: &[&str], message: String) -> Option<Pro
 }
 
 /// Problems with the audio files that flows play, each located at its step. `look` checks one file.
-pub fn prompts(sources: &[Source], look: &dyn Fn(&str) -> Option<(Severity, String)>) -> Vec<Problem> {
-    let loaded = load(sources, Notation::Toml, &Passwords::Ignore, &mut Problems::new(sources));
+pub fn prompts(
+    sources: &[Source],
+    look: &dyn Fn(&str) -> Option<(Severity, String)>,
+) -> Vec<Problem> {
+    let loaded = load(
+        sources,
+        Notation::Toml,
+        &Passwords::Ignore,
+        &mut Problems::new(sources),
+    );
     let mut problems = Problems::new(sources);
     flows::check_prompts(&loaded, look, &mut problems);
     problems.finish()
@@ -316,15 +359,24 @@ pub fn prompts(sources: &[Source], look: &dyn Fn(&str) -> Option<(Severity, Stri
 /// Reads arbitrary bytes as a resource file in both notations and as a node file: for fuzzing.
 pub fn fuzz(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes).into_owned();
-    let sources = [Source { path: "fuzz".to_owned(), text }];
+    let sources = [Source {
+        path: "fuzz".to_owned(),
+        text,
+    }];
     let _ = check(&sources);
     for notation in [Notation::Toml, Notation::Json] {
         if let Ok(set) = read_resources(&sources, notation, &Passwords::Refuse) {
             // Parsed resources must be readable again after printing.
             let printed = resources_to_toml(&set.resources);
-            let again = [Source { path: "printed".to_owned(), text: printed }];
+            let again = [Source {
+                path: "printed".to_owned(),
+                text: printed,
+            }];
             let reread = read_resources(&again, Notation::Toml, &Passwords::Refuse);
-            assert!(reread.is_ok(), "printed resources must be readable: {reread:?}");
+            assert!(
+                reread.is_ok(),
+                "printed resources must be readable: {reread:?}"
+            );
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use trunk::{
-    Cnam, Emergency, Flow, Gateway, Kind, Name, Number, Region, Resource, Route, Secret, Start, Stir, Tariff,
-    Tenant, Trunk, Word,
+    Cnam, Emergency, Flow, Gateway, Kind, Name, Number, Region, Resource, Route, Secret, Start,
+    Stir, Tariff, Tenant, Trunk, Word,
 };
 
 use crate::field::Sink;
@@ -55,7 +55,10 @@ impl Passwords<'_> {
             Passwords::Refuse => Err(refused(key)),
             Passwords::Read { env, .. } => match env(name).filter(|text| !text.is_empty()) {
                 Some(text) => Ok(Secret::given(text)),
-                None => Err(Complaint::new(format!("the variable {name} is not set"), "")),
+                None => Err(Complaint::new(
+                    format!("the variable {name} is not set"),
+                    "",
+                )),
             },
         }
     }
@@ -65,16 +68,24 @@ impl Passwords<'_> {
             Passwords::Ignore => Ok(Secret::Keep),
             Passwords::Refuse => Err(refused(key)),
             Passwords::Read { file, .. } => match file(path) {
-                Ok(text) if text.trim_end().is_empty() => Err(Complaint::new(format!("{path} is empty"), "")),
+                Ok(text) if text.trim_end().is_empty() => {
+                    Err(Complaint::new(format!("{path} is empty"), ""))
+                }
                 Ok(text) => Ok(Secret::given(text.trim_end_matches(['\r', '\n']))),
-                Err(reason) => Err(Complaint::new(format!("{path} can't be read: {reason}"), "")),
+                Err(reason) => Err(Complaint::new(
+                    format!("{path} can't be read: {reason}"),
+                    "",
+                )),
             },
         }
     }
 }
 
 fn refused(key: &str) -> Complaint {
-    Complaint::new(format!("{key} is read by `banyan apply`, not by the cluster"), "send the password itself")
+    Complaint::new(
+        format!("{key} is read by `banyan apply`, not by the cluster"),
+        "send the password itself",
+    )
 }
 
 /// One resource and where it is written.
@@ -88,7 +99,11 @@ pub(crate) struct Item {
 impl Item {
     /// The span of its name, or of its table if it has no name.
     pub(crate) fn name_span(&self) -> Range<usize> {
-        let key = if self.resource.kind() == Kind::Number { "e164" } else { "name" };
+        let key = if self.resource.kind() == Kind::Number {
+            "e164"
+        } else {
+            "name"
+        };
         self.node.span_at(&[key], None)
     }
 }
@@ -133,7 +148,9 @@ pub(crate) fn load(
             loaded.nodes.push((file, node, root.clone()));
             continue;
         }
-        let Value::Table(table) = root.value else { continue };
+        let Value::Table(table) = root.value else {
+            continue;
+        };
         for entry in table.entries {
             if sink.problems.is_full(Severity::Error) {
                 break;
@@ -144,14 +161,24 @@ pub(crate) fn load(
     loaded
 }
 
-fn load_entry(entry: Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, loaded: &mut Loaded) {
+fn load_entry(
+    entry: Entry,
+    sink: &mut Sink<'_, '_>,
+    passwords: &Passwords<'_>,
+    loaded: &mut Loaded,
+) {
     let Some(kind) = Kind::from_word(&entry.key) else {
         let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.word()).collect();
         known.push("node");
-        let complaint = if ["sip", "media", "cluster", "home", "overload", "records", "http", "log"]
-            .contains(&entry.key.as_str())
+        let complaint = if [
+            "sip", "media", "cluster", "home", "overload", "records", "http", "log",
+        ]
+        .contains(&entry.key.as_str())
         {
-            Complaint::new(format!("`{}` belongs into a node file", entry.key), "which has [node]")
+            Complaint::new(
+                format!("`{}` belongs into a node file", entry.key),
+                "which has [node]",
+            )
         } else {
             nearest::unknown_key(&entry.key, "", &known)
         };
@@ -163,19 +190,31 @@ fn load_entry(entry: Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, 
         return;
     }
     match entry.node.value {
-        Value::List(items) => {
-            items.into_iter().for_each(|item| load_one(kind, item, sink, passwords, loaded))
-        }
+        Value::List(items) => items
+            .into_iter()
+            .for_each(|item| load_one(kind, item, sink, passwords, loaded)),
         Value::Table(_) => {
             let message = format!("[{kind}] stands for one, and there may be many");
-            sink.error(&entry.key_span, Complaint::new(message, &format!("write [[{kind}]]")));
+            sink.error(
+                &entry.key_span,
+                Complaint::new(message, &format!("write [[{kind}]]")),
+            );
         }
         _ => sink.wrong_type(&entry.node, "tables", &format!("[[{kind}]]")),
     }
 }
 
-fn load_one(kind: Kind, node: Node, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, loaded: &mut Loaded) {
-    if !sink.problems.reserve(sink.file, crate::memory::of_resource(kind)) {
+fn load_one(
+    kind: Kind,
+    node: Node,
+    sink: &mut Sink<'_, '_>,
+    passwords: &Passwords<'_>,
+    loaded: &mut Loaded,
+) {
+    if !sink
+        .problems
+        .reserve(sink.file, crate::memory::of_resource(kind))
+    {
         return;
     }
     let before = sink.problems.count();
@@ -183,21 +222,33 @@ fn load_one(kind: Kind, node: Node, sink: &mut Sink<'_, '_>, passwords: &Passwor
     if let Resource::Trunk(trunk) = &mut resource {
         start_from_profile(trunk, &node, sink);
     }
-    read(&node, kind.word(), sink, passwords, |v| schema::resource(&mut resource, v));
+    read(&node, kind.word(), sink, passwords, |v| {
+        schema::resource(&mut resource, v)
+    });
     if resource.name() == PLACEHOLDER {
         return;
     }
     if sink.problems.count() > before {
         loaded.broken.push((kind, resource.name().to_owned()));
     }
-    loaded.items.push(Item { resource, file: sink.file, node });
+    loaded.items.push(Item {
+        resource,
+        file: sink.file,
+        node,
+    });
 }
 
 /// A trunk's defaults are those of the profile that it names.
 fn start_from_profile(trunk: &mut Trunk, node: &Node, sink: &mut Sink<'_, '_>) {
-    let Value::Table(table) = &node.value else { return };
-    let Some(Entry { node, .. }) = table.get("profile") else { return };
-    let Value::Text(name) = &node.value else { return };
+    let Value::Table(table) = &node.value else {
+        return;
+    };
+    let Some(Entry { node, .. }) = table.get("profile") else {
+        return;
+    };
+    let Value::Text(name) = &node.value else {
+        return;
+    };
     match profiles::profile(name) {
         Some(settings) => trunk.settings = settings.clone(),
         None => sink.error(&node.span, nearest::no_such_word(name, &profiles::names())),
@@ -211,20 +262,36 @@ const PLACEHOLDER: &str = "0-unnamed-0";
 pub(crate) fn blank_of(kind: Kind) -> Resource {
     let name = Name::new(PLACEHOLDER).expect("letters, digits and dashes make a name");
     match kind {
-        Kind::Region => Resource::Region(Region { name, ..Region::default() }),
-        Kind::Tenant => Resource::Tenant(Tenant { name, ..Tenant::default() }),
+        Kind::Region => Resource::Region(Region {
+            name,
+            ..Region::default()
+        }),
+        Kind::Tenant => Resource::Tenant(Tenant {
+            name,
+            ..Tenant::default()
+        }),
         Kind::Gateway => Resource::Gateway(Box::new(Gateway::new(name))),
         Kind::Trunk => Resource::Trunk(Box::new(Trunk::new(name))),
-        Kind::Number => Resource::Number(Number { e164: name, ..Number::default() }),
-        Kind::Flow => Resource::Flow(Flow { name, ..Flow::default() }),
-        Kind::Tariff => Resource::Tariff(Tariff { name, ..Tariff::default() }),
+        Kind::Number => Resource::Number(Number {
+            e164: name,
+            ..Number::default()
+        }),
+        Kind::Flow => Resource::Flow(Flow {
+            name,
+            ..Flow::default()
+        }),
+        Kind::Tariff => Resource::Tariff(Tariff {
+            name,
+            ..Tariff::default()
+        }),
         Kind::Emergency => Resource::Emergency(Emergency::default()),
         Kind::Cnam => Resource::Cnam(Cnam::default()),
         Kind::Stir => Resource::Stir(Stir::default()),
         Kind::Route => Resource::Route(Route::new(name)),
-        Kind::Schedule => {
-            Resource::Schedule(Box::new(trunk::Schedule { name, ..trunk::Schedule::default() }))
-        }
+        Kind::Schedule => Resource::Schedule(Box::new(trunk::Schedule {
+            name,
+            ..trunk::Schedule::default()
+        })),
         Kind::Sink => Resource::Sink(Box::new(trunk::Sink {
             name,
             start: Start::First,

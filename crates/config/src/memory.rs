@@ -36,7 +36,8 @@ pub(crate) fn of_toml(text: &str) -> usize {
             TokenKind::LeftSquareBracket | TokenKind::Comma | TokenKind::Equals => VALUE_BYTES,
             _ => TOKEN_BYTES,
         };
-        is_line_start = kind == TokenKind::Newline || (is_line_start && kind == TokenKind::Whitespace);
+        is_line_start =
+            kind == TokenKind::Newline || (is_line_start && kind == TokenKind::Whitespace);
     }
     total
 }

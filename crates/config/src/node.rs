@@ -119,7 +119,15 @@ pub struct TlsSection {
 impl Default for TlsSection {
     fn default() -> TlsSection {
         let (certificate, key, client_ca, ca, acme, clients) = Default::default();
-        TlsSection { certificate, key, client_ca, require_client_certificate: true, clients, ca, acme }
+        TlsSection {
+            certificate,
+            key,
+            client_ca,
+            require_client_certificate: true,
+            clients,
+            ca,
+            acme,
+        }
     }
 }
 
@@ -380,7 +388,10 @@ const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 impl NodeFile {
     /// The node with this id and a default for everything else.
     pub fn new(id: u64) -> NodeFile {
-        let listen = |transport, port| Listen { transport, address: SocketAddr::new(LOOPBACK, port) };
+        let listen = |transport, port| Listen {
+            transport,
+            address: SocketAddr::new(LOOPBACK, port),
+        };
         NodeFile {
             node: NodeSection {
                 id,
@@ -406,7 +417,10 @@ impl NodeFile {
             media: MediaSection {
                 address: LOOPBACK,
                 advertise: None,
-                ports: PortRange { first: 10_000, last: 20_000 },
+                ports: PortRange {
+                    first: 10_000,
+                    last: 20_000,
+                },
                 prompts: None,
                 transcoded_calls: 0,
                 kernel: KernelPath::Auto,
@@ -435,13 +449,19 @@ impl NodeFile {
                 disk_days: 7,
                 sound_bytes: 0,
             },
-            log: LogSection { filter: "info".to_owned(), format: LogFormat::Text },
+            log: LogSection {
+                filter: "info".to_owned(),
+                format: LogFormat::Text,
+            },
         }
     }
 
     /// The folder of the sound files that flows play.
     pub fn prompts(&self) -> PathBuf {
-        self.media.prompts.clone().unwrap_or_else(|| self.node.data_dir.join("prompts"))
+        self.media
+            .prompts
+            .clone()
+            .unwrap_or_else(|| self.node.data_dir.join("prompts"))
     }
 
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
@@ -468,31 +488,63 @@ impl NodeFile {
                 v.field("certificate", &mut tls.certificate);
                 v.field("key", &mut tls.key);
                 v.field("client_ca", &mut tls.client_ca);
-                v.field("require_client_certificate", &mut tls.require_client_certificate);
+                v.field(
+                    "require_client_certificate",
+                    &mut tls.require_client_certificate,
+                );
                 v.field("ca", &mut tls.ca);
-                v.tables("client", &mut tls.clients, ClientSection::default, ClientSection::visit);
+                v.tables(
+                    "client",
+                    &mut tls.clients,
+                    ClientSection::default,
+                    ClientSection::visit,
+                );
                 v.maybe_table("acme", &mut tls.acme, AcmeSection::new, AcmeSection::visit);
             });
-            v.maybe_table("stir", &mut self.sip.stir, StirSection::default, |stir, v| {
-                v.needed("authorities", &mut stir.authorities);
-                v.field("crl_authorities", &mut stir.crl_authorities);
-                v.texts("hosts", &mut stir.hosts, rules::domain);
-            });
+            v.maybe_table(
+                "stir",
+                &mut self.sip.stir,
+                StirSection::default,
+                |stir, v| {
+                    v.needed("authorities", &mut stir.authorities);
+                    v.field("crl_authorities", &mut stir.crl_authorities);
+                    v.texts("hosts", &mut stir.hosts, rules::domain);
+                },
+            );
         });
         v.table("media", |v| {
             v.field("address", &mut self.media.address);
             v.field("advertise", &mut self.media.advertise);
             v.field("ports", &mut self.media.ports);
             v.field("prompts", &mut self.media.prompts);
-            v.number("transcoded_calls", &mut self.media.transcoded_calls, 0..=100_000);
+            v.number(
+                "transcoded_calls",
+                &mut self.media.transcoded_calls,
+                0..=100_000,
+            );
             v.field("kernel", &mut self.media.kernel);
             v.field("dscp", &mut self.media.dscp);
             v.field("tenant_networks", &mut self.media.tenant_networks);
         });
-        v.maybe_table("recording", &mut self.recording, RecordingSection::default, RecordingSection::visit);
-        v.maybe_table("cluster", &mut self.cluster, ClusterSection::new, ClusterSection::visit);
+        v.maybe_table(
+            "recording",
+            &mut self.recording,
+            RecordingSection::default,
+            RecordingSection::visit,
+        );
+        v.maybe_table(
+            "cluster",
+            &mut self.cluster,
+            ClusterSection::new,
+            ClusterSection::visit,
+        );
         v.tables("home", &mut self.homes, Home::new, Home::visit);
-        v.tables("interface", &mut self.interfaces, Interface::new, Interface::visit);
+        v.tables(
+            "interface",
+            &mut self.interfaces,
+            Interface::new,
+            Interface::visit,
+        );
         v.table("overload", |v| self.overload.visit(v));
         v.table("records", |v| {
             v.number("keep_days", &mut self.records.keep_days, 0..=36_500);
@@ -501,7 +553,11 @@ impl NodeFile {
         v.table("http", |v| {
             v.field("listen", &mut self.http.listen);
             v.field("token_file", &mut self.http.token_file);
-            v.number("rate_per_minute", &mut self.http.rate_per_minute, 1..=1_000_000);
+            v.number(
+                "rate_per_minute",
+                &mut self.http.rate_per_minute,
+                1..=1_000_000,
+            );
             v.field("trusted_proxies", &mut self.http.trusted_proxies);
             v.field("tls", &mut self.http.tls);
         });
@@ -512,7 +568,11 @@ impl NodeFile {
             v.text("otlp", &mut self.trace.otlp, rules::collector);
             v.number("disk_mib", &mut self.trace.disk_mib, 0..=1_000_000);
             v.number("disk_days", &mut self.trace.disk_days, 0..=36_500);
-            v.number("sound_bytes", &mut self.trace.sound_bytes, 0..=TRACE_BYTES_MAX);
+            v.number(
+                "sound_bytes",
+                &mut self.trace.sound_bytes,
+                0..=TRACE_BYTES_MAX,
+            );
         });
         v.table("log", |v| {
             v.checked("filter", &mut self.log.filter, rules::something);
@@ -547,10 +607,17 @@ impl AcmeSection {
         v.text("eab_id", &mut self.eab_id, rules::something);
         v.field("eab_key_file", &mut self.eab_key_file);
         if self.eab_id.is_some() != self.eab_key_file.is_some() {
-            let key = if self.eab_id.is_some() { "eab_id" } else { "eab_key_file" };
+            let key = if self.eab_id.is_some() {
+                "eab_id"
+            } else {
+                "eab_key_file"
+            };
             v.complain(
                 key,
-                crate::visit::Complaint::new("an external account needs both eab_id and eab_key_file", ""),
+                crate::visit::Complaint::new(
+                    "an external account needs both eab_id and eab_key_file",
+                    "",
+                ),
             );
         }
     }
@@ -615,10 +682,19 @@ impl Home {
             advertised: Advertised::default(),
             hook_timeout: Duration::from_secs(60),
             sip: vec![
-                HomePort { transport: Transport::Udp, port: 5060 },
-                HomePort { transport: Transport::Tcp, port: 5060 },
+                HomePort {
+                    transport: Transport::Udp,
+                    port: 5060,
+                },
+                HomePort {
+                    transport: Transport::Tcp,
+                    port: 5060,
+                },
             ],
-            media_ports: PortRange { first: 10_000, last: 20_000 },
+            media_ports: PortRange {
+                first: 10_000,
+                last: 20_000,
+            },
             nodes: Vec::new(),
             region: None,
         }

@@ -21,7 +21,10 @@ impl Field for E164 {
         if let Some(complaint) = rules::e164(&number) {
             sink.error(
                 &node.span,
-                Complaint { message: format!("`{}` is no number", clip(written)), ..complaint },
+                Complaint {
+                    message: format!("`{}` is no number", clip(written)),
+                    ..complaint
+                },
             );
             return None;
         }
@@ -40,15 +43,27 @@ impl Field for E164 {
 /// Reports the keys of a number that contradict each other.
 pub(crate) fn complain(number: &Number, v: &mut impl Visit) {
     // A wrong `e164` has been reported already.
-    if let Some(last) = number.last.as_ref().filter(|_| number.e164.starts_with('+'))
+    if let Some(last) = number
+        .last
+        .as_ref()
+        .filter(|_| number.e164.starts_with('+'))
         && (last.len() != number.e164.len() || *last < number.e164)
     {
         let message = format!("a block that begins at {} can't end at {last}", number.e164);
-        v.complain("last", Complaint::new(message, "write its last number in full, with as many digits"));
+        v.complain(
+            "last",
+            Complaint::new(
+                message,
+                "write its last number in full, with as many digits",
+            ),
+        );
     }
     for (key, targets) in [("delivery", &number.delivery), ("forward", &number.forward)] {
         if number.trunk.is_none() && !targets.is_empty() {
-            v.complain(key, Complaint::new("a number without a trunk gets no calls", "add `trunk`"));
+            v.complain(
+                key,
+                Complaint::new("a number without a trunk gets no calls", "add `trunk`"),
+            );
         }
     }
 }
@@ -56,7 +71,8 @@ pub(crate) fn complain(number: &Number, v: &mut impl Visit) {
 /// One line of free text.
 pub(crate) fn label(text: &str) -> Option<Complaint> {
     let lines = || {
-        text.contains(['\n', '\r']).then(|| Complaint::new("more than one line", "`note` may have several"))
+        text.contains(['\n', '\r'])
+            .then(|| Complaint::new("more than one line", "`note` may have several"))
     };
     free_text(text, 200).or_else(lines)
 }
@@ -78,12 +94,19 @@ impl Textual for Note {
 
 /// The rule of a [`Note`].
 pub(crate) fn note(text: &str) -> Option<Complaint> {
-    if text.chars().any(|it| it.is_control() && !matches!(it, '\n' | '\r' | '\t')) {
-        return Some(Complaint::new("a control character in text", "a note may have line breaks and tabs"));
+    if text
+        .chars()
+        .any(|it| it.is_control() && !matches!(it, '\n' | '\r' | '\t'))
+    {
+        return Some(Complaint::new(
+            "a control character in text",
+            "a note may have line breaks and tabs",
+        ));
     }
     free_text(text, 2_000)
 }
 
 fn free_text(text: &str, most: usize) -> Option<Complaint> {
-    (text.chars().count() > most).then(|| Complaint::new(format!("more than {most} characters"), ""))
+    (text.chars().count() > most)
+        .then(|| Complaint::new(format!("more than {most} characters"), ""))
 }

@@ -39,7 +39,9 @@ impl Omitted {
     ) -> bool {
         let mut depends = false;
         for (position, keys) in &self.0 {
-            let Some(resource) = set.get_mut(*position) else { continue };
+            let Some(resource) = set.get_mut(*position) else {
+                continue;
+            };
             let stored = stored(resource.kind(), resource.name());
             let mut as_new = resource.clone();
             for key in keys {
@@ -56,16 +58,22 @@ impl Omitted {
     pub(crate) fn warnings(&self, set: &[Resource], version: u32) -> Vec<String> {
         let mut kept: BTreeMap<(Kind, &str), Vec<&str>> = BTreeMap::new();
         for (position, keys) in &self.0 {
-            let Some(resource) = set.get(*position) else { continue };
+            let Some(resource) = set.get(*position) else {
+                continue;
+            };
             for key in keys {
                 let mut as_new = resource.clone();
                 keep(&mut as_new, key, None, version);
                 if as_new != *resource {
-                    kept.entry((resource.kind(), *key)).or_default().push(resource.name());
+                    kept.entry((resource.kind(), *key))
+                        .or_default()
+                        .push(resource.name());
                 }
             }
         }
-        kept.into_iter().map(|((kind, key), names)| warning(kind, key, &names)).collect()
+        kept.into_iter()
+            .map(|((kind, key), names)| warning(kind, key, &names))
+            .collect()
     }
 }
 
@@ -79,7 +87,11 @@ fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>, version: 
 }
 
 fn warning(kind: Kind, key: &str, names: &[&str]) -> String {
-    let listed: Vec<String> = names.iter().take(NAMES_MAX).map(|name| format!("`{name}`")).collect();
+    let listed: Vec<String> = names
+        .iter()
+        .take(NAMES_MAX)
+        .map(|name| format!("`{name}`"))
+        .collect();
     let more = match names.len() - listed.len() {
         0 => String::new(),
         count => format!(" and {count} more"),
@@ -92,14 +104,28 @@ fn warning(kind: Kind, key: &str, names: &[&str]) -> String {
 
 /// [`Kind::kept_keys`], computed once, and the key that a trunk's profile has gained.
 pub(crate) fn kept_keys(resource: &Resource) -> impl Iterator<Item = &'static str> {
-    static KEYS: LazyLock<BTreeMap<Kind, Vec<String>>> =
-        LazyLock::new(|| Kind::ALL.iter().map(|kind| (*kind, kind.kept_keys())).collect());
-    KEYS.get(&resource.kind()).into_iter().flatten().map(String::as_str).chain(profiles::added_key(resource))
+    static KEYS: LazyLock<BTreeMap<Kind, Vec<String>>> = LazyLock::new(|| {
+        Kind::ALL
+            .iter()
+            .map(|kind| (*kind, kind.kept_keys()))
+            .collect()
+    });
+    KEYS.get(&resource.kind())
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .chain(profiles::added_key(resource))
 }
 
 fn omitted_by(item: &Item) -> Vec<&'static str> {
-    let is_omitted = |key: &str| item.node.key_span_at(&key.split('.').collect::<Vec<_>>()).is_none();
-    let mut keys: Vec<_> = kept_keys(&item.resource).filter(|key| is_omitted(key)).collect();
+    let is_omitted = |key: &str| {
+        item.node
+            .key_span_at(&key.split('.').collect::<Vec<_>>())
+            .is_none()
+    };
+    let mut keys: Vec<_> = kept_keys(&item.resource)
+        .filter(|key| is_omitted(key))
+        .collect();
     // The increments are part of the prices, so they stay with the rates.
     if keys.contains(&"rates") && is_omitted("increments") {
         keys.push("increments");

@@ -22,9 +22,14 @@ pub(crate) enum Out {
 impl Out {
     /// The same without everything that equals `base`: what an operator has to write.
     pub(crate) fn without(self, base: &Out) -> Out {
-        let (Out::Table(entries), Out::Table(base)) = (self, base) else { return Out::Absent };
+        let (Out::Table(entries), Out::Table(base)) = (self, base) else {
+            return Out::Absent;
+        };
         let kept = entries.into_iter().filter_map(|(key, value)| {
-            let usual = base.iter().find(|(known, _)| *known == key).map(|(_, usual)| usual);
+            let usual = base
+                .iter()
+                .find(|(known, _)| *known == key)
+                .map(|(_, usual)| usual);
             match usual {
                 Some(usual) if *usual == value => None,
                 Some(usual @ Out::Table(_)) if matches!(value, Out::Table(_)) => {
@@ -51,7 +56,12 @@ impl Out {
     /// As JSON.
     pub(crate) fn to_json(&self) -> Value {
         let object = |entries: &[(String, Out)]| {
-            Value::Object(entries.iter().map(|(key, value)| (key.clone(), value.to_json())).collect())
+            Value::Object(
+                entries
+                    .iter()
+                    .map(|(key, value)| (key.clone(), value.to_json()))
+                    .collect(),
+            )
         };
         match self {
             Out::Absent => Value::Null,
@@ -60,7 +70,9 @@ impl Out {
             Out::Truth(truth) => Value::Bool(*truth),
             Out::List(items) => Value::Array(items.iter().map(Out::to_json).collect()),
             Out::Inline(entries) | Out::Table(entries) => object(entries),
-            Out::Tables(tables) => Value::Array(tables.iter().map(|entries| object(entries)).collect()),
+            Out::Tables(tables) => {
+                Value::Array(tables.iter().map(|entries| object(entries)).collect())
+            }
         }
     }
 }
@@ -78,14 +90,21 @@ pub(crate) enum Shown {
 
 /// Writes a table as TOML: its own values, then the tables below it.
 pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], text: &mut String) {
-    let (open, close) = if shown == Shown::Repeated { ("[[", "]]") } else { ("[", "]") };
+    let (open, close) = if shown == Shown::Repeated {
+        ("[[", "]]")
+    } else {
+        ("[", "]")
+    };
     let is_shown = |value: &Out| match value {
         Out::Table(_) => false,
         Out::Tables(tables) => tables.is_empty() && shown != Shown::WithAbsent,
         Out::Absent => shown == Shown::WithAbsent,
         _ => true,
     };
-    let own: Vec<&(String, Out)> = entries.iter().filter(|(_, value)| is_shown(value)).collect();
+    let own: Vec<&(String, Out)> = entries
+        .iter()
+        .filter(|(_, value)| is_shown(value))
+        .collect();
     if shown == Shown::Repeated || !own.is_empty() {
         if !text.is_empty() {
             text.push('\n');
@@ -101,12 +120,18 @@ pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], tex
         inline(value, text);
         text.push('\n');
     }
-    let below = if shown == Shown::WithAbsent { shown } else { Shown::Present };
+    let below = if shown == Shown::WithAbsent {
+        shown
+    } else {
+        Shown::Present
+    };
     for (key, value) in entries {
         let header = format!("{header}.{}", quoted_key(key));
         match value {
             Out::Table(entries) => to_toml(&header, below, entries, text),
-            Out::Tables(tables) => tables.iter().for_each(|it| to_toml(&header, Shown::Repeated, it, text)),
+            Out::Tables(tables) => tables
+                .iter()
+                .for_each(|it| to_toml(&header, Shown::Repeated, it, text)),
             _ => {}
         }
     }
@@ -169,7 +194,9 @@ fn quote(it: &str, text: &mut String) {
             '\\' => text.push_str("\\\\"),
             '\n' => text.push_str("\\n"),
             '\t' => text.push_str("\\t"),
-            control if control.is_control() => text.push_str(&format!("\\u{:04X}", u32::from(control))),
+            control if control.is_control() => {
+                text.push_str(&format!("\\u{:04X}", u32::from(control)))
+            }
             other => text.push(other),
         }
     }

@@ -11,11 +11,15 @@ impl Consistent for Outbound {
     fn complain(&self, v: &mut impl Visit) {
         match (&self.tgrp, &self.trunk_context) {
             (Some(_), None) => {
-                v.complain("tgrp", Complaint::new("`tgrp` needs `trunk_context`", "the carrier's domain"));
+                v.complain(
+                    "tgrp",
+                    Complaint::new("`tgrp` needs `trunk_context`", "the carrier's domain"),
+                );
             }
-            (None, Some(_)) => {
-                v.complain("trunk_context", Complaint::new("`trunk_context` needs `tgrp`", ""))
-            }
+            (None, Some(_)) => v.complain(
+                "trunk_context",
+                Complaint::new("`trunk_context` needs `tgrp`", ""),
+            ),
             _ => {}
         }
     }
@@ -23,7 +27,8 @@ impl Consistent for Outbound {
 
 /// The user of a URI that we send, or a placeholder for it.
 pub(crate) fn sent_user(text: &str) -> Option<Complaint> {
-    let good = ["{caller}", "{account}"].contains(&text) || (trunk::is_user(text) && !text.contains('%'));
+    let good =
+        ["{caller}", "{account}"].contains(&text) || (trunk::is_user(text) && !text.contains('%'));
     let hint = "a number, a name, `{caller}` or `{account}`";
     (!good).then(|| Complaint::new(format!("`{}` can't stand before an @", clip(text)), hint))
 }
@@ -31,18 +36,28 @@ pub(crate) fn sent_user(text: &str) -> Option<Complaint> {
 /// The value of a number's parameter.
 pub(crate) fn parameter(text: &str) -> Option<Complaint> {
     let message = || format!("`{}` can't be the value of a parameter", clip(text));
-    (!trunk::is_parameter(text)).then(|| Complaint::new(message(), "letters, digits and + - . _ ( ) /"))
+    (!trunk::is_parameter(text))
+        .then(|| Complaint::new(message(), "letters, digits and + - . _ ( ) /"))
 }
 
 /// Checks a gateway's table against its targets and accounts.
 pub(crate) fn of_gateway(gateway: &Gateway, v: &mut impl Visit) {
-    fits(&gateway.outbound, gateway.targets.iter(), !gateway.accounts.is_empty(), v);
+    fits(
+        &gateway.outbound,
+        gateway.targets.iter(),
+        !gateway.accounts.is_empty(),
+        v,
+    );
 }
 
 /// The same for a trunk.
 pub(crate) fn of_trunk(trunk: &Trunk, v: &mut impl Visit) {
-    let targets =
-        trunk.delivery.targets.iter().chain(&trunk.delivery.failover).filter_map(|spec| match spec.plain() {
+    let targets = trunk
+        .delivery
+        .targets
+        .iter()
+        .chain(&trunk.delivery.failover)
+        .filter_map(|spec| match spec.plain() {
             TargetSpec::Sip(target) => Some(target),
             _ => None,
         });
@@ -60,13 +75,19 @@ fn fits<'a>(
         && let Some(target) = targets.find(|it| is_secure(it))
     {
         let message = format!("`{target}` needs TLS, and the proxy is reached without it");
-        v.complain("outbound", Complaint::new(message, "add ;transport=tls to `proxy`"));
+        v.complain(
+            "outbound",
+            Complaint::new(message, "add ;transport=tls to `proxy`"),
+        );
     }
     let users = [&outbound.from_user, &outbound.pai_user, &outbound.ppi_user];
     if !has_account && users.iter().any(|it| it.as_deref() == Some("{account}")) {
         v.complain(
             "outbound",
-            Complaint::new("`{account}` has no value", "add an account, or write the user"),
+            Complaint::new(
+                "`{account}` has no value",
+                "add an account, or write the user",
+            ),
         );
     }
 }

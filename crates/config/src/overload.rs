@@ -27,9 +27,17 @@ impl OverloadSection {
         visit_delay(v, "queue_delay", &mut self.queue_delay);
         visit_delay(v, "scheduling_delay", &mut self.scheduling_delay);
         visit_delay(v, "commit_delay", &mut self.commit_delay);
-        v.number("pending_commands", &mut self.pending_commands, 1..=1_000_000);
+        v.number(
+            "pending_commands",
+            &mut self.pending_commands,
+            1..=1_000_000,
+        );
         v.number("calls", &mut self.calls, 1..=1_000_000);
-        v.number("unanswered_calls", &mut self.unanswered_calls, 1..=1_000_000);
+        v.number(
+            "unanswered_calls",
+            &mut self.unanswered_calls,
+            1..=1_000_000,
+        );
     }
 }
 
@@ -50,7 +58,10 @@ fn visit_delay<V: Visit>(v: &mut V, key: &'static str, delay: &mut Duration) {
     v.field(key, delay);
     if !DELAYS.contains(delay) {
         let message = format!("`{key}` must be from 10ms to 1h");
-        v.complain(key, Complaint::new(message, "leave it out to get the default"));
+        v.complain(
+            key,
+            Complaint::new(message, "leave it out to get the default"),
+        );
     }
 }
 

@@ -14,18 +14,33 @@ impl Consistent for Box<Portability> {
             );
         }
         if !self.is_on() && **self != Portability::default() {
-            for key in ["prefixes", "sent_prefixes", "timeout", "cache", "on_failure"] {
+            for key in [
+                "prefixes",
+                "sent_prefixes",
+                "timeout",
+                "cache",
+                "on_failure",
+            ] {
                 v.complain(
                     key,
-                    Complaint::new("there is no service to ask", "add `servers` or `enum_domain`"),
+                    Complaint::new(
+                        "there is no service to ask",
+                        "add `servers` or `enum_domain`",
+                    ),
                 );
             }
         }
         if self.timeout.is_zero() || self.timeout > Portability::TIMEOUT_MAX {
-            v.complain("timeout", Complaint::new("the timeout is out of range", "1ms to 2s"));
+            v.complain(
+                "timeout",
+                Complaint::new("the timeout is out of range", "1ms to 2s"),
+            );
         }
         if let Some(prefix) = self.prefixes.iter().find(|it| !it.starts_with('+')) {
-            v.complain("prefixes", Complaint::new(format!("`{prefix}` has no plus"), "such as +1"));
+            v.complain(
+                "prefixes",
+                Complaint::new(format!("`{prefix}` has no plus"), "such as +1"),
+            );
         }
     }
 }
@@ -37,7 +52,10 @@ mod tests {
     #[test]
     fn a_table_that_could_not_work_is_refused() {
         for (keys, expected) in [
-            ("servers = ['sip:192.0.2.1']\nenum_domain = 'e164.example'", "remove one"),
+            (
+                "servers = ['sip:192.0.2.1']\nenum_domain = 'e164.example'",
+                "remove one",
+            ),
             ("on_failure = 'refuse'", "no service to ask"),
             ("enum_domain = 'e164.example'\ntimeout = '3s'", "1ms to 2s"),
             ("enum_domain = 'e164.example'\nprefixes = ['1']", "no plus"),
@@ -45,9 +63,15 @@ mod tests {
             let text = format!(
                 "[[gateway]]\nname = 'a'\ntargets = ['sip:192.0.2.9']\n[gateway.portability]\n{keys}\n"
             );
-            let checked = check(&[Source { path: "a.toml".to_owned(), text }]);
+            let checked = check(&[Source {
+                path: "a.toml".to_owned(),
+                text,
+            }]);
             let said: Vec<String> = checked.problems.iter().map(ToString::to_string).collect();
-            assert!(checked.has_errors() && said.concat().contains(expected), "{keys}: {said:?}");
+            assert!(
+                checked.has_errors() && said.concat().contains(expected),
+                "{keys}: {said:?}"
+            );
         }
     }
 }

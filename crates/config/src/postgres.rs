@@ -76,20 +76,34 @@ impl Connection {
     }
 
     pub(crate) fn read(text: &str) -> Result<Connection, Complaint> {
-        let url = ["postgres://", "postgresql://"].iter().find_map(|scheme| text.strip_prefix(scheme));
+        let url = ["postgres://", "postgresql://"]
+            .iter()
+            .find_map(|scheme| text.strip_prefix(scheme));
         let mut parameters = match url {
             Some(rest) => url_parameters(rest)?,
             None if text.contains("://") && !text.contains(' ') => {
-                return Err(Complaint::new("the URL of a database begins with postgresql://", EXAMPLE));
+                return Err(Complaint::new(
+                    "the URL of a database begins with postgresql://",
+                    EXAMPLE,
+                ));
             }
-            None if !text.contains('=') => return Err(no(text, "connection to a database", EXAMPLE)),
+            None if !text.contains('=') => {
+                return Err(no(text, "connection to a database", EXAMPLE));
+            }
             None => keyword_parameters(text)?,
         };
         parameters.retain(|key, value| key != "password" && !value.is_empty());
-        parameters.iter().try_for_each(|(key, value)| check(key, value))?;
+        parameters
+            .iter()
+            .try_for_each(|(key, value)| check(key, value))?;
         let servers = take_servers(&mut parameters)?;
         let (ssl_mode, files) = take_tls(&mut parameters)?;
-        Ok(Connection { servers, ssl_mode, files, parameters })
+        Ok(Connection {
+            servers,
+            ssl_mode,
+            files,
+            parameters,
+        })
     }
 }
 
@@ -111,7 +125,8 @@ pub(crate) fn check_verification(loaded: &Loaded, problems: &mut Problems<'_>) {
             && let Ok(connection) = Connection::read(connection)
             && let Some(weakness) = weakness(&connection)
         {
-            let message = format!("{weakness}, so another server can get the password and the records");
+            let message =
+                format!("{weakness}, so another server can get the password and the records");
             let hint = "write `sslmode=verify-full`, with `sslrootcert` for a private CA";
             let span = item.node.span_at(&["postgres"], None);
             problems.warning(item.file, &span, message, Some(hint.to_owned()));
@@ -186,7 +201,12 @@ fn url_parameters(text: &str) -> Result<Parameters, Complaint> {
     }
     let user = login.split(':').next().unwrap_or_default();
     let (hosts, ports) = (hosts.join(","), ports.join(","));
-    let mut pairs = vec![("user", user), ("host", &hosts), ("port", &ports), ("dbname", dbname)];
+    let mut pairs = vec![
+        ("user", user),
+        ("host", &hosts),
+        ("port", &ports),
+        ("dbname", dbname),
+    ];
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         // JDBC's form, which libpq accepts too.
         pairs.push(if pair == "ssl=true" {
@@ -195,7 +215,10 @@ fn url_parameters(text: &str) -> Result<Parameters, Complaint> {
             pair.split_once('=').ok_or_else(malformed)?
         });
     }
-    Ok(pairs.into_iter().map(|(key, value)| (unescape(key), unescape(value))).collect())
+    Ok(pairs
+        .into_iter()
+        .map(|(key, value)| (unescape(key), unescape(value)))
+        .collect())
 }
 
 fn check(key: &str, value: &str) -> Result<(), Complaint> {
@@ -217,22 +240,43 @@ fn check(key: &str, value: &str) -> Result<(), Complaint> {
 
 fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Complaint> {
     let lists = ["host", "hostaddr", "port"].map(|key| parameters.remove(key));
-    let [hosts, addresses, ports] =
-        lists.each_ref().map(|list| list.iter().flat_map(|list| list.split(',')).collect::<Vec<_>>());
+    let [hosts, addresses, ports] = lists.each_ref().map(|list| {
+        list.iter()
+            .flat_map(|list| list.split(','))
+            .collect::<Vec<_>>()
+    });
     let count = hosts.len().max(addresses.len()).max(1);
     let fits = |list: &[&str]| list.is_empty() || list.len() == count;
     if !fits(&hosts) || !fits(&addresses) || !(fits(&ports) || ports.len() == 1) {
         let hint = "one for each server; a single port counts for all";
-        return Err(Complaint::new("`host`, `hostaddr` and `port` have different numbers of entries", hint));
+        return Err(Complaint::new(
+            "`host`, `hostaddr` and `port` have different numbers of entries",
+            hint,
+        ));
     }
     let server = |at: usize| {
-        let [host, address, port] = [&hosts, &addresses, &ports]
-            .map(|list| list.get(at).or(list.first()).copied().filter(|it| !it.is_empty()));
-        let host = host.or(address).ok_or_else(|| Complaint::new("the connection names no host", EXAMPLE))?;
-        let address = address.map(|it| it.parse().map_err(|_| no(it, "`hostaddr`", "an IP address")));
-        let port =
-            port.map_or(Ok(PORT), |it| it.parse().map_err(|_| no(it, "`port`", "a number up to 65535")));
-        Ok(Server { host: host.to_owned(), address: address.transpose()?, port: port? })
+        let [host, address, port] = [&hosts, &addresses, &ports].map(|list| {
+            list.get(at)
+                .or(list.first())
+                .copied()
+                .filter(|it| !it.is_empty())
+        });
+        let host = host
+            .or(address)
+            .ok_or_else(|| Complaint::new("the connection names no host", EXAMPLE))?;
+        let address = address.map(|it| {
+            it.parse()
+                .map_err(|_| no(it, "`hostaddr`", "an IP address"))
+        });
+        let port = port.map_or(Ok(PORT), |it| {
+            it.parse()
+                .map_err(|_| no(it, "`port`", "a number up to 65535"))
+        });
+        Ok(Server {
+            host: host.to_owned(),
+            address: address.transpose()?,
+            port: port?,
+        })
     };
     (0..count).map(server).collect()
 }
@@ -252,7 +296,11 @@ fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Complaint
     };
     let is = |key: &str, value: &str| parameters.get(key).is_some_and(|it| it == value);
     let conflicts = [
-        (is_system && mode < SslMode::VerifyFull, "sslrootcert=system", "sslmode=verify-full"),
+        (
+            is_system && mode < SslMode::VerifyFull,
+            "sslrootcert=system",
+            "sslmode=verify-full",
+        ),
         (
             is("sslnegotiation", "direct") && mode < SslMode::Require,
             "sslnegotiation=direct",
@@ -268,8 +316,21 @@ fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Complaint
     if let Some((_, given, needed)) = conflicts.into_iter().find(|(is_conflict, ..)| *is_conflict) {
         return Err(Complaint::new(format!("`{given}` needs `{needed}`"), ""));
     }
-    let relative = [&ca, &certificate, &key].into_iter().flatten().find_map(|path| rules::node_file(path));
-    relative.map_or(Ok((mode, SinkTls { ca, certificate, key })), Err)
+    let relative = [&ca, &certificate, &key]
+        .into_iter()
+        .flatten()
+        .find_map(|path| rules::node_file(path));
+    relative.map_or(
+        Ok((
+            mode,
+            SinkTls {
+                ca,
+                certificate,
+                key,
+            },
+        )),
+        Err,
+    )
 }
 
 const PORT: u16 = 5432;
@@ -284,14 +345,30 @@ const PARAMETERS: [(&str, Takes); 23] = [
     ("dbname", Takes::Text),
     ("options", Takes::Text),
     ("application_name", Takes::Text),
-    ("sslmode", Takes::OneOf(&["disable", "allow", "prefer", "require", "verify-ca", "verify-full"])),
+    (
+        "sslmode",
+        Takes::OneOf(&[
+            "disable",
+            "allow",
+            "prefer",
+            "require",
+            "verify-ca",
+            "verify-full",
+        ]),
+    ),
     ("sslrootcert", Takes::Text),
     ("sslcert", Takes::Text),
     ("sslkey", Takes::Text),
     ("sslnegotiation", Takes::OneOf(&["postgres", "direct"])),
     ("gssencmode", Takes::OneOf(&["disable", "prefer"])),
-    ("channel_binding", Takes::OneOf(&["disable", "prefer", "require"])),
-    ("target_session_attrs", Takes::OneOf(&["any", "read-write", "read-only", "primary"])),
+    (
+        "channel_binding",
+        Takes::OneOf(&["disable", "prefer", "require"]),
+    ),
+    (
+        "target_session_attrs",
+        Takes::OneOf(&["any", "read-write", "read-only", "primary"]),
+    ),
     ("load_balance_hosts", Takes::OneOf(&["disable", "random"])),
     ("connect_timeout", Takes::Number),
     ("tcp_user_timeout", Takes::Number),
@@ -308,17 +385,32 @@ mod tests {
 
     fn servers(text: &str) -> Vec<String> {
         let servers = Connection::parse(text).expect("it is valid").servers;
-        servers.iter().map(|it| format!("{} {}", it.host, it.port)).collect()
+        servers
+            .iter()
+            .map(|it| format!("{} {}", it.host, it.port))
+            .collect()
     }
 
     /// The examples of the manual's "Connection URIs".
     #[test]
     fn a_url_has_its_servers_before_the_path_or_in_the_query() {
         assert_eq!(servers("postgresql://localhost:5433"), ["localhost 5433"]);
-        assert_eq!(servers("postgresql://host1:123,host2:456/somedb"), ["host1 123", "host2 456"]);
-        assert_eq!(servers("postgresql:///mydb?host=localhost&port=5433"), ["localhost 5433"]);
-        assert_eq!(servers("postgresql://[2001:db8::1234]/database"), ["2001:db8::1234 5432"]);
-        assert_eq!(servers("postgresql://%2Fvar%2Flib%2Fpostgresql/dbname"), ["/var/lib/postgresql 5432"]);
+        assert_eq!(
+            servers("postgresql://host1:123,host2:456/somedb"),
+            ["host1 123", "host2 456"]
+        );
+        assert_eq!(
+            servers("postgresql:///mydb?host=localhost&port=5433"),
+            ["localhost 5433"]
+        );
+        assert_eq!(
+            servers("postgresql://[2001:db8::1234]/database"),
+            ["2001:db8::1234 5432"]
+        );
+        assert_eq!(
+            servers("postgresql://%2Fvar%2Flib%2Fpostgresql/dbname"),
+            ["/var/lib/postgresql 5432"]
+        );
         assert_eq!(servers("host=a,b port=7"), ["a 7", "b 7"]);
         assert_eq!(servers("hostaddr=192.0.2.1"), ["192.0.2.1 5432"]);
     }
@@ -339,27 +431,47 @@ mod tests {
             ("host=h sslmode=disable", false),
         ] {
             let text = format!("[[sink]]\nname = \"s\"\npostgres = \"{connection}\"");
-            let checked = crate::check(&[crate::Source { path: String::new(), text }]);
-            let has_warning = checked.problems.iter().any(|it| it.to_string().contains("verify-full"));
-            assert_eq!((has_warning, checked.has_errors()), (warns, false), "{connection}");
+            let checked = crate::check(&[crate::Source {
+                path: String::new(),
+                text,
+            }]);
+            let has_warning = checked
+                .problems
+                .iter()
+                .any(|it| it.to_string().contains("verify-full"));
+            assert_eq!(
+                (has_warning, checked.has_errors()),
+                (warns, false),
+                "{connection}"
+            );
         }
     }
 
     #[test]
     fn both_forms_mean_the_same() {
-        let words = r"host = h user='a\'b c' password=x dbname=d sslmode=verify-ca sslrootcert=/a\ b";
+        let words =
+            r"host = h user='a\'b c' password=x dbname=d sslmode=verify-ca sslrootcert=/a\ b";
         let url = "postgres://a%27b%20c:x@h/d?sslmode=verify-ca&sslrootcert=/a%20b";
         let read = Connection::parse(words).expect("it is valid");
         assert_eq!(Connection::parse(url).as_ref(), Ok(&read));
-        assert_eq!((read.ssl_mode, read.files.ca.as_deref()), (SslMode::VerifyCa, Some("/a b")));
-        assert_eq!(format!("{:?}", read.parameters), r#"{"dbname": "d", "user": "a'b c"}"#);
+        assert_eq!(
+            (read.ssl_mode, read.files.ca.as_deref()),
+            (SslMode::VerifyCa, Some("/a b"))
+        );
+        assert_eq!(
+            format!("{:?}", read.parameters),
+            r#"{"dbname": "d", "user": "a'b c"}"#
+        );
     }
 
     #[test]
     fn the_default_mode_is_prefer_and_with_the_cas_of_the_system_verify_full() {
         let mode = |text: &str| Connection::parse(text).map(|it| (it.ssl_mode, it.files.ca));
         assert_eq!(mode("host=h"), Ok((SslMode::Prefer, None)));
-        assert_eq!(mode("host=h sslrootcert=system"), Ok((SslMode::VerifyFull, None)));
+        assert_eq!(
+            mode("host=h sslrootcert=system"),
+            Ok((SslMode::VerifyFull, None))
+        );
     }
 
     #[test]
@@ -369,20 +481,44 @@ mod tests {
                 "host=h sslmod=require",
                 "the connection parameter `sslmod` is not supported (did you mean `sslmode`?)",
             ),
-            ("host=h password=a canary", "the connection string is malformed"),
-            ("host=h password='canary", "the connection string is malformed"),
-            ("postgres://u:canary/x@h/d", "the URL of the database is malformed"),
-            ("mysql://u:canary@h/d", "the URL of a database begins with postgresql://"),
+            (
+                "host=h password=a canary",
+                "the connection string is malformed",
+            ),
+            (
+                "host=h password='canary",
+                "the connection string is malformed",
+            ),
+            (
+                "postgres://u:canary/x@h/d",
+                "the URL of the database is malformed",
+            ),
+            (
+                "mysql://u:canary@h/d",
+                "the URL of a database begins with postgresql://",
+            ),
             ("user=u password=canary", "the connection names no host"),
-            ("host=a,b port=1,2,3", "`host`, `hostaddr` and `port` have different numbers of entries"),
+            (
+                "host=a,b port=1,2,3",
+                "`host`, `hostaddr` and `port` have different numbers of entries",
+            ),
             ("host=h port=70000", "`70000` is no `port`"),
-            ("host=h connect_timeout=3s", "`3s` is no `connect_timeout` (a number)"),
+            (
+                "host=h connect_timeout=3s",
+                "`3s` is no `connect_timeout` (a number)",
+            ),
             ("host=h sslrootcert=ca.pem", "`ca.pem` is no absolute path"),
-            ("host=h sslrootcert=system sslmode=require", "`sslrootcert=system` needs `sslmode=verify-full`"),
+            (
+                "host=h sslrootcert=system sslmode=require",
+                "`sslrootcert=system` needs `sslmode=verify-full`",
+            ),
             ("host=h sslkey=/k", "`sslkey` needs `sslcert`"),
         ] {
             let why = Connection::parse(text).expect_err(text);
-            assert!(why.starts_with(expected) && !why.contains("canary"), "{text}: {why}");
+            assert!(
+                why.starts_with(expected) && !why.contains("canary"),
+                "{text}: {why}"
+            );
         }
     }
 }

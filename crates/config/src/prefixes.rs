@@ -21,7 +21,13 @@ impl Field for DialPrefixes {
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
         let example = "such as { \"00\" = \"+\", \"0\" = \"+31\" }";
-        read_prefixes(node, sink, example, [crate::rules::dialled, crate::rules::meaning]).map(DialPrefixes)
+        read_prefixes(
+            node,
+            sink,
+            example,
+            [crate::rules::dialled, crate::rules::meaning],
+        )
+        .map(DialPrefixes)
     }
 
     fn write(&self) -> Out {
@@ -43,7 +49,13 @@ impl Field for SentPrefixes {
 
     fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
         let example = "such as { \"+31\" = \"0\", \"+\" = \"00\" }";
-        read_prefixes(node, sink, example, [crate::rules::beginning, crate::rules::sent]).map(SentPrefixes)
+        read_prefixes(
+            node,
+            sink,
+            example,
+            [crate::rules::beginning, crate::rules::sent],
+        )
+        .map(SentPrefixes)
     }
 
     fn write(&self) -> Out {
@@ -80,5 +92,10 @@ fn read_prefixes(
 }
 
 fn write_prefixes(prefixes: &BTreeMap<String, String>) -> Out {
-    Out::Inline(prefixes.iter().map(|(key, value)| (key.clone(), Out::Text(value.clone()))).collect())
+    Out::Inline(
+        prefixes
+            .iter()
+            .map(|(key, value)| (key.clone(), Out::Text(value.clone())))
+            .collect(),
+    )
 }

@@ -21,7 +21,11 @@ pub(crate) fn toml_without(resource: &Resource, omitted: &[&str]) -> String {
     let mut text = String::new();
     if let Out::Table(entries) = for_file(resource, omitted, false) {
         let kind = resource.kind();
-        let shown = if kind.is_single() { Shown::Present } else { Shown::Repeated };
+        let shown = if kind.is_single() {
+            Shown::Present
+        } else {
+            Shown::Repeated
+        };
         to_toml(&kind.to_string(), shown, &entries, &mut text);
         if text.is_empty() {
             text = format!("[{kind}]\n");
@@ -43,7 +47,9 @@ pub fn resource_to_json(resource: &Resource) -> serde_json::Value {
 
 /// A resource as JSON, with the keys that differ from its defaults and its profile.
 pub fn resource_to_brief_json(resource: &Resource) -> serde_json::Value {
-    whole(resource, false).without(&defaults(resource)).to_json()
+    whole(resource, false)
+        .without(&defaults(resource))
+        .to_json()
 }
 
 /// Resources as a file in JSON, with their passwords. It has what differs from their profiles, so a node that is not upgraded
@@ -53,8 +59,12 @@ pub(crate) fn wire_json(resources: &[Resource], omitted: &Omitted) -> String {
     for (position, resource) in resources.iter().enumerate() {
         let omitted = omitted.keys(position);
         let text = match resource {
-            Resource::Tariff(_) if omitted.is_empty() => rates::json_parts(resource.clone()).collect(),
-            Resource::Tariff(_) => without_keys(whole(resource, true), omitted).to_json().to_string(),
+            Resource::Tariff(_) if omitted.is_empty() => {
+                rates::json_parts(resource.clone()).collect()
+            }
+            Resource::Tariff(_) => without_keys(whole(resource, true), omitted)
+                .to_json()
+                .to_string(),
             _ => for_file(resource, omitted, true).to_json().to_string(),
         };
         match kinds.iter_mut().find(|(kind, _)| *kind == resource.kind()) {
@@ -96,7 +106,11 @@ pub fn diff(old: Option<&Resource>, new: &Resource) -> Vec<Difference> {
     found.extend(rates);
     for key in old.map(|old| new_passwords(old, new)).unwrap_or_default() {
         let hidden = Some("***".to_owned());
-        found.push(Difference { key: key.to_owned(), old: hidden.clone(), new: hidden });
+        found.push(Difference {
+            key: key.to_owned(),
+            old: hidden.clone(),
+            new: hidden,
+        });
     }
     found
 }
@@ -120,18 +134,35 @@ fn passwords(resource: &Resource) -> Vec<(&'static str, &trunk::Secret)> {
         Resource::Sink(sink) => return sink.secrets().collect(),
         _ => return Vec::new(),
     };
-    accounts.iter().map(|account| ("account.password", &account.password)).collect()
+    accounts
+        .iter()
+        .map(|account| ("account.password", &account.password))
+        .collect()
 }
 
 fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
-    let (Out::Table(before), Out::Table(after)) = (old, new) else { return };
-    let join = |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
+    let (Out::Table(before), Out::Table(after)) = (old, new) else {
+        return;
+    };
+    let join = |key: &str| {
+        if path.is_empty() {
+            key.to_owned()
+        } else {
+            format!("{path}.{key}")
+        }
+    };
     let value = |entries: &[(String, Out)], key: &str| {
-        entries.iter().find(|(known, _)| known == key).map_or(Out::Absent, |(_, value)| value.clone())
+        entries
+            .iter()
+            .find(|(known, _)| known == key)
+            .map_or(Out::Absent, |(_, value)| value.clone())
     };
     let mut keys: Vec<&String> = after.iter().map(|(key, _)| key).collect();
     keys.extend(
-        before.iter().map(|(key, _)| key).filter(|key| !after.iter().any(|(known, _)| known == *key)),
+        before
+            .iter()
+            .map(|(key, _)| key)
+            .filter(|key| !after.iter().any(|(known, _)| known == *key)),
     );
     for key in keys {
         let (was, is) = (value(before, key), value(after, key));
@@ -140,8 +171,14 @@ fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
         }
         match (&was, &is) {
             (Out::Table(_), Out::Table(_)) => compare(&join(key), &was, &is, found),
-            (Out::Absent, Out::Table(_)) => compare(&join(key), &Out::Table(Vec::new()), &is, found),
-            _ => found.push(Difference { key: join(key), old: text(&was), new: text(&is) }),
+            (Out::Absent, Out::Table(_)) => {
+                compare(&join(key), &Out::Table(Vec::new()), &is, found)
+            }
+            _ => found.push(Difference {
+                key: join(key),
+                old: text(&was),
+                new: text(&is),
+            }),
         }
     }
 }
@@ -167,7 +204,8 @@ fn whole(resource: &Resource, reveals: bool) -> Out {
 /// The values that differ from their defaults, and all kept keys but the `omitted` ones.
 fn for_file(resource: &Resource, omitted: &[&str], is_wire: bool) -> Out {
     // Only the cluster must learn that a file has written the value of its profile, or an empty forward.
-    let is_implied = |key: &str| !is_wire && (profiles::added_key(resource) == Some(key) || key == "forward");
+    let is_implied =
+        |key: &str| !is_wire && (profiles::added_key(resource) == Some(key) || key == "forward");
     let kept: Vec<&str> = kept_keys(resource).filter(|key| !is_implied(key)).collect();
     let implied = without_keys(defaults(resource), &kept);
     without_keys(whole(resource, is_wire), omitted).without(&implied)

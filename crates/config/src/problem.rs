@@ -74,7 +74,12 @@ impl<'a> Problems<'a> {
     }
 
     pub(crate) fn within(sources: &'a [Source], reserve: Reserve<'a>) -> Problems<'a> {
-        Problems { sources, found: Vec::new(), reserve, is_out_of_memory: false }
+        Problems {
+            sources,
+            found: Vec::new(),
+            reserve,
+            is_out_of_memory: false,
+        }
     }
 
     /// Reserves memory for a part of a file. Returns whether reading goes on; if not, an error says why.
@@ -86,7 +91,13 @@ impl<'a> Problems<'a> {
         !self.is_full(Severity::Error)
     }
 
-    pub(crate) fn error(&mut self, file: usize, span: &Range<usize>, message: String, hint: Option<String>) {
+    pub(crate) fn error(
+        &mut self,
+        file: usize,
+        span: &Range<usize>,
+        message: String,
+        hint: Option<String>,
+    ) {
         self.add(Severity::Error, file, span, message, hint);
     }
 
@@ -101,7 +112,9 @@ impl<'a> Problems<'a> {
     }
 
     pub(crate) fn has_errors(&self) -> bool {
-        self.found.iter().any(|(_, _, problem)| problem.severity == Severity::Error)
+        self.found
+            .iter()
+            .any(|(_, _, problem)| problem.severity == Severity::Error)
     }
 
     /// Whether no more of this severity are kept. Warnings take no room from mistakes.
@@ -110,7 +123,12 @@ impl<'a> Problems<'a> {
             return true;
         }
         self.found.len() >= PROBLEMS_MAX
-            && self.found.iter().filter(|(_, _, it)| it.severity == severity).count() >= PROBLEMS_MAX
+            && self
+                .found
+                .iter()
+                .filter(|(_, _, it)| it.severity == severity)
+                .count()
+                >= PROBLEMS_MAX
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -119,7 +137,9 @@ impl<'a> Problems<'a> {
 
     /// `file:line:column` of a place, for messages that point at a second one.
     pub(crate) fn place(&self, file: usize, span: &Range<usize>) -> String {
-        let Some(source) = self.sources.get(file) else { return String::new() };
+        let Some(source) = self.sources.get(file) else {
+            return String::new();
+        };
         let (line, column) = line_and_column(&source.text, span.start);
         format!("{}:{line}:{column}", source.path)
     }
@@ -127,7 +147,10 @@ impl<'a> Problems<'a> {
     /// Every problem, in the order of files and lines.
     pub(crate) fn finish(mut self) -> Vec<Problem> {
         self.found.sort_by_key(|(file, at, _)| (*file, *at));
-        self.found.into_iter().map(|(_, _, problem)| problem).collect()
+        self.found
+            .into_iter()
+            .map(|(_, _, problem)| problem)
+            .collect()
     }
 
     pub(crate) fn add(
@@ -138,14 +161,26 @@ impl<'a> Problems<'a> {
         message: String,
         hint: Option<String>,
     ) {
-        let Some(source) = self.sources.get(file) else { return };
+        let Some(source) = self.sources.get(file) else {
+            return;
+        };
         if self.is_full(severity) {
             return;
         }
         let (line, column) = line_and_column(&source.text, span.start);
-        let is_json = Path::new(&source.path).extension().is_some_and(|extension| extension == "json");
+        let is_json = Path::new(&source.path)
+            .extension()
+            .is_some_and(|extension| extension == "json");
         let field = is_json.then(|| crate::json_path::at(&source.text, span.start));
-        let problem = Problem { path: source.path.clone(), line, column, field, severity, message, hint };
+        let problem = Problem {
+            path: source.path.clone(),
+            line,
+            column,
+            field,
+            severity,
+            message,
+            hint,
+        };
         let is_new = !self.found.iter().any(|(_, _, known)| *known == problem);
         if is_new {
             self.found.push((file, span.start, problem));

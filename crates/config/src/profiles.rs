@@ -53,7 +53,9 @@ pub fn profile_to_json(name: &str) -> Option<serde_json::Value> {
 
 /// The key that a trunk's profile has gained since release 0.3.
 pub(crate) fn added_key(resource: &Resource) -> Option<&'static str> {
-    let Resource::Trunk(trunk) = resource else { return None };
+    let Resource::Trunk(trunk) = resource else {
+        return None;
+    };
     match trunk.profile.as_str() {
         "flip" => Some("timers.progress"),
         "kwebbl" => Some("outbound.request_user"),
@@ -64,8 +66,12 @@ pub(crate) fn added_key(resource: &Resource) -> Option<&'static str> {
 /// Fills in an [`added_key`] that a file omits. A trunk that is stored without it stays so, and formats before version 14
 /// can't store it. Any other trunk gets the profile's value.
 pub(crate) fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>, version: u32) {
-    let Resource::Trunk(trunk) = resource else { return };
-    let Some(profile) = profile(&trunk.profile) else { return };
+    let Resource::Trunk(trunk) = resource else {
+        return;
+    };
+    let Some(profile) = profile(&trunk.profile) else {
+        return;
+    };
     let default = Settings::default();
     let lacks_key = match stored {
         Some(Resource::Trunk(stored)) if stored.profile == trunk.profile => {
@@ -75,12 +81,16 @@ pub(crate) fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>
         }
         _ => version < 14,
     };
-    trunk.settings.copy_key(key, if lacks_key { &default } else { profile });
+    trunk
+        .settings
+        .copy_key(key, if lacks_key { &default } else { profile });
 }
 
 /// Prints an absent `timers.progress` as `"off"` if the profile has one, which a reader would fill in.
 pub(crate) fn print_cleared(resource: &Resource, entries: &mut [(String, Out)]) {
-    let Resource::Trunk(trunk) = resource else { return };
+    let Resource::Trunk(trunk) = resource else {
+        return;
+    };
     if trunk.timers.progress.is_none()
         && profile(&trunk.profile).is_some_and(|it| it.timers.progress.is_some())
         && let Some((_, Out::Table(timers))) = entries.iter_mut().find(|(key, _)| key == "timers")
@@ -96,22 +106,38 @@ fn all() -> &'static BTreeMap<String, Settings> {
 
 /// Reads profiles, each over the defaults of `generic`.
 fn load(text: &str) -> Result<BTreeMap<String, Settings>, Vec<String>> {
-    let sources = [Source { path: "profiles.toml".to_owned(), text: text.to_owned() }];
+    let sources = [Source {
+        path: "profiles.toml".to_owned(),
+        text: text.to_owned(),
+    }];
     let mut problems = Problems::new(&sources);
     let root = toml::read(text, 0, &mut problems);
     let mut profiles = BTreeMap::new();
     if let Value::Table(table) = &root.value {
         for entry in &table.entries {
             let mut settings = Settings::default();
-            let mut sink = Sink { problems: &mut problems, file: 0 };
-            read(&entry.node, &entry.key, &mut sink, &Passwords::Refuse, |v| {
-                schema::settings(&mut settings, v);
-            });
+            let mut sink = Sink {
+                problems: &mut problems,
+                file: 0,
+            };
+            read(
+                &entry.node,
+                &entry.key,
+                &mut sink,
+                &Passwords::Refuse,
+                |v| {
+                    schema::settings(&mut settings, v);
+                },
+            );
             profiles.insert(entry.key.clone(), settings);
         }
     }
     let found = problems.finish();
-    if found.is_empty() { Ok(profiles) } else { Err(found.iter().map(ToString::to_string).collect()) }
+    if found.is_empty() {
+        Ok(profiles)
+    } else {
+        Err(found.iter().map(ToString::to_string).collect())
+    }
 }
 
 #[cfg(test)]
@@ -121,7 +147,18 @@ mod tests {
     #[test]
     fn the_profiles_file_has_no_mistake_and_seven_profiles() {
         assert_eq!(load(FILE).map(|profiles| profiles.len()), Ok(7));
-        assert_eq!(names(), ["exotel", "flip", "flowroute", "generic", "kwebbl", "portasip", "teams"]);
+        assert_eq!(
+            names(),
+            [
+                "exotel",
+                "flip",
+                "flowroute",
+                "generic",
+                "kwebbl",
+                "portasip",
+                "teams"
+            ]
+        );
     }
 
     #[test]
@@ -134,7 +171,11 @@ mod tests {
     fn earlier_formats_can_store_every_profile_of_their_time() {
         for (name, settings) in all().iter().filter(|(name, _)| *name != "teams") {
             let profile = trunk::Name::new(name).unwrap();
-            let trunk = trunk::Trunk { profile, settings: settings.clone(), ..trunk::Trunk::default() };
+            let trunk = trunk::Trunk {
+                profile,
+                settings: settings.clone(),
+                ..trunk::Trunk::default()
+            };
             let mut trunk = Resource::Trunk(Box::new(trunk));
             assert_eq!(trunk.key_newer_than(14), None, "{name}");
             if let Some(key) = added_key(&trunk) {
@@ -147,15 +188,27 @@ mod tests {
     #[test]
     fn a_trunk_from_before_an_addition_to_its_profile_survives_print_and_parse() {
         let read = |text: String, notation| {
-            let sources = [Source { path: "r".to_owned(), text }];
-            crate::read_resources(&sources, notation, &Passwords::Refuse).unwrap().resources.remove(0)
+            let sources = [Source {
+                path: "r".to_owned(),
+                text,
+            }];
+            crate::read_resources(&sources, notation, &Passwords::Refuse)
+                .unwrap()
+                .resources
+                .remove(0)
         };
         for name in ["flip", "kwebbl"] {
-            let new = read(format!("[[trunk]]\nname = 't'\nprofile = '{name}'"), crate::Notation::Toml);
+            let new = read(
+                format!("[[trunk]]\nname = 't'\nprofile = '{name}'"),
+                crate::Notation::Toml,
+            );
             let mut old = new.clone();
             keep(&mut old, added_key(&new).unwrap(), None, 13);
             assert_ne!(old, new);
-            assert_eq!(read(crate::resource_to_toml(&old), crate::Notation::Toml), old);
+            assert_eq!(
+                read(crate::resource_to_toml(&old), crate::Notation::Toml),
+                old
+            );
             let whole = serde_json::json!({ "trunk": [crate::resource_to_json(&old)] });
             assert_eq!(read(whole.to_string(), crate::Notation::Json), old);
         }

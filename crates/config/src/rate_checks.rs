@@ -11,8 +11,12 @@ use crate::tree::Value;
 
 /// Reports what is wrong with the rates of a tariff.
 pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
-    let Value::Table(table) = &item.node.value else { return };
-    let Some(Value::List(rows)) = table.get("rates").map(|entry| &entry.node.value) else { return };
+    let Value::Table(table) = &item.node.value else {
+        return;
+    };
+    let Some(Value::List(rows)) = table.get("rates").map(|entry| &entry.node.value) else {
+        return;
+    };
     let mut seen: BTreeMap<(&str, bool, Option<WallTime>, &str), usize> = BTreeMap::new();
     let mut counts: BTreeMap<(&str, bool), usize> = BTreeMap::new();
     for (at, (rate, row)) in tariff.rates.iter().zip(rows).enumerate() {
@@ -20,19 +24,40 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
             return;
         }
         let (prefix, span) = (rate.prefix.as_str(), row.span_at(&["prefix"], None));
-        let origins = rate.origins.iter().map(String::as_str).chain(rate.origins.is_empty().then_some(""));
-        let firsts =
-            origins.map(|it| *seen.entry((prefix, rate.incoming, rate.effective_from, it)).or_insert(at));
-        if let Some(first) = firsts.min().filter(|first| *first < at).and_then(|first| rows.get(first)) {
+        let origins = rate
+            .origins
+            .iter()
+            .map(String::as_str)
+            .chain(rate.origins.is_empty().then_some(""));
+        let firsts = origins.map(|it| {
+            *seen
+                .entry((prefix, rate.incoming, rate.effective_from, it))
+                .or_insert(at)
+        });
+        if let Some(first) = firsts
+            .min()
+            .filter(|first| *first < at)
+            .and_then(|first| rows.get(first))
+        {
             let place = problems.place(item.file, &first.span_at(&["prefix"], None));
             let hint = format!("first at {place}; a later price needs `effective_from`");
-            problems.error(item.file, &span, format!("the prefix {prefix} is there twice"), Some(hint));
+            problems.error(
+                item.file,
+                &span,
+                format!("the prefix {prefix} is there twice"),
+                Some(hint),
+            );
         }
         let count = counts.entry((prefix, rate.incoming)).or_default();
         *count += 1;
         if *count == Rates::OF_A_PREFIX_MAX + 1 {
             let message = format!("{prefix} has more than {} rates", Rates::OF_A_PREFIX_MAX);
-            problems.error(item.file, &span, message, Some("remove those that have expired".to_owned()));
+            problems.error(
+                item.file,
+                &span,
+                message,
+                Some("remove those that have expired".to_owned()),
+            );
         }
         // A misspelt price is reported as an unknown key.
         let is_price = |key: &str| key == "setup" || key.starts_with("per") || key == "price";
@@ -45,8 +70,9 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
                 Some(hint.to_owned()),
             );
         }
-        let unmatched =
-            std::iter::once(prefix).chain(rate.origins.iter().map(String::as_str)).find_map(unmatched);
+        let unmatched = std::iter::once(prefix)
+            .chain(rate.origins.iter().map(String::as_str))
+            .find_map(unmatched);
         if let Some((message, hint)) = unmatched.filter(|_| !problems.is_full(Severity::Warning)) {
             problems.warning(item.file, &span, message, Some(hint));
         }
@@ -55,11 +81,24 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
 
 fn mistake(rate: &Rate, has_price: bool) -> Option<(&'static str, &'static str)> {
     if !has_price && !rate.blocked {
-        Some(("has no price", "write `per_minute = \"0\"` if it is free, or `blocked = true`"))
+        Some((
+            "has no price",
+            "write `per_minute = \"0\"` if it is free, or `blocked = true`",
+        ))
     } else if rate.blocked && rate.incoming {
-        Some(("is both `incoming` and `blocked`", "a rate blocks only calls to a carrier"))
-    } else if rate.effective_from.zip(rate.effective_until).is_some_and(|(from, until)| until <= from) {
-        Some(("ends before it begins", "`effective_until` is the first moment at which it does not apply"))
+        Some((
+            "is both `incoming` and `blocked`",
+            "a rate blocks only calls to a carrier",
+        ))
+    } else if rate
+        .effective_from
+        .zip(rate.effective_until)
+        .is_some_and(|(from, until)| until <= from)
+    {
+        Some((
+            "ends before it begins",
+            "`effective_until` is the first moment at which it does not apply",
+        ))
     } else {
         None
     }
@@ -68,7 +107,10 @@ fn mistake(rate: &Rate, has_price: bool) -> Option<(&'static str, &'static str)>
 /// Why no number in E.164 has a prefix, and what to write.
 fn unmatched(prefix: &str) -> Option<(String, String)> {
     let digits = prefix.trim_start_matches('+');
-    let international = digits.strip_prefix("00").or(digits.strip_prefix("011")).filter(|it| !it.is_empty());
+    let international = digits
+        .strip_prefix("00")
+        .or(digits.strip_prefix("011"))
+        .filter(|it| !it.is_empty());
     let hint = match international {
         Some(rest) => format!("write +{rest}"),
         None if digits.starts_with('0') => {
@@ -79,5 +121,8 @@ fn unmatched(prefix: &str) -> Option<(String, String)> {
         }
         None => return None,
     };
-    Some((format!("the prefix {prefix} matches no number in E.164"), hint))
+    Some((
+        format!("the prefix {prefix} matches no number in E.164"),
+        hint,
+    ))
 }

@@ -31,11 +31,15 @@ pub fn toml_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send
     let rates = take_rates(&mut resource);
     let head = toml_without(&resource, if rates.is_empty() { &[] } else { &["rates"] });
     // The text must be valid input, which has no duplicates.
-    let rows = rates.pages(PAGE).flatten().filter(move |rate| rates.same(rate) == Some(rate)).map(|rate| {
-        let mut text = String::new();
-        to_toml("tariff.rates", Shown::Repeated, &entries(rate), &mut text);
-        format!("\n{text}")
-    });
+    let rows = rates
+        .pages(PAGE)
+        .flatten()
+        .filter(move |rate| rates.same(rate) == Some(rate))
+        .map(|rate| {
+            let mut text = String::new();
+            to_toml("tariff.rates", Shown::Repeated, &entries(rate), &mut text);
+            format!("\n{text}")
+        });
     std::iter::once(head).chain(rows)
 }
 
@@ -64,22 +68,38 @@ pub(crate) fn diff(old: &Rates, new: &Rates) -> Vec<Difference> {
     let removed = old.counted().filter(|rate| new.same(rate).is_none());
     let changed = new.counted().chain(removed).filter_map(|rate| {
         let (old, new) = (old.same(rate), new.same(rate));
-        (old != new).then(|| Difference { key: key(rate), old: old.map(prices), new: new.map(prices) })
+        (old != new).then(|| Difference {
+            key: key(rate),
+            old: old.map(prices),
+            new: new.map(prices),
+        })
     });
     changed.collect()
 }
 
 /// The name of a rate in a difference.
 fn key(rate: &Rate) -> String {
-    let origins =
-        if rate.origins.is_empty() { String::new() } else { format!(" from {}", rate.origins.join(",")) };
-    let since = rate.effective_from.map(|at| format!(" since {}", at.to_rfc3339())).unwrap_or_default();
-    format!("rates.{}{}{origins}{since}", if rate.incoming { "incoming." } else { "" }, rate.prefix)
+    let origins = if rate.origins.is_empty() {
+        String::new()
+    } else {
+        format!(" from {}", rate.origins.join(","))
+    };
+    let since = rate
+        .effective_from
+        .map(|at| format!(" since {}", at.to_rfc3339()))
+        .unwrap_or_default();
+    format!(
+        "rates.{}{}{origins}{since}",
+        if rate.incoming { "incoming." } else { "" },
+        rate.prefix
+    )
 }
 
 fn prices(rate: &Rate) -> String {
     let mut entries = entries(rate.clone());
-    entries.retain(|(key, _)| !["prefix", "incoming", "origins", "effective_from"].contains(&key.as_str()));
+    entries.retain(|(key, _)| {
+        !["prefix", "incoming", "origins", "effective_from"].contains(&key.as_str())
+    });
     let mut text = String::new();
     inline(&Out::Inline(entries), &mut text);
     text

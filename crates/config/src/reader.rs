@@ -40,7 +40,14 @@ pub(crate) fn read(
         return;
     };
     let span = node.span.clone();
-    let mut reader = Reader { table, span, path: path.to_owned(), known: Vec::new(), sink, passwords };
+    let mut reader = Reader {
+        table,
+        span,
+        path: path.to_owned(),
+        known: Vec::new(),
+        sink,
+        passwords,
+    };
     visit(&mut reader);
     reader.report_unknown();
 }
@@ -57,7 +64,11 @@ impl<'t> Reader<'t, '_, '_, '_> {
                 return;
             }
             if !self.known.contains(&entry.key.as_str()) {
-                let place = if self.path.is_empty() { String::new() } else { format!("[{}]", self.path) };
+                let place = if self.path.is_empty() {
+                    String::new()
+                } else {
+                    format!("[{}]", self.path)
+                };
                 let is_resource = self.path.is_empty() && Kind::from_word(&entry.key).is_some();
                 let complaint = if is_resource {
                     let message = format!("`{}` belongs into a resource file", entry.key);
@@ -90,35 +101,53 @@ impl<'t> Reader<'t, '_, '_, '_> {
     }
 
     fn join(&self, key: &str) -> String {
-        if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
+        if self.path.is_empty() {
+            key.to_owned()
+        } else {
+            format!("{}.{key}", self.path)
+        }
     }
 
     fn missing(&mut self, key: &str) {
-        let place = if self.path.is_empty() { "the file".to_owned() } else { format!("[{}]", self.path) };
+        let place = if self.path.is_empty() {
+            "the file".to_owned()
+        } else {
+            format!("[{}]", self.path)
+        };
         let span = self.span.clone();
-        self.sink.error(&span, Complaint::new(format!("{place} needs `{key}`"), ""));
+        self.sink
+            .error(&span, Complaint::new(format!("{place} needs `{key}`"), ""));
     }
 
     /// A password in one of its forms; `None` where none is written, or what is written is wrong.
     fn hidden(&mut self, forms: &'static [&'static str; 4], is_needed: bool) -> Option<Secret> {
         let [clear, env, file, stored] = forms;
-        let written: Vec<(&str, &Entry)> =
-            forms.iter().filter_map(|key| self.entry(key).map(|entry| (*key, entry))).collect();
+        let written: Vec<(&str, &Entry)> = forms
+            .iter()
+            .filter_map(|key| self.entry(key).map(|entry| (*key, entry)))
+            .collect();
         let [(form, entry)] = written.as_slice() else {
             let hint = format!("one of {clear}, {env}, {file}");
             if let Some((_, second)) = written.get(1) {
                 let span = second.key_span.clone();
-                self.sink.error(&span, Complaint::new(format!("the {clear} is given twice"), &hint));
+                self.sink.error(
+                    &span,
+                    Complaint::new(format!("the {clear} is given twice"), &hint),
+                );
             } else if is_needed {
                 let span = self.span.clone();
-                self.sink.error(&span, Complaint::new("the account has no password", &hint));
+                self.sink
+                    .error(&span, Complaint::new("the account has no password", &hint));
             }
             return None;
         };
         if form == stored {
             if bool::read(&entry.node, self.sink) == Some(false) {
                 let message = format!("{stored} is only ever true");
-                self.sink.error(&entry.node.span, Complaint::new(message, "it keeps the stored one"));
+                self.sink.error(
+                    &entry.node.span,
+                    Complaint::new(message, "it keeps the stored one"),
+                );
             }
             return Some(Secret::Keep);
         }
@@ -128,7 +157,8 @@ impl<'t> Reader<'t, '_, '_, '_> {
             _ if form == env => self.passwords.read_env(form, &text),
             _ => self.passwords.read_file(form, &text),
         };
-        read.map_err(|complaint| self.sink.error(&entry.node.span, complaint)).ok()
+        read.map_err(|complaint| self.sink.error(&entry.node.span, complaint))
+            .ok()
     }
 
     fn ruled(&mut self, node: &Node, rule: Rule) -> Option<String> {
@@ -174,7 +204,8 @@ impl Visit for Reader<'_, '_, '_, '_> {
     fn texts(&mut self, key: &'static str, value: &mut Vec<String>, rule: Rule) {
         let Some(entry) = self.entry(key) else { return };
         let Value::List(items) = &entry.node.value else {
-            self.sink.wrong_type(&entry.node, "a list", "in square brackets");
+            self.sink
+                .wrong_type(&entry.node, "a list", "in square brackets");
             return;
         };
         let read: Vec<Option<String>> = items.iter().map(|item| self.ruled(item, rule)).collect();
@@ -192,8 +223,13 @@ impl Visit for Reader<'_, '_, '_, '_> {
         let Some(entry) = self.entry(key) else { return };
         match &entry.node.value {
             Value::Integer(number) if !bounds.contains(number) => {
-                let message = format!("{key} = {number} is not from {} to {}", bounds.start(), bounds.end());
-                self.sink.error(&entry.node.span, Complaint::new(message, ""));
+                let message = format!(
+                    "{key} = {number} is not from {} to {}",
+                    bounds.start(),
+                    bounds.end()
+                );
+                self.sink
+                    .error(&entry.node.span, Complaint::new(message, ""));
             }
             _ => {
                 if let Some(read) = T::read(&entry.node, self.sink) {
@@ -279,7 +315,8 @@ impl Visit for Reader<'_, '_, '_, '_> {
     fn steps(&mut self, key: &'static str, steps: &mut Vec<FlowValue>) {
         let Some(entry) = self.entry(key) else { return };
         let Value::List(items) = &entry.node.value else {
-            self.sink.wrong_type(&entry.node, "a list", "in square brackets");
+            self.sink
+                .wrong_type(&entry.node, "a list", "in square brackets");
             return;
         };
         steps.clear();
@@ -287,13 +324,14 @@ impl Visit for Reader<'_, '_, '_, '_> {
             let step = if matches!(item.value, Value::Table(_)) {
                 flow_value(item, 0, self.sink)
             } else {
-                self.sink.wrong_type(item, "a table", "such as { play = \"welcome.wav\" }");
+                self.sink
+                    .wrong_type(item, "a table", "such as { play = \"welcome.wav\" }");
                 None
             };
             // A stand-in keeps the positions of the later steps, whose mistakes are reported too.
-            steps.push(
-                step.unwrap_or_else(|| FlowValue::Table(vec![("answer".to_owned(), FlowValue::Truth(true))])),
-            );
+            steps.push(step.unwrap_or_else(|| {
+                FlowValue::Table(vec![("answer".to_owned(), FlowValue::Truth(true))])
+            }));
         }
     }
 
@@ -315,7 +353,10 @@ fn flow_value(node: &Node, depth: usize, sink: &mut Sink<'_, '_>) -> Option<Flow
         Value::Integer(number) => Some(FlowValue::Number(*number)),
         Value::Truth(truth) => Some(FlowValue::Truth(*truth)),
         Value::List(items) => {
-            let read: Vec<_> = items.iter().map(|item| flow_value(item, depth + 1, sink)).collect();
+            let read: Vec<_> = items
+                .iter()
+                .map(|item| flow_value(item, depth + 1, sink))
+                .collect();
             read.into_iter().collect::<Option<_>>().map(FlowValue::List)
         }
         Value::Table(table) => {
@@ -324,7 +365,9 @@ fn flow_value(node: &Node, depth: usize, sink: &mut Sink<'_, '_>) -> Option<Flow
                 .iter()
                 .map(|entry| Some((entry.key.clone(), flow_value(&entry.node, depth + 1, sink)?)))
                 .collect();
-            read.into_iter().collect::<Option<_>>().map(FlowValue::Table)
+            read.into_iter()
+                .collect::<Option<_>>()
+                .map(FlowValue::Table)
         }
         Value::Float(_) | Value::Moment(_) | Value::Null => {
             sink.wrong_type(node, "text, a number, true or false, a list or a table", "");

@@ -48,7 +48,10 @@ impl RecordingSection {
         if self.directory.is_some() == self.s3.is_some() {
             v.complain(
                 "directory",
-                Complaint::new("recordings go to either `directory` or `s3`", "write one of the two"),
+                Complaint::new(
+                    "recordings go to either `directory` or `s3`",
+                    "write one of the two",
+                ),
             );
         } else if self.s3.is_some() && self.s3_key_file.is_some() == self.s3_role {
             v.complain(

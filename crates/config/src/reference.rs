@@ -31,12 +31,17 @@ struct Row {
 
 impl Row {
     fn key(&self) -> Key {
-        Key { table: header(&self.table), name: self.key }
+        Key {
+            table: header(&self.table),
+            name: self.key,
+        }
     }
 
     /// The sentence that follows the meaning of a shared key which has an effect under one kind only.
     fn restriction(&self) -> &'static str {
-        let Some(table) = self.table.strip_prefix("trunk.") else { return "" };
+        let Some(table) = self.table.strip_prefix("trunk.") else {
+            return "";
+        };
         match without_effect::only_kind(&format!("{table}.{}", self.key)) {
             Some(Kind::Trunk) => " Trunks only.",
             Some(_) => " Gateways only.",
@@ -55,7 +60,12 @@ struct Lister {
 
 impl Lister {
     fn add(&mut self, key: &'static str, what: String, default: Option<Out>) {
-        self.rows.push(Row { table: self.path.clone(), key, what, default });
+        self.rows.push(Row {
+            table: self.path.clone(),
+            key,
+            what,
+            default,
+        });
     }
 
     fn within(&mut self, key: &str, visit: impl FnOnce(&mut Self)) {
@@ -72,7 +82,9 @@ impl Lister {
 impl Visit for Lister {
     fn describe(&mut self, key: &'static str, meaning: &'static str) {
         let table = self.meanings.entry(self.path.clone()).or_default();
-        table.entry(key.to_owned()).or_insert_with(|| meaning.to_owned());
+        table
+            .entry(key.to_owned())
+            .or_insert_with(|| meaning.to_owned());
     }
 
     fn field<T: Field>(&mut self, key: &'static str, value: &mut T) {
@@ -133,12 +145,20 @@ impl Visit for Lister {
     }
 
     fn password(&mut self, _password: &mut Secret) {
-        self.add("password", "text; or `password_env`, `password_file`".to_owned(), None);
+        self.add(
+            "password",
+            "text; or `password_env`, `password_file`".to_owned(),
+            None,
+        );
     }
 
     fn secret(&mut self, keys: &'static [&'static str; 4], _secret: &mut Option<Secret>) {
         let [clear, env, file, _] = keys;
-        self.add(clear, format!("text; or `{env}`, `{file}`"), Some(Out::Absent));
+        self.add(
+            clear,
+            format!("text; or `{env}`, `{file}`"),
+            Some(Out::Absent),
+        );
     }
 
     fn steps(&mut self, key: &'static str, _steps: &mut Vec<FlowValue>) {
@@ -166,7 +186,11 @@ pub fn node_keys() -> Vec<Key> {
 
 /// Every key of the resource file. Those that a gateway shares with a trunk stand with the trunk.
 pub fn resource_keys() -> Vec<Key> {
-    Kind::ALL.iter().flat_map(|kind| rows_of(*kind)).map(|row| row.key()).collect()
+    Kind::ALL
+        .iter()
+        .flat_map(|kind| rows_of(*kind))
+        .map(|row| row.key())
+        .collect()
 }
 
 /// Every key of the node file and of the resource file, as a page in Markdown.
@@ -190,7 +214,9 @@ fn rows_of(kind: Kind) -> Vec<Row> {
     let mut resource: Resource = blank_of(kind);
     lister.within(kind.word(), |v| schema::resource(&mut resource, v));
     if kind == Kind::Gateway {
-        lister.rows.retain(|row| OF_GATEWAYS.contains(&row.table.as_str()));
+        lister
+            .rows
+            .retain(|row| OF_GATEWAYS.contains(&row.table.as_str()));
     }
     lister.rows
 }
@@ -201,23 +227,40 @@ fn write_tables(rows: &[Row], meanings: &Meanings, page: &mut String) {
         if row.table != table {
             table = &row.table;
             let notes = meanings.get(table);
-            let about = notes.and_then(|notes| notes.get("")).map(String::as_str).unwrap_or_default();
+            let about = notes
+                .and_then(|notes| notes.get(""))
+                .map(String::as_str)
+                .unwrap_or_default();
             let header = header(table);
             let _ = write!(
                 page,
                 "\n### `{header}`\n\n{about}\n\n| key | takes | default | meaning |\n| --- | --- | --- | --- |\n"
             );
         }
-        let meaning = meanings.get(table).and_then(|notes| notes.get(row.key)).map(String::as_str);
-        let default = row.default.as_ref().map_or_else(|| "needed".to_owned(), shown);
+        let meaning = meanings
+            .get(table)
+            .and_then(|notes| notes.get(row.key))
+            .map(String::as_str);
+        let default = row
+            .default
+            .as_ref()
+            .map_or_else(|| "needed".to_owned(), shown);
         let meaning = format!("{}{}", meaning.unwrap_or_default(), row.restriction());
-        let _ = writeln!(page, "| `{}` | {} | {default} | {meaning} |", row.key, row.what);
+        let _ = writeln!(
+            page,
+            "| `{}` | {} | {default} | {meaning} |",
+            row.key, row.what
+        );
     }
 }
 
 /// A table as a file writes it.
 fn header(table: &str) -> String {
-    if is_repeated(table) { format!("[[{table}]]") } else { format!("[{table}]") }
+    if is_repeated(table) {
+        format!("[[{table}]]")
+    } else {
+        format!("[{table}]")
+    }
 }
 
 /// Tables of which a file may have several.
@@ -236,7 +279,8 @@ fn is_repeated(table: &str) -> bool {
 }
 
 fn shown(value: &Out) -> String {
-    if *value == Out::Absent || *value == Out::List(Vec::new()) || *value == Out::Inline(Vec::new()) {
+    if *value == Out::Absent || *value == Out::List(Vec::new()) || *value == Out::Inline(Vec::new())
+    {
         return "none".to_owned();
     }
     let mut text = String::new();
@@ -247,13 +291,20 @@ fn shown(value: &Out) -> String {
 /// The meaning of a key. For tables that a gateway shares with a trunk or route, theirs is used.
 pub(crate) fn meaning<'a>(meanings: &'a Meanings, table: &str, key: &str) -> Option<&'a str> {
     let of = |table: &str| meanings.get(table)?.get(key).map(String::as_str);
-    of(table)
-        .or_else(|| ["trunk", "route"].into_iter().find_map(|kind| of(&table.replacen("gateway", kind, 1))))
+    of(table).or_else(|| {
+        ["trunk", "route"]
+            .into_iter()
+            .find_map(|kind| of(&table.replacen("gateway", kind, 1)))
+    })
 }
 
 pub(crate) fn meanings() -> Meanings {
-    let meanings = ::toml::from_str(MEANINGS).expect("the meanings are part of the program, and tested");
-    let mut lister = Lister { meanings, ..Lister::default() };
+    let meanings =
+        ::toml::from_str(MEANINGS).expect("the meanings are part of the program, and tested");
+    let mut lister = Lister {
+        meanings,
+        ..Lister::default()
+    };
     for kind in Kind::ALL {
         lister.within(kind.word(), |v| schema::resource(&mut blank_of(*kind), v));
     }
@@ -304,13 +355,19 @@ mod tests {
             .filter(|name| !name.ends_with(": "))
             .collect();
         let missing: Vec<&String> = known.symmetric_difference(&explained).collect();
-        assert!(missing.is_empty(), "in the tables or in meanings.toml alone: {missing:?}");
+        assert!(
+            missing.is_empty(),
+            "in the tables or in meanings.toml alone: {missing:?}"
+        );
     }
 
     /// The page in the manual is this one. `BANYAN_PAGES=write` writes it.
     #[test]
     fn the_page_of_the_manual_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/settings.md"
+        );
         if std::env::var("BANYAN_PAGES").is_ok_and(|value| value == "write") {
             std::fs::write(path, settings_page()).expect("the manual can be written");
         }

@@ -19,17 +19,29 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
         .collect();
     let mut owners: BTreeMap<_, &Item> = BTreeMap::new();
     for item in &loaded.items {
-        let Resource::Route(route) = &item.resource else { continue };
+        let Resource::Route(route) = &item.resource else {
+            continue;
+        };
         named(item, route, &gateways, problems);
         for (at, prefix) in route.beginnings().enumerate() {
-            let Some(first) = owners.insert((route.scope(), prefix), item) else { continue };
+            let Some(first) = owners.insert((route.scope(), prefix), item) else {
+                continue;
+            };
             // The same name twice has its own message.
             if first.resource.name() == item.resource.name() {
                 continue;
             }
             let at = (!prefix.is_empty()).then_some(at);
-            let span = if at.is_some() { item.node.span_at(&["prefixes"], at) } else { item.name_span() };
-            let what = if prefix.is_empty() { "all other numbers" } else { prefix };
+            let span = if at.is_some() {
+                item.node.span_at(&["prefixes"], at)
+            } else {
+                item.name_span()
+            };
+            let what = if prefix.is_empty() {
+                "all other numbers"
+            } else {
+                prefix
+            };
             let message = format!("route `{}` is for {what}, too", first.resource.name());
             let place = problems.place(first.file, &first.name_span());
             problems.error(item.file, &span, message, Some(format!("it is at {place}")));
@@ -39,14 +51,26 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
 }
 
 /// The gateways of a route.
-fn named(item: &Item, route: &Route, gateways: &BTreeMap<&Name, &Gateway>, problems: &mut Problems<'_>) {
+fn named(
+    item: &Item,
+    route: &Route,
+    gateways: &BTreeMap<&Name, &Gateway>,
+    problems: &mut Problems<'_>,
+) {
     if route.gateways.is_empty() && item.node.key_span_at(&["gateways"]).is_some() {
         let span = item.node.span_at(&["gateways"], None);
         let hint = "to forbid these numbers, see destinations.deny_prefixes of trunks".to_owned();
-        problems.error(item.file, &span, "a route without a gateway".to_owned(), Some(hint));
+        problems.error(
+            item.file,
+            &span,
+            "a route without a gateway".to_owned(),
+            Some(hint),
+        );
     }
     for (at, name) in route.gateways.iter().enumerate() {
-        let tenant = gateways.get(name).and_then(|gateway| gateway.tenant.as_ref());
+        let tenant = gateways
+            .get(name)
+            .and_then(|gateway| gateway.tenant.as_ref());
         if let Some(tenant) = tenant.filter(|tenant| route.tenant.as_ref() != Some(tenant)) {
             let span = item.node.span_at(&["gateways"], Some(at));
             let message = format!("gateway `{name}` is tenant `{tenant}`'s alone");
@@ -56,17 +80,33 @@ fn named(item: &Item, route: &Route, gateways: &BTreeMap<&Name, &Gateway>, probl
     }
     if route.during.is_some() && route.during == route.outside {
         let span = item.node.span_at(&["outside"], None);
-        let message = "a schedule is never both open and closed, so this route never applies".to_owned();
-        problems.error(item.file, &span, message, Some("leave out `during` or `outside`".to_owned()));
+        let message =
+            "a schedule is never both open and closed, so this route never applies".to_owned();
+        problems.error(
+            item.file,
+            &span,
+            message,
+            Some("leave out `during` or `outside`".to_owned()),
+        );
     }
-    let is_unpriced = |name: &Name| gateways.get(name).is_some_and(|gateway| gateway.tariff.is_none());
+    let is_unpriced = |name: &Name| {
+        gateways
+            .get(name)
+            .is_some_and(|gateway| gateway.tariff.is_none())
+    };
     if route.order == RouteOrder::Price
         && !route.gateways.is_empty()
         && route.gateways.iter().all(is_unpriced)
     {
         let span = item.node.span_at(&["order"], None);
-        let message = "none of its gateways says what it charges, so that none is the cheapest".to_owned();
-        problems.warning(item.file, &span, message, Some("add tariff to the gateways".to_owned()));
+        let message =
+            "none of its gateways says what it charges, so that none is the cheapest".to_owned();
+        problems.warning(
+            item.file,
+            &span,
+            message,
+            Some("add tariff to the gateways".to_owned()),
+        );
     }
 }
 
@@ -82,10 +122,15 @@ fn currencies(loaded: &Loaded, problems: &mut Problems<'_>) {
         Resource::Gateway(gateway) => Some((item, gateway, currency(gateway.tariff.as_ref()?)?)),
         _ => None,
     });
-    let Some((_, first, expected)) = priced.next() else { return };
+    let Some((_, first, expected)) = priced.next() else {
+        return;
+    };
     for (item, _, found) in priced.filter(|(_, _, found)| *found != expected) {
         let span = item.node.span_at(&["tariff"], None);
-        let message = format!("this tariff is in {found}, that of gateway `{}` in {expected}", first.name);
+        let message = format!(
+            "this tariff is in {found}, that of gateway `{}` in {expected}",
+            first.name
+        );
         let hint = "prices of carriers are compared, so all need one currency".to_owned();
         problems.error(item.file, &span, message, Some(hint));
     }

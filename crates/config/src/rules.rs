@@ -8,14 +8,20 @@ use crate::visit::Complaint;
 
 /// Any text but an empty one.
 pub(crate) fn something(text: &str) -> Option<Complaint> {
-    text.is_empty().then(|| Complaint::new("nothing is written here", ""))
+    text.is_empty()
+        .then(|| Complaint::new("nothing is written here", ""))
 }
 
 /// A DNS name.
 pub(crate) fn domain(text: &str) -> Option<Complaint> {
     let is_address = text.parse::<std::net::IpAddr>().is_ok();
     let good = trunk::is_dns_name(text) || is_address;
-    (!good).then(|| Complaint::new(format!("`{}` is no domain", clip(text)), "such as example.net"))
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is no domain", clip(text)),
+            "such as example.net",
+        )
+    })
 }
 
 /// A host that DNS knows.
@@ -23,15 +29,26 @@ pub(crate) fn host(text: &str) -> Option<Complaint> {
     if trunk::is_dns_name(text) {
         return None;
     }
-    let hint =
-        if trunk::settings::parse_network(text).is_some() { "addresses go into `networks`" } else { "" };
-    Some(Complaint::new(format!("`{}` is no DNS name", clip(text)), hint))
+    let hint = if trunk::settings::parse_network(text).is_some() {
+        "addresses go into `networks`"
+    } else {
+        ""
+    };
+    Some(Complaint::new(
+        format!("`{}` is no DNS name", clip(text)),
+        hint,
+    ))
 }
 
 /// The tech prefix: eight digits.
 pub(crate) fn tech_prefix(text: &str) -> Option<Complaint> {
     let good = text.len() == 8 && text.bytes().all(|b| b.is_ascii_digit());
-    (!good).then(|| Complaint::new(format!("`{}` is no tech prefix", clip(text)), "exactly eight digits"))
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is no tech prefix", clip(text)),
+            "exactly eight digits",
+        )
+    })
 }
 
 /// A token of RFC 3261 §25.1.
@@ -42,7 +59,8 @@ fn is_token(text: &str) -> bool {
 
 /// The name of a header field.
 pub(crate) fn header_name(text: &str) -> Option<Complaint> {
-    (!is_token(text)).then(|| Complaint::new(format!("`{}` can't name a header field", clip(text)), ""))
+    (!is_token(text))
+        .then(|| Complaint::new(format!("`{}` can't name a header field", clip(text)), ""))
 }
 
 /// A header field that may be dropped or read: one that policy owns.
@@ -76,7 +94,10 @@ pub(crate) fn method(text: &str) -> Option<Complaint> {
         "PUBLISH",
     ];
     (!KNOWN.contains(&text)).then(|| {
-        Complaint::new(format!("`{}` is no method", clip(text)), &crate::nearest::hint(text, &KNOWN))
+        Complaint::new(
+            format!("`{}` is no method", clip(text)),
+            &crate::nearest::hint(text, &KNOWN),
+        )
     })
 }
 
@@ -87,14 +108,21 @@ pub(crate) fn token(text: &str) -> Option<Complaint> {
 
 /// The user part of a URI.
 pub(crate) fn user(text: &str) -> Option<Complaint> {
-    (!trunk::is_user(text)).then(|| Complaint::new(format!("`{}` can't stand before an @", clip(text)), ""))
+    (!trunk::is_user(text))
+        .then(|| Complaint::new(format!("`{}` can't stand before an @", clip(text)), ""))
 }
 
 /// The start of a number.
 pub(crate) fn prefix(text: &str) -> Option<Complaint> {
     let digits = text.strip_prefix('+').unwrap_or(text);
-    let good = !digits.is_empty() && digits.len() <= 15 && digits.bytes().all(|b| b.is_ascii_digit());
-    (!good).then(|| Complaint::new(format!("`{}` is no prefix of numbers", clip(text)), "such as +31"))
+    let good =
+        !digits.is_empty() && digits.len() <= 15 && digits.bytes().all(|b| b.is_ascii_digit());
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is no prefix of numbers", clip(text)),
+            "such as +31",
+        )
+    })
 }
 
 /// The first digits of a number as people dial it; none stand for every other number.
@@ -112,7 +140,10 @@ pub(crate) fn meaning(text: &str) -> Option<Complaint> {
     });
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no beginning of an international number", clip(text)),
+            format!(
+                "`{}` is no beginning of an international number",
+                clip(text)
+            ),
             "+ alone, or + and a country's code, such as +31",
         )
     })
@@ -131,9 +162,13 @@ pub(crate) fn beginning(text: &str) -> Option<Complaint> {
 /// The replacement that is sent for such a prefix.
 pub(crate) fn sent(text: &str) -> Option<Complaint> {
     let digits = text.strip_prefix('+').unwrap_or(text);
-    let good = digits.len() <= 16 && digits.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
+    let good = digits.len() <= 16
+        && digits
+            .bytes()
+            .all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
     (!good).then(|| {
-        let hint = "digits, * and #, with a plus before them or not; \"\" leaves the first digits out";
+        let hint =
+            "digits, * and #, with a plus before them or not; \"\" leaves the first digits out";
         Complaint::new(format!("`{}` can't begin a number", clip(text)), hint)
     })
 }
@@ -146,22 +181,28 @@ pub(crate) fn e164(text: &str) -> Option<Complaint> {
             && digits.bytes().all(|b| b.is_ascii_digit())
     });
     (!good).then(|| {
-        Complaint::new(format!("`{}` is no number", clip(text)), "+ and 3 to 15 digits, such as +31201234567")
+        Complaint::new(
+            format!("`{}` is no number", clip(text)),
+            "+ and 3 to 15 digits, such as +31201234567",
+        )
     })
 }
 
 /// A country.
 pub(crate) fn country(text: &str) -> Option<Complaint> {
     (!trunk::is_country(text)).then(|| {
-        Complaint::new(format!("`{}` is no country", clip(text)), "ISO 3166, two capitals, such as NL")
+        Complaint::new(
+            format!("`{}` is no country", clip(text)),
+            "ISO 3166, two capitals, such as NL",
+        )
     })
 }
 
 /// A codec's name in SDP.
 pub(crate) fn codec(text: &str) -> Option<Complaint> {
     const KNOWN: [&str; 13] = [
-        "PCMA", "PCMU", "G722", "G729", "opus", "GSM", "G726-32", "iLBC", "speex", "AMR", "AMR-WB", "L16",
-        "CN",
+        "PCMA", "PCMU", "G722", "G729", "opus", "GSM", "G726-32", "iLBC", "speex", "AMR", "AMR-WB",
+        "L16", "CN",
     ];
     if KNOWN.contains(&text) {
         return None;
@@ -171,7 +212,10 @@ pub(crate) fn codec(text: &str) -> Option<Complaint> {
         _ if text.eq_ignore_ascii_case("telephone-event") => "digits go with `dtmf`".to_owned(),
         _ => KNOWN.join(", "),
     };
-    Some(Complaint::new(format!("`{}` is no codec that is known here", clip(text)), &hint))
+    Some(Complaint::new(
+        format!("`{}` is no codec that is known here", clip(text)),
+        &hint,
+    ))
 }
 
 /// The value of an added header field: text with `{…}` of those that exist.
@@ -183,11 +227,16 @@ pub(crate) fn template(text: &str) -> Option<Complaint> {
         };
         if !trunk::PLACEHOLDERS.contains(&key) {
             let message = format!("nothing is known as `{{{}}}`", clip(key));
-            return Some(Complaint::new(message, &crate::nearest::hint(key, trunk::PLACEHOLDERS)));
+            return Some(Complaint::new(
+                message,
+                &crate::nearest::hint(key, trunk::PLACEHOLDERS),
+            ));
         }
         rest = after;
     }
-    text.chars().any(char::is_control).then(|| Complaint::new("a control character in text", ""))
+    text.chars()
+        .any(char::is_control)
+        .then(|| Complaint::new("a control character in text", ""))
 }
 
 /// The From host that must be seen.
@@ -198,7 +247,12 @@ pub(crate) fn from_domain(text: &str) -> Option<Complaint> {
 /// ISO 4217.
 pub(crate) fn currency(text: &str) -> Option<Complaint> {
     let good = text.len() == 3 && text.bytes().all(|b| b.is_ascii_uppercase());
-    (!good).then(|| Complaint::new(format!("`{}` is no currency", clip(text)), "ISO 4217, such as EUR"))
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is no currency", clip(text)),
+            "ISO 4217, such as EUR",
+        )
+    })
 }
 
 /// An emergency number or service URN.
@@ -215,7 +269,9 @@ pub(crate) fn emergency(text: &str) -> Option<Complaint> {
 
 /// An address on the web.
 pub(crate) fn url(text: &str) -> Option<Complaint> {
-    let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
+    let rest = text
+        .strip_prefix("https://")
+        .or_else(|| text.strip_prefix("http://"));
     let good = rest.is_some_and(|rest| !rest.is_empty() && !rest.starts_with('/'))
         && !text.contains(char::is_whitespace);
     (!good).then(|| Complaint::new(format!("`{}` is no http or https address", clip(text)), ""))
@@ -230,17 +286,25 @@ pub(crate) fn collector(text: &str) -> Option<Complaint> {
     let authority = text.split('/').nth(2).unwrap_or_default();
     authority.contains('@').then(|| {
         let message = "the collector's address has a user name in it";
-        Complaint::new(message, "put what it wants to see into the environment as OTEL_EXPORTER_OTLP_HEADERS")
+        Complaint::new(
+            message,
+            "put what it wants to see into the environment as OTEL_EXPORTER_OTLP_HEADERS",
+        )
     })
 }
 
 /// The URL of a CA's ACME directory (RFC 8555 §6.1: HTTPS only).
 pub(crate) fn authority(text: &str) -> Option<Complaint> {
-    let good =
-        url(text).is_none() && text.get(..8).is_some_and(|start| start.eq_ignore_ascii_case("https://"));
+    let good = url(text).is_none()
+        && text
+            .get(..8)
+            .is_some_and(|start| start.eq_ignore_ascii_case("https://"));
     (!good).then(|| {
         let hint = "the https:// address that it names";
-        Complaint::new(format!("`{}` is no directory of an authority", clip(text)), hint)
+        Complaint::new(
+            format!("`{}` is no directory of an authority", clip(text)),
+            hint,
+        )
     })
 }
 
@@ -254,10 +318,17 @@ pub(crate) fn mail(text: &str) -> Option<Complaint> {
     let address = text.strip_prefix("mailto:").unwrap_or(text);
     let good = address.split_once('@').is_some_and(|(user, at)| {
         !user.is_empty()
-            && user.bytes().all(|b| b.is_ascii_graphic() && !b",?@".contains(&b))
+            && user
+                .bytes()
+                .all(|b| b.is_ascii_graphic() && !b",?@".contains(&b))
             && host(at).is_none()
     });
-    (!good).then(|| Complaint::new(format!("`{}` is no mail address", clip(text)), "such as ops@example.net"))
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is no mail address", clip(text)),
+            "such as ops@example.net",
+        )
+    })
 }
 
 /// A PostgreSQL connection string.
@@ -280,17 +351,29 @@ pub(crate) fn table(text: &str) -> Option<Complaint> {
     // PostgreSQL cuts longer names.
     let is_name = |part: &str| !part.is_empty() && part.len() <= 63;
     let good = text.split('.').count() <= 2 && text.split('.').all(is_name);
-    (!good).then(|| sink::no(text, "table", "a name such as calls, or billing.calls with its schema"))
+    (!good).then(|| {
+        sink::no(
+            text,
+            "table",
+            "a name such as calls, or billing.calls with its schema",
+        )
+    })
 }
 
 /// A broker of Kafka: its host and port.
 pub(crate) fn broker(text: &str, is_secured: bool) -> Option<Complaint> {
     let (host, port) = text.rsplit_once(':').unwrap_or_default();
-    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let address = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'));
     let is_ipv6 = address.is_some_and(|address| address.parse::<std::net::Ipv6Addr>().is_ok());
     let is_host = is_ipv6 || host.parse::<std::net::Ipv4Addr>().is_ok() || trunk::is_dns_name(host);
     if !is_host || !port.parse::<u16>().is_ok_and(|port| port > 0) {
-        return Some(sink::no(text, "broker", "its host and port, such as kafka.example.net:9092"));
+        return Some(sink::no(
+            text,
+            "broker",
+            "its host and port, such as kafka.example.net:9092",
+        ));
     }
     (is_ipv6 && is_secured).then(|| {
         let message = format!("`{}` can't be secured by its IPv6 address", clip(text));
@@ -301,20 +384,26 @@ pub(crate) fn broker(text: &str, is_secured: bool) -> Option<Complaint> {
 /// A topic of Kafka.
 pub(crate) fn topic(text: &str) -> Option<Complaint> {
     let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"._-".contains(&letter);
-    let good = (1..=249).contains(&text.len()) && text.bytes().all(is_letter) && ![".", ".."].contains(&text);
+    let good = (1..=249).contains(&text.len())
+        && text.bytes().all(is_letter)
+        && ![".", ".."].contains(&text);
     let hint = "up to 249 letters, digits, dots, dashes and underscores, such as calls";
     (!good).then(|| sink::no(text, "topic", hint))
 }
 
 /// A directory that means the same from everywhere.
 pub(crate) fn directory(text: &str) -> Option<Complaint> {
-    (!text.starts_with('/')).then(|| sink::no(text, "absolute path", "such as /var/lib/banyan/records"))
+    (!text.starts_with('/'))
+        .then(|| sink::no(text, "absolute path", "such as /var/lib/banyan/records"))
 }
 
 /// A quirk.
 pub(crate) fn quirk(text: &str) -> Option<Complaint> {
     let known: Vec<&str> = Quirk::ALL.iter().map(|quirk| quirk.word()).collect();
     (!known.contains(&text)).then(|| {
-        Complaint::new(format!("`{}` is no known quirk", clip(text)), &crate::nearest::hint(text, &known))
+        Complaint::new(
+            format!("`{}` is no known quirk", clip(text)),
+            &crate::nearest::hint(text, &known),
+        )
     })
 }

@@ -28,14 +28,23 @@ macro_rules! parsed {
 parsed!(Zone: "a time zone", Hours: "a range of days and times", Holiday: "a holiday");
 
 fn complaint(text: &str, what: &str, error: ScheduleError) -> Complaint {
-    Complaint::new(format!("`{}` is not {what}", clip(text)), &error.to_string())
+    Complaint::new(
+        format!("`{}` is not {what}", clip(text)),
+        &error.to_string(),
+    )
 }
 
 impl Consistent for Schedule {
     fn complain(&self, v: &mut impl Visit) {
-        for (key, count) in [("hours", self.hours.len()), ("holidays", self.holidays.len())] {
+        for (key, count) in [
+            ("hours", self.hours.len()),
+            ("holidays", self.holidays.len()),
+        ] {
             if count > ENTRIES_MAX {
-                v.complain(key, Complaint::new(format!("more than {ENTRIES_MAX} entries"), "use ranges"));
+                v.complain(
+                    key,
+                    Complaint::new(format!("more than {ENTRIES_MAX} entries"), "use ranges"),
+                );
             }
         }
     }
@@ -44,7 +53,10 @@ impl Consistent for Schedule {
 impl Consistent for Quality {
     fn complain(&self, v: &mut impl Visit) {
         if self.retry_after < Duration::from_secs(1) {
-            v.complain("retry_after", Complaint::new("a demotion must last at least 1s", "such as 5m"));
+            v.complain(
+                "retry_after",
+                Complaint::new("a demotion must last at least 1s", "such as 5m"),
+            );
         }
         if self.pdd_max.is_some_and(|it| it.is_zero()) {
             v.complain(

@@ -51,23 +51,37 @@ fn gateway<V: Visit>(it: &mut Gateway, v: &mut V) {
     crate::outbound::of_gateway(it, v);
     crate::consistent::contact_name(&it.settings.tls, v);
     if it.register && it.accounts.is_empty() {
-        v.complain("register", Complaint::new("nothing to register with", "add [[gateway.account]]"));
+        v.complain(
+            "register",
+            Complaint::new("nothing to register with", "add [[gateway.account]]"),
+        );
     }
 }
 
 fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) {
-    let new = || Account { username: String::new(), password: Secret::Keep, auth_username: None };
+    let new = || Account {
+        username: String::new(),
+        password: Secret::Keep,
+        auth_username: None,
+    };
     v.tables("account", accounts, new, |account, v| {
         v.needed("username", &mut account.username);
         v.password(&mut account.password);
         if of_gateway {
-            v.text("auth_username", &mut account.auth_username, crate::rules::something);
+            v.text(
+                "auth_username",
+                &mut account.auth_username,
+                crate::rules::something,
+            );
         }
     });
     if accounts.len() > 2 {
         v.complain(
             "account",
-            Complaint::new("more than two accounts", "a trunk has a primary and a secondary"),
+            Complaint::new(
+                "more than two accounts",
+                "a trunk has a primary and a secondary",
+            ),
         );
     }
 }

@@ -37,7 +37,12 @@ struct Shape<'a> {
 
 impl<'a> Shape<'a> {
     fn new(path: String, meanings: &'a Meanings) -> Shape<'a> {
-        Shape { path, meanings, properties: Map::new(), required: Vec::new() }
+        Shape {
+            path,
+            meanings,
+            properties: Map::new(),
+            required: Vec::new(),
+        }
     }
 
     fn finish(self) -> Value {
@@ -50,7 +55,11 @@ impl<'a> Shape<'a> {
 
     fn put(&mut self, key: &'static str, mut schema: Value, takes: &str) {
         let means = meaning(self.meanings, &self.path, key).unwrap_or_default();
-        let says = [takes, means].into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join(". ");
+        let says = [takes, means]
+            .into_iter()
+            .filter(|text| !text.is_empty())
+            .collect::<Vec<_>>()
+            .join(". ");
         if let (Some(schema), false) = (schema.as_object_mut(), says.is_empty()) {
             schema.insert("description".to_owned(), says.into());
         }
@@ -88,7 +97,11 @@ impl Visit for Shape<'_> {
         _value: &mut T,
         bounds: RangeInclusive<i64>,
     ) {
-        self.put(key, T::schema(), &format!("{} to {}", bounds.start(), bounds.end()));
+        self.put(
+            key,
+            T::schema(),
+            &format!("{} to {}", bounds.start(), bounds.end()),
+        );
     }
 
     fn table(&mut self, key: &'static str, visit: impl FnOnce(&mut Self)) {
@@ -126,7 +139,11 @@ impl Visit for Shape<'_> {
 
     fn password(&mut self, _password: &mut Secret) {
         self.put("password", String::schema(), "Never shown");
-        self.put("password_stored", bool::schema(), "Keep the one that is stored");
+        self.put(
+            "password_stored",
+            bool::schema(),
+            "Keep the one that is stored",
+        );
     }
 
     fn secret(&mut self, keys: &'static [&'static str; 4], _secret: &mut Option<Secret>) {
@@ -136,7 +153,11 @@ impl Visit for Shape<'_> {
     }
 
     fn steps(&mut self, key: &'static str, _steps: &mut Vec<FlowValue>) {
-        self.put(key, json!({"type": "array", "items": crate::flows::step_schema()}), "");
+        self.put(
+            key,
+            json!({"type": "array", "items": crate::flows::step_schema()}),
+            "",
+        );
     }
 
     fn complain(&mut self, _key: &'static str, _complaint: Complaint) {}
@@ -164,13 +185,18 @@ mod tests {
             Value::Array(_) => "array",
             Value::Object(_) => "object",
         };
-        let is_it = kinds == is || kinds.as_array().is_some_and(|kinds| kinds.iter().any(|kind| kind == is));
+        let is_it = kinds == is
+            || kinds
+                .as_array()
+                .is_some_and(|kinds| kinds.iter().any(|kind| kind == is));
         assert!(kinds.is_null() || is_it, "{at}: {value} is not {kinds}");
         for (index, item) in value.as_array().into_iter().flatten().enumerate() {
             fits(&schema["items"], item, &format!("{at}[{index}]"));
         }
         for (key, value) in value.as_object().into_iter().flatten() {
-            let below = schema["properties"].get(key).or_else(|| schema.get("additionalProperties"));
+            let below = schema["properties"]
+                .get(key)
+                .or_else(|| schema.get("additionalProperties"));
             fits(
                 below.unwrap_or_else(|| panic!("{at}.{key} is not described")),
                 value,
@@ -182,13 +208,25 @@ mod tests {
     #[test]
     fn every_resource_is_as_its_schema_says() {
         for kind in Kind::ALL {
-            fits(&resource_schema(*kind), &crate::resource_to_json(&blank_of(*kind)), kind.word());
+            fits(
+                &resource_schema(*kind),
+                &crate::resource_to_json(&blank_of(*kind)),
+                kind.word(),
+            );
         }
-        let file = crate::Source { path: "a.toml".to_owned(), text: FILE.to_owned() };
-        let set = crate::read_resources(&[file], crate::Notation::Toml, &crate::Passwords::Refuse).unwrap();
+        let file = crate::Source {
+            path: "a.toml".to_owned(),
+            text: FILE.to_owned(),
+        };
+        let set = crate::read_resources(&[file], crate::Notation::Toml, &crate::Passwords::Refuse)
+            .unwrap();
         assert_eq!(set.resources.len(), 3);
         for resource in &set.resources {
-            fits(&resource_schema(resource.kind()), &crate::resource_to_json(resource), resource.name());
+            fits(
+                &resource_schema(resource.kind()),
+                &crate::resource_to_json(resource),
+                resource.name(),
+            );
         }
     }
 

@@ -7,7 +7,12 @@ use crate::rules;
 use crate::visit::{Complaint, Visit};
 
 /// The forms in which a sink's password is written.
-pub(crate) const PASSWORD: [&str; 4] = ["password", "password_env", "password_file", "password_stored"];
+pub(crate) const PASSWORD: [&str; 4] = [
+    "password",
+    "password_env",
+    "password_file",
+    "password_stored",
+];
 /// The forms in which the key of signatures is written.
 const SECRET: [&str; 4] = ["secret", "secret_env", "secret_file", "secret_stored"];
 
@@ -33,7 +38,10 @@ struct Keys {
 pub(crate) fn sink<V: Visit>(it: &mut trunk::Sink, v: &mut V) {
     v.needed("name", &mut it.name);
     v.field::<Start>("start", &mut it.start);
-    let mut keys = Keys { alerts: it.alerts, ..Keys::of(&it.to) };
+    let mut keys = Keys {
+        alerts: it.alerts,
+        ..Keys::of(&it.to)
+    };
     v.field("http", &mut keys.http);
     v.field("format", &mut keys.format);
     v.field("alerts", &mut keys.alerts);
@@ -52,7 +60,10 @@ pub(crate) fn sink<V: Visit>(it: &mut trunk::Sink, v: &mut V) {
     v.text("ca", &mut files.ca, rules::node_file);
     v.text("certificate", &mut files.certificate, rules::node_file);
     v.text("key", &mut files.key, rules::node_file);
-    match keys.destination().and_then(|to| check_tls_files(&to, &files).map(|()| to)) {
+    match keys
+        .destination()
+        .and_then(|to| check_tls_files(&to, &files).map(|()| to))
+    {
         Ok(to) => it.to = to,
         Err((key, complaint)) => v.complain(key, complaint),
     }
@@ -62,11 +73,17 @@ pub(crate) fn sink<V: Visit>(it: &mut trunk::Sink, v: &mut V) {
 /// Rejects TLS files that would have no effect.
 fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), Wrong> {
     if files.key.is_some() && files.certificate.is_none() {
-        return Err(("key", Complaint::new("a key without a certificate", "add `certificate`")));
+        return Err((
+            "key",
+            Complaint::new("a key without a certificate", "add `certificate`"),
+        ));
     }
     let key = match files {
         SinkTls { ca: Some(_), .. } => "ca",
-        SinkTls { certificate: Some(_), .. } => "certificate",
+        SinkTls {
+            certificate: Some(_),
+            ..
+        } => "certificate",
         _ => return Ok(()),
     };
     let hint = match to {
@@ -74,30 +91,64 @@ fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), Wrong> {
         Destination::Http { url, .. } if url.starts_with("https://") => return Ok(()),
         Destination::Kafka { .. } => "add `tls = true`",
         Destination::Http { .. } => "write an https address",
-        Destination::Postgres { .. } => "write `sslrootcert`, `sslcert` and `sslkey` into `postgres`",
+        Destination::Postgres { .. } => {
+            "write `sslrootcert`, `sslcert` and `sslkey` into `postgres`"
+        }
         Destination::Files { .. } => "leave it out",
     };
-    Err((key, Complaint::new(format!("`{key}` is for sinks with `http` or `kafka` over TLS"), hint)))
+    Err((
+        key,
+        Complaint::new(
+            format!("`{key}` is for sinks with `http` or `kafka` over TLS"),
+            hint,
+        ),
+    ))
 }
 
 /// A destination of which nothing is written.
 pub(crate) fn blank() -> Destination {
-    Destination::Files { directory: String::new() }
+    Destination::Files {
+        directory: String::new(),
+    }
 }
 
 impl Keys {
     fn of(to: &Destination) -> Keys {
         match to.clone() {
-            Destination::Http { url, format, password, secret } => {
-                Keys { http: Some(url), format: Some(format), password, secret, ..Keys::default() }
-            }
-            Destination::Postgres { connection, table, password } => {
-                Keys { postgres: Some(connection), table: Some(table), password, ..Keys::default() }
-            }
-            Destination::Files { directory } => {
-                Keys { files: Some(directory).filter(|it| !it.is_empty()), ..Keys::default() }
-            }
-            Destination::Kafka { brokers, topic, tls, user, sasl, password } => Keys {
+            Destination::Http {
+                url,
+                format,
+                password,
+                secret,
+            } => Keys {
+                http: Some(url),
+                format: Some(format),
+                password,
+                secret,
+                ..Keys::default()
+            },
+            Destination::Postgres {
+                connection,
+                table,
+                password,
+            } => Keys {
+                postgres: Some(connection),
+                table: Some(table),
+                password,
+                ..Keys::default()
+            },
+            Destination::Files { directory } => Keys {
+                files: Some(directory).filter(|it| !it.is_empty()),
+                ..Keys::default()
+            },
+            Destination::Kafka {
+                brokers,
+                topic,
+                tls,
+                user,
+                sasl,
+                password,
+            } => Keys {
                 kafka: Some(brokers),
                 topic: Some(topic),
                 tls: Some(tls),
@@ -122,24 +173,39 @@ impl Keys {
             (Some((kind, _)), None) => self.misplaced(kind).map_or(Ok(()), Err)?,
             (None, _) => {
                 let hint = format!("add one of {KINDS}");
-                return Err(("name", Complaint::new("the sink says nowhere where its records go", &hint)));
+                return Err((
+                    "name",
+                    Complaint::new("the sink says nowhere where its records go", &hint),
+                ));
             }
             (Some(_), Some(_)) => {
                 let hint = format!("one of {KINDS}; write a sink for each");
-                return Err(("name", Complaint::new("the sink has more than one destination", &hint)));
+                return Err((
+                    "name",
+                    Complaint::new("the sink has more than one destination", &hint),
+                ));
             }
         }
         if let Some(url) = self.http {
             wrong("http", rules::url(&url))?;
             let (url, password) = one_password(&url, self.password)?;
             let format = self.format.unwrap_or(BodyFormat::Lines);
-            Ok(Destination::Http { url, format, password, secret: self.secret })
+            Ok(Destination::Http {
+                url,
+                format,
+                password,
+                secret: self.secret,
+            })
         } else if let Some(connection) = self.postgres {
             wrong("postgres", rules::connection(&connection))?;
             let table = self.table.unwrap_or_else(|| TABLE.to_owned());
             wrong("table", rules::table(&table))?;
             let (connection, password) = one_password(&connection, self.password)?;
-            Ok(Destination::Postgres { connection, table, password })
+            Ok(Destination::Postgres {
+                connection,
+                table,
+                password,
+            })
         } else if self.kafka.is_some() {
             self.topic()
         } else {
@@ -160,24 +226,51 @@ impl Keys {
             ("tls", self.tls.is_some(), "`kafka`"),
             ("user", self.user.is_some(), "`kafka`"),
             ("sasl", self.sasl.is_some(), "`kafka`"),
-            ("password", self.password.is_some(), "`postgres`, `http` or `kafka`"),
+            (
+                "password",
+                self.password.is_some(),
+                "`postgres`, `http` or `kafka`",
+            ),
         ];
         let kind = format!("`{kind}`");
-        let (key, _, owners) =
-            keys.into_iter().find(|(_, is_written, owners)| *is_written && !owners.contains(&kind))?;
+        let (key, _, owners) = keys
+            .into_iter()
+            .find(|(_, is_written, owners)| *is_written && !owners.contains(&kind))?;
         // These two have more than one form, of which any may be written.
-        let place = if ["secret", "password"].contains(&key) { "name" } else { key };
-        Some((place, Complaint::new(format!("`{key}` is for sinks with {owners}"), "leave it out")))
+        let place = if ["secret", "password"].contains(&key) {
+            "name"
+        } else {
+            key
+        };
+        Some((
+            place,
+            Complaint::new(
+                format!("`{key}` is for sinks with {owners}"),
+                "leave it out",
+            ),
+        ))
     }
 
     /// Builds a Kafka destination.
     fn topic(self) -> Result<Destination, Wrong> {
         let (brokers, tls) = (self.kafka.unwrap_or_default(), self.tls.unwrap_or(false));
         let hint = "such as [\"kafka.example.net:9092\"]";
-        wrong("kafka", brokers.is_empty().then(|| Complaint::new("no broker is named", hint)))?;
-        wrong("kafka", brokers.iter().find_map(|broker| rules::broker(broker, tls)))?;
-        let no_topic =
-            || ("kafka", Complaint::new("the sink names no topic", "add `topic`, such as \"calls\""));
+        wrong(
+            "kafka",
+            brokers
+                .is_empty()
+                .then(|| Complaint::new("no broker is named", hint)),
+        )?;
+        wrong(
+            "kafka",
+            brokers.iter().find_map(|broker| rules::broker(broker, tls)),
+        )?;
+        let no_topic = || {
+            (
+                "kafka",
+                Complaint::new("the sink names no topic", "add `topic`, such as \"calls\""),
+            )
+        };
         let topic = self.topic.ok_or_else(no_topic)?;
         wrong("topic", rules::topic(&topic))?;
         match (&self.user, &self.password) {
@@ -187,16 +280,27 @@ impl Keys {
                 return Err(("user", Complaint::new("the user has no password", hint)));
             }
             (None, Some(_)) => {
-                return Err(("name", Complaint::new("a password without a user", "add `user`")));
+                return Err((
+                    "name",
+                    Complaint::new("a password without a user", "add `user`"),
+                ));
             }
             (None, None) if self.sasl.is_some() => {
-                let complaint = Complaint::new("nobody signs in", "add `user`, or leave `sasl` out");
+                let complaint =
+                    Complaint::new("nobody signs in", "add `user`, or leave `sasl` out");
                 return Err(("sasl", complaint));
             }
             _ => {}
         }
         let sasl = self.sasl.unwrap_or(Sasl::Plain);
-        Ok(Destination::Kafka { brokers, topic, tls, user: self.user, sasl, password: self.password })
+        Ok(Destination::Kafka {
+            brokers,
+            topic,
+            tls,
+            user: self.user,
+            sasl,
+            password: self.password,
+        })
     }
 }
 
@@ -213,7 +317,8 @@ fn one_password(address: &str, given: Option<Secret>) -> Result<(String, Option<
         ((address, Some(within)), None) => Ok((address, Some(Secret::given(within)))),
         ((address, None), given) => Ok((address, given)),
         ((_, Some(_)), Some(_)) => {
-            let complaint = Complaint::new("the password is given twice", "leave it out of the address");
+            let complaint =
+                Complaint::new("the password is given twice", "leave it out of the address");
             Err(("name", complaint))
         }
     }
@@ -221,7 +326,9 @@ fn one_password(address: &str, given: Option<Secret>) -> Result<(String, Option<
 
 /// Takes the password out of an address: `scheme://user:password@host`, or `password=…` among words.
 fn split_password(address: &str) -> (String, Option<String>) {
-    let Some((scheme, rest)) = address.split_once("://") else { return split_words(address) };
+    let Some((scheme, rest)) = address.split_once("://") else {
+        return split_words(address);
+    };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
     if scheme.starts_with("postgres")
@@ -230,12 +337,19 @@ fn split_password(address: &str) -> (String, Option<String>) {
     {
         let (value, after) = value.split_once('&').unwrap_or((value, ""));
         let kept = format!("{scheme}://{authority}{before}{after}");
-        return (kept.trim_end_matches(['?', '&']).to_owned(), Some(unescape(value)));
+        return (
+            kept.trim_end_matches(['?', '&']).to_owned(),
+            Some(unescape(value)),
+        );
     }
-    match authority.rsplit_once('@').and_then(|(user, host)| Some((user.split_once(':')?, host))) {
-        Some(((user, password), host)) if !password.is_empty() => {
-            (format!("{scheme}://{user}@{host}{path}"), Some(unescape(password)))
-        }
+    match authority
+        .rsplit_once('@')
+        .and_then(|(user, host)| Some((user.split_once(':')?, host)))
+    {
+        Some(((user, password), host)) if !password.is_empty() => (
+            format!("{scheme}://{user}@{host}{path}"),
+            Some(unescape(password)),
+        ),
         _ => (address.to_owned(), None),
     }
 }
@@ -281,10 +395,15 @@ fn split_words(address: &str) -> (String, Option<String>) {
 pub(crate) fn unescape(text: &str) -> String {
     let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
     while let Some((first, after)) = rest.split_first() {
-        let digits = after.get(..2).filter(|_| *first == b'%').and_then(|it| std::str::from_utf8(it).ok());
+        let digits = after
+            .get(..2)
+            .filter(|_| *first == b'%')
+            .and_then(|it| std::str::from_utf8(it).ok());
         let byte = digits.and_then(|it| u8::from_str_radix(it, 16).ok());
         bytes.push(byte.unwrap_or(*first));
-        rest = after.get(if byte.is_some() { 2 } else { 0 }..).unwrap_or_default();
+        rest = after
+            .get(if byte.is_some() { 2 } else { 0 }..)
+            .unwrap_or_default();
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }
@@ -307,18 +426,37 @@ mod tests {
     /// Asserts the problems reported for a file. Expected locations and hints are written out literally.
     #[track_caller]
     fn says(text: &str, expected: &[&str]) {
-        let found = check(&[Source { path: "r.toml".into(), text: text.into() }]).problems;
-        assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), expected, "\n{text}");
+        let found = check(&[Source {
+            path: "r.toml".into(),
+            text: text.into(),
+        }])
+        .problems;
+        assert_eq!(
+            found.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            expected,
+            "\n{text}"
+        );
     }
 
     #[test]
     fn a_password_leaves_its_address() {
         let check = |address: &str, expected: &str, password: Option<&str>| {
-            assert_eq!(split_password(address), (expected.to_owned(), password.map(str::to_owned)));
+            assert_eq!(
+                split_password(address),
+                (expected.to_owned(), password.map(str::to_owned))
+            );
         };
-        check("postgres://u:p%40%3a%@h:5432/d?x=1", "postgres://u@h:5432/d?x=1", Some("p@:%"));
+        check(
+            "postgres://u:p%40%3a%@h:5432/d?x=1",
+            "postgres://u@h:5432/d?x=1",
+            Some("p@:%"),
+        );
         check("postgres://u@h/d", "postgres://u@h/d", None);
-        check("postgresql://h/d?user=u&password=p%20q&x=1", "postgresql://h/d?user=u&x=1", Some("p q"));
+        check(
+            "postgresql://h/d?user=u&password=p%20q&x=1",
+            "postgresql://h/d?user=u&x=1",
+            Some("p q"),
+        );
         check("postgresql://h/d?password=p", "postgresql://h/d", Some("p"));
         check("https://h/a?password=p", "https://h/a?password=p", None);
         check("https://h/a:b@c", "https://h/a:b@c", None);
@@ -331,16 +469,23 @@ mod tests {
     fn a_sink_is_one_thing_and_its_keys_are_those_of_that() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
         says(&sink("files = \"/srv/records\""), &[]);
-        says(&sink("postgres = \"postgres://u:p@h/d?sslmode=verify-full\"\ntable = \"a.b\""), &[]);
+        says(
+            &sink("postgres = \"postgres://u:p@h/d?sslmode=verify-full\"\ntable = \"a.b\""),
+            &[],
+        );
         says(
             &sink(""),
-            &["r.toml:2:8: the sink says nowhere where its records go (add one of `http`, `postgres`, \
-                 `kafka` and `files`)"],
+            &[
+                "r.toml:2:8: the sink says nowhere where its records go (add one of `http`, `postgres`, \
+                 `kafka` and `files`)",
+            ],
         );
         says(
             &sink("files = \"/srv\"\nhttp = \"http://h/\""),
-            &["r.toml:2:8: the sink has more than one destination (one of `http`, `postgres`, `kafka` and \
-                 `files`; write a sink for each)"],
+            &[
+                "r.toml:2:8: the sink has more than one destination (one of `http`, `postgres`, `kafka` and \
+                 `files`; write a sink for each)",
+            ],
         );
         says(
             &sink("files = \"records\""),
@@ -348,8 +493,10 @@ mod tests {
         );
         says(
             &sink("postgres = \"db.example.net\""),
-            &["r.toml:3:12: `db.example.net` is no connection to a database (such as \"host=db.example.net \
-               user=banyan dbname=billing\")"],
+            &[
+                "r.toml:3:12: `db.example.net` is no connection to a database (such as \"host=db.example.net \
+               user=banyan dbname=billing\")",
+            ],
         );
         says(
             &sink("http = \"http://h/\"\ntable = \"calls\""),
@@ -369,16 +516,34 @@ mod tests {
     fn what_a_broker_of_kafka_would_refuse_is_refused_before() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
         let topic = "topic = \"calls\"";
-        says(&sink(&format!("kafka = [\"kafka.example.net:9092\", \"[2001:db8::1]:9092\"]\n{topic}")), &[]);
+        says(
+            &sink(&format!(
+                "kafka = [\"kafka.example.net:9092\", \"[2001:db8::1]:9092\"]\n{topic}"
+            )),
+            &[],
+        );
         let signed = "user = \"u\"\npassword_env = \"P\"\nsasl = \"scram-sha-256\"\ntls = true";
-        says(&sink(&format!("kafka = [\"192.0.2.1:9093\"]\n{topic}\n{signed}")), &[]);
+        says(
+            &sink(&format!("kafka = [\"192.0.2.1:9093\"]\n{topic}\n{signed}")),
+            &[],
+        );
         let says = |keys: &str, expected: &str| says(&sink(keys), &[expected]);
-        says("kafka = [\"h:9092\"]", "r.toml:3:9: the sink names no topic (add `topic`, such as \"calls\")");
+        says(
+            "kafka = [\"h:9092\"]",
+            "r.toml:3:9: the sink names no topic (add `topic`, such as \"calls\")",
+        );
         says(
             &format!("kafka = []\n{topic}"),
             "r.toml:3:9: no broker is named (such as [\"kafka.example.net:9092\"])",
         );
-        for wrong in ["kafka.example.net", "SASL_SSL://h:9093", "h:0", "h:65536", ":9092", "2001:db8::1"] {
+        for wrong in [
+            "kafka.example.net",
+            "SASL_SSL://h:9093",
+            "h:0",
+            "h:65536",
+            ":9092",
+            "2001:db8::1",
+        ] {
             let expected = format!(
                 "r.toml:3:9: `{wrong}` is no broker (its host and port, such as kafka.example.net:9092)"
             );
@@ -399,9 +564,18 @@ mod tests {
             &with("user = \"u\""),
             "r.toml:5:8: the user has no password (add `password`, `password_env` or `password_file`)",
         );
-        says(&with("password = \"p\""), "r.toml:2:8: a password without a user (add `user`)");
-        says(&with("sasl = \"plain\""), "r.toml:5:8: nobody signs in (add `user`, or leave `sasl` out)");
-        says(&with("table = \"calls\""), "r.toml:5:9: `table` is for sinks with `postgres` (leave it out)");
+        says(
+            &with("password = \"p\""),
+            "r.toml:2:8: a password without a user (add `user`)",
+        );
+        says(
+            &with("sasl = \"plain\""),
+            "r.toml:5:8: nobody signs in (add `user`, or leave `sasl` out)",
+        );
+        says(
+            &with("table = \"calls\""),
+            "r.toml:5:9: `table` is for sinks with `postgres` (leave it out)",
+        );
         says(
             "files = \"/srv\"\npassword = \"p\"",
             "r.toml:2:8: `password` is for sinks with `postgres`, `http` or `kafka` (leave it out)",
@@ -411,7 +585,10 @@ mod tests {
     #[test]
     fn tls_files_are_absolute_paths_for_a_sink_that_uses_them() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
-        says(&sink("http = \"https://h/\"\nca = \"/a\"\ncertificate = \"/b\"\nkey = \"/c\""), &[]);
+        says(
+            &sink("http = \"https://h/\"\nca = \"/a\"\ncertificate = \"/b\"\nkey = \"/c\""),
+            &[],
+        );
         let says = |keys: &str, expected: &str| says(&sink(keys), &[expected]);
         says(
             "http = \"https://h/\"\nca = \"a\"",

@@ -13,7 +13,10 @@ pub struct NotText {
 impl fmt::Display for NotText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let NotText { line, column } = self;
-        write!(f, "{line}:{column}: this character is not in UTF-8 (save the file as UTF-8)")
+        write!(
+            f,
+            "{line}:{column}: this character is not in UTF-8 (save the file as UTF-8)"
+        )
     }
 }
 
@@ -29,7 +32,11 @@ pub fn text(bytes: &[u8]) -> Result<String, NotText> {
         rest => narrow(rest)?,
     };
     // A carriage return alone is no end of a line in TOML.
-    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
+    Ok(if text.contains('\n') {
+        text
+    } else {
+        text.replace('\r', "\n")
+    })
 }
 
 fn narrow(bytes: &[u8]) -> Result<String, NotText> {
@@ -37,7 +44,9 @@ fn narrow(bytes: &[u8]) -> Result<String, NotText> {
         let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
         after(&String::from_utf8_lossy(before))
     };
-    std::str::from_utf8(bytes).map(str::to_owned).map_err(failed)
+    std::str::from_utf8(bytes)
+        .map(str::to_owned)
+        .map_err(failed)
 }
 
 fn wide(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
@@ -46,13 +55,20 @@ fn wide(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     for decoded in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
         text.push(decoded.map_err(|_| after(&text))?);
     }
-    if rest.is_empty() { Ok(text) } else { Err(after(&text)) }
+    if rest.is_empty() {
+        Ok(text)
+    } else {
+        Err(after(&text))
+    }
 }
 
 /// The place after what could be read.
 fn after(text: &str) -> NotText {
     let last = text.rsplit('\n').next().unwrap_or_default();
-    NotText { line: text.matches('\n').count() + 1, column: last.chars().count() + 1 }
+    NotText {
+        line: text.matches('\n').count() + 1,
+        column: last.chars().count() + 1,
+    }
 }
 
 /// A hint about a lookalike character in the line of an error.
@@ -68,12 +84,15 @@ pub(crate) fn lookalike(text: &str, at: usize) -> Option<String> {
             Some(format!("`{found}` is a typographic quote: write `\"`"))
         }
         '\0' => Some("there are zero bytes: save the file as UTF-8".to_owned()),
-        '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
-            Some(format!("an invisible character, U+{:04X}, is in this line: delete it", u32::from(found)))
-        }
+        '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => Some(format!(
+            "an invisible character, U+{:04X}, is in this line: delete it",
+            u32::from(found)
+        )),
         space if space.is_whitespace() && !space.is_ascii() => {
             let code = u32::from(space);
-            Some(format!("a special space, U+{code:04X}, is in this line: write a plain one"))
+            Some(format!(
+                "a special space, U+{code:04X}, is in this line: write a plain one"
+            ))
         }
         _ => None,
     })
@@ -87,7 +106,10 @@ mod tests {
     const FILE: &str = "[node]\nid = 1\nname = \"zürich\"\n";
 
     fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
-        std::iter::once(0xFEFF).chain(text.encode_utf16()).flat_map(unit).collect()
+        std::iter::once(0xFEFF)
+            .chain(text.encode_utf16())
+            .flat_map(unit)
+            .collect()
     }
 
     #[test]
@@ -110,31 +132,60 @@ mod tests {
     /// `ü` is FC in ISO 8859-1: the tenth character of the third line, after `name = "z`.
     #[test]
     fn another_encoding_is_refused_at_its_first_character() {
-        let latin: Vec<u8> = FILE.chars().map(|it| u8::try_from(u32::from(it)).unwrap()).collect();
+        let latin: Vec<u8> = FILE
+            .chars()
+            .map(|it| u8::try_from(u32::from(it)).unwrap())
+            .collect();
         let refused = text(&latin).unwrap_err().to_string();
-        assert_eq!(refused, "3:10: this character is not in UTF-8 (save the file as UTF-8)");
+        assert_eq!(
+            refused,
+            "3:10: this character is not in UTF-8 (save the file as UTF-8)"
+        );
         let mut torn = utf16(FILE, u16::to_le_bytes);
         torn.pop();
-        assert_eq!(text(&torn), Err(NotText { line: 3, column: 16 }));
+        assert_eq!(
+            text(&torn),
+            Err(NotText {
+                line: 3,
+                column: 16
+            })
+        );
     }
 
     #[test]
     fn a_character_that_only_looks_right_is_named() {
         for (written, hint) in [
             ("id = “1”", "`“` is a typographic quote: write `\"`"),
-            ("id\u{a0}= 1", "a special space, U+00A0, is in this line: write a plain one"),
-            ("id = \u{200b}1", "an invisible character, U+200B, is in this line: delete it"),
+            (
+                "id\u{a0}= 1",
+                "a special space, U+00A0, is in this line: write a plain one",
+            ),
+            (
+                "id = \u{200b}1",
+                "an invisible character, U+200B, is in this line: delete it",
+            ),
             ("```toml", "``` is Markdown's: leave the line out"),
             ("i\0d\0 = 1", "there are zero bytes: save the file as UTF-8"),
         ] {
-            let source = Source { path: "n.toml".to_owned(), text: format!("[node]\n{written}\n") };
+            let source = Source {
+                path: "n.toml".to_owned(),
+                text: format!("[node]\n{written}\n"),
+            };
             let problems = check(&[source]).problems;
-            let is_named = problems.iter().any(|it| it.line == 2 && it.hint.as_deref() == Some(hint));
+            let is_named = problems
+                .iter()
+                .any(|it| it.line == 2 && it.hint.as_deref() == Some(hint));
             assert!(is_named, "{written:?}: {problems:?}");
         }
         // In a comment they do no harm, and a mistake beside them is another's.
-        let source = Source { path: "n.toml".to_owned(), text: "[node]\nid = = 1 # “one”\n".to_owned() };
+        let source = Source {
+            path: "n.toml".to_owned(),
+            text: "[node]\nid = = 1 # “one”\n".to_owned(),
+        };
         let problems = check(&[source]).problems;
-        assert!(!format!("{problems:?}").contains("typographic"), "{problems:?}");
+        assert!(
+            !format!("{problems:?}").contains("typographic"),
+            "{problems:?}"
+        );
     }
 }

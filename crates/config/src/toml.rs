@@ -17,7 +17,8 @@ pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node
     let (document, errors) = match DeTable::parse(text) {
         Ok(document) => (Some(document), Vec::new()),
         Err(_)
-            if text.len() <= RECOVERED_BYTES_MAX && problems.reserve(file, memory::of_toml_errors(text)) =>
+            if text.len() <= RECOVERED_BYTES_MAX
+                && problems.reserve(file, memory::of_toml_errors(text)) =>
         {
             let (document, errors) = DeTable::parse_recoverable(text);
             (Some(document), errors)
@@ -30,16 +31,30 @@ pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node
         }
         let span = error.span().unwrap_or(0..0);
         // The first line has the error; the rest repeats it for a terminal.
-        let message = error.message().lines().next().unwrap_or("not TOML").to_owned();
+        let message = error
+            .message()
+            .lines()
+            .next()
+            .unwrap_or("not TOML")
+            .to_owned();
         problems.error(file, &span, message, lookalike(text, span.start));
     }
-    let Some(document) = document else { return Node::empty() };
-    if let Some(span) = document.get_ref().values().find_map(|value| too_deep(value, 1)) {
+    let Some(document) = document else {
+        return Node::empty();
+    };
+    if let Some(span) = document
+        .get_ref()
+        .values()
+        .find_map(|value| too_deep(value, 1))
+    {
         problems.error(file, &span, "nested too deeply".to_owned(), None);
         return Node::empty();
     }
     let span = document.span();
-    Node { span, value: Value::Table(table(document.get_ref())) }
+    Node {
+        span,
+        value: Value::Table(table(document.get_ref())),
+    }
 }
 
 /// The first value below the deepest nesting. The parser limits brackets and dotted keys, but not their product.
@@ -67,7 +82,10 @@ fn table(source: &DeTable<'_>) -> Table {
 }
 
 fn list(source: &DeArray<'_>) -> Vec<Node> {
-    source.iter().map(|item| node(item.span(), item.get_ref())).collect()
+    source
+        .iter()
+        .map(|item| node(item.span(), item.get_ref()))
+        .collect()
 }
 
 fn node(span: Range<usize>, value: &DeValue<'_>) -> Node {

@@ -47,7 +47,10 @@ pub(crate) const DEPTH_MAX: usize = 32;
 impl Node {
     /// What stands for a document that can't be read.
     pub(crate) fn empty() -> Node {
-        Node { span: 0..0, value: Value::Table(Table::default()) }
+        Node {
+            span: 0..0,
+            value: Value::Table(Table::default()),
+        }
     }
 
     /// The value's type, for error messages.
@@ -69,13 +72,19 @@ impl Node {
         let mut node = self;
         let mut span = self.span.clone();
         for key in path {
-            let Value::Table(table) = &node.value else { return span };
-            let Some(entry) = table.get(key) else { return span };
+            let Value::Table(table) = &node.value else {
+                return span;
+            };
+            let Some(entry) = table.get(key) else {
+                return span;
+            };
             node = &entry.node;
             span = node.span.clone();
         }
         match (&node.value, item) {
-            (Value::List(items), Some(item)) => items.get(item).map_or(span, |node| node.span.clone()),
+            (Value::List(items), Some(item)) => {
+                items.get(item).map_or(span, |node| node.span.clone())
+            }
             _ => span,
         }
     }
@@ -85,7 +94,9 @@ impl Node {
         let mut node = self;
         for part in field.parts() {
             let below = match (&node.value, part) {
-                (Value::Table(table), PathPart::Key(key)) => table.get(key).map(|entry| &entry.node),
+                (Value::Table(table), PathPart::Key(key)) => {
+                    table.get(key).map(|entry| &entry.node)
+                }
                 (Value::List(items), PathPart::Item(position)) => items.get(*position),
                 _ => None,
             };
@@ -100,10 +111,14 @@ impl Node {
         let (last, above) = path.split_last()?;
         let mut node = self;
         for key in above {
-            let Value::Table(table) = &node.value else { return None };
+            let Value::Table(table) = &node.value else {
+                return None;
+            };
             node = &table.get(key)?.node;
         }
-        let Value::Table(table) = &node.value else { return None };
+        let Value::Table(table) = &node.value else {
+            return None;
+        };
         table.get(last).map(|entry| entry.key_span.clone())
     }
 }
@@ -111,6 +126,8 @@ impl Node {
 impl Table {
     /// The entry of a key; null counts as absent.
     pub(crate) fn get(&self, key: &str) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.key == key && !matches!(entry.node.value, Value::Null))
+        self.entries
+            .iter()
+            .find(|entry| entry.key == key && !matches!(entry.node.value, Value::Null))
     }
 }

@@ -16,7 +16,10 @@ pub(crate) struct Complaint {
 
 impl Complaint {
     pub(crate) fn new(message: impl Into<String>, hint: &str) -> Complaint {
-        Complaint { message: message.into(), hint: (!hint.is_empty()).then(|| hint.to_owned()) }
+        Complaint {
+            message: message.into(),
+            hint: (!hint.is_empty()).then(|| hint.to_owned()),
+        }
     }
 }
 

@@ -10,14 +10,25 @@ use crate::problem::Problems;
 /// Warns at each account with a weak password. No message has any part of the password.
 pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
     for item in &loaded.items {
-        let Resource::Trunk(trunk) = &item.resource else { continue };
+        let Resource::Trunk(trunk) = &item.resource else {
+            continue;
+        };
         for (at, account) in trunk.accounts.iter().enumerate() {
-            let Some(why) = account.password.reveal().and_then(|it| weakness(it, &account.username)) else {
+            let Some(why) = account
+                .password
+                .reveal()
+                .and_then(|it| weakness(it, &account.username))
+            else {
                 continue;
             };
             let message = format!("the password of `{}` is weak: {why}", account.username);
             let hint = "use a random one, as from `openssl rand -base64 18`".to_owned();
-            problems.warning(item.file, &item.node.span_at(&["account"], Some(at)), message, Some(hint));
+            problems.warning(
+                item.file,
+                &item.node.span_at(&["account"], Some(at)),
+                message,
+                Some(hint),
+            );
         }
     }
 }
@@ -68,7 +79,10 @@ mod tests {
             ("Bakery-1-2027!", Some("it is mostly the username")),
             ("3120555010199", Some("it has only digits")),
             ("abababababababab", Some("it repeats a few characters")),
-            ("Password2027!", Some("it is mostly a common word or sequence")),
+            (
+                "Password2027!",
+                Some("it is mostly a common word or sequence"),
+            ),
             ("k7Qw2ZpL9xVb", None),
             ("9f86d081884c7d659a2feaa0", None),
             ("correct horse battery staple", None),

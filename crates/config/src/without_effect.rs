@@ -19,7 +19,9 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
         };
         for (key, hint) in ignored {
             let path: Vec<&str> = key.split('.').collect();
-            let Some(span) = item.node.key_span_at(&path) else { continue };
+            let Some(span) = item.node.key_span_at(&path) else {
+                continue;
+            };
             let mut key_alone = defaults.clone();
             key_alone.copy_key(key, settings);
             if key_alone != defaults {
@@ -42,52 +44,99 @@ pub(crate) fn only_kind(key: &str) -> Option<Kind> {
     }
 }
 
-const BY_ADDRESS: &str = "a gateway is identified by its address: see `networks` and `tls.peer_names`";
-const NOT_CHALLENGED: &str = "a gateway is never challenged; [[gateway.account]] answers its challenges";
-const NO_REGISTRAR: &str =
-    "a gateway does not register here; to register with it, see its `register` and `access.expires_max`";
+const BY_ADDRESS: &str =
+    "a gateway is identified by its address: see `networks` and `tls.peer_names`";
+const NOT_CHALLENGED: &str =
+    "a gateway is never challenged; [[gateway.account]] answers its challenges";
+const NO_REGISTRAR: &str = "a gateway does not register here; to register with it, see its `register` and `access.expires_max`";
 const CALLED_TRUNK: &str = "set it under the trunk that is called";
-const DESTINATIONS: &str =
-    "set it under the calling trunk; `prefixes` and [[route]] choose the numbers that a gateway carries";
+const DESTINATIONS: &str = "set it under the calling trunk; `prefixes` and [[route]] choose the numbers that a gateway carries";
 
 /// Keys that a gateway ignores, each with a hint.
 const TRUNKS_ONLY: &[(&str, &str)] = &[
     ("access.auth", BY_ADDRESS),
     ("access.digest", NOT_CHALLENGED),
     ("access.qop", NOT_CHALLENGED),
-    ("access.tech_prefix", "to send a prefix, use `identity.sent_prefixes`"),
+    (
+        "access.tech_prefix",
+        "to send a prefix, use `identity.sent_prefixes`",
+    ),
     ("access.on_bad_prefix", BY_ADDRESS),
-    ("access.account_header", "the field is removed, but not checked; use `headers.drop` to remove it"),
-    ("access.from_domain", "to set the host in From of calls to it, use `outbound.from_domain`"),
+    (
+        "access.account_header",
+        "the field is removed, but not checked; use `headers.drop` to remove it",
+    ),
+    (
+        "access.from_domain",
+        "to set the host in From of calls to it, use `outbound.from_domain`",
+    ),
     ("access.register", NO_REGISTRAR),
-    ("access.strict_headers", "a gateway's requests need only the fields that every request must have"),
+    (
+        "access.strict_headers",
+        "a gateway's requests need only the fields that every request must have",
+    ),
     ("access.expires_min", NO_REGISTRAR),
     ("access.from_account", BY_ADDRESS),
     ("access.challenge_options", NOT_CHALLENGED),
     ("access.bindings", NO_REGISTRAR),
-    ("identity.require", "a gateway's call needs no caller ID; `identity.accept` chooses the field"),
-    ("identity.on_foreign", "a gateway's caller ID is always passed on; set it under the calling trunk"),
-    ("identity.cnam_lookup", "set it under the trunk or the number that is called"),
+    (
+        "identity.require",
+        "a gateway's call needs no caller ID; `identity.accept` chooses the field",
+    ),
+    (
+        "identity.on_foreign",
+        "a gateway's caller ID is always passed on; set it under the calling trunk",
+    ),
+    (
+        "identity.cnam_lookup",
+        "set it under the trunk or the number that is called",
+    ),
     ("identity.show_attestation", CALLED_TRUNK),
-    ("limits.paid_legs", "to limit the calls to this gateway, set `concurrent`"),
-    ("limits.hairpin", "it counts calls between two numbers of a trunk; set it under that trunk"),
-    ("limits.count_incoming", "a gateway's limits always count the calls to it, and never those from it"),
+    (
+        "limits.paid_legs",
+        "to limit the calls to this gateway, set `concurrent`",
+    ),
+    (
+        "limits.hairpin",
+        "it counts calls between two numbers of a trunk; set it under that trunk",
+    ),
+    (
+        "limits.count_incoming",
+        "a gateway's limits always count the calls to it, and never those from it",
+    ),
     ("destinations.allow_countries", DESTINATIONS),
     ("destinations.allow_prefixes", DESTINATIONS),
     ("destinations.deny_prefixes", DESTINATIONS),
     ("destinations.pstn", DESTINATIONS),
-    ("destinations.fallout", "set it under the trunk that hands calls back"),
+    (
+        "destinations.fallout",
+        "set it under the trunk that hands calls back",
+    ),
     ("delivery.targets", "calls to a gateway go to its `targets`"),
-    ("delivery.failover", "add to its `targets`, or add a gateway with a higher `priority` number"),
-    ("delivery.caller_id", "set it under the trunk that forwards the call"),
-    ("delivery.max_duration", "set it under the trunks that call, or are called, through this gateway"),
+    (
+        "delivery.failover",
+        "add to its `targets`, or add a gateway with a higher `priority` number",
+    ),
+    (
+        "delivery.caller_id",
+        "set it under the trunk that forwards the call",
+    ),
+    (
+        "delivery.max_duration",
+        "set it under the trunks that call, or are called, through this gateway",
+    ),
     ("delivery.lookup_timeout", CALLED_TRUNK),
     ("delivery.lookup_key", CALLED_TRUNK),
     ("delivery.stream_timeout", CALLED_TRUNK),
     ("delivery.stream_key", CALLED_TRUNK),
-    ("outbound.request_user", "its Request-URI has the number unless its target has a user"),
+    (
+        "outbound.request_user",
+        "its Request-URI has the number unless its target has a user",
+    ),
 ];
 
 /// Keys that a trunk ignores, each with a hint.
-const GATEWAYS_ONLY: &[(&str, &str)] =
-    &[("identity.trust_verstat", "set it under the gateway that sends the `verstat`")];
+const GATEWAYS_ONLY: &[(&str, &str)] = &[(
+    "identity.trust_verstat",
+    "set it under the gateway that sends the `verstat`",
+)];

@@ -20,12 +20,19 @@ pub(crate) struct Writer {
 
 impl Writer {
     pub(crate) fn new(reveals: bool) -> Writer {
-        Writer { entries: Vec::new(), reveals, skips_needed: false }
+        Writer {
+            entries: Vec::new(),
+            reveals,
+            skips_needed: false,
+        }
     }
 
     /// A writer of the keys that have a default.
     pub(crate) fn of_defaults() -> Writer {
-        Writer { skips_needed: true, ..Writer::default() }
+        Writer {
+            skips_needed: true,
+            ..Writer::default()
+        }
     }
 
     pub(crate) fn finish(self) -> Vec<(String, Out)> {
@@ -37,7 +44,10 @@ impl Writer {
     }
 
     fn within(&self, visit: impl FnOnce(&mut Writer)) -> Vec<(String, Out)> {
-        let mut below = Writer { entries: Vec::new(), ..*self };
+        let mut below = Writer {
+            entries: Vec::new(),
+            ..*self
+        };
         visit(&mut below);
         below.entries
     }
@@ -45,7 +55,11 @@ impl Writer {
 
 impl Visit for Writer {
     fn sparse_after(&mut self, key: &'static str) {
-        let kept = self.entries.iter().position(|(it, _)| it == key).map_or(self.entries.len(), |at| at + 1);
+        let kept = self
+            .entries
+            .iter()
+            .position(|(it, _)| it == key)
+            .map_or(self.entries.len(), |at| at + 1);
         let mut rest = self.entries.split_off(kept);
         rest.retain(|(_, value)| match value {
             Out::Absent | Out::Truth(false) => false,
@@ -115,7 +129,10 @@ impl Visit for Writer {
         _new: fn() -> T,
         visit: impl Fn(&mut T, &mut Self),
     ) {
-        let tables = values.iter_mut().map(|value| self.within(|v| visit(value, v))).collect();
+        let tables = values
+            .iter_mut()
+            .map(|value| self.within(|v| visit(value, v)))
+            .collect();
         self.put(key, Out::Tables(tables));
     }
 
@@ -148,8 +165,11 @@ fn flow_value(value: &FlowValue) -> Out {
         FlowValue::Number(number) => Out::Integer(*number),
         FlowValue::Truth(truth) => Out::Truth(*truth),
         FlowValue::List(items) => Out::List(items.iter().map(flow_value).collect()),
-        FlowValue::Table(entries) => {
-            Out::Inline(entries.iter().map(|(key, value)| (key.clone(), flow_value(value))).collect())
-        }
+        FlowValue::Table(entries) => Out::Inline(
+            entries
+                .iter()
+                .map(|(key, value)| (key.clone(), flow_value(value)))
+                .collect(),
+        ),
     }
 }

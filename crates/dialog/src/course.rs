@@ -9,15 +9,39 @@ use crate::{Dialog, Output, Received, Settings};
 
 #[derive(Clone, Debug)]
 enum Step {
-    Ask { method: &'static str, cseq: u32, extra: &'static str, has_sdp: bool },
-    Respond { method: &'static str, status: u16, has_sdp: bool },
-    Send { method: &'static str, has_sdp: bool },
-    Answer { status: u16, extra: &'static str },
-    Provisional { chance: u64, has_sdp: bool },
-    Fail { status: u16 },
+    Ask {
+        method: &'static str,
+        cseq: u32,
+        extra: &'static str,
+        has_sdp: bool,
+    },
+    Respond {
+        method: &'static str,
+        status: u16,
+        has_sdp: bool,
+    },
+    Send {
+        method: &'static str,
+        has_sdp: bool,
+    },
+    Answer {
+        status: u16,
+        extra: &'static str,
+    },
+    Provisional {
+        chance: u64,
+        has_sdp: bool,
+    },
+    Fail {
+        status: u16,
+    },
     GiveUpAck,
-    Wait { seconds: u64 },
-    Die { left_s: Option<u64> },
+    Wait {
+        seconds: u64,
+    },
+    Die {
+        left_s: Option<u64>,
+    },
 }
 
 const METHODS: [&str; 7] = ["INVITE", "UPDATE", "PRACK", "ACK", "BYE", "INFO", "CANCEL"];
@@ -36,8 +60,11 @@ const EXTRAS: [&str; 8] = [
 fn any_step() -> impl Strategy<Value = Step> {
     let method = || proptest::sample::select(&METHODS[..]);
     let extra = || proptest::sample::select(&EXTRAS[..]);
-    let status =
-        || proptest::sample::select(vec![100u16, 183, 200, 202, 302, 408, 422, 481, 488, 491, 500, 501]);
+    let status = || {
+        proptest::sample::select(vec![
+            100u16, 183, 200, 202, 302, 408, 422, 481, 488, 491, 500, 501,
+        ])
+    };
     prop_oneof![
         4 => (method(), 0u32..40, extra(), any::<bool>())
             .prop_map(|(method, cseq, extra, has_sdp)| Step::Ask { method, cseq, extra, has_sdp }),
@@ -66,13 +93,27 @@ impl Course {
     fn step(&mut self, step: &Step) {
         let before = self.dialog.state().remote_cseq;
         match *step {
-            Step::Ask { method, cseq, extra, has_sdp } => {
+            Step::Ask {
+                method,
+                cseq,
+                extra,
+                has_sdp,
+            } => {
                 if let Ok(Received::Bye) = ask(&mut self.dialog, method, cseq, extra, has_sdp) {
                     assert!(self.dialog.is_ended());
                 }
             }
-            Step::Respond { method, status, has_sdp } => {
-                self.dialog.responded(self.now, Method::from_bytes(method.as_bytes()), status, has_sdp);
+            Step::Respond {
+                method,
+                status,
+                has_sdp,
+            } => {
+                self.dialog.responded(
+                    self.now,
+                    Method::from_bytes(method.as_bytes()),
+                    status,
+                    has_sdp,
+                );
             }
             Step::Send { method, has_sdp } => self.send(method, has_sdp),
             Step::Answer { status, extra } => {
@@ -81,7 +122,11 @@ impl Course {
             }
             Step::Provisional { chance, has_sdp } => {
                 if self.dialog.next_rseq(chance).is_ok() {
-                    self.dialog.send_provisional(self.now, bytes::Bytes::from_static(b"183"), has_sdp);
+                    self.dialog.send_provisional(
+                        self.now,
+                        bytes::Bytes::from_static(b"183"),
+                        has_sdp,
+                    );
                 }
             }
             Step::Fail { status } => {
@@ -104,9 +149,15 @@ impl Course {
                 }
             }
         }
-        assert!(self.dialog.state().remote_cseq >= before, "the peer's order never goes back");
+        assert!(
+            self.dialog.state().remote_cseq >= before,
+            "the peer's order never goes back"
+        );
         if self.dialog.is_ended() {
-            assert_eq!((self.dialog.poll_timeout(), self.dialog.session_ends()), (None, None));
+            assert_eq!(
+                (self.dialog.poll_timeout(), self.dialog.session_ends()),
+                (None, None)
+            );
         }
     }
 

@@ -25,13 +25,18 @@ pub struct NeedsReservation {
 impl LocalCseq {
     /// The first number to be used is `first`; its block is recorded with the dialog itself.
     pub fn starting_at(first: u32) -> LocalCseq {
-        LocalCseq { next: first, reserved_to: first.saturating_add(CSEQ_BLOCK - 1) }
+        LocalCseq {
+            next: first,
+            reserved_to: first.saturating_add(CSEQ_BLOCK - 1),
+        }
     }
 
     /// The next number, if its block is reserved.
     pub fn take(&mut self) -> Result<u32, NeedsReservation> {
         if self.next > self.reserved_to {
-            return Err(NeedsReservation { reserved_to: self.next.saturating_add(CSEQ_BLOCK - 1) });
+            return Err(NeedsReservation {
+                reserved_to: self.next.saturating_add(CSEQ_BLOCK - 1),
+            });
         }
         let number = self.next;
         self.next = number.saturating_add(1);
@@ -45,7 +50,10 @@ impl LocalCseq {
 
     /// The numbers as a successor may use them: none of the predecessor's block, for it may have used them all.
     pub fn for_successor(self) -> LocalCseq {
-        LocalCseq { next: self.reserved_to.saturating_add(1), reserved_to: self.reserved_to }
+        LocalCseq {
+            next: self.reserved_to.saturating_add(1),
+            reserved_to: self.reserved_to,
+        }
     }
 
     /// The count of unused numbers in the block.
@@ -81,7 +89,11 @@ mod tests {
         numbers.reserve(137);
         assert_eq!(numbers.take(), Ok(74));
         numbers.reserve(80);
-        assert_eq!(numbers.reserved_to(), 137, "a late, smaller reservation takes nothing back");
+        assert_eq!(
+            numbers.reserved_to(),
+            137,
+            "a late, smaller reservation takes nothing back"
+        );
     }
 
     #[test]

@@ -14,8 +14,8 @@ use smallvec::SmallVec;
 use crate::offer::{Carrier, Invite, Meaning, Offer};
 use crate::state::{Peer, Provisionals, uri_of};
 use crate::{
-    DialogState, LocalCseq, MIN_SE_S, NeedsReservation, PeerError, Refresher, Reject, Role, Session,
-    SessionHeaders, SessionPolicy, SessionRequest, facts,
+    DialogState, LocalCseq, MIN_SE_S, NeedsReservation, PeerError, Refresher, Reject, Role,
+    Session, SessionHeaders, SessionPolicy, SessionRequest, facts,
 };
 
 /// Settings that come from configuration and are therefore not part of the saved state.
@@ -29,7 +29,10 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings { t1: Duration::from_millis(500), session: SessionPolicy::default() }
+        Settings {
+            t1: Duration::from_millis(500),
+            session: SessionPolicy::default(),
+        }
     }
 }
 
@@ -253,12 +256,20 @@ impl Dialog {
         }
         let mut dialog = Dialog::over(state, settings);
         if let Some(session) = dialog.state.session {
-            let left = session_left.unwrap_or(session.interval()).min(session.interval());
+            let left = session_left
+                .unwrap_or(session.interval())
+                .min(session.interval());
             let gone = session.interval() - left;
             if session.refresher == Refresher::Us {
-                dialog.timers.set(Timer::Refresh, now + session.refresh_after().saturating_sub(gone));
+                dialog.timers.set(
+                    Timer::Refresh,
+                    now + session.refresh_after().saturating_sub(gone),
+                );
             }
-            let expires = session.expires_after().saturating_sub(gone).max(TAKEOVER_GRACE);
+            let expires = session
+                .expires_after()
+                .saturating_sub(gone)
+                .max(TAKEOVER_GRACE);
             dialog.timers.set(Timer::Expiry, now + expires);
             dialog.session_ends = Some(now + left);
         }
@@ -304,7 +315,9 @@ impl Dialog {
 
     /// The offer/answer role of SDP in this message from the peer. Call before handling the message.
     pub fn meaning(&self, message: &Message<'_>) -> Meaning {
-        let Ok((cseq, method)) = message.cseq() else { return Meaning::Repeated };
+        let Ok((cseq, method)) = message.cseq() else {
+            return Meaning::Repeated;
+        };
         match (method, message.status()) {
             (Method::Invite | Method::Update, None) => Meaning::Offer,
             (Method::Prack | Method::Ack, None) if self.offer.ours() => Meaning::Answer,
@@ -393,7 +406,9 @@ impl Dialog {
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some(timer) = self.timers.expired(now) {
             match timer {
-                Timer::Refresh if self.is_idle() => self.outputs.push(Output::Refresh(self.refresh_by())),
+                Timer::Refresh if self.is_idle() => {
+                    self.outputs.push(Output::Refresh(self.refresh_by()))
+                }
                 // Another request of either side is in progress and may itself be the refresh.
                 Timer::Refresh => self.timers.set(Timer::Refresh, now + REFRESH_POSTPONED),
                 Timer::Expiry => {
@@ -414,7 +429,11 @@ impl Dialog {
 
     /// The next thing to do; `None` when there is nothing left.
     pub fn poll_output(&mut self) -> Option<Output> {
-        if self.outputs.is_empty() { None } else { Some(self.outputs.remove(0)) }
+        if self.outputs.is_empty() {
+            None
+        } else {
+            Some(self.outputs.remove(0))
+        }
     }
 
     /// The next deadline for `handle_timeout`.
@@ -424,7 +443,11 @@ impl Dialog {
 
     /// The method that refreshes this dialog's session.
     pub fn refresh_by(&self) -> RefreshBy {
-        if self.state.peer.update { self.settings.session.refresh_by } else { RefreshBy::Invite }
+        if self.state.peer.update {
+            self.settings.session.refresh_by
+        } else {
+            RefreshBy::Invite
+        }
     }
 
     /// Writes Session-Expires and Min-SE of a re-INVITE or UPDATE of ours (RFC 4028 §7.4); nothing where no
@@ -455,8 +478,11 @@ impl Dialog {
     pub(crate) fn session_request(&self) -> Option<SessionRequest> {
         let mut request = self.settings.session.request()?;
         request.min_se_s = request.min_se_s.max(self.state.min_se_s);
-        request.interval_s =
-            self.state.session.map_or(request.interval_s, |s| s.interval_s).max(request.min_se_s);
+        request.interval_s = self
+            .state
+            .session
+            .map_or(request.interval_s, |s| s.interval_s)
+            .max(request.min_se_s);
         Some(request)
     }
 
@@ -470,9 +496,11 @@ impl Dialog {
         self.session_ends = session.map(|s| now + s.interval());
         if let Some(session) = session {
             if session.refresher == Refresher::Us {
-                self.timers.set(Timer::Refresh, now + session.refresh_after());
+                self.timers
+                    .set(Timer::Refresh, now + session.refresh_after());
             }
-            self.timers.set(Timer::Expiry, now + session.expires_after());
+            self.timers
+                .set(Timer::Expiry, now + session.expires_after());
         }
     }
 
@@ -497,21 +525,37 @@ impl Dialog {
     /// Asserts that the timers agree with the state. It holds after every input.
     pub(crate) fn assert_invariants(&self) {
         let runs = |timer| self.timers.get(timer).is_some();
-        assert!(!self.ended || self.timers.is_empty(), "an ended dialog has no timers");
-        assert_eq!(runs(Timer::Expiry), self.session_ends.is_some(), "a running session has an expiry");
+        assert!(
+            !self.ended || self.timers.is_empty(),
+            "an ended dialog has no timers"
+        );
+        assert_eq!(
+            runs(Timer::Expiry),
+            self.session_ends.is_some(),
+            "a running session has an expiry"
+        );
         if runs(Timer::Refresh) {
             assert!(runs(Timer::Expiry), "only a running session is refreshed");
             let refresher = self.state.session.map(|session| session.refresher);
-            assert_eq!(refresher, Some(Refresher::Us), "only the refresher refreshes");
+            assert_eq!(
+                refresher,
+                Some(Refresher::Us),
+                "only the refresher refreshes"
+            );
         }
         for timer in [Timer::Provisional, Timer::NoPrack] {
-            assert_eq!(runs(timer), self.awaits_prack(), "{timer:?} runs while a PRACK is awaited");
+            assert_eq!(
+                runs(timer),
+                self.awaits_prack(),
+                "{timer:?} runs while a PRACK is awaited"
+            );
         }
     }
 }
 
 fn is_sips(uri: &[u8]) -> bool {
-    uri.get(..5).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"sips:"))
+    uri.get(..5)
+        .is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"sips:"))
 }
 
 /// Time allowed for the peer's refresh after a takeover: it may have been sent to the dead node.
@@ -530,16 +574,31 @@ mod tests {
     #[test]
     fn a_callee_s_dialog_is_made_of_the_invite() {
         // RFC 3261 §12.1.1.
-        let dialog = uas_early("Record-Route: <sip:p1;lr>, <sip:p2;lr>\r\n", Settings::default());
+        let dialog = uas_early(
+            "Record-Route: <sip:p1;lr>, <sip:p2;lr>\r\n",
+            Settings::default(),
+        );
         let state = dialog.state();
-        assert_eq!((&*state.call_id, &*state.local_tag, &*state.remote_tag), ("c1@a", "b1", "a1"));
+        assert_eq!(
+            (&*state.call_id, &*state.local_tag, &*state.remote_tag),
+            ("c1@a", "b1", "a1")
+        );
         assert_eq!(
             (&*state.local, &*state.remote),
-            ("Bob <sip:bob@us.example>", "\"Alice\" <sip:alice@a.example>")
+            (
+                "Bob <sip:bob@us.example>",
+                "\"Alice\" <sip:alice@a.example>"
+            )
         );
         assert_eq!(&*state.remote_target, "sip:alice@192.0.2.1:5070");
-        assert_eq!(*state.route_set, ["<sip:p1;lr>".into(), "<sip:p2;lr>".into()]);
-        assert_eq!((state.remote_cseq, state.invite_cseq, state.role), (Some(7), 7, Role::Uas));
+        assert_eq!(
+            *state.route_set,
+            ["<sip:p1;lr>".into(), "<sip:p2;lr>".into()]
+        );
+        assert_eq!(
+            (state.remote_cseq, state.invite_cseq, state.role),
+            (Some(7), 7, Role::Uas)
+        );
         assert!(!state.confirmed && !state.secure);
     }
 
@@ -549,9 +608,18 @@ mod tests {
         let routes = "Record-Route: <sip:p2;lr>, <sip:p1;lr>\r\n";
         let mut dialog = uac_by(180, routes, false, Settings::default());
         let state = dialog.state().clone();
-        assert_eq!((&*state.local_tag, &*state.remote_tag, state.remote_cseq), ("u1", "b9", None));
-        assert_eq!((&*state.local, &*state.remote), ("<sip:us@us.example>", "<sip:bob@b.example>"));
-        assert_eq!(*state.route_set, ["<sip:p1;lr>".into(), "<sip:p2;lr>".into()]);
+        assert_eq!(
+            (&*state.local_tag, &*state.remote_tag, state.remote_cseq),
+            ("u1", "b9", None)
+        );
+        assert_eq!(
+            (&*state.local, &*state.remote),
+            ("<sip:us@us.example>", "<sip:bob@b.example>")
+        );
+        assert_eq!(
+            *state.route_set,
+            ["<sip:p1;lr>".into(), "<sip:p2;lr>".into()]
+        );
         assert!(!state.confirmed);
         assert_eq!(dialog.take_cseq(), Ok(11));
     }
@@ -559,16 +627,27 @@ mod tests {
     #[test]
     fn the_2xx_decides_route_set_and_target_of_an_early_dialog() {
         // RFC 3261 §13.2.2.4, §12.2.1.2.
-        let mut dialog = uac_by(180, "Record-Route: <sip:p1;lr>\r\n", false, Settings::default());
+        let mut dialog = uac_by(
+            180,
+            "Record-Route: <sip:p1;lr>\r\n",
+            false,
+            Settings::default(),
+        );
         let extra = "Contact: <sip:bob@192.0.2.77>\r\nRecord-Route: <sip:p9;lr>\r\n";
-        assert_eq!(answer(&mut dialog, at(3), 200, "INVITE", 10, extra), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut dialog, at(3), 200, "INVITE", 10, extra),
+            Ok(Answered::Success)
+        );
         assert_eq!(*dialog.state().route_set, ["<sip:p9;lr>".into()]);
         assert_eq!(&*dialog.state().remote_target, "sip:bob@192.0.2.77");
         assert!(dialog.state().confirmed);
         // A re-INVITE changes the target, never the route set (§12.2).
         dialog.sent_request(sip::Method::Invite, 11, true);
         let extra = "Contact: <sip:bob@192.0.2.78>\r\nRecord-Route: <sip:p5;lr>\r\n";
-        assert_eq!(answer(&mut dialog, at(4), 200, "INVITE", 11, extra), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut dialog, at(4), 200, "INVITE", 11, extra),
+            Ok(Answered::Success)
+        );
         assert_eq!(*dialog.state().route_set, ["<sip:p9;lr>".into()]);
         assert_eq!(&*dialog.state().remote_target, "sip:bob@192.0.2.78");
     }
@@ -577,8 +656,8 @@ mod tests {
     fn a_sips_request_makes_a_secure_dialog() {
         // RFC 3261 §12.1.1.
         let text = invite("").replace("INVITE sip:bob@", "INVITE sips:bob@");
-        let dialog =
-            Dialog::from_invite(&parse(&text), "b1", 1, true, Settings::default()).expect("a dialog");
+        let dialog = Dialog::from_invite(&parse(&text), "b1", 1, true, Settings::default())
+            .expect("a dialog");
         assert!(dialog.state().secure);
         assert_eq!(
             &*dialog.state().remote_target,
@@ -599,7 +678,8 @@ mod tests {
         assert_eq!(refused, Err(Reject::IntervalTooSmall { min_se_s: 90 }));
         // RFC 3261 §12.1.2: without a To tag a provisional opens no dialog.
         let tagless = response(180, "", "INVITE", 10, "");
-        let refused = Dialog::from_response(&sent(&settings), &parse(&tagless), settings).map(|_| ());
+        let refused =
+            Dialog::from_response(&sent(&settings), &parse(&tagless), settings).map(|_| ());
         assert_eq!(refused, Err(PeerError::NoToTag));
     }
 
@@ -610,7 +690,10 @@ mod tests {
         callee.responded(at(1), sip::Method::Invite, 486, false);
         assert!(callee.is_ended());
         let mut caller = uac_by(180, "", false, Settings::default());
-        assert_eq!(answer(&mut caller, at(1), 486, "INVITE", 10, ""), Ok(Answered::Refused));
+        assert_eq!(
+            answer(&mut caller, at(1), 486, "INVITE", 10, ""),
+            Ok(Answered::Refused)
+        );
         assert!(caller.is_ended());
     }
 
@@ -620,8 +703,14 @@ mod tests {
         let mut first = uas_early("", Settings::default());
         let mut second = first.sibling("b2");
         second.responded(at(0), sip::Method::Invite, 200, true);
-        assert_eq!(ask(&mut second, "ACK", 7, "", false), Ok(Received::Ack { awaited: true }));
-        assert_eq!((&*second.state().local_tag, second.state().confirmed), ("b2", true));
+        assert_eq!(
+            ask(&mut second, "ACK", 7, "", false),
+            Ok(Received::Ack { awaited: true })
+        );
+        assert_eq!(
+            (&*second.state().local_tag, second.state().confirmed),
+            ("b2", true)
+        );
         assert!(!first.state().confirmed);
         assert_eq!(
             ask(&mut first, "PRACK", 8, "RAck: 1 7 INVITE\r\n", false),
@@ -634,7 +723,10 @@ mod tests {
         // RFC 4028 §7.4, §10: half of 1800; end 32 s before 1800.
         let mut dialog = uas(&format!("{TIMED}Allow: INVITE, ACK, BYE, UPDATE\r\n"));
         assert_eq!(dialog.session_ends(), Some(at(1800)));
-        let expected = [(900_000, Output::Refresh(RefreshBy::Update)), (1_768_000, Output::SessionExpired)];
+        let expected = [
+            (900_000, Output::Refresh(RefreshBy::Update)),
+            (1_768_000, Output::SessionExpired),
+        ];
         assert_eq!(run(&mut dialog, at(10_000)), expected);
         assert_eq!(dialog.poll_timeout(), None);
     }
@@ -642,17 +734,28 @@ mod tests {
     #[test]
     fn we_refresh_by_invite_where_the_peer_has_no_update() {
         let mut dialog = uas(TIMED);
-        assert_eq!(run(&mut dialog, at(901)), [(900_000, Output::Refresh(RefreshBy::Invite))]);
+        assert_eq!(
+            run(&mut dialog, at(901)),
+            [(900_000, Output::Refresh(RefreshBy::Invite))]
+        );
     }
 
     #[test]
     fn we_refresh_by_invite_where_the_settings_say_so_also_at_a_successor() {
         let allows = format!("{TIMED}Allow: INVITE, ACK, BYE, UPDATE\r\n");
-        let policy = |refresh_by| session(SessionPolicy { refresh_by, ..SessionPolicy::default() });
+        let policy = |refresh_by| {
+            session(SessionPolicy {
+                refresh_by,
+                ..SessionPolicy::default()
+            })
+        };
         for by in [RefreshBy::Invite, RefreshBy::Update] {
             let state = uas(&allows).state().clone();
             let mut successor = Dialog::restore(at(0), state, policy(by), None);
-            assert_eq!(run(&mut successor, at(901)), [(900_000, Output::Refresh(by))]);
+            assert_eq!(
+                run(&mut successor, at(901)),
+                [(900_000, Output::Refresh(by))]
+            );
         }
     }
 
@@ -662,9 +765,15 @@ mod tests {
         run(&mut dialog, at(900));
         dialog.sent_request(sip::Method::Update, 1, false);
         let extra = "Session-Expires: 600;refresher=uac\r\n";
-        assert_eq!(answer(&mut dialog, at(901), 200, "UPDATE", 1, extra), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut dialog, at(901), 200, "UPDATE", 1, extra),
+            Ok(Answered::Success)
+        );
         assert_eq!(dialog.session_ends(), Some(at(1501)));
-        let expected = [(1_201_000, Output::Refresh(RefreshBy::Update)), (1_469_000, Output::SessionExpired)];
+        let expected = [
+            (1_201_000, Output::Refresh(RefreshBy::Update)),
+            (1_469_000, Output::SessionExpired),
+        ];
         assert_eq!(run(&mut dialog, at(10_000)), expected);
     }
 
@@ -682,14 +791,23 @@ mod tests {
             );
             dialog.responded(at(second), sip::Method::Update, 200, false);
         }
-        assert_eq!(run(&mut dialog, at(1000)), [(180_000, Output::SessionExpired)]);
+        assert_eq!(
+            run(&mut dialog, at(1000)),
+            [(180_000, Output::SessionExpired)]
+        );
     }
 
     #[test]
     fn roles_survive_in_the_headers_of_a_refresh() {
         // RFC 4028 §7.4: "uac" and "uas" are of the transaction; I-17: the refresher survives a takeover.
         let dialog = uas("Supported: timer\r\nSession-Expires: 600;refresher=uac\r\n");
-        assert_eq!(dialog.state().session, Some(Session { interval_s: 600, refresher: Refresher::Peer }));
+        assert_eq!(
+            dialog.state().session,
+            Some(Session {
+                interval_s: 600,
+                refresher: Refresher::Peer
+            })
+        );
         let mut out = Vec::new();
         dialog.write_session_request(&mut out);
         assert_eq!(out, b"Session-Expires: 600;refresher=uas\r\n");
@@ -701,12 +819,24 @@ mod tests {
 
     #[test]
     fn the_answer_to_the_first_invite_carries_the_agreed_timer() {
-        let dialog = uas_early("Supported: timer\r\nSession-Expires: 600\r\n", Settings::default());
+        let dialog = uas_early(
+            "Supported: timer\r\nSession-Expires: 600\r\n",
+            Settings::default(),
+        );
         let mut out = Vec::new();
         dialog.write_session_answer(&mut out);
-        assert_eq!(out, b"Session-Expires: 600;refresher=uac\r\nRequire: timer\r\n");
-        let policy = SessionPolicy { mode: SessionMode::Off, ..SessionPolicy::default() };
-        let dialog = uas_early("Supported: timer\r\nSession-Expires: 600\r\n", session(policy));
+        assert_eq!(
+            out,
+            b"Session-Expires: 600;refresher=uac\r\nRequire: timer\r\n"
+        );
+        let policy = SessionPolicy {
+            mode: SessionMode::Off,
+            ..SessionPolicy::default()
+        };
+        let dialog = uas_early(
+            "Supported: timer\r\nSession-Expires: 600\r\n",
+            session(policy),
+        );
         out.clear();
         dialog.write_session_answer(&mut out);
         assert_eq!(out, b"");
@@ -714,7 +844,9 @@ mod tests {
 
     /// A dialog in which we refresh every 900 s of 1800, at a successor with `left_s` of the interval left.
     fn successor(refresher: &str, left_s: u64) -> Dialog {
-        let dialog = uas(&format!("Supported: timer\r\nSession-Expires: 1800;refresher={refresher}\r\n"));
+        let dialog = uas(&format!(
+            "Supported: timer\r\nSession-Expires: 1800;refresher={refresher}\r\n"
+        ));
         let left = Some(Duration::from_secs(left_s));
         Dialog::restore(at(0), dialog.state().clone(), Settings::default(), left)
     }
@@ -723,14 +855,23 @@ mod tests {
     fn a_successor_resumes_the_session_timer_from_its_deadline() {
         let refresh = Output::Refresh(RefreshBy::Invite);
         // 300 s of 1800 are gone: 600 s to the half, 1468 s to the end less 32.
-        let expected = [(600_000, refresh.clone()), (1_468_000, Output::SessionExpired)];
+        let expected = [
+            (600_000, refresh.clone()),
+            (1_468_000, Output::SessionExpired),
+        ];
         assert_eq!(run(&mut successor("uas", 1500), at(9000)), expected);
         // Ours is overdue: at once. The end leaves 32 s of grace.
         let expected = [(0, refresh), (32_000, Output::SessionExpired)];
         assert_eq!(run(&mut successor("uas", 10), at(9000)), expected);
         // The peer's is overdue: it may have met a dead node.
-        assert_eq!(run(&mut successor("uac", 0), at(9000)), [(32_000, Output::SessionExpired)]);
-        assert_eq!(run(&mut successor("uac", 1800), at(9000)), [(1_768_000, Output::SessionExpired)]);
+        assert_eq!(
+            run(&mut successor("uac", 0), at(9000)),
+            [(32_000, Output::SessionExpired)]
+        );
+        assert_eq!(
+            run(&mut successor("uac", 1800), at(9000)),
+            [(1_768_000, Output::SessionExpired)]
+        );
     }
 
     #[test]
@@ -739,9 +880,15 @@ mod tests {
         dialog.sent_request(sip::Method::Invite, 1, true);
         assert_eq!(run(&mut dialog, at(905)), []);
         let extra = "Session-Expires: 1800;refresher=uac\r\n";
-        assert_eq!(answer(&mut dialog, at(906), 200, "INVITE", 1, extra), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut dialog, at(906), 200, "INVITE", 1, extra),
+            Ok(Answered::Success)
+        );
         // That INVITE was itself a refresh: the next is due half an interval after it.
-        assert_eq!(run(&mut dialog, at(2000)), [(1_806_000, Output::Refresh(RefreshBy::Invite))]);
+        assert_eq!(
+            run(&mut dialog, at(2000)),
+            [(1_806_000, Output::Refresh(RefreshBy::Invite))]
+        );
     }
 
     #[test]

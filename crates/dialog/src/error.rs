@@ -51,7 +51,9 @@ impl Reject {
     /// The status code of the answer.
     pub fn status(&self) -> u16 {
         match self {
-            Reject::OutOfOrder { .. } | Reject::InvitePending { .. } | Reject::OfferPending { .. } => 500,
+            Reject::OutOfOrder { .. }
+            | Reject::InvitePending { .. }
+            | Reject::OfferPending { .. } => 500,
             Reject::Glare => 491,
             Reject::IntervalTooSmall { .. } => 422,
             Reject::TimerRequired => 421,

@@ -6,7 +6,8 @@ use machine::Instant;
 use sip::{Framing, Message};
 
 use crate::{
-    Answered, Dialog, InviteSent, LocalCseq, Output, PeerError, Received, Reject, SessionPolicy, Settings,
+    Answered, Dialog, InviteSent, LocalCseq, Output, PeerError, Received, Reject, SessionPolicy,
+    Settings,
 };
 
 /// `s` seconds after the start.
@@ -38,7 +39,10 @@ pub(crate) fn uas_early(extra: &str, settings: Settings) -> Dialog {
 pub(crate) fn uas(extra: &str) -> Dialog {
     let mut dialog = uas_early(extra, Settings::default());
     dialog.responded(at(0), sip::Method::Invite, 200, true);
-    assert_eq!(ask(&mut dialog, "ACK", 7, "", false), Ok(Received::Ack { awaited: true }));
+    assert_eq!(
+        ask(&mut dialog, "ACK", 7, "", false),
+        Ok(Received::Ack { awaited: true })
+    );
     dialog
 }
 
@@ -60,7 +64,11 @@ pub(crate) fn sent(settings: &Settings) -> InviteSent<'static> {
 
 /// A response of bob to a request of ours in that dialog, under `tag`.
 pub(crate) fn response(status: u16, tag: &str, method: &str, cseq: u32, extra: &str) -> String {
-    let tag = if tag.is_empty() { String::new() } else { format!(";tag={tag}") };
+    let tag = if tag.is_empty() {
+        String::new()
+    } else {
+        format!(";tag={tag}")
+    };
     format!(
         "SIP/2.0 {status} x\r\nVia: SIP/2.0/UDP us.example;branch=z9hG4bKo\r\nFrom: <sip:us@us.example>;tag=u1\r\n\
          To: <sip:bob@b.example>{tag}\r\nCall-ID: c2@us\r\nCSeq: {cseq} {method}\r\n{extra}Content-Length: 0\r\n\r\n"
@@ -69,10 +77,18 @@ pub(crate) fn response(status: u16, tag: &str, method: &str, cseq: u32, extra: &
 
 /// A dialog with bob that his response opened, with or without a session description.
 pub(crate) fn uac_by(status: u16, extra: &str, has_sdp: bool, settings: Settings) -> Dialog {
-    let text = response(status, "b9", "INVITE", 10, &format!("Contact: <sip:bob@192.0.2.9>\r\n{extra}"));
+    let text = response(
+        status,
+        "b9",
+        "INVITE",
+        10,
+        &format!("Contact: <sip:bob@192.0.2.9>\r\n{extra}"),
+    );
     let message = parse(&text);
     let mut dialog = Dialog::from_response(&sent(&settings), &message, settings).expect("a dialog");
-    dialog.receive_response(at(0), &message, has_sdp, 0).expect("its own response");
+    dialog
+        .receive_response(at(0), &message, has_sdp, 0)
+        .expect("its own response");
     dialog
 }
 
@@ -131,7 +147,10 @@ pub(crate) fn run(dialog: &mut Dialog, until: Instant) -> Vec<(u64, Output)> {
 
 /// Settings with this session policy.
 pub(crate) fn session(policy: SessionPolicy) -> Settings {
-    Settings { session: policy, ..Settings::default() }
+    Settings {
+        session: policy,
+        ..Settings::default()
+    }
 }
 
 /// Draws a Retry-After of 14 mod 11 = 3 s.

@@ -44,12 +44,16 @@ impl Forks {
         settings: Settings,
     ) -> Result<Forked, PeerError> {
         let tag = facts::tag(response, Name::To);
-        let known = self.dialogs.iter().position(|d| d.state().remote_tag.as_bytes() == tag);
+        let known = self
+            .dialogs
+            .iter()
+            .position(|d| d.state().remote_tag.as_bytes() == tag);
         let index = match known {
             Some(index) => index,
             None if self.dialogs.len() >= FORKS_MAX => return Err(PeerError::Unexpected),
             None => {
-                self.dialogs.push(Dialog::from_response(invite, response, settings)?);
+                self.dialogs
+                    .push(Dialog::from_response(invite, response, settings)?);
                 self.dialogs.len() - 1
             }
         };
@@ -60,7 +64,13 @@ impl Forks {
             self.winner = Some(index);
         }
         let winner = self.winner == Some(index);
-        Ok(Forked { index, fresh: known.is_none(), winner, answered, meaning })
+        Ok(Forked {
+            index,
+            fresh: known.is_none(),
+            winner,
+            answered,
+            meaning,
+        })
     }
 
     /// A dialog by its number.
@@ -104,7 +114,13 @@ mod tests {
     fn hear(forks: &mut Forks, status: u16, tag: &str, extra: &str) -> Result<Forked, PeerError> {
         let settings = Settings::default();
         let text = response(status, tag, "INVITE", 10, extra);
-        forks.receive(at(1), &sent(&settings), &parse(&text), status >= 183, settings)
+        forks.receive(
+            at(1),
+            &sent(&settings),
+            &parse(&text),
+            status >= 183,
+            settings,
+        )
     }
 
     #[test]
@@ -112,15 +128,40 @@ mod tests {
         // RFC 3261 §12.1.2, §13.2.2.4; I-15: the loser is acknowledged and ended.
         let mut forks = Forks::default();
         let ringing = Answered::Provisional { reliable: None };
-        let on =
-            |index, fresh, winner, answered, meaning| Ok(Forked { index, fresh, winner, answered, meaning });
-        assert_eq!(hear(&mut forks, 180, "x", ""), on(0, true, false, ringing, Meaning::Preview));
-        assert_eq!(hear(&mut forks, 180, "y", ""), on(1, true, false, ringing, Meaning::Preview));
-        assert_eq!(hear(&mut forks, 180, "x", ""), on(0, false, false, ringing, Meaning::Preview));
+        let on = |index, fresh, winner, answered, meaning| {
+            Ok(Forked {
+                index,
+                fresh,
+                winner,
+                answered,
+                meaning,
+            })
+        };
+        assert_eq!(
+            hear(&mut forks, 180, "x", ""),
+            on(0, true, false, ringing, Meaning::Preview)
+        );
+        assert_eq!(
+            hear(&mut forks, 180, "y", ""),
+            on(1, true, false, ringing, Meaning::Preview)
+        );
+        assert_eq!(
+            hear(&mut forks, 180, "x", ""),
+            on(0, false, false, ringing, Meaning::Preview)
+        );
         assert!(forks.winner().is_none());
-        assert_eq!(hear(&mut forks, 200, "y", ""), on(1, false, true, Answered::Success, Meaning::Answer));
-        assert_eq!(hear(&mut forks, 200, "y", ""), on(1, false, true, Answered::Repeated, Meaning::Repeated));
-        assert_eq!(hear(&mut forks, 200, "z", ""), on(2, true, false, Answered::Success, Meaning::Answer));
+        assert_eq!(
+            hear(&mut forks, 200, "y", ""),
+            on(1, false, true, Answered::Success, Meaning::Answer)
+        );
+        assert_eq!(
+            hear(&mut forks, 200, "y", ""),
+            on(1, false, true, Answered::Repeated, Meaning::Repeated)
+        );
+        assert_eq!(
+            hear(&mut forks, 200, "z", ""),
+            on(2, true, false, Answered::Success, Meaning::Answer)
+        );
         let loser = forks.get_mut(2).expect("the loser");
         assert_eq!(loser.take_cseq(), Ok(11));
         assert_eq!(loser.may_send(Method::Bye, false), Ok(()));
@@ -134,10 +175,23 @@ mod tests {
         // RFC 3262 §4.
         let mut forks = Forks::default();
         let reliable = |rseq| format!("Require: 100rel\r\nRSeq: {rseq}\r\n");
-        let next = |rseq| Ok(Answered::Provisional { reliable: Some(ReliableOrder::Next { rseq }) });
-        assert_eq!(hear(&mut forks, 183, "x", &reliable(1)).map(|f| f.answered), next(1));
-        assert_eq!(hear(&mut forks, 183, "y", &reliable(500)).map(|f| f.answered), next(500));
-        assert_eq!(hear(&mut forks, 183, "x", &reliable(2)).map(|f| f.answered), next(2));
+        let next = |rseq| {
+            Ok(Answered::Provisional {
+                reliable: Some(ReliableOrder::Next { rseq }),
+            })
+        };
+        assert_eq!(
+            hear(&mut forks, 183, "x", &reliable(1)).map(|f| f.answered),
+            next(1)
+        );
+        assert_eq!(
+            hear(&mut forks, 183, "y", &reliable(500)).map(|f| f.answered),
+            next(500)
+        );
+        assert_eq!(
+            hear(&mut forks, 183, "x", &reliable(2)).map(|f| f.answered),
+            next(2)
+        );
     }
 
     #[test]
@@ -154,10 +208,21 @@ mod tests {
         // I-40.
         let mut forks = Forks::default();
         for n in 0..16 {
-            assert!(hear(&mut forks, 180, &format!("t{n}"), "").expect("a fork").fresh);
+            assert!(
+                hear(&mut forks, 180, &format!("t{n}"), "")
+                    .expect("a fork")
+                    .fresh
+            );
         }
-        assert_eq!(hear(&mut forks, 180, "one-more", ""), Err(PeerError::Unexpected));
-        assert!(hear(&mut forks, 200, "t15", "").expect("a known fork").winner);
+        assert_eq!(
+            hear(&mut forks, 180, "one-more", ""),
+            Err(PeerError::Unexpected)
+        );
+        assert!(
+            hear(&mut forks, 200, "t15", "")
+                .expect("a known fork")
+                .winner
+        );
     }
 
     #[test]
@@ -165,14 +230,19 @@ mod tests {
         let mut forks = Forks::default();
         hear(&mut forks, 183, "x", "Require: 100rel\r\nRSeq: 4\r\n").expect("a fork");
         hear(&mut forks, 180, "y", "").expect("a fork");
-        let restored =
-            forks.iter_mut().map(|d| Dialog::restore(at(2), d.state().clone(), Settings::default(), None));
+        let restored = forks
+            .iter_mut()
+            .map(|d| Dialog::restore(at(2), d.state().clone(), Settings::default(), None));
         let mut forks = Forks::restore(restored.collect());
         // x responded reliably and y did not; the restored forks are identified from their state alone.
-        let may_offer = |dialog: Option<&Dialog>| dialog.expect("a fork").may_send(Method::Update, true);
+        let may_offer =
+            |dialog: Option<&Dialog>| dialog.expect("a fork").may_send(Method::Update, true);
         assert_eq!(may_offer(forks.get(0)), Ok(()));
         assert_eq!(may_offer(forks.get(1)), Err(NotNow::OfferPending));
         let answered = hear(&mut forks, 200, "y", "").expect("an answer");
-        assert_eq!((answered.index, answered.fresh, answered.winner), (1, false, true));
+        assert_eq!(
+            (answered.index, answered.fresh, answered.winner),
+            (1, false, true)
+        );
     }
 }

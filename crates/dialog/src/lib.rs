@@ -50,7 +50,8 @@ pub use receive::Received;
 pub use reliable::ReliableOrder;
 pub use send::Answered;
 pub use session::{
-    MIN_SE_S, Refresher, RefresherParam, Session, SessionHeaders, SessionMode, SessionPolicy, SessionRequest,
+    MIN_SE_S, Refresher, RefresherParam, Session, SessionHeaders, SessionMode, SessionPolicy,
+    SessionRequest,
 };
 pub use state::{DialogState, Peer, Provisionals, Role};
 pub use write::{Body, InDialog, write_cancel, write_refusal_ack};

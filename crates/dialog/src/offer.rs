@@ -120,7 +120,9 @@ mod tests {
 
     /// The role of SDP in a request from alice.
     fn request_means(dialog: &Dialog, method: &str) -> Meaning {
-        dialog.meaning(&parse(&format!("{method} sip:b@us SIP/2.0\r\nCSeq: 8 {method}\r\n\r\n")))
+        dialog.meaning(&parse(&format!(
+            "{method} sip:b@us SIP/2.0\r\nCSeq: 8 {method}\r\n\r\n"
+        )))
     }
 
     const RELIABLE: &str = "Require: 100rel\r\nRSeq: 1\r\n";
@@ -141,13 +143,19 @@ mod tests {
     #[test]
     fn without_an_offer_in_the_invite_its_first_reliable_response_offers() {
         let mut early = uac_by(180, "", false, Settings::default());
-        early.ours = Some(Invite { cseq: 10, offered: false, exchanged: false });
+        early.ours = Some(Invite {
+            cseq: 10,
+            offered: false,
+            exchanged: false,
+        });
         early.offer = Offer::default();
         assert_eq!(response_means(&early, 183, ""), Meaning::Preview);
         assert_eq!(response_means(&early, 200, ""), Meaning::Offer);
         let offer = response(183, "b9", "INVITE", 10, RELIABLE);
         assert_eq!(early.meaning(&parse(&offer)), Meaning::Offer);
-        early.receive_response(at(1), &parse(&offer), true, 0).expect("its own");
+        early
+            .receive_response(at(1), &parse(&offer), true, 0)
+            .expect("its own");
         assert!(early.owes_answer(), "our PRACK answers (RFC 3262 §5)");
         early.sent_request(Method::Prack, 11, true);
         assert!(!early.owes_answer());
@@ -159,10 +167,15 @@ mod tests {
         let text = invite("Contact: <sip:alice@192.0.2.1>\r\nSupported: 100rel\r\n");
         for offered in [true, false] {
             let mut dialog =
-                Dialog::from_invite(&parse(&text), "b1", 1, offered, Settings::default()).expect("a dialog");
+                Dialog::from_invite(&parse(&text), "b1", 1, offered, Settings::default())
+                    .expect("a dialog");
             dialog.next_rseq(0).expect("the first");
             dialog.send_provisional(at(0), bytes::Bytes::from_static(b"183"), true);
-            let expected = if offered { Meaning::Offer } else { Meaning::Answer };
+            let expected = if offered {
+                Meaning::Offer
+            } else {
+                Meaning::Answer
+            };
             assert_eq!(request_means(&dialog, "PRACK"), expected);
             assert_eq!(request_means(&dialog, "UPDATE"), Meaning::Offer);
         }
@@ -174,6 +187,9 @@ mod tests {
     fn a_peer_takes_update_until_it_says_that_it_does_not() {
         assert!(uac("").takes_update());
         assert!(!uac("Allow: INVITE, BYE\r\n").takes_update());
-        assert!(uas("Allow: INVITE, UPDATE\r\n").takes_update() && !uas("Allow: INVITE\r\n").takes_update());
+        assert!(
+            uas("Allow: INVITE, UPDATE\r\n").takes_update()
+                && !uas("Allow: INVITE\r\n").takes_update()
+        );
     }
 }

@@ -40,9 +40,14 @@ pub enum Received {
 impl Dialog {
     /// Whether a message belongs to this dialog: Call-ID and both tags (RFC 3261 §12.2.2).
     pub fn owns(&self, message: &Message<'_>) -> bool {
-        let (local, remote) =
-            if message.is_request() { (Name::To, Name::From) } else { (Name::From, Name::To) };
-        message.get(Name::CallId).is_some_and(|id| id == self.state.call_id.as_bytes())
+        let (local, remote) = if message.is_request() {
+            (Name::To, Name::From)
+        } else {
+            (Name::From, Name::To)
+        };
+        message
+            .get(Name::CallId)
+            .is_some_and(|id| id == self.state.call_id.as_bytes())
             && facts::tag(message, local) == self.state.local_tag.as_bytes()
             && facts::tag(message, remote) == self.state.remote_tag.as_bytes()
     }
@@ -73,7 +78,9 @@ impl Dialog {
         match method {
             // ACK and CANCEL carry the number of their INVITE and stand outside the order (§12.2.1.1).
             Method::Ack => return Ok(self.receive_ack(cseq, has_sdp)),
-            Method::Cancel if self.theirs.is_some_and(|i| i.cseq == cseq) => return Ok(Received::Cancel),
+            Method::Cancel if self.theirs.is_some_and(|i| i.cseq == cseq) => {
+                return Ok(Received::Cancel);
+            }
             Method::Cancel => return Err(Reject::NoSuchDialog),
             // BYE may cross BYE; both are answered 200.
             _ if self.ended && method != Method::Bye => return Err(Reject::NoSuchDialog),
@@ -141,7 +148,11 @@ impl Dialog {
             return Err(Reject::OfferPending { retry_after_s });
         }
         self.refresh_from(request)?;
-        self.theirs = Some(Invite { cseq, offered: has_sdp, exchanged: false });
+        self.theirs = Some(Invite {
+            cseq,
+            offered: has_sdp,
+            exchanged: false,
+        });
         if has_sdp {
             self.offer.made(false, Carrier::Invite);
         }
@@ -177,8 +188,11 @@ impl Dialog {
         let headers = SessionHeaders::of(request)?;
         let target = facts::contact(request)?;
         // Session timers are not renegotiated in an early dialog.
-        let session =
-            if self.state.confirmed { self.settings.session.answer(&headers)? } else { self.session_offered };
+        let session = if self.state.confirmed {
+            self.settings.session.answer(&headers)?
+        } else {
+            self.session_offered
+        };
         self.learn(request);
         self.state.min_se_s = self.state.min_se_s.max(headers.min_se_s.unwrap_or(0));
         self.session_offered = session;
@@ -193,7 +207,11 @@ impl Dialog {
         retry_after_s: u8,
     ) -> Result<Received, Reject> {
         let provisional = self.state.provisional;
-        let expected = RAck { rseq: provisional.sent, cseq: self.reliable_cseq, method: Method::Invite };
+        let expected = RAck {
+            rseq: provisional.sent,
+            cseq: self.reliable_cseq,
+            method: Method::Invite,
+        };
         if provisional.sent == 0 || request.rack().map_err(PeerError::from)? != Some(expected) {
             return Err(Reject::NoSuchProvisional);
         }
@@ -320,11 +338,19 @@ mod tests {
         let mut dialog = uas("");
         assert_eq!(ask(&mut dialog, "INFO", 9, "", false), Ok(Received::Other));
         let refused = ask(&mut dialog, "INFO", 8, "", false);
-        assert_eq!(refused, Err(Reject::OutOfOrder { retry_after_s: SLOW }));
+        assert_eq!(
+            refused,
+            Err(Reject::OutOfOrder {
+                retry_after_s: SLOW
+            })
+        );
         let reject = refused.expect_err("out of order");
         assert_eq!((reject.status(), reject.retry_after_s()), (500, Some(3)));
         // CSeq may increase by more than one.
-        assert_eq!(ask(&mut dialog, "INFO", 900, "", false), Ok(Received::Other));
+        assert_eq!(
+            ask(&mut dialog, "INFO", 900, "", false),
+            Ok(Received::Other)
+        );
         assert_eq!(dialog.state().remote_cseq, Some(900));
     }
 
@@ -338,23 +364,37 @@ mod tests {
             let refused = dialog.receive_request(&parse(text), false, chance);
             seen.extend(refused.expect_err("1 is below 7").retry_after_s());
         }
-        assert_eq!(seen.into_iter().collect::<Vec<_>>(), (0..=10).collect::<Vec<u8>>());
+        assert_eq!(
+            seen.into_iter().collect::<Vec<_>>(),
+            (0..=10).collect::<Vec<u8>>()
+        );
     }
 
     #[test]
     fn an_equal_cseq_is_reported_as_repeated() {
         // At a successor: the predecessor took the request and died before its answer (I-13).
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "UPDATE", 8, "", false), Ok(Received::Update { repeated: false }));
+        assert_eq!(
+            ask(&mut dialog, "UPDATE", 8, "", false),
+            Ok(Received::Update { repeated: false })
+        );
         dialog.responded(at(1), Method::Update, 200, false);
-        let mut successor = Dialog::restore(at(2), dialog.state().clone(), Settings::default(), None);
-        assert_eq!(ask(&mut successor, "UPDATE", 8, "", false), Ok(Received::Update { repeated: true }));
+        let mut successor =
+            Dialog::restore(at(2), dialog.state().clone(), Settings::default(), None);
+        assert_eq!(
+            ask(&mut successor, "UPDATE", 8, "", false),
+            Ok(Received::Update { repeated: true })
+        );
     }
 
     #[test]
     fn a_stranger_s_tag_or_call_id_gets_481() {
         // RFC 3261 §12.2.2. A spoofed BYE must know both tags and the Call-ID.
-        for (from, to) in [("<sip:bob@us.example>;tag=b1", "x"), ("tag=a1", "tag=zz"), ("c1@a", "c9@a")] {
+        for (from, to) in [
+            ("<sip:bob@us.example>;tag=b1", "x"),
+            ("tag=a1", "tag=zz"),
+            ("c1@a", "c9@a"),
+        ] {
             let text = "BYE sip:us SIP/2.0\r\nVia: SIP/2.0/UDP p;branch=z9hG4bK1\r\n\
                 From: <sip:alice@a.example>;tag=a1\r\nTo: <sip:bob@us.example>;tag=b1\r\nCall-ID: c1@a\r\n\
                 CSeq: 9 BYE\r\n\r\n";
@@ -362,7 +402,10 @@ mod tests {
             let refused = dialog.receive_request(&parse(&text.replace(from, to)), false, 0);
             assert_eq!(refused, Err(Reject::NoSuchDialog), "{from}");
             assert!(!dialog.is_ended());
-            assert_eq!(dialog.receive_request(&parse(text), false, 0), Ok(Received::Bye));
+            assert_eq!(
+                dialog.receive_request(&parse(text), false, 0),
+                Ok(Received::Bye)
+            );
         }
     }
 
@@ -370,13 +413,27 @@ mod tests {
     fn a_second_invite_before_the_final_answer_gets_500() {
         // RFC 3261 §14.2.
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "INVITE", 8, "", true), Ok(Received::Invite { repeated: false }));
+        assert_eq!(
+            ask(&mut dialog, "INVITE", 8, "", true),
+            Ok(Received::Invite { repeated: false })
+        );
         let refused = ask(&mut dialog, "INVITE", 9, "", true);
-        assert_eq!(refused, Err(Reject::InvitePending { retry_after_s: SLOW }));
+        assert_eq!(
+            refused,
+            Err(Reject::InvitePending {
+                retry_after_s: SLOW
+            })
+        );
         assert_eq!(refused.map_err(|r| r.status()), Err(500));
         dialog.responded(at(1), Method::Invite, 200, true);
-        assert_eq!(ask(&mut dialog, "ACK", 8, "", false), Ok(Received::Ack { awaited: true }));
-        assert_eq!(ask(&mut dialog, "INVITE", 10, "", true), Ok(Received::Invite { repeated: false }));
+        assert_eq!(
+            ask(&mut dialog, "ACK", 8, "", false),
+            Ok(Received::Ack { awaited: true })
+        );
+        assert_eq!(
+            ask(&mut dialog, "INVITE", 10, "", true),
+            Ok(Received::Invite { repeated: false })
+        );
     }
 
     #[test]
@@ -388,7 +445,11 @@ mod tests {
             let refused = ask(&mut dialog, "INVITE", 8, "", true);
             assert_eq!(refused, Err(Reject::Glare));
             assert_eq!(refused.map_err(|r| r.status()), Err(491));
-            assert_eq!(dialog.state().remote_cseq, Some(8), "refused in order, so the order goes on");
+            assert_eq!(
+                dialog.state().remote_cseq,
+                Some(8),
+                "refused in order, so the order goes on"
+            );
         }
     }
 
@@ -398,21 +459,37 @@ mod tests {
         let mut ours = uas("");
         ours.sent_request(Method::Update, 1, true);
         assert_eq!(ask(&mut ours, "UPDATE", 8, "", true), Err(Reject::Glare));
-        assert_eq!(ask(&mut ours, "UPDATE", 9, "", false), Ok(Received::Update { repeated: false }));
+        assert_eq!(
+            ask(&mut ours, "UPDATE", 9, "", false),
+            Ok(Received::Update { repeated: false })
+        );
         // The first INVITE's offer is not answered yet.
         let mut theirs = uas_early("", Settings::default());
         let refused = ask(&mut theirs, "UPDATE", 8, "", true);
-        assert_eq!(refused, Err(Reject::OfferPending { retry_after_s: SLOW }));
+        assert_eq!(
+            refused,
+            Err(Reject::OfferPending {
+                retry_after_s: SLOW
+            })
+        );
         assert_eq!(refused.map_err(|r| r.status()), Err(500));
         // Two UPDATEs at once: the second waits whatever it carries.
         let mut twice = uas("");
-        assert_eq!(ask(&mut twice, "UPDATE", 8, "", true), Ok(Received::Update { repeated: false }));
+        assert_eq!(
+            ask(&mut twice, "UPDATE", 8, "", true),
+            Ok(Received::Update { repeated: false })
+        );
         assert_eq!(
             ask(&mut twice, "UPDATE", 9, "", false),
-            Err(Reject::OfferPending { retry_after_s: SLOW })
+            Err(Reject::OfferPending {
+                retry_after_s: SLOW
+            })
         );
         twice.responded(at(1), Method::Update, 200, true);
-        assert_eq!(ask(&mut twice, "UPDATE", 10, "", true), Ok(Received::Update { repeated: false }));
+        assert_eq!(
+            ask(&mut twice, "UPDATE", 10, "", true),
+            Ok(Received::Update { repeated: false })
+        );
     }
 
     #[test]
@@ -422,10 +499,15 @@ mod tests {
         ours.sent_request(Method::Update, 1, true);
         assert_eq!(ask(&mut ours, "INVITE", 8, "", true), Err(Reject::Glare));
         let mut theirs = uas("");
-        assert_eq!(ask(&mut theirs, "UPDATE", 8, "", true), Ok(Received::Update { repeated: false }));
+        assert_eq!(
+            ask(&mut theirs, "UPDATE", 8, "", true),
+            Ok(Received::Update { repeated: false })
+        );
         assert_eq!(
             ask(&mut theirs, "INVITE", 9, "", true),
-            Err(Reject::OfferPending { retry_after_s: SLOW })
+            Err(Reject::OfferPending {
+                retry_after_s: SLOW
+            })
         );
     }
 
@@ -433,10 +515,16 @@ mod tests {
     fn a_refused_offer_leaves_the_way_free() {
         // RFC 3261 §14.1: as if it had not been made.
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "UPDATE", 8, "", true), Ok(Received::Update { repeated: false }));
+        assert_eq!(
+            ask(&mut dialog, "UPDATE", 8, "", true),
+            Ok(Received::Update { repeated: false })
+        );
         dialog.responded(at(1), Method::Update, 488, false);
         assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
-        assert_eq!(ask(&mut dialog, "INVITE", 9, "", true), Ok(Received::Invite { repeated: false }));
+        assert_eq!(
+            ask(&mut dialog, "INVITE", 9, "", true),
+            Ok(Received::Invite { repeated: false })
+        );
         dialog.responded(at(2), Method::Invite, 488, false);
         assert!(!dialog.is_ended(), "a refused re-INVITE ends nothing");
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
@@ -459,7 +547,10 @@ mod tests {
         }
         // INFO is no target refresh request.
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "INFO", 8, moved, false), Ok(Received::Other));
+        assert_eq!(
+            ask(&mut dialog, "INFO", 8, moved, false),
+            Ok(Received::Other)
+        );
         dialog.responded(at(1), Method::Info, 200, false);
         assert_eq!(&*dialog.state().remote_target, "sip:alice@192.0.2.1:5070");
     }
@@ -470,8 +561,14 @@ mod tests {
         let mut dialog = uas("Supported: timer\r\nSession-Expires: 90\r\n");
         dialog.sent_request(Method::Bye, 1, false);
         assert_eq!(ask(&mut dialog, "BYE", 8, "", false), Ok(Received::Bye));
-        assert_eq!(ask(&mut dialog, "INVITE", 9, "", true), Err(Reject::NoSuchDialog));
-        assert_eq!(ask(&mut dialog, "INFO", 10, "", false), Err(Reject::NoSuchDialog));
+        assert_eq!(
+            ask(&mut dialog, "INVITE", 9, "", true),
+            Err(Reject::NoSuchDialog)
+        );
+        assert_eq!(
+            ask(&mut dialog, "INFO", 10, "", false),
+            Err(Reject::NoSuchDialog)
+        );
         assert!(dialog.is_ended() && dialog.poll_timeout().is_none());
     }
 
@@ -480,21 +577,40 @@ mod tests {
         // RFC 3261 §12.2.1.1: ACK carries its INVITE's number; I-14.
         let mut dialog = uas("");
         assert_eq!(ask(&mut dialog, "INFO", 8, "", false), Ok(Received::Other));
-        assert_eq!(ask(&mut dialog, "ACK", 7, "", false), Ok(Received::Ack { awaited: false }));
-        let mut successor = Dialog::restore(at(1), dialog.state().clone(), Settings::default(), None);
+        assert_eq!(
+            ask(&mut dialog, "ACK", 7, "", false),
+            Ok(Received::Ack { awaited: false })
+        );
+        let mut successor =
+            Dialog::restore(at(1), dialog.state().clone(), Settings::default(), None);
         successor.await_ack();
-        assert_eq!(successor.may_send(Method::Bye, false), Err(crate::NotNow::AckAwaited));
-        assert_eq!(ask(&mut successor, "ACK", 7, "", false), Ok(Received::Ack { awaited: true }));
-        assert_eq!(ask(&mut successor, "ACK", 7, "", false), Ok(Received::Ack { awaited: false }));
+        assert_eq!(
+            successor.may_send(Method::Bye, false),
+            Err(crate::NotNow::AckAwaited)
+        );
+        assert_eq!(
+            ask(&mut successor, "ACK", 7, "", false),
+            Ok(Received::Ack { awaited: true })
+        );
+        assert_eq!(
+            ask(&mut successor, "ACK", 7, "", false),
+            Ok(Received::Ack { awaited: false })
+        );
     }
 
     #[test]
     fn a_cancel_matches_the_invite_in_progress() {
         // RFC 3261 §9.2.
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "CANCEL", 7, "", false), Err(Reject::NoSuchDialog));
+        assert_eq!(
+            ask(&mut dialog, "CANCEL", 7, "", false),
+            Err(Reject::NoSuchDialog)
+        );
         ask(&mut dialog, "INVITE", 8, "", true).expect("in order");
-        assert_eq!(ask(&mut dialog, "CANCEL", 8, "", false), Ok(Received::Cancel));
+        assert_eq!(
+            ask(&mut dialog, "CANCEL", 8, "", false),
+            Ok(Received::Cancel)
+        );
     }
 
     #[test]
@@ -503,9 +619,15 @@ mod tests {
         let mut dialog = uas("");
         ask(&mut dialog, "INVITE", 8, "", false).expect("in order");
         dialog.responded(at(1), Method::Invite, 200, true);
-        assert_eq!(dialog.may_send(Method::Update, true), Err(crate::NotNow::OfferPending));
+        assert_eq!(
+            dialog.may_send(Method::Update, true),
+            Err(crate::NotNow::OfferPending)
+        );
         assert_eq!(ask(&mut dialog, "UPDATE", 9, "", true), Err(Reject::Glare));
-        assert_eq!(ask(&mut dialog, "ACK", 8, "", true), Ok(Received::Ack { awaited: true }));
+        assert_eq!(
+            ask(&mut dialog, "ACK", 8, "", true),
+            Ok(Received::Ack { awaited: true })
+        );
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
     }
 
@@ -513,26 +635,40 @@ mod tests {
     fn without_an_ack_the_dialog_may_be_ended_once_that_is_given_up() {
         // RFC 3261 §13.3.1.4 and §15.
         let mut dialog = uas_early("", Settings::default());
-        assert_eq!(dialog.may_send(Method::Bye, false), Err(crate::NotNow::Early));
+        assert_eq!(
+            dialog.may_send(Method::Bye, false),
+            Err(crate::NotNow::Early)
+        );
         dialog.responded(at(0), Method::Invite, 200, true);
-        assert_eq!(dialog.may_send(Method::Bye, false), Err(crate::NotNow::AckAwaited));
+        assert_eq!(
+            dialog.may_send(Method::Bye, false),
+            Err(crate::NotNow::AckAwaited)
+        );
         dialog.ack_timed_out();
         assert_eq!(dialog.may_send(Method::Bye, false), Ok(()));
     }
 
     #[test]
     fn an_update_of_an_early_dialog_says_nothing_of_the_session() {
-        let mut dialog =
-            uas_early("Supported: timer, 100rel\r\nSession-Expires: 600\r\n", Settings::default());
+        let mut dialog = uas_early(
+            "Supported: timer, 100rel\r\nSession-Expires: 600\r\n",
+            Settings::default(),
+        );
         ask(&mut dialog, "UPDATE", 8, "", false).expect("in order");
         let mut out = Vec::new();
         dialog.write_session_answer(&mut out);
         assert_eq!(out, b"");
         dialog.responded(at(0), Method::Update, 200, false);
-        assert_eq!((dialog.state().session, dialog.poll_timeout()), (None, None));
+        assert_eq!(
+            (dialog.state().session, dialog.poll_timeout()),
+            (None, None)
+        );
         dialog.responded(at(1), Method::Invite, 200, true);
         dialog.write_session_answer(&mut out);
-        assert_eq!(out, b"Session-Expires: 600;refresher=uac\r\nRequire: timer\r\n");
+        assert_eq!(
+            out,
+            b"Session-Expires: 600;refresher=uac\r\nRequire: timer\r\n"
+        );
     }
 
     #[test]
@@ -547,6 +683,9 @@ mod tests {
         );
         assert_eq!(dialog.state().session, before);
         assert_eq!(&*dialog.state().remote_target, "sip:alice@192.0.2.1:5070");
-        assert_eq!(ask(&mut dialog, "INVITE", 9, "", true), Ok(Received::Invite { repeated: false }));
+        assert_eq!(
+            ask(&mut dialog, "INVITE", 9, "", true),
+            Ok(Received::Invite { repeated: false })
+        );
     }
 }

@@ -71,9 +71,14 @@ impl Dialog {
             return;
         }
         let interval = self.settings.t1.max(Duration::from_millis(1));
-        self.unacknowledged = Some(Unacknowledged { message, interval, has_sdp });
+        self.unacknowledged = Some(Unacknowledged {
+            message,
+            interval,
+            has_sdp,
+        });
         self.timers.set(Timer::Provisional, now + interval);
-        self.timers.set(Timer::NoPrack, now + self.settings.t1.saturating_mul(64));
+        self.timers
+            .set(Timer::NoPrack, now + self.settings.t1.saturating_mul(64));
         self.assert_invariants();
     }
 
@@ -93,11 +98,16 @@ impl Dialog {
     }
 
     pub(crate) fn resend_provisional(&mut self, now: Instant) {
-        let unacknowledged = self.unacknowledged.as_mut().expect("the timer is cleared with its response");
-        self.outputs.push(Output::Send(unacknowledged.message.clone()));
+        let unacknowledged = self
+            .unacknowledged
+            .as_mut()
+            .expect("the timer is cleared with its response");
+        self.outputs
+            .push(Output::Send(unacknowledged.message.clone()));
         // RFC 3262 §3: the interval doubles, without a cap.
         unacknowledged.interval = unacknowledged.interval.saturating_mul(2);
-        self.timers.set(Timer::Provisional, now + unacknowledged.interval);
+        self.timers
+            .set(Timer::Provisional, now + unacknowledged.interval);
     }
 
     pub(crate) fn stop_provisional(&mut self) {
@@ -143,7 +153,11 @@ mod tests {
     }
 
     fn sent_at(ladder: &[(u64, Output)]) -> Vec<u64> {
-        ladder.iter().filter(|(_, o)| matches!(o, Output::Send(_))).map(|(ms, _)| *ms).collect()
+        ladder
+            .iter()
+            .filter(|(_, o)| matches!(o, Output::Send(_)))
+            .map(|(ms, _)| *ms)
+            .collect()
     }
 
     #[test]
@@ -166,12 +180,21 @@ mod tests {
         dialog.next_rseq(41).expect("the first");
         dialog.send_provisional(at(0), message(), true);
         for (cseq, rack) in [(8, "43 7 INVITE"), (9, "42 8 INVITE"), (10, "42 7 UPDATE")] {
-            let refused = ask(&mut dialog, "PRACK", cseq, &format!("RAck: {rack}\r\n"), false);
+            let refused = ask(
+                &mut dialog,
+                "PRACK",
+                cseq,
+                &format!("RAck: {rack}\r\n"),
+                false,
+            );
             assert_eq!(refused, Err(Reject::NoSuchProvisional), "{rack}");
             assert_eq!(refused.map_err(|r| r.status()), Err(481));
         }
         assert!(!dialog.may_answer(), "an offer or answer is unacknowledged");
-        assert_eq!(ask(&mut dialog, "PRACK", 11, "RAck: 42 7 INVITE\r\n", false), Ok(Received::Prack));
+        assert_eq!(
+            ask(&mut dialog, "PRACK", 11, "RAck: 42 7 INVITE\r\n", false),
+            Ok(Received::Prack)
+        );
         assert_eq!(dialog.poll_timeout(), None);
         assert!(dialog.may_answer());
     }
@@ -184,7 +207,10 @@ mod tests {
         dialog.send_provisional(at(0), message(), false);
         assert!(dialog.may_answer(), "it carries no session description");
         assert_eq!(dialog.next_rseq(41), Err(NotNow::PrackAwaited));
-        assert_eq!(ask(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false), Ok(Received::Prack));
+        assert_eq!(
+            ask(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
+            Ok(Received::Prack)
+        );
         assert_eq!(dialog.next_rseq(999), Ok(43));
         assert_eq!(dialog.next_rseq(999), Err(NotNow::PrackAwaited));
     }
@@ -203,11 +229,15 @@ mod tests {
         let mut dialog = early();
         dialog.next_rseq(41).expect("the first");
         dialog.send_provisional(at(0), message(), true);
-        let mut successor = Dialog::restore(at(0), dialog.state().clone(), Settings::default(), None);
+        let mut successor =
+            Dialog::restore(at(0), dialog.state().clone(), Settings::default(), None);
         successor.send_provisional(at(0), message(), true);
         assert_eq!(successor.poll_output(), Some(Output::Send(message())));
         assert_eq!(successor.next_rseq(0), Err(NotNow::PrackAwaited));
-        assert_eq!(ask(&mut successor, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false), Ok(Received::Prack));
+        assert_eq!(
+            ask(&mut successor, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
+            Ok(Received::Prack)
+        );
         assert_eq!(successor.next_rseq(0), Ok(43));
     }
 
@@ -220,14 +250,20 @@ mod tests {
         dialog.responded(at(1), Method::Invite, 200, true);
         dialog.poll_output();
         assert_eq!(run(&mut dialog, at(90)), []);
-        assert_eq!(ask(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false), Ok(Received::Prack));
+        assert_eq!(
+            ask(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
+            Ok(Received::Prack)
+        );
     }
 
     #[test]
     fn an_answer_in_a_reliable_provisional_frees_the_way_for_update() {
         // RFC 3311 §5.1, RFC 6337 §2.2.
         let mut dialog = early();
-        assert_eq!(dialog.may_send(Method::Update, true), Err(NotNow::OfferPending));
+        assert_eq!(
+            dialog.may_send(Method::Update, true),
+            Err(NotNow::OfferPending)
+        );
         dialog.next_rseq(0).expect("the first");
         dialog.send_provisional(at(0), message(), true);
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
@@ -243,8 +279,14 @@ mod tests {
         let mut dialog = early();
         dialog.next_rseq(0).expect("the first");
         dialog.send_provisional(at(0), message(), true);
-        assert_eq!(ask(&mut dialog, "PRACK", 8, "RAck: 1 7 INVITE\r\n", true), Ok(Received::Prack));
-        assert_eq!(dialog.may_send(Method::Update, true), Err(NotNow::OfferPending));
+        assert_eq!(
+            ask(&mut dialog, "PRACK", 8, "RAck: 1 7 INVITE\r\n", true),
+            Ok(Received::Prack)
+        );
+        assert_eq!(
+            dialog.may_send(Method::Update, true),
+            Err(NotNow::OfferPending)
+        );
         dialog.responded(at(1), Method::Prack, 200, true);
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
     }
@@ -262,13 +304,26 @@ mod tests {
     fn the_peer_s_provisionals_are_taken_in_order_only() {
         // RFC 3262 §4: the first sets the count; repeats are dropped; gaps wait for what is missing.
         let mut dialog = uac_by(180, "", false, Settings::default());
-        assert_eq!(hear(&mut dialog, "100"), Some(ReliableOrder::Next { rseq: 100 }));
+        assert_eq!(
+            hear(&mut dialog, "100"),
+            Some(ReliableOrder::Next { rseq: 100 })
+        );
         assert_eq!(hear(&mut dialog, "100"), Some(ReliableOrder::Repeated));
         assert_eq!(hear(&mut dialog, "102"), Some(ReliableOrder::Early));
-        assert_eq!(hear(&mut dialog, "101"), Some(ReliableOrder::Next { rseq: 101 }));
-        assert_eq!(hear(&mut dialog, "102"), Some(ReliableOrder::Next { rseq: 102 }));
+        assert_eq!(
+            hear(&mut dialog, "101"),
+            Some(ReliableOrder::Next { rseq: 101 })
+        );
+        assert_eq!(
+            hear(&mut dialog, "102"),
+            Some(ReliableOrder::Next { rseq: 102 })
+        );
         assert_eq!(hear(&mut dialog, "99"), Some(ReliableOrder::Repeated));
-        assert_eq!(hear(&mut dialog, "0"), None, "RFC 3262 §7.1: RSeq begins at 1");
+        assert_eq!(
+            hear(&mut dialog, "0"),
+            None,
+            "RFC 3262 §7.1: RSeq begins at 1"
+        );
         let mut rack = Vec::new();
         dialog.write_rack(&mut rack, 10);
         assert_eq!(rack, b"RAck: 102 10 INVITE\r\n");
@@ -277,7 +332,14 @@ mod tests {
     #[test]
     fn a_provisional_without_require_is_not_reliable() {
         let mut dialog = uac_by(180, "", false, Settings::default());
-        let plain = answer(&mut dialog, at(0), 183, "INVITE", 10, "Supported: 100rel\r\nRSeq: 7\r\n");
+        let plain = answer(
+            &mut dialog,
+            at(0),
+            183,
+            "INVITE",
+            10,
+            "Supported: 100rel\r\nRSeq: 7\r\n",
+        );
         assert_eq!(plain, Ok(Answered::Provisional { reliable: None }));
         assert_eq!(dialog.state().provisional.received, 0);
     }
@@ -286,10 +348,23 @@ mod tests {
     fn each_invite_of_ours_begins_a_new_count() {
         // RFC 3262 §3: the RSeq space is the transaction's.
         let mut dialog = uac_by(180, "", false, Settings::default());
-        assert_eq!(hear(&mut dialog, "100"), Some(ReliableOrder::Next { rseq: 100 }));
-        assert_eq!(answer(&mut dialog, at(1), 200, "INVITE", 10, ""), Ok(Answered::Success));
+        assert_eq!(
+            hear(&mut dialog, "100"),
+            Some(ReliableOrder::Next { rseq: 100 })
+        );
+        assert_eq!(
+            answer(&mut dialog, at(1), 200, "INVITE", 10, ""),
+            Ok(Answered::Success)
+        );
         dialog.sent_request(Method::Invite, 11, true);
-        let first = answer(&mut dialog, at(2), 183, "INVITE", 11, "Require: 100rel\r\nRSeq: 7\r\n");
+        let first = answer(
+            &mut dialog,
+            at(2),
+            183,
+            "INVITE",
+            11,
+            "Require: 100rel\r\nRSeq: 7\r\n",
+        );
         let next = Some(ReliableOrder::Next { rseq: 7 });
         assert_eq!(first, Ok(Answered::Provisional { reliable: next }));
     }

@@ -46,17 +46,24 @@ impl Dialog {
             return Err(NotNow::Ended);
         }
         match method {
-            Method::Invite if self.ours.is_some() || self.theirs.is_some() || self.ack_awaited.is_some() => {
+            Method::Invite
+                if self.ours.is_some() || self.theirs.is_some() || self.ack_awaited.is_some() =>
+            {
                 Err(NotNow::InvitePending)
             }
             Method::Invite if self.offer.is_pending() => Err(NotNow::OfferPending),
-            Method::Update if self.update_ours.is_some() || (has_sdp && self.offer.is_pending()) => {
+            Method::Update
+                if self.update_ours.is_some() || (has_sdp && self.offer.is_pending()) =>
+            {
                 Err(NotNow::OfferPending)
             }
             Method::Prack if has_sdp && self.offer.ours() => Err(NotNow::OfferPending),
-            Method::Bye if self.state.role == Role::Uas && !self.state.confirmed => Err(NotNow::Early),
+            Method::Bye if self.state.role == Role::Uas && !self.state.confirmed => {
+                Err(NotNow::Early)
+            }
             Method::Bye
-                if self.state.role == Role::Uas && self.ack_awaited == Some(self.state.invite_cseq) =>
+                if self.state.role == Role::Uas
+                    && self.ack_awaited == Some(self.state.invite_cseq) =>
             {
                 Err(NotNow::AckAwaited)
             }
@@ -68,7 +75,11 @@ impl Dialog {
     pub fn sent_request(&mut self, method: Method<'_>, cseq: u32, has_sdp: bool) {
         match method {
             Method::Invite => {
-                self.ours = Some(Invite { cseq, offered: has_sdp, exchanged: false });
+                self.ours = Some(Invite {
+                    cseq,
+                    offered: has_sdp,
+                    exchanged: false,
+                });
                 self.state.provisional.received = 0; // Each INVITE has an RSeq space of its own (RFC 3262 §3).
                 self.session_asked = self.session_request();
                 if has_sdp {
@@ -285,7 +296,9 @@ impl Dialog {
 
     /// Whether a refresh of ours was asked for and has not succeeded.
     fn refresh_is_due(&self) -> bool {
-        self.state.session.is_some_and(|s| s.refresher == Refresher::Us)
+        self.state
+            .session
+            .is_some_and(|s| s.refresher == Refresher::Us)
             && self.timers.get(Timer::Expiry).is_some()
             && self.timers.get(Timer::Refresh).is_none()
     }
@@ -293,7 +306,11 @@ impl Dialog {
 
 /// RFC 3261 §12.2.1.2.
 fn verdict(status: u16) -> Answered {
-    if matches!(status, 408 | 481) { Answered::Gone } else { Answered::Refused }
+    if matches!(status, 408 | 481) {
+        Answered::Gone
+    } else {
+        Answered::Refused
+    }
 }
 
 /// RFC 3261 §14.1, in units of 10 ms: the owner of the Call-ID 2.1–4 s, the other side 0–2 s.
@@ -320,13 +337,29 @@ mod tests {
         let mut dialog = uac("");
         assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
         dialog.sent_request(Method::Invite, 11, true);
-        assert_eq!(dialog.may_send(Method::Invite, true), Err(NotNow::InvitePending));
-        assert_eq!(answer(&mut dialog, at(1), 200, "INVITE", 11, ""), Ok(Answered::Success));
+        assert_eq!(
+            dialog.may_send(Method::Invite, true),
+            Err(NotNow::InvitePending)
+        );
+        assert_eq!(
+            answer(&mut dialog, at(1), 200, "INVITE", 11, ""),
+            Ok(Answered::Success)
+        );
         ask(&mut dialog, "INVITE", 1, "", true).expect("in order");
-        assert_eq!(dialog.may_send(Method::Invite, true), Err(NotNow::InvitePending));
+        assert_eq!(
+            dialog.may_send(Method::Invite, true),
+            Err(NotNow::InvitePending)
+        );
         dialog.responded(at(2), Method::Invite, 200, true);
-        assert_eq!(dialog.may_send(Method::Invite, true), Err(NotNow::InvitePending), "until its ACK");
-        assert_eq!(ask(&mut dialog, "ACK", 1, "", false), Ok(Received::Ack { awaited: true }));
+        assert_eq!(
+            dialog.may_send(Method::Invite, true),
+            Err(NotNow::InvitePending),
+            "until its ACK"
+        );
+        assert_eq!(
+            ask(&mut dialog, "ACK", 1, "", false),
+            Ok(Received::Ack { awaited: true })
+        );
         assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
     }
 
@@ -334,13 +367,26 @@ mod tests {
     fn no_offer_while_one_is_pending() {
         // RFC 3264 §4, RFC 3311 §5.1.
         let mut early = uac_by(180, "", false, Settings::default());
-        assert_eq!(early.may_send(Method::Update, true), Err(NotNow::OfferPending));
+        assert_eq!(
+            early.may_send(Method::Update, true),
+            Err(NotNow::OfferPending)
+        );
         assert_eq!(early.may_send(Method::Update, false), Ok(()));
-        assert_eq!(answer(&mut early, at(1), 200, "INVITE", 10, ""), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut early, at(1), 200, "INVITE", 10, ""),
+            Ok(Answered::Success)
+        );
         assert_eq!(early.may_send(Method::Update, true), Ok(()));
         early.sent_request(Method::Update, 11, true);
-        assert_eq!(early.may_send(Method::Update, false), Err(NotNow::OfferPending), "one UPDATE at a time");
-        assert_eq!(early.may_send(Method::Invite, true), Err(NotNow::OfferPending));
+        assert_eq!(
+            early.may_send(Method::Update, false),
+            Err(NotNow::OfferPending),
+            "one UPDATE at a time"
+        );
+        assert_eq!(
+            early.may_send(Method::Invite, true),
+            Err(NotNow::OfferPending)
+        );
     }
 
     #[test]
@@ -358,28 +404,39 @@ mod tests {
         dialog.sent_request(Method::Bye, 11, false);
         assert_eq!(dialog.may_send(Method::Info, false), Err(NotNow::Ended));
         assert_eq!(dialog.may_send(Method::Ack, false), Ok(()));
-        assert_eq!(answer(&mut dialog, at(1), 200, "BYE", 11, ""), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut dialog, at(1), 200, "BYE", 11, ""),
+            Ok(Answered::Success)
+        );
     }
 
     #[test]
     fn a_repeated_2xx_asks_for_the_ack_again() {
         // RFC 3261 §13.2.2.4.
         let mut dialog = uac("");
-        assert_eq!(answer(&mut dialog, at(1), 200, "INVITE", 10, ""), Ok(Answered::Repeated));
+        assert_eq!(
+            answer(&mut dialog, at(1), 200, "INVITE", 10, ""),
+            Ok(Answered::Repeated)
+        );
         dialog.sent_request(Method::Invite, 11, true);
         assert_eq!(
             answer(&mut dialog, at(2), 200, "INVITE", 10, ""),
             Ok(Answered::Repeated),
             "of the old one"
         );
-        assert_eq!(answer(&mut dialog, at(2), 200, "INVITE", 11, ""), Ok(Answered::Success));
+        assert_eq!(
+            answer(&mut dialog, at(2), 200, "INVITE", 11, ""),
+            Ok(Answered::Success)
+        );
     }
 
     #[test]
     fn the_owner_of_the_call_id_waits_2_to_4_s_after_a_491_and_the_other_side_0_to_2() {
         // RFC 3261 §14.1, in steps of 10 ms.
         let waits = |role| {
-            let all: Vec<u128> = (0..4000).map(|chance| glare_wait(role, chance).as_millis()).collect();
+            let all: Vec<u128> = (0..4000)
+                .map(|chance| glare_wait(role, chance).as_millis())
+                .collect();
             assert!(all.iter().all(|ms| ms % 10 == 0));
             (all.iter().copied().min(), all.iter().copied().max())
         };
@@ -392,8 +449,13 @@ mod tests {
         // I-16. The fixture's chance 14: 2.1 s + 140 ms.
         let mut dialog = uac("");
         dialog.sent_request(Method::Invite, 11, true);
-        let glare = Answered::Glare { retry_after: Duration::from_millis(2240) };
-        assert_eq!(answer(&mut dialog, at(10), 491, "INVITE", 11, ""), Ok(glare));
+        let glare = Answered::Glare {
+            retry_after: Duration::from_millis(2240),
+        };
+        assert_eq!(
+            answer(&mut dialog, at(10), 491, "INVITE", 11, ""),
+            Ok(glare)
+        );
         assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
         assert_eq!(run(&mut dialog, at(60)), [(12_240, Output::Retry)]);
     }
@@ -404,7 +466,10 @@ mod tests {
         run(&mut dialog, at(900));
         dialog.sent_request(Method::Invite, 11, true);
         assert!(answer(&mut dialog, at(900), 491, "INVITE", 11, "").is_ok());
-        let again = [(902_240, Output::Refresh(RefreshBy::Invite)), (902_240, Output::Retry)];
+        let again = [
+            (902_240, Output::Refresh(RefreshBy::Invite)),
+            (902_240, Output::Retry),
+        ];
         assert_eq!(run(&mut dialog, at(1000)), again);
         // Refused before a refresh is due, it is only the owner's to try again.
         let mut dialog = uac(TIMED);
@@ -423,21 +488,33 @@ mod tests {
             (500, Answered::Refused),
             (603, Answered::Refused),
         ] {
-            for (method, code) in
-                [(Method::Invite, "INVITE"), (Method::Update, "UPDATE"), (Method::Info, "INFO")]
-            {
+            for (method, code) in [
+                (Method::Invite, "INVITE"),
+                (Method::Update, "UPDATE"),
+                (Method::Info, "INFO"),
+            ] {
                 let mut dialog = uac("");
                 dialog.sent_request(method, 11, method != Method::Info);
-                assert_eq!(answer(&mut dialog, at(1), status, code, 11, ""), Ok(expected), "{code} {status}");
+                assert_eq!(
+                    answer(&mut dialog, at(1), status, code, 11, ""),
+                    Ok(expected),
+                    "{code} {status}"
+                );
                 assert!(!dialog.is_ended(), "to end it is the owner's to do");
                 assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
             }
         }
         let mut dialog = uac("");
         dialog.sent_request(Method::Update, 11, true);
-        assert_eq!(dialog.request_failed(at(32), Method::Update, 408), Answered::Gone);
+        assert_eq!(
+            dialog.request_failed(at(32), Method::Update, 408),
+            Answered::Gone
+        );
         dialog.sent_request(Method::Invite, 12, true);
-        assert_eq!(dialog.request_failed(at(33), Method::Invite, 503), Answered::Refused);
+        assert_eq!(
+            dialog.request_failed(at(33), Method::Invite, 503),
+            Answered::Refused
+        );
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
     }
 
@@ -448,7 +525,10 @@ mod tests {
         let before = dialog.state().clone();
         dialog.sent_request(Method::Invite, 11, true);
         let extra = "Contact: <sip:elsewhere@x>\r\n";
-        assert_eq!(answer(&mut dialog, at(1), 488, "INVITE", 11, extra), Ok(Answered::Refused));
+        assert_eq!(
+            answer(&mut dialog, at(1), 488, "INVITE", 11, extra),
+            Ok(Answered::Refused)
+        );
         assert_eq!(dialog.state(), &before);
         assert_eq!(dialog.session_ends(), Some(at(1800)));
     }
@@ -462,7 +542,10 @@ mod tests {
         assert_eq!(small, Ok(Answered::IntervalTooSmall { min_se_s: 3600 }));
         let mut out = Vec::new();
         dialog.write_session_request(&mut out);
-        assert_eq!(out, b"Session-Expires: 3600;refresher=uac\r\nMin-SE: 3600\r\n");
+        assert_eq!(
+            out,
+            b"Session-Expires: 3600;refresher=uac\r\nMin-SE: 3600\r\n"
+        );
         dialog.sent_request(Method::Invite, 12, true);
         let again = answer(&mut dialog, at(901), 422, "INVITE", 12, "Min-SE: 7200\r\n");
         assert_eq!(again, Ok(Answered::Refused));
@@ -472,20 +555,35 @@ mod tests {
     fn a_failed_refresh_is_tried_again_before_the_session_ends() {
         // RFC 4028 §10; drachtio/drachtio-server#375: a refresher without an answer kept its call for ever.
         let mut dialog = uac(&format!("{TIMED}Allow: UPDATE\r\n"));
-        assert_eq!(run(&mut dialog, at(900)), [(900_000, Output::Refresh(RefreshBy::Update))]);
+        assert_eq!(
+            run(&mut dialog, at(900)),
+            [(900_000, Output::Refresh(RefreshBy::Update))]
+        );
         dialog.sent_request(Method::Update, 11, false);
-        assert_eq!(answer(&mut dialog, at(900), 500, "UPDATE", 11, ""), Ok(Answered::Refused));
+        assert_eq!(
+            answer(&mut dialog, at(900), 500, "UPDATE", 11, ""),
+            Ok(Answered::Refused)
+        );
         // Halfway from 900 to 1768.
-        assert_eq!(run(&mut dialog, at(1400)), [(1_334_000, Output::Refresh(RefreshBy::Update))]);
+        assert_eq!(
+            run(&mut dialog, at(1400)),
+            [(1_334_000, Output::Refresh(RefreshBy::Update))]
+        );
         dialog.sent_request(Method::Update, 12, false);
-        assert_eq!(run(&mut dialog, at(9000)), [(1_768_000, Output::SessionExpired)]);
+        assert_eq!(
+            run(&mut dialog, at(9000)),
+            [(1_768_000, Output::SessionExpired)]
+        );
     }
 
     #[test]
     fn a_peer_that_refuses_update_is_refreshed_by_invite() {
         let mut dialog = uac(&format!("{TIMED}Allow: UPDATE\r\n"));
         dialog.sent_request(Method::Update, 11, false);
-        assert_eq!(answer(&mut dialog, at(900), 501, "UPDATE", 11, ""), Ok(Answered::Refused));
+        assert_eq!(
+            answer(&mut dialog, at(900), 501, "UPDATE", 11, ""),
+            Ok(Answered::Refused)
+        );
         assert_eq!(dialog.refresh_by(), RefreshBy::Invite);
     }
 
@@ -494,8 +592,14 @@ mod tests {
         // RFC 4028 §7.2.
         let mut dialog = uac(TIMED);
         dialog.sent_request(Method::Invite, 11, true);
-        assert_eq!(answer(&mut dialog, at(5), 200, "INVITE", 11, ""), Ok(Answered::Success));
-        assert_eq!((dialog.state().session, dialog.poll_timeout()), (None, None));
+        assert_eq!(
+            answer(&mut dialog, at(5), 200, "INVITE", 11, ""),
+            Ok(Answered::Success)
+        );
+        assert_eq!(
+            (dialog.state().session, dialog.poll_timeout()),
+            (None, None)
+        );
     }
 
     #[test]
@@ -503,8 +607,14 @@ mod tests {
         // RFC 3261 §13.2.2.4.
         let mut dialog = uac("");
         dialog.sent_request(Method::Invite, 11, false);
-        assert_eq!(answer(&mut dialog, at(1), 200, "INVITE", 11, ""), Ok(Answered::Success));
-        assert_eq!(dialog.may_send(Method::Update, true), Err(NotNow::OfferPending));
+        assert_eq!(
+            answer(&mut dialog, at(1), 200, "INVITE", 11, ""),
+            Ok(Answered::Success)
+        );
+        assert_eq!(
+            dialog.may_send(Method::Update, true),
+            Err(NotNow::OfferPending)
+        );
         dialog.sent_request(Method::Ack, 11, true);
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
     }
@@ -525,9 +635,19 @@ mod tests {
     fn a_response_to_nothing_of_ours_is_unexpected() {
         let mut dialog = uac("");
         let other = response(200, "zz", "INVITE", 10, "");
-        assert_eq!(dialog.receive_response(at(1), &parse(&other), true, 0), Err(PeerError::Unexpected));
+        assert_eq!(
+            dialog.receive_response(at(1), &parse(&other), true, 0),
+            Err(PeerError::Unexpected)
+        );
         // A late provisional changes nothing.
-        let late = answer(&mut dialog, at(1), 180, "INVITE", 10, "Require: 100rel\r\nRSeq: 5\r\n");
+        let late = answer(
+            &mut dialog,
+            at(1),
+            180,
+            "INVITE",
+            10,
+            "Require: 100rel\r\nRSeq: 5\r\n",
+        );
         assert_eq!(late, Ok(Answered::Provisional { reliable: None }));
         assert_eq!(dialog.state().provisional.received, 0);
     }

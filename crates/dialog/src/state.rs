@@ -127,7 +127,10 @@ pub(crate) fn uri_of(address: &str) -> &str {
         }
     }
     // Without brackets, parameters belong to the header, not to the URI (RFC 3261 §20).
-    address.split_once(';').map_or(address, |(uri, _)| uri).trim()
+    address
+        .split_once(';')
+        .map_or(address, |(uri, _)| uri)
+        .trim()
 }
 
 #[cfg(test)]
@@ -161,7 +164,8 @@ mod tests {
 
     #[test]
     fn a_typical_state_is_below_a_kilobyte() {
-        let dialog = uac("Record-Route: <sip:p1.example;lr>\r\nSession-Expires: 1800;refresher=uac\r\n");
+        let dialog =
+            uac("Record-Route: <sip:p1.example;lr>\r\nSession-Expires: 1800;refresher=uac\r\n");
         let state = dialog.state();
         let texts = [
             &state.call_id,
@@ -171,11 +175,22 @@ mod tests {
             &state.remote,
             &state.remote_target,
         ];
-        let heap: usize =
-            texts.iter().map(|t| t.len()).chain(state.route_set.iter().map(|r| r.len() + 16)).sum();
-        assert!(size_of::<DialogState>() + heap < 1024, "{} + {heap}", size_of::<DialogState>());
+        let heap: usize = texts
+            .iter()
+            .map(|t| t.len())
+            .chain(state.route_set.iter().map(|r| r.len() + 16))
+            .sum();
+        assert!(
+            size_of::<DialogState>() + heap < 1024,
+            "{} + {heap}",
+            size_of::<DialogState>()
+        );
         // A held call has two machines besides; both have to fit many times into its 12 KiB.
-        assert!(size_of::<crate::Dialog>() <= 640, "{}", size_of::<crate::Dialog>());
+        assert!(
+            size_of::<crate::Dialog>() <= 640,
+            "{}",
+            size_of::<crate::Dialog>()
+        );
     }
 
     fn any_text() -> impl Strategy<Value = Arc<str>> {
@@ -185,7 +200,10 @@ mod tests {
     fn any_session() -> impl Strategy<Value = Option<Session>> {
         let refresher = prop_oneof![Just(Refresher::Us), Just(Refresher::Peer)];
         proptest::option::of(
-            (any::<u32>(), refresher).prop_map(|(interval_s, refresher)| Session { interval_s, refresher }),
+            (any::<u32>(), refresher).prop_map(|(interval_s, refresher)| Session {
+                interval_s,
+                refresher,
+            }),
         )
     }
 

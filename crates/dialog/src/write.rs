@@ -43,24 +43,40 @@ impl DialogState {
             }
             is_loose(uri)
         };
-        let strict = self.route_set.first().map(|route| uri_of(route)).filter(|uri| !is_loose(uri));
+        let strict = self
+            .route_set
+            .first()
+            .map(|route| uri_of(route))
+            .filter(|uri| !is_loose(uri));
         let uri = match strict {
             // §12.2.1.1: a strict router wants itself as Request-URI and the target as the last Route.
             Some(router) => router,
             None => &*self.remote_target,
         };
         let mut writer = Writer::request(out, request.method, uri.as_bytes());
-        writer.header(Name::Via, &[request.via]).number(Name::MaxForwards, MAX_FORWARDS);
+        writer
+            .header(Name::Via, &[request.via])
+            .number(Name::MaxForwards, MAX_FORWARDS);
         for route in self.route_set.iter().skip(usize::from(strict.is_some())) {
             writer.header(Name::Route, &[route.as_bytes()]);
         }
         if strict.is_some() {
             writer.header(Name::Route, &[b"<", self.remote_target.as_bytes(), b">"]);
         }
-        writer.header(Name::From, &[self.local.as_bytes(), b";tag=", self.local_tag.as_bytes()]);
+        writer.header(
+            Name::From,
+            &[self.local.as_bytes(), b";tag=", self.local_tag.as_bytes()],
+        );
         // RFC 2543 peers have no tag, and none is sent to them (§12.2.1.1).
-        let tag: &[u8] = if self.remote_tag.is_empty() { b"" } else { b";tag=" };
-        writer.header(Name::To, &[self.remote.as_bytes(), tag, self.remote_tag.as_bytes()]);
+        let tag: &[u8] = if self.remote_tag.is_empty() {
+            b""
+        } else {
+            b";tag="
+        };
+        writer.header(
+            Name::To,
+            &[self.remote.as_bytes(), tag, self.remote_tag.as_bytes()],
+        );
         writer.header(Name::CallId, &[self.call_id.as_bytes()]);
         writer.cseq(request.cseq, request.method);
         if let Some(contact) = request.contact {
@@ -84,7 +100,9 @@ pub fn write_cancel(out: &mut Vec<u8>, invite: &Message<'_>, extra: &[u8]) {
 /// INVITE's credentials are the ACK's too (§22.1).
 pub fn write_refusal_ack(out: &mut Vec<u8>, invite: &Message<'_>, refusal: &Message<'_>) {
     let mut shown = Vec::new();
-    Writer::lines(&mut shown).copy(invite, Name::Authorization).copy(invite, Name::ProxyAuthorization);
+    Writer::lines(&mut shown)
+        .copy(invite, Name::Authorization)
+        .copy(invite, Name::ProxyAuthorization);
     write_companion(out, invite, Method::Ack, refusal.get(Name::To), &shown);
 }
 
@@ -99,9 +117,18 @@ fn write_companion(
     // We wrote the INVITE, so these headers exist; an empty default would only draw a 400.
     let (number, _) = invite.cseq().unwrap_or((0, method));
     let mut writer = Writer::request(out, method, invite.uri().unwrap_or_default());
-    writer.header(Name::Via, &[invite.values(Name::Via).next().unwrap_or_default()]);
-    writer.number(Name::MaxForwards, MAX_FORWARDS).copy(invite, Name::Route).copy(invite, Name::From);
-    writer.header(Name::To, &[to.unwrap_or_default()]).copy(invite, Name::CallId).cseq(number, method);
+    writer.header(
+        Name::Via,
+        &[invite.values(Name::Via).next().unwrap_or_default()],
+    );
+    writer
+        .number(Name::MaxForwards, MAX_FORWARDS)
+        .copy(invite, Name::Route)
+        .copy(invite, Name::From);
+    writer
+        .header(Name::To, &[to.unwrap_or_default()])
+        .copy(invite, Name::CallId)
+        .cseq(number, method);
     writer.buffer().extend_from_slice(extra);
     writer.end();
 }
@@ -110,8 +137,10 @@ fn write_companion(
 fn is_loose(uri: &str) -> bool {
     let params = uri.split_once('@').map_or(uri, |(_, host)| host);
     let params = params.split_once('?').map_or(params, |(params, _)| params);
-    let mut names =
-        params.split(';').skip(1).map(|param| param.split_once('=').map_or(param, |(name, _)| name));
+    let mut names = params
+        .split(';')
+        .skip(1)
+        .map(|param| param.split_once('=').map_or(param, |(name, _)| name));
     names.any(|name| name.trim().eq_ignore_ascii_case("lr"))
 }
 
@@ -125,7 +154,14 @@ mod tests {
 
     fn bye(cseq: u32) -> InDialog<'static> {
         let via = b"SIP/2.0/UDP us.example;branch=z9hG4bKx";
-        InDialog { method: Method::Bye, cseq, via, contact: None, extra: b"", body: None }
+        InDialog {
+            method: Method::Bye,
+            cseq,
+            via,
+            contact: None,
+            extra: b"",
+            body: None,
+        }
     }
 
     #[track_caller]
@@ -152,7 +188,10 @@ mod tests {
         let mut out = Vec::new();
         uas(routes).state().write_request(&mut out, &bye(1));
         let text = String::from_utf8_lossy(&out).into_owned();
-        assert!(text.starts_with("BYE sip:alice@192.0.2.1:5070 SIP/2.0\r\n"), "{text}");
+        assert!(
+            text.starts_with("BYE sip:alice@192.0.2.1:5070 SIP/2.0\r\n"),
+            "{text}"
+        );
         assert!(
             text.contains("Route: <sip:p1;lr>\r\nRoute: <sip:p2;lr>\r\nRoute: <sip:p3;lr>\r\n"),
             "{text}"
@@ -160,7 +199,10 @@ mod tests {
         out.clear();
         uac(routes).state().write_request(&mut out, &bye(11));
         let text = String::from_utf8_lossy(&out).into_owned();
-        assert!(text.starts_with("BYE sip:bob@192.0.2.9 SIP/2.0\r\n"), "{text}");
+        assert!(
+            text.starts_with("BYE sip:bob@192.0.2.9 SIP/2.0\r\n"),
+            "{text}"
+        );
         assert!(
             text.contains("Route: <sip:p3;lr>\r\nRoute: <sip:p2;lr>\r\nRoute: <sip:p1;lr>\r\n"),
             "{text}"
@@ -170,7 +212,8 @@ mod tests {
     #[test]
     fn a_strict_router_becomes_the_request_uri() {
         // The example of RFC 3261 §12.2.1.1 with §16.12.1.2: proxy1 has no lr.
-        let dialog = uas("Record-Route: <sip:proxy1>, <sip:proxy2>, <sip:proxy3;lr>, <sip:proxy4>\r\n");
+        let dialog =
+            uas("Record-Route: <sip:proxy1>, <sip:proxy2>, <sip:proxy3;lr>, <sip:proxy4>\r\n");
         let expected = "BYE sip:proxy1 SIP/2.0\r\nVia: SIP/2.0/UDP us.example;branch=z9hG4bKx\r\n\
             Max-Forwards: 70\r\nRoute: <sip:proxy2>\r\nRoute: <sip:proxy3;lr>\r\nRoute: <sip:proxy4>\r\n\
             Route: <sip:alice@192.0.2.1:5070>\r\nFrom: Bob <sip:bob@us.example>;tag=b1\r\n\
@@ -188,7 +231,10 @@ mod tests {
             via: b"SIP/2.0/UDP us.example;branch=z9hG4bKx",
             contact: Some(b"<sip:us@us.example>"),
             extra: b"X-A: 1\r\n",
-            body: Some(Body { content_type: b"application/sdp", bytes: b"v=0\r\n" }),
+            body: Some(Body {
+                content_type: b"application/sdp",
+                bytes: b"v=0\r\n",
+            }),
         };
         let expected = "ACK sip:bob@192.0.2.9 SIP/2.0\r\nVia: SIP/2.0/UDP us.example;branch=z9hG4bKx\r\n\
             Max-Forwards: 70\r\nFrom: <sip:us@us.example>;tag=u1\r\nTo: <sip:bob@b.example>;tag=b9\r\n\
@@ -202,10 +248,13 @@ mod tests {
         // RFC 3261 §12.2.1.1: a null remote tag is left out.
         let text = invite("Contact: <sip:alice@192.0.2.1>\r\n").replace(";tag=a1", "");
         let settings = crate::Settings::default();
-        let dialog = crate::Dialog::from_invite(&parse(&text), "b1", 1, true, settings).expect("a dialog");
+        let dialog =
+            crate::Dialog::from_invite(&parse(&text), "b1", 1, true, settings).expect("a dialog");
         let mut out = Vec::new();
         dialog.state().write_request(&mut out, &bye(1));
-        assert!(String::from_utf8_lossy(&out).contains("\r\nTo: \"Alice\" <sip:alice@a.example>\r\n"));
+        assert!(
+            String::from_utf8_lossy(&out).contains("\r\nTo: \"Alice\" <sip:alice@a.example>\r\n")
+        );
     }
 
     #[test]

@@ -6,7 +6,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use aya::programs::tc::{NlOptions, SchedClassifierLink, TcAttachOptions, TcHandle, qdisc_add_clsact};
+use aya::programs::tc::{
+    NlOptions, SchedClassifierLink, TcAttachOptions, TcHandle, qdisc_add_clsact,
+};
 use aya::programs::{Link as _, TcAttachType};
 use syscall::netlink::{DUMP, Netlink, find_text};
 
@@ -23,7 +25,9 @@ impl FilterId {
     pub fn of(first: SocketAddr) -> FilterId {
         let hash = crate::rule::address(first)
             .into_iter()
-            .fold(0_u32, |it, byte| it.wrapping_mul(257).wrapping_add(byte.into()));
+            .fold(0_u32, |it, byte| {
+                it.wrapping_mul(257).wrapping_add(byte.into())
+            });
         FilterId(hash.max(1).into())
     }
 
@@ -51,7 +55,12 @@ struct Attachment {
 
 impl Filters {
     pub const fn new(id: FilterId, loaded: aya::Ebpf) -> Filters {
-        Filters { id, loaded, is_started: false, wanted: BTreeMap::new() }
+        Filters {
+            id,
+            loaded,
+            is_started: false,
+            wanted: BTreeMap::new(),
+        }
     }
 
     pub const fn is_started(&self) -> bool {
@@ -64,9 +73,14 @@ impl Filters {
             self.put(interface.index, interface.name.clone());
         }
         match self.wanted.get(&interface.index) {
-            Some(Attachment { interface, error: Some(error), .. }) => {
-                Err(Obstacle::Unattached { interface: interface.clone(), error: error.clone() })
-            }
+            Some(Attachment {
+                interface,
+                error: Some(error),
+                ..
+            }) => Err(Obstacle::Unattached {
+                interface: interface.clone(),
+                error: error.clone(),
+            }),
             _ => Ok(()),
         }
     }
@@ -83,18 +97,37 @@ impl Filters {
 
     /// The obstacle for packets that arrive on an interface, but do not reach its filter.
     pub fn unreached(&self, interface: &Interface) -> Obstacle {
-        let earlier = self.wanted.get(&interface.index).and_then(|attachment| attachment.earlier.clone());
-        Obstacle::Unreached { interface: interface.name.clone(), earlier }
+        let earlier = self
+            .wanted
+            .get(&interface.index)
+            .and_then(|attachment| attachment.earlier.clone());
+        Obstacle::Unreached {
+            interface: interface.name.clone(),
+            earlier,
+        }
     }
 
     fn is_attached(&self, index: u32) -> bool {
-        self.wanted.get(&index).is_some_and(|attachment| attachment.error.is_none())
+        self.wanted
+            .get(&index)
+            .is_some_and(|attachment| attachment.error.is_none())
     }
 
     fn put(&mut self, index: u32, interface: String) {
-        let result = if self.is_started { self.try_put(&interface) } else { Ok(()) };
+        let result = if self.is_started {
+            self.try_put(&interface)
+        } else {
+            Ok(())
+        };
         let error = result.err().map(|error| error.to_string());
-        self.wanted.insert(index, Attachment { interface, error, earlier: None });
+        self.wanted.insert(
+            index,
+            Attachment {
+                interface,
+                error,
+                earlier: None,
+            },
+        );
     }
 
     /// Attaches a missing filter again. `name` is `None` if the interface is gone.
@@ -104,7 +137,9 @@ impl Filters {
             return;
         };
         if self.is_attached(index) {
-            tracing::warn!("the eBPF filter at the ingress of {name} was removed; attaching it again");
+            tracing::warn!(
+                "the eBPF filter at the ingress of {name} was removed; attaching it again"
+            );
         }
         self.put(index, name);
     }
@@ -113,8 +148,11 @@ impl Filters {
         let program = crate::program(&mut self.loaded).ok_or("the program is not loaded")?;
         // It may exist already.
         let _ = qdisc_add_clsact(interface);
-        let new =
-            TcAttachOptions::Netlink(NlOptions { priority: PRIORITY, handle: self.id.0, classid: None });
+        let new = TcAttachOptions::Netlink(NlOptions {
+            priority: PRIORITY,
+            handle: self.id.0,
+            classid: None,
+        });
         let link = program
             .attach_to_link(self.id.at(interface)?)
             .or_else(|_| program.attach_with_options(interface, TcAttachType::Ingress, new))?;
@@ -127,17 +165,26 @@ impl Filters {
 /// Attaches missing filters, and notes which others come first. The lock is not held while the kernel is read.
 pub(crate) fn inspect(filters: &Mutex<Filters>) {
     let (id, indices) = match &*lock(filters) {
-        Filters { id, is_started: true, wanted, .. } => (*id, wanted.keys().copied().collect::<Vec<_>>()),
+        Filters {
+            id,
+            is_started: true,
+            wanted,
+            ..
+        } => (*id, wanted.keys().copied().collect::<Vec<_>>()),
         _ => return,
     };
     for index in indices {
-        let Ok(listed) = Listed::at_ingress(index) else { continue };
-        let is_ours = |filter: &Listed| filter.priority == PRIORITY && filter.handle == u32::from(id.0);
+        let Ok(listed) = Listed::at_ingress(index) else {
+            continue;
+        };
+        let is_ours =
+            |filter: &Listed| filter.priority == PRIORITY && filter.handle == u32::from(id.0);
         if listed.iter().any(is_ours) && lock(filters).is_attached(index) {
             let first = listed.iter().find(|filter| filter.priority < PRIORITY);
             if let Some(attachment) = lock(filters).wanted.get_mut(&index) {
-                attachment.earlier =
-                    first.map(|filter| format!("a {} filter with pref {}", filter.kind, filter.priority));
+                attachment.earlier = first.map(|filter| {
+                    format!("a {} filter with pref {}", filter.kind, filter.priority)
+                });
             }
         } else if let Ok(all) = Interface::all() {
             let interface = all.into_iter().find(|interface| interface.index == index);
@@ -157,7 +204,10 @@ impl Listed {
     fn at_ingress(index: u32) -> io::Result<Vec<Listed>> {
         let request = [0, index, 0, CLSACT_INGRESS, 0].map(u32::to_ne_bytes);
         let answers = Netlink::route()?.ask(RTM_GETTFILTER, DUMP, request.as_flattened())?;
-        Ok(answers.iter().filter_map(|body| Listed::read(body)).collect())
+        Ok(answers
+            .iter()
+            .filter_map(|body| Listed::read(body))
+            .collect())
     }
 
     /// Reads a tcmsg with its attributes.
@@ -174,7 +224,11 @@ impl Listed {
 
 /// Removes a node's filter from all interfaces but those with certain indices.
 pub(crate) fn detach_except(id: FilterId, is_kept: &dyn Fn(u32) -> bool) {
-    for interface in Interface::all().into_iter().flatten().filter(|it| !is_kept(it.index)) {
+    for interface in Interface::all()
+        .into_iter()
+        .flatten()
+        .filter(|it| !is_kept(it.index))
+    {
         // Most interfaces have none.
         let _ = id.at(&interface.name).map(SchedClassifierLink::detach);
     }

@@ -72,25 +72,38 @@ impl Forwarder {
     /// The reason why the kernel can't forward, with its remedy.
     pub fn load(id: FilterId, is_forced: bool, traffic_class: u8) -> Result<Forwarder, String> {
         use rustix::thread::CapabilitySet as Set;
-        let has = rustix::thread::capabilities(None).map_err(|it| it.to_string())?.effective;
+        let has = rustix::thread::capabilities(None)
+            .map_err(|it| it.to_string())?
+            .effective;
         if !has.contains(Set::NET_ADMIN) || !has.intersects(Set::BPF | Set::SYS_ADMIN) {
             return Err("the process needs CAP_BPF and CAP_NET_ADMIN".to_owned());
         }
         let refused = |error: &dyn std::error::Error| {
             // A verifier's log follows the first line.
-            let cause = std::iter::successors(Some(error), |it| it.source()).last().map(ToString::to_string);
+            let cause = std::iter::successors(Some(error), |it| it.source())
+                .last()
+                .map(ToString::to_string);
             let cause = cause.unwrap_or_default();
             format!(
                 "the kernel refuses the eBPF program ({}); it needs Linux 5.11 or later, outside a user namespace",
                 cause.lines().next().unwrap_or_default()
             )
         };
-        let mut loaded = aya::EbpfLoader::new().btf(None).load(OBJECT).map_err(|it| refused(&it))?;
+        let mut loaded = aya::EbpfLoader::new()
+            .btf(None)
+            .load(OBJECT)
+            .map_err(|it| refused(&it))?;
         let mut map = |name| loaded.take_map(name).ok_or("relay.o lacks a map");
         let passed = map("passed")?.try_into().map_err(|error| refused(&error))?;
         let (rules, leases) = (map("rules")?.try_into(), map("leases")?.try_into());
-        let (rules, leases) = (rules.map_err(|it| refused(&it))?, leases.map_err(|it| refused(&it))?);
-        program(&mut loaded).ok_or("relay.o lacks its program")?.load().map_err(|it| refused(&it))?;
+        let (rules, leases) = (
+            rules.map_err(|it| refused(&it))?,
+            leases.map_err(|it| refused(&it))?,
+        );
+        program(&mut loaded)
+            .ok_or("relay.o lacks its program")?
+            .load()
+            .map_err(|it| refused(&it))?;
         let routes = Routes::open(is_forced, traffic_class)
             .map_err(|error| format!("routes can't be read: {error}"))?;
         let filters = Arc::new(Mutex::new(Filters::new(id, loaded)));
@@ -146,7 +159,11 @@ impl Forwarder {
 
     /// What on this host keeps plain streams from getting a rule.
     pub fn obstacle(&self) -> Option<String> {
-        if self.has_ipsec { Some(IPSEC.to_owned()) } else { self.obstacles.describe() }
+        if self.has_ipsec {
+            Some(IPSEC.to_owned())
+        } else {
+            self.obstacles.describe()
+        }
     }
 
     /// The index of the interface through which a rule sends, if the kernel can follow the rule.
@@ -154,10 +171,16 @@ impl Forwarder {
         if self.has_ipsec || offload.source.is_ipv4() != offload.destination.is_ipv4() {
             return None;
         }
-        let ingress = self.routes.to(now, offload.receiver.ip(), offload.source.ip())?;
-        let egress = self.routes.to(now, offload.sender.ip(), offload.destination.ip())?;
+        let ingress = self
+            .routes
+            .to(now, offload.receiver.ip(), offload.source.ip())?;
+        let egress = self
+            .routes
+            .to(now, offload.sender.ip(), offload.destination.ip())?;
         match self.nat.check(now, offload) {
-            Verdict::Translated(obstacle) if self.is_forced => self.obstacles.note_ignored(now, &obstacle),
+            Verdict::Translated(obstacle) if self.is_forced => {
+                self.obstacles.note_ignored(now, &obstacle)
+            }
             Verdict::Translated(obstacle) => {
                 self.obstacles.note(now, obstacle);
                 return None;
@@ -213,10 +236,14 @@ impl Forwarder {
         until: Option<Instant>,
     ) -> io::Result<()> {
         let sender = offload.sender.ip();
-        let lease = self.senders.iter().position(|it| *it == sender).unwrap_or_else(|| {
-            self.senders.push(sender);
-            self.senders.len() - 1
-        });
+        let lease = self
+            .senders
+            .iter()
+            .position(|it| *it == sender)
+            .unwrap_or_else(|| {
+                self.senders.push(sender);
+                self.senders.len() - 1
+            });
         let rule = Rule {
             offload,
             interface,
@@ -225,18 +252,26 @@ impl Forwarder {
             until,
             traffic_class: self.traffic_class,
         };
-        self.rules.insert(rule::address(offload.receiver), rule.encode(clocks), 0).map_err(io::Error::other)
+        self.rules
+            .insert(rule::address(offload.receiver), rule.encode(clocks), 0)
+            .map_err(io::Error::other)
     }
 
     /// The counters of the rule for a local port.
     pub fn read(&self, receiver: SocketAddr) -> Option<Counters> {
-        self.rules.get(&rule::address(receiver), 0).ok().map(|it| Counters::decode(&it))
+        self.rules
+            .get(&rule::address(receiver), 0)
+            .ok()
+            .map(|it| Counters::decode(&it))
     }
 
     /// Removes the rule for a local port, and gives its last counters.
     pub fn remove(&mut self, receiver: SocketAddr) -> Option<Counters> {
         let counters = self.read(receiver);
-        self.rules.remove(&rule::address(receiver)).ok().and(counters)
+        self.rules
+            .remove(&rule::address(receiver))
+            .ok()
+            .and(counters)
     }
 
     /// Whether a rule has sent from this address before, so that [`Forwarder::renew`] covers it.
@@ -249,7 +284,11 @@ impl Forwarder {
         for (index, sender) in (0..).zip(&self.senders) {
             let lease = lease_of(*sender);
             // Past the map's end there is no lease, and the packets go to user space.
-            let _ = self.leases.set(index, [clocks.to_kernel(lease.until), lease.needs_process.into()], 0);
+            let _ = self.leases.set(
+                index,
+                [clocks.to_kernel(lease.until), lease.needs_process.into()],
+                0,
+            );
         }
     }
 }
@@ -274,6 +313,9 @@ mod tests {
     #[test]
     fn the_object_is_built_from_the_present_source() {
         let digest = format!("{:x}", Sha256::digest(include_bytes!("../bpf/relay.c")));
-        assert!(super::OBJECT.windows(64).any(|it| it == digest.as_bytes()), "run `cargo xtask ebpf`");
+        assert!(
+            super::OBJECT.windows(64).any(|it| it == digest.as_bytes()),
+            "run `cargo xtask ebpf`"
+        );
     }
 }

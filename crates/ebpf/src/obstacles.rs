@@ -19,14 +19,19 @@ pub(crate) enum Obstacle {
     /// The kernel refuses the filter.
     Unattached { interface: String, error: String },
     /// Packets reach their socket, but not the program. `earlier` describes a tc filter that comes before it.
-    Unreached { interface: String, earlier: Option<String> },
+    Unreached {
+        interface: String,
+        earlier: Option<String>,
+    },
 }
 
 impl Obstacle {
     pub const fn is_nat(&self) -> bool {
         matches!(
             self,
-            Obstacle::StatefulNat { .. } | Obstacle::StatelessNat { .. } | Obstacle::UnknownNat { .. }
+            Obstacle::StatefulNat { .. }
+                | Obstacle::StatelessNat { .. }
+                | Obstacle::UnknownNat { .. }
         )
     }
 }
@@ -52,12 +57,18 @@ impl fmt::Display for Obstacle {
             Obstacle::Unattached { interface, error } => {
                 write!(f, "the tc filter can't be attached to {interface}: {error}")
             }
-            Obstacle::Unreached { interface, earlier: Some(earlier) } => write!(
+            Obstacle::Unreached {
+                interface,
+                earlier: Some(earlier),
+            } => write!(
                 f,
                 "media does not reach the eBPF filter at the ingress of {interface}, where {earlier} comes first; \
                  see `tc filter show dev {interface} ingress`"
             ),
-            Obstacle::Unreached { interface, earlier: None } => write!(
+            Obstacle::Unreached {
+                interface,
+                earlier: None,
+            } => write!(
                 f,
                 "media does not reach the eBPF filter at the ingress of {interface}: a tcx program comes first (see \
                  `bpftool net`), or the packets arrive on another interface or before NAT"

@@ -38,7 +38,10 @@ struct Probe {
 
 impl Probes {
     pub const fn new(passed: HashMap<MapData, Key, u64>) -> Probes {
-        Probes { passed, probes: BTreeMap::new() }
+        Probes {
+            passed,
+            probes: BTreeMap::new(),
+        }
     }
 
     /// A packet from a rule's source has arrived at this port's socket.
@@ -48,12 +51,23 @@ impl Probes {
             probe.used_at = now;
             probe.is_blocked = now.since(probe.began_at) >= CERTAIN_AFTER;
         } else if self.passed.insert(address(receiver), 0, 0).is_ok() {
-            self.probes.insert(receiver, Probe { began_at: now, used_at: now, is_blocked: false });
+            self.probes.insert(
+                receiver,
+                Probe {
+                    began_at: now,
+                    used_at: now,
+                    is_blocked: false,
+                },
+            );
         }
     }
 
     pub fn reach(&mut self, now: Instant, receiver: SocketAddr) -> Reach {
-        let Some(probe) = self.probes.get_mut(&receiver).filter(|probe| probe.is_blocked) else {
+        let Some(probe) = self
+            .probes
+            .get_mut(&receiver)
+            .filter(|probe| probe.is_blocked)
+        else {
             return Reach::Assumed;
         };
         probe.used_at = now;
@@ -66,7 +80,10 @@ impl Probes {
 
     /// Ends the probes of streams that are forwarded, silent or over.
     pub fn expire(&mut self, now: Instant) {
-        let unused = self.probes.iter().filter(|(_, probe)| now.since(probe.used_at) >= UNUSED_MAX);
+        let unused = self
+            .probes
+            .iter()
+            .filter(|(_, probe)| now.since(probe.used_at) >= UNUSED_MAX);
         let unused: Vec<SocketAddr> = unused.map(|(receiver, _)| *receiver).collect();
         for receiver in unused {
             self.remove(receiver);
@@ -74,7 +91,9 @@ impl Probes {
     }
 
     fn has_passed(&self, receiver: SocketAddr) -> bool {
-        self.passed.get(&address(receiver), 0).is_ok_and(|count| count > 0)
+        self.passed
+            .get(&address(receiver), 0)
+            .is_ok_and(|count| count > 0)
     }
 
     fn remove(&mut self, receiver: SocketAddr) {

@@ -56,7 +56,14 @@ pub(crate) struct Routes {
 impl Routes {
     pub fn open(takes_loopback: bool, traffic_class: u8) -> io::Result<Routes> {
         let (netlink, (routes, interfaces)) = (Netlink::route()?, Default::default());
-        Ok(Routes { netlink, takes_loopback, traffic_class, expires_at: Instant::ZERO, routes, interfaces })
+        Ok(Routes {
+            netlink,
+            takes_loopback,
+            traffic_class,
+            expires_at: Instant::ZERO,
+            routes,
+            interfaces,
+        })
     }
 
     /// The interface towards a peer, if the program can receive and send there.
@@ -68,28 +75,58 @@ impl Routes {
         if let Some(known) = self.routes.get(&(local, peer)) {
             return known.clone();
         }
-        let found = self.look_up(local, peer).and_then(|index| self.interface(index));
+        let found = self
+            .look_up(local, peer)
+            .and_then(|index| self.interface(index));
         self.routes.insert((local, peer), found.clone());
         found
     }
 
     /// The interface of a route to one host, without encapsulation.
     fn look_up(&mut self, local: IpAddr, peer: IpAddr) -> Option<u32> {
-        let (family, bits) = if peer.is_ipv4() { (AF_INET, 32) } else { (AF_INET6, 128) };
-        let mut body = vec![family, bits, bits, self.traffic_class, 0, 0, 0, 0, 0, 0, 0, 0];
+        let (family, bits) = if peer.is_ipv4() {
+            (AF_INET, 32)
+        } else {
+            (AF_INET6, 128)
+        };
+        let mut body = vec![
+            family,
+            bits,
+            bits,
+            self.traffic_class,
+            0,
+            0,
+            0,
+            0,
+            0,
+            0,
+            0,
+            0,
+        ];
         attribute(&mut body, RTA_DST, &octets(peer));
         attribute(&mut body, RTA_SRC, &octets(local));
         let route = self.netlink.ask(RTM_GETROUTE, 0, &body).ok()?.pop()?;
         let (&[_, _, _, _, _, _, _, kind, ..], rest) = route.split_first_chunk::<12>()?;
         let index = u32::from_ne_bytes(*find(rest, RTA_OIF)?.first_chunk()?);
-        (matches!(kind, RTN_UNICAST | RTN_LOCAL) && find(rest, RTA_ENCAP).is_none()).then_some(index)
+        (matches!(kind, RTN_UNICAST | RTN_LOCAL) && find(rest, RTA_ENCAP).is_none())
+            .then_some(index)
     }
 
     fn interface(&mut self, index: u32) -> Option<Arc<Interface>> {
-        let Routes { netlink, interfaces, takes_loopback, .. } = self;
+        let Routes {
+            netlink,
+            interfaces,
+            takes_loopback,
+            ..
+        } = self;
         let read = || {
             let body = [[0; 4], index.to_ne_bytes(), [0; 4], [0; 4]];
-            let found = Interface::read(&netlink.ask(RTM_GETLINK, 0, body.as_flattened()).ok()?.pop()?)?;
+            let found = Interface::read(
+                &netlink
+                    .ask(RTM_GETLINK, 0, body.as_flattened())
+                    .ok()?
+                    .pop()?,
+            )?;
             (found.kind == ARPHRD_ETHER || (found.kind == ARPHRD_LOOPBACK && *takes_loopback))
                 .then(|| Arc::new(found))
         };

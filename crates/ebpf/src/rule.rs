@@ -21,7 +21,9 @@ impl Clocks {
     pub fn compare(now: impl FnOnce() -> Instant) -> Clocks {
         let kernel = clock_gettime(ClockId::Monotonic);
         let kernel = kernel.tv_sec.unsigned_abs() * 1_000_000_000 + kernel.tv_nsec.unsigned_abs();
-        Clocks { origin_ns: kernel.saturating_sub(now().as_nanos()) }
+        Clocks {
+            origin_ns: kernel.saturating_sub(now().as_nanos()),
+        }
     }
 
     pub(crate) fn to_kernel(self, at: Instant) -> u64 {
@@ -54,19 +56,43 @@ pub(crate) struct Rule<'a> {
 
 impl Rule<'_> {
     pub fn encode(&self, clocks: Clocks) -> Value {
-        let Rule { offload, interface, lease, position, until, traffic_class } = *self;
+        let Rule {
+            offload,
+            interface,
+            lease,
+            position,
+            until,
+            traffic_class,
+        } = *self;
         let addresses = [offload.source, offload.sender, offload.destination].map(address);
-        let (until, newest) =
-            (until.map_or(u64::MAX, |it| clocks.to_kernel(it)), position.map_or(0, |it| it.newest));
-        let source = position
-            .map_or([0; 5], |it| [u32::from(it.base) + 1, it.ssrc, it.transit, it.timestamp, it.jitter_x16]);
+        let (until, newest) = (
+            until.map_or(u64::MAX, |it| clocks.to_kernel(it)),
+            position.map_or(0, |it| it.newest),
+        );
+        let source = position.map_or([0; 5], |it| {
+            [
+                u32::from(it.base) + 1,
+                it.ssrc,
+                it.transit,
+                it.timestamp,
+                it.jitter_x16,
+            ]
+        });
         let bytes = addresses.into_iter().flatten();
-        let bytes =
-            bytes.chain([interface, lease, offload.clock_rate].into_iter().flat_map(u32::to_ne_bytes));
-        let bytes =
-            bytes.chain([until, clocks.origin_ns, 0, 0, 0, 0, newest].into_iter().flat_map(u64::to_ne_bytes));
+        let bytes = bytes.chain(
+            [interface, lease, offload.clock_rate]
+                .into_iter()
+                .flat_map(u32::to_ne_bytes),
+        );
+        let bytes = bytes.chain(
+            [until, clocks.origin_ns, 0, 0, 0, 0, newest]
+                .into_iter()
+                .flat_map(u64::to_ne_bytes),
+        );
         let last_payload = 0;
-        let words = source.into_iter().chain([last_payload, traffic_class.into()]);
+        let words = source
+            .into_iter()
+            .chain([last_payload, traffic_class.into()]);
         join(bytes.chain(words.flat_map(u32::to_ne_bytes)))
     }
 }
@@ -91,15 +117,29 @@ impl Counters {
             std::array::from_fn(|n| u64::from_ne_bytes(join(from(80 + 8 * n))));
         let [first, ssrc, transit, timestamp, jitter_x16, payload] =
             std::array::from_fn(|n| u32::from_ne_bytes(join(from(128 + 4 * n))));
-        let position =
-            Position { ssrc, base: first.wrapping_sub(1) as u16, newest, transit, timestamp, jitter_x16 };
-        let last = last.checked_sub(origin).map(|at| (Instant::from_nanos(at), payload as u8, position));
-        Counters { packets, bytes, g729_packets, last }
+        let position = Position {
+            ssrc,
+            base: first.wrapping_sub(1) as u16,
+            newest,
+            transit,
+            timestamp,
+            jitter_x16,
+        };
+        let last = last
+            .checked_sub(origin)
+            .map(|at| (Instant::from_nanos(at), payload as u8, position));
+        Counters {
+            packets,
+            bytes,
+            g729_packets,
+            last,
+        }
     }
 
     /// What was forwarded after an earlier reading; `None` if nothing was.
     pub fn since(&self, earlier: &Counters) -> Option<Forwarded> {
-        let (last_at, last_payload, position) = self.last.filter(|_| self.packets > earlier.packets)?;
+        let (last_at, last_payload, position) =
+            self.last.filter(|_| self.packets > earlier.packets)?;
         Some(Forwarded {
             packets: self.packets - earlier.packets,
             bytes: self.bytes.saturating_sub(earlier.bytes),

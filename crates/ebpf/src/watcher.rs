@@ -27,7 +27,10 @@ pub(crate) struct Watcher {
 impl Watcher {
     /// Reads the host, and starts the thread in the caller's network namespace.
     pub fn start(filters: Arc<Mutex<Filters>>) -> io::Result<(Watcher, Host)> {
-        let mut reader = Reader { xfrm: Netlink::xfrm().ok(), nat: RulesetReader::open() };
+        let mut reader = Reader {
+            xfrm: Netlink::xfrm().ok(),
+            nat: RulesetReader::open(),
+        };
         reader.nat.refresh()?;
         let host = reader.host();
         let (sender, changes) = mpsc::channel();
@@ -36,7 +39,13 @@ impl Watcher {
         std::thread::Builder::new()
             .name("kernel-watch".to_owned())
             .spawn(move || reader.watch(known, &filters, &sender, &stopped))?;
-        Ok((Watcher { changes, _stop: stop }, host))
+        Ok((
+            Watcher {
+                changes,
+                _stop: stop,
+            },
+            host,
+        ))
     }
 
     /// The host, if it has changed since the last call.
@@ -78,8 +87,14 @@ impl Reader {
     }
 
     fn host(&mut self) -> Host {
-        let policies = self.xfrm.as_mut().and_then(|xfrm| xfrm.ask(XFRM_MSG_GETPOLICY, DUMP, &[0; 64]).ok());
-        Host { has_ipsec: policies.is_some_and(|all| !all.is_empty()), nat: self.nat.ruleset().clone() }
+        let policies = self
+            .xfrm
+            .as_mut()
+            .and_then(|xfrm| xfrm.ask(XFRM_MSG_GETPOLICY, DUMP, &[0; 64]).ok());
+        Host {
+            has_ipsec: policies.is_some_and(|all| !all.is_empty()),
+            nat: self.nat.ruleset().clone(),
+        }
     }
 }
 

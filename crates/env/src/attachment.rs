@@ -71,7 +71,9 @@ pub struct MediaStream {
 
 impl std::fmt::Debug for MediaStream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MediaStream").field("stream", &self.stream).finish_non_exhaustive()
+        f.debug_struct("MediaStream")
+            .field("stream", &self.stream)
+            .finish_non_exhaustive()
     }
 }
 
@@ -134,7 +136,11 @@ impl AttachmentEvent {
 /// Connects files and streams to the world.
 pub trait AttachmentServices: Send + Sync + 'static {
     /// Begins a file or a stream without waiting. Dropping the result ends it.
-    fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>>;
+    fn open(
+        &self,
+        attachment: &Attachment,
+        feedback: Arc<dyn Feedback>,
+    ) -> Option<Box<dyn Consumer>>;
 }
 
 /// The receiving end of a file or a stream.

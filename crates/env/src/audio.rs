@@ -18,7 +18,12 @@ pub enum AudioCodec {
 
 impl AudioCodec {
     /// All of them, the cheapest first.
-    pub const ALL: [AudioCodec; 4] = [AudioCodec::Pcma, AudioCodec::Pcmu, AudioCodec::G722, AudioCodec::Opus];
+    pub const ALL: [AudioCodec; 4] = [
+        AudioCodec::Pcma,
+        AudioCodec::Pcmu,
+        AudioCodec::G722,
+        AudioCodec::Opus,
+    ];
 
     /// Its name in SDP.
     pub const fn name(self) -> &'static str {
@@ -32,12 +37,18 @@ impl AudioCodec {
 
     /// The codec of a name in SDP.
     pub fn from_name(name: &str) -> Option<AudioCodec> {
-        AudioCodec::ALL.into_iter().find(|codec| codec.name().eq_ignore_ascii_case(name))
+        AudioCodec::ALL
+            .into_iter()
+            .find(|codec| codec.name().eq_ignore_ascii_case(name))
     }
 
     /// Ticks per second of its RTP timestamp (RFC 3551 §4.5.2, RFC 7587 §4.1).
     pub const fn clock_rate(self) -> u32 {
-        if matches!(self, AudioCodec::Opus) { 48_000 } else { 8_000 }
+        if matches!(self, AudioCodec::Opus) {
+            48_000
+        } else {
+            8_000
+        }
     }
 
     /// Its law, if it is G.711.
@@ -88,7 +99,9 @@ impl OpusParameters {
     pub fn parse(text: &str) -> OpusParameters {
         let mut parameters = OpusParameters::default();
         for (name, value) in text.split(';').filter_map(|pair| pair.split_once('=')) {
-            let Ok(value) = value.trim().parse::<u32>() else { continue };
+            let Ok(value) = value.trim().parse::<u32>() else {
+                continue;
+            };
             match (name.trim().to_ascii_lowercase().as_str(), value) {
                 ("maxaveragebitrate", 6_000..=510_000) => parameters.bits_per_s_max = Some(value),
                 ("maxplaybackrate", 8_000..16_000) => parameters.is_narrowband = true,
@@ -160,7 +173,10 @@ impl Audio {
 
     /// Whether the stream counts in the node's budget for G.722 and Opus.
     pub fn is_costly(&self) -> bool {
-        let is_costly = |it: &Option<AudioFormat>| it.as_ref().is_some_and(|it| it.codec.law().is_none());
-        is_costly(&self.ingress) || is_costly(&self.egress) || (self.is_transcoded && self.egress.is_none())
+        let is_costly =
+            |it: &Option<AudioFormat>| it.as_ref().is_some_and(|it| it.codec.law().is_none());
+        is_costly(&self.ingress)
+            || is_costly(&self.egress)
+            || (self.is_transcoded && self.egress.is_none())
     }
 }

@@ -10,7 +10,9 @@ pub trait Clock: Send + Sync + 'static {
     fn wall(&self) -> WallTime;
     /// Wall-clock time in microseconds, if the clock has that resolution.
     fn wall_us(&self) -> u64 {
-        u64::try_from(self.wall().0).unwrap_or_default().saturating_mul(1_000)
+        u64::try_from(self.wall().0)
+            .unwrap_or_default()
+            .saturating_mul(1_000)
     }
 }
 

@@ -20,8 +20,13 @@ pub enum Purpose {
 
 impl Purpose {
     /// All of them.
-    pub const ALL: [Purpose; 5] =
-        [Purpose::Raft, Purpose::Forward, Purpose::Snapshot, Purpose::Query, Purpose::Spool];
+    pub const ALL: [Purpose; 5] = [
+        Purpose::Raft,
+        Purpose::Forward,
+        Purpose::Snapshot,
+        Purpose::Query,
+        Purpose::Spool,
+    ];
 }
 
 /// The id and address of a cluster node.

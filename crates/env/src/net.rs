@@ -51,7 +51,9 @@ impl Batch {
 
     /// The datagrams in the order of their arrival.
     pub fn iter(&self) -> impl Iterator<Item = (SocketAddr, &[u8])> {
-        self.spans.iter().map(|&(from, start, end)| (from, self.buffer.get(start..end).unwrap_or_default()))
+        self.spans
+            .iter()
+            .map(|&(from, start, end)| (from, self.buffer.get(start..end).unwrap_or_default()))
     }
 }
 
@@ -86,7 +88,12 @@ pub trait Stream: Send + 'static {
     /// The peer's address.
     fn remote(&self) -> SocketAddr;
     /// Reads what is there, appending at most `max` bytes to `into`; `Ok(0)` is the end.
-    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut Vec<u8>, max: usize) -> Poll<io::Result<usize>>;
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        max: usize,
+    ) -> Poll<io::Result<usize>>;
     /// Writes some of `bytes`.
     fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>>;
     /// Flushes written bytes, if the stream buffers them.
@@ -131,7 +138,11 @@ pub trait Network: Send + Sync + 'static {
     /// The address is taken or not ours.
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>>;
     /// Opens a stream from `from`'s address (any port) to `to`.
-    fn dial(&self, from: SocketAddr, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
+    fn dial(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
     /// The source address that the routing table gives for a peer. No packet is sent.
     fn source_towards(&self, _peer: SocketAddr) -> Option<std::net::IpAddr> {
         None

@@ -17,8 +17,12 @@ pub enum SrtpSuite {
 
 impl SrtpSuite {
     /// All of them.
-    pub const ALL: [SrtpSuite; 4] =
-        [SrtpSuite::AesCm80, SrtpSuite::AesCm32, SrtpSuite::AesGcm128, SrtpSuite::AesGcm256];
+    pub const ALL: [SrtpSuite; 4] = [
+        SrtpSuite::AesCm80,
+        SrtpSuite::AesCm32,
+        SrtpSuite::AesGcm128,
+        SrtpSuite::AesGcm256,
+    ];
 
     /// Its name in `a=crypto`.
     pub const fn name(self) -> &'static str {
@@ -32,7 +36,9 @@ impl SrtpSuite {
 
     /// The suite of this name.
     pub fn from_name(name: &[u8]) -> Option<SrtpSuite> {
-        SrtpSuite::ALL.into_iter().find(|suite| suite.name().as_bytes() == name)
+        SrtpSuite::ALL
+            .into_iter()
+            .find(|suite| suite.name().as_bytes() == name)
     }
 
     /// The octets of its master key.
@@ -69,7 +75,9 @@ impl SrtpKey {
         if key_and_salt.len() != suite.key_length() + suite.salt_length() {
             return None;
         }
-        bytes.get_mut(..key_and_salt.len())?.copy_from_slice(key_and_salt);
+        bytes
+            .get_mut(..key_and_salt.len())?
+            .copy_from_slice(key_and_salt);
         Some(SrtpKey { suite, bytes })
     }
 
@@ -80,18 +88,24 @@ impl SrtpKey {
 
     /// The key.
     pub fn key(&self) -> &[u8] {
-        self.bytes.get(..self.suite.key_length()).unwrap_or_default()
+        self.bytes
+            .get(..self.suite.key_length())
+            .unwrap_or_default()
     }
 
     /// The salt.
     pub fn salt(&self) -> &[u8] {
         let from = self.suite.key_length();
-        self.bytes.get(from..from + self.suite.salt_length()).unwrap_or_default()
+        self.bytes
+            .get(from..from + self.suite.salt_length())
+            .unwrap_or_default()
     }
 
     /// The key with its salt, as `a=crypto` has them.
     pub fn key_and_salt(&self) -> &[u8] {
-        self.bytes.get(..self.suite.key_length() + self.suite.salt_length()).unwrap_or_default()
+        self.bytes
+            .get(..self.suite.key_length() + self.suite.salt_length())
+            .unwrap_or_default()
     }
 }
 

@@ -19,8 +19,14 @@ pub fn read_blocklist(
     reading: &mut Reading,
     reserve: Reserve<'_>,
 ) -> Result<Vec<Pattern>> {
-    let vocabulary =
-        Vocabulary { roles: vec![ENTRY], role_of, repeatable: &[], needed: &[&[ENTRY]], refine, join: None };
+    let vocabulary = Vocabulary {
+        roles: vec![ENTRY],
+        role_of,
+        repeatable: &[],
+        needed: &[&[ENTRY]],
+        refine,
+        join: None,
+    };
     let table = match Table::find(bytes, options.layout(), &vocabulary, reading, reserve) {
         Err(why) if why == table::EMPTY_FILE => return Ok(Vec::new()),
         other => other?,
@@ -30,19 +36,33 @@ pub fn read_blocklist(
     let mut entries = Vec::new();
     for row in table.rows() {
         let text = first_part(row.get(column));
-        let is_comment = row.filled().next().is_some_and(|first| first.starts_with('#'));
+        let is_comment = row
+            .filled()
+            .next()
+            .is_some_and(|first| first.starts_with('#'));
         // Titles and headings end at the first entry. Below it, any other text is a mistake.
         let is_title = reading.rows == 0 && !begins_like_an_entry(text);
         if is_comment || is_title {
             continue;
         }
         reading.rows += 1;
-        match entry(row, column, table.heading(column).is_empty(), options.country_code.as_deref()) {
+        match entry(
+            row,
+            column,
+            table.heading(column).is_empty(),
+            options.country_code.as_deref(),
+        ) {
             Ok(entry) => entries.push(entry),
             Err(why) => reading.refuse(row.line(), &why),
         }
     }
-    if reading.rows == 0 && table.body().filter(|row| !row.get(0).starts_with('#')).nth(1).is_some() {
+    if reading.rows == 0
+        && table
+            .body()
+            .filter(|row| !row.get(0).starts_with('#'))
+            .nth(1)
+            .is_some()
+    {
         return Err(format!(
             "{} has no numbers: name their column with --column entry=COLUMN",
             table.describe(column)
@@ -54,15 +74,25 @@ pub fn read_blocklist(
 }
 
 /// `may_be_a_list`: no heading says what the next cell is, so it may be a further entry.
-fn entry(row: Row<'_>, column: usize, may_be_a_list: bool, country_code: Option<&str>) -> Result<Pattern> {
+fn entry(
+    row: Row<'_>,
+    column: usize,
+    may_be_a_list: bool,
+    country_code: Option<&str>,
+) -> Result<Pattern> {
     let text = row.get(column);
     let first = first_part(text);
     let mut following = parts(text).skip(1).chain([first_part(row.get(column + 1))]);
     let second = following.next().unwrap_or_default();
     // With a decimal comma, the exponent is in the next cell.
-    let has_exponent = |part: &str| part.starts_with(|c: char| c.is_ascii_digit()) && part.contains("E+");
+    let has_exponent =
+        |part: &str| part.starts_with(|c: char| c.is_ascii_digit()) && part.contains("E+");
     if has_exponent(first) || has_exponent(second) {
-        let written = if has_exponent(first) { first.to_owned() } else { format!("{first},{second}") };
+        let written = if has_exponent(first) {
+            first.to_owned()
+        } else {
+            format!("{first},{second}")
+        };
         return Err(format!(
             "a spreadsheet has cut digits off {}: format the column as text",
             shown(&written)
@@ -70,7 +100,10 @@ fn entry(row: Row<'_>, column: usize, may_be_a_list: bool, country_code: Option<
     }
     let is_in_cell = parts(text).nth(1).is_some();
     if (may_be_a_list || is_in_cell) && !second.is_empty() && Pattern::parse(second, None).is_ok() {
-        return Err(format!("{} is a second entry: write one on each line", shown(second)));
+        return Err(format!(
+            "{} is a second entry: write one on each line",
+            shown(second)
+        ));
     }
     if first.is_empty() {
         return Err(format!("column {} has no number", letter(column)));
@@ -88,7 +121,9 @@ fn entry(row: Row<'_>, column: usize, may_be_a_list: bool, country_code: Option<
 fn parts(text: &str) -> impl Iterator<Item = &str> {
     let is_mark = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '=');
     let before_comment = text.split('#').next().unwrap_or_default();
-    before_comment.split([',', ';', '\t', '|']).map(move |part| part.trim_matches(is_mark))
+    before_comment
+        .split([',', ';', '\t', '|'])
+        .map(move |part| part.trim_matches(is_mark))
 }
 
 fn first_part(text: &str) -> &str {
@@ -108,9 +143,13 @@ fn has_words(text: &str) -> bool {
 
 /// Whether it is a date with its century. Shorter ones, such as `02-12-34`, may be numbers.
 fn is_date(text: &str) -> bool {
-    let is_year = |part: &str| part.len() == 4 && (part.starts_with("19") || part.starts_with("20"));
+    let is_year =
+        |part: &str| part.len() == 4 && (part.starts_with("19") || part.starts_with("20"));
     let mut fields = text.split(['-', '/', '.', ' ', 'T']);
-    !text.starts_with('+') && fields.clone().count() >= 3 && fields.any(is_year) && date::is_date(text)
+    !text.starts_with('+')
+        && fields.clone().count() >= 3
+        && fields.any(is_year)
+        && date::is_date(text)
 }
 
 fn role_of(heading: &str) -> Option<(&'static str, u8)> {
@@ -129,11 +168,18 @@ fn refine(table: &mut Table) -> Result<()> {
     let is_entry = |text: &str| {
         let text = first_part(text);
         let digits = text.bytes().filter(u8::is_ascii_digit).count();
-        let is_compact_date = text.len() == 8 && text.starts_with("20") && date::is_compact_date(text);
-        cell::is_numeric(text) && (digits >= 7 || text.ends_with('*')) && !is_date(text) && !is_compact_date
+        let is_compact_date =
+            text.len() == 8 && text.starts_with("20") && date::is_compact_date(text);
+        cell::is_numeric(text)
+            && (digits >= 7 || text.ends_with('*'))
+            && !is_date(text)
+            && !is_compact_date
     };
     let has_entries = |at: &usize| {
-        let sample = table.values(*at).filter(|text| text.contains(char::is_numeric)).take(SAMPLE_ROWS);
+        let sample = table
+            .values(*at)
+            .filter(|text| text.contains(char::is_numeric))
+            .take(SAMPLE_ROWS);
         sample.clone().filter(|text| is_entry(text)).count() * 2 > sample.count()
     };
     let unused = table.unused();

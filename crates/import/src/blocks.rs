@@ -16,7 +16,10 @@ pub(crate) struct Blocks<'a> {
 
 impl<'a> Blocks<'a> {
     pub(crate) fn of(tariff: Option<&'a Tariff>, now: WallTime) -> Blocks<'a> {
-        Blocks { tariff: tariff.filter(|it| it.rates.iter().any(is_hand_made)), now }
+        Blocks {
+            tariff: tariff.filter(|it| it.rates.iter().any(is_hand_made)),
+            now,
+        }
     }
 
     /// Whether an old rate is a hand-made block that refuses calls, now or from its start.
@@ -27,7 +30,13 @@ impl<'a> Blocks<'a> {
     /// The hand-made block that a deck's rate only repeats.
     pub(crate) fn repeated_by(&self, rate: &Rate) -> Option<&'a Rate> {
         let old = self.tariff?.rates.same(rate)?;
-        (self.contains(old) && *old == Rate { imported: false, ..rate.clone() }).then_some(old)
+        (self.contains(old)
+            && *old
+                == Rate {
+                    imported: false,
+                    ..rate.clone()
+                })
+        .then_some(old)
     }
 
     /// What is left of a deck's rate: the origins that are not blocked, and the time after a block's end. `None` if no
@@ -43,26 +52,37 @@ impl<'a> Blocks<'a> {
         }
         let mut starts: BTreeMap<Option<WallTime>, Vec<String>> = BTreeMap::new();
         for origin in origins(rate) {
-            let outlasts =
-                |end| rate.effective_until.is_none_or(|until| until > end) && !is_superseded(origin, end);
+            let outlasts = |end| {
+                rate.effective_until.is_none_or(|until| until > end) && !is_superseded(origin, end)
+            };
             let start = match self.end_of_blocks(rate, origin) {
                 _ if self.over(rate, origin).is_none() => rate.effective_from,
                 Some(end) if outlasts(end) => Some(end),
                 _ => continue,
             };
-            starts.entry(start).or_default().extend((!origin.is_empty()).then(|| origin.to_owned()));
+            starts
+                .entry(start)
+                .or_default()
+                .extend((!origin.is_empty()).then(|| origin.to_owned()));
         }
         Some(
             starts
                 .into_iter()
-                .map(|(effective_from, origins)| rate.with_origins(origins).with_start(effective_from))
+                .map(|(effective_from, origins)| {
+                    rate.with_origins(origins).with_start(effective_from)
+                })
                 .collect(),
         )
     }
 
     /// The block that refuses a rate's calls from an origin when the rate would begin.
     pub(crate) fn over(&self, rate: &Rate, origin: &str) -> Option<&'a Rate> {
-        self.at(rate, origin, rate.effective_from.map_or(self.now, |from| from.max(self.now)))
+        self.at(
+            rate,
+            origin,
+            rate.effective_from
+                .map_or(self.now, |from| from.max(self.now)),
+        )
     }
 
     /// When that block and those that follow it end; `None`: never.
@@ -75,7 +95,10 @@ impl<'a> Blocks<'a> {
     }
 
     fn at(&self, rate: &Rate, origin: &str, time: WallTime) -> Option<&'a Rate> {
-        match self.tariff?.rate(Rated::outgoing(&rate.prefix, origin, time)) {
+        match self
+            .tariff?
+            .rate(Rated::outgoing(&rate.prefix, origin, time))
+        {
             Charged::Blocked(block) if is_hand_made(block) && !rate.incoming => Some(block),
             _ => None,
         }

@@ -19,7 +19,12 @@ pub(crate) struct Budget<'a> {
 
 impl<'a> Budget<'a> {
     pub(crate) fn new(reserve: Reserve<'a>) -> Budget<'a> {
-        Budget { reserve, unpacked_bytes: 0, cell_bytes: 0, rows: 0 }
+        Budget {
+            reserve,
+            unpacked_bytes: 0,
+            cell_bytes: 0,
+            rows: 0,
+        }
     }
 
     pub(crate) fn reserve(&self, bytes: usize) -> Result<()> {
@@ -41,7 +46,9 @@ impl<'a> Budget<'a> {
     pub(crate) fn count_row(&mut self, bytes: usize) -> Result<()> {
         self.rows += 1;
         if self.rows > ROWS_MAX {
-            return Err(format!("the file has more than {ROWS_MAX} rows: import it in parts"));
+            return Err(format!(
+                "the file has more than {ROWS_MAX} rows: import it in parts"
+            ));
         }
         self.cell_bytes += bytes;
         if self.cell_bytes > CELLS_MIB_MAX << 20 {
@@ -56,9 +63,16 @@ impl<'a> Budget<'a> {
 
 /// The memory for a changed copy of a tariff.
 pub fn memory_to_copy(tariff: &Tariff) -> usize {
-    let former =
-        tariff.history().into_iter().flat_map(|history| history.ended.iter().chain(history.starts.iter()));
-    tariff.rates.iter().chain(former).map(|rate| memory_of_rate(rate.origins.len()) / 2).sum()
+    let former = tariff
+        .history()
+        .into_iter()
+        .flat_map(|history| history.ended.iter().chain(history.starts.iter()));
+    tariff
+        .rates
+        .iter()
+        .chain(former)
+        .map(|rate| memory_of_rate(rate.origins.len()) / 2)
+        .sum()
 }
 
 /// For a rate of a deck.
@@ -69,7 +83,9 @@ pub(crate) fn memory_of_rate(origins: usize) -> usize {
 /// Each number of a range gets a copy of the row's settings.
 pub(crate) fn memory_of_numbers(row: &NumberRow) -> usize {
     let of_setting = |text: &str| {
-        SETTING_BYTES + TEXT_COPIES * text.len() + ITEM_BYTES * text.matches([',', '[', '{']).count()
+        SETTING_BYTES
+            + TEXT_COPIES * text.len()
+            + ITEM_BYTES * text.matches([',', '[', '{']).count()
     };
     let settings: usize = row.settings.iter().map(|(_, text)| of_setting(text)).sum();
     row.numbers.len().saturating_mul(NUMBER_BYTES + settings)

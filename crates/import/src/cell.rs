@@ -8,8 +8,12 @@ pub(crate) fn trimmed(text: &str) -> &str {
         return text;
     }
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\0' || is_invisible(c));
-    let literal = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
-    let marked = text.strip_prefix('\'').filter(|rest| rest.starts_with(['=', '+', '-', '@']));
+    let literal = text
+        .strip_prefix("=\"")
+        .and_then(|rest| rest.strip_suffix('"'));
+    let marked = text
+        .strip_prefix('\'')
+        .filter(|rest| rest.starts_with(['=', '+', '-', '@']));
     literal.or(marked).unwrap_or(text)
 }
 
@@ -24,15 +28,30 @@ pub(crate) fn plain(text: &str) -> Cow<'_, str> {
         space if space.is_whitespace() && !space.is_ascii() => ' ',
         other => other,
     };
-    Cow::Owned(text.chars().filter(|c| !is_invisible(*c)).map(ascii).collect())
+    Cow::Owned(
+        text.chars()
+            .filter(|c| !is_invisible(*c))
+            .map(ascii)
+            .collect(),
+    )
 }
 
 /// The runs of letters and digits, in lower case and without accents.
 pub(crate) fn words(text: &str) -> Vec<String> {
     let text = plain(text);
-    let letters = text.chars().take(WORDS_CHARS_MAX).filter(|c| !('\u{300}'..='\u{36f}').contains(c));
-    let folded: String = letters.flat_map(char::to_lowercase).map(unaccented).collect();
-    folded.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    let letters = text
+        .chars()
+        .take(WORDS_CHARS_MAX)
+        .filter(|c| !('\u{300}'..='\u{36f}').contains(c));
+    let folded: String = letters
+        .flat_map(char::to_lowercase)
+        .map(unaccented)
+        .collect();
+    folded
+        .split(|c: char| !c.is_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Whether a list of words with spaces between them has this one.
@@ -47,7 +66,9 @@ pub(crate) fn is_digits(text: &str) -> bool {
 
 /// Whether it has a digit before any letter, and no letter but that of an exponent or a wildcard.
 pub(crate) fn is_numeric(text: &str) -> bool {
-    text.chars().find(|c| c.is_alphanumeric()).is_some_and(char::is_numeric)
+    text.chars()
+        .find(|c| c.is_alphanumeric())
+        .is_some_and(char::is_numeric)
         && !text.contains(|c: char| c.is_alphabetic() && !matches!(c, 'e' | 'E' | 'x' | 'X'))
 }
 
@@ -58,9 +79,11 @@ pub(crate) fn is_blank(text: &str) -> bool {
         [b'0'..=b'9', ..] => return false,
         _ => {}
     }
-    ["-", "--", "\u{2013}", "\u{2014}", "n/a", "na", "n.a.", "null", "none", "\\N"]
-        .iter()
-        .any(|blank| blank.eq_ignore_ascii_case(text))
+    [
+        "-", "--", "\u{2013}", "\u{2014}", "n/a", "na", "n.a.", "null", "none", "\\N",
+    ]
+    .iter()
+    .any(|blank| blank.eq_ignore_ascii_case(text))
 }
 
 /// Reads a cell that says yes or no.
@@ -72,7 +95,13 @@ pub fn truth(text: &str) -> crate::Result<bool> {
         return Ok(false);
     }
     match words(&whole(text).unwrap_or_default()).concat().as_str() {
-        word if is_in("true t yes y x 1 ja j wahr waar oui vrai si verdadero", word) => Ok(true),
+        word if is_in(
+            "true t yes y x 1 ja j wahr waar oui vrai si verdadero",
+            word,
+        ) =>
+        {
+            Ok(true)
+        }
         word if is_in("false f no n 0 nein nee falsch onwaar non faux falso", word) => Ok(false),
         _ => Err(format!("{} is neither true nor false", shown(text))),
     }
@@ -123,7 +152,10 @@ pub(crate) fn shown(text: &str) -> String {
 }
 
 fn is_invisible(c: char) -> bool {
-    matches!(c, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}')
+    matches!(
+        c,
+        '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}'
+    )
 }
 
 fn unaccented(c: char) -> char {

@@ -14,7 +14,10 @@ pub(crate) fn plan(text: &str) -> Option<&'static NationalPlan> {
     }
     let name = cell::words(text).concat();
     let name = name.strip_prefix("the").unwrap_or(&name);
-    NAMES.iter().find(|(_, names)| is_in(names, name)).and_then(|(iso, _)| NationalPlan::of(iso))
+    NAMES
+        .iter()
+        .find(|(_, names)| is_in(names, name))
+        .and_then(|(iso, _)| NationalPlan::of(iso))
 }
 
 /// The digits that the country's international numbers begin with.
@@ -45,7 +48,10 @@ const NAMES: &[(&str, &str)] = &[
     ("ES", "esp spain espana spanien"),
     ("FI", "fin finland suomi"),
     ("FR", "fra france frankreich frankrijk francia"),
-    ("GB", "gbr uk unitedkingdom greatbritain england scotland wales"),
+    (
+        "GB",
+        "gbr uk unitedkingdom greatbritain england scotland wales",
+    ),
     ("GR", "grc greece"),
     ("HK", "hkg hongkong"),
     ("HR", "hrv croatia"),
@@ -66,7 +72,10 @@ const NAMES: &[(&str, &str)] = &[
     ("MX", "mex mexico"),
     ("MY", "mys malaysia"),
     ("NG", "nga nigeria"),
-    ("NL", "nld netherlands nederland holland niederlande paysbas"),
+    (
+        "NL",
+        "nld netherlands nederland holland niederlande paysbas",
+    ),
     ("NO", "nor norway norge"),
     ("NZ", "nzl newzealand"),
     ("PE", "per peru"),

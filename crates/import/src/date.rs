@@ -31,13 +31,25 @@ impl Dates {
         let named = |name: &str| {
             let zone = offset(&name.to_lowercase())
                 .map_or_else(|| TimeZone::get(name), |it| Ok(TimeZone::fixed(it)));
-            zone.map_err(|_| format!("--time-zone {} is unknown; one is Europe/Berlin", shown(name)))
+            zone.map_err(|_| {
+                format!(
+                    "--time-zone {} is unknown; one is Europe/Berlin",
+                    shown(name)
+                )
+            })
         };
         let mut last = "";
         let distinct = cells.filter(|text| std::mem::replace(&mut last, *text) != *text);
         let mut proven = distinct.filter_map(proven_order);
-        let order = order.or_else(|| proven.next().filter(|first| proven.all(|other| other == *first)));
-        Ok(Dates { order, zone: zone.map(named).transpose()? })
+        let order = order.or_else(|| {
+            proven
+                .next()
+                .filter(|first| proven.all(|other| other == *first))
+        });
+        Ok(Dates {
+            order,
+            zone: zone.map(named).transpose()?,
+        })
     }
 
     /// When a rate begins; `None`: at once.
@@ -58,37 +70,60 @@ impl Dates {
         {
             return Ok(None);
         }
-        let no_date = || format!("{} is no date, such as 2027-01-31 or 31.01.2027", shown(text));
+        let no_date = || {
+            format!(
+                "{} is no date, such as 2027-01-31 or 31.01.2027",
+                shown(text)
+            )
+        };
         let (day, clock) = split(&plain);
         let date = self.date(day)?.ok_or_else(no_date)?;
         if date.year() > LAST_YEAR && is_end {
             return Ok(None);
         }
-        let (time, zone) = if clock.is_empty() { (None, "") } else { time(clock).ok_or_else(no_date)? };
+        let (time, zone) = if clock.is_empty() {
+            (None, "")
+        } else {
+            time(clock).ok_or_else(no_date)?
+        };
         let zone = match (offset(zone), &self.zone) {
             (Some(offset), _) => TimeZone::fixed(offset),
             (None, Some(given)) if zone.chars().all(char::is_alphabetic) => given.clone(),
             (None, None) if zone.is_empty() => TimeZone::UTC,
             (None, _) => {
-                return Err(format!("{} has an unknown time zone: name it with --time-zone", shown(text)));
+                return Err(format!(
+                    "{} has an unknown time zone: name it with --time-zone",
+                    shown(text)
+                ));
             }
         };
-        let is_whole_day =
-            is_end && time.is_none_or(|it| (it.hour(), it.minute()) == (23, 59) && it.millisecond() == 0);
+        let is_whole_day = is_end
+            && time.is_none_or(|it| (it.hour(), it.minute()) == (23, 59) && it.millisecond() == 0);
         let at = match is_whole_day {
-            true => date.tomorrow().map_err(|_| no_date())?.to_datetime(Time::midnight()),
+            true => date
+                .tomorrow()
+                .map_err(|_| no_date())?
+                .to_datetime(Time::midnight()),
             false => date.to_datetime(time.unwrap_or(Time::midnight())),
         };
-        Ok(Some(WallTime(zone.to_timestamp(at).map_err(|_| no_date())?.as_millisecond())))
+        Ok(Some(WallTime(
+            zone.to_timestamp(at)
+                .map_err(|_| no_date())?
+                .as_millisecond(),
+        )))
     }
 
     /// `None` if it is no date; an error if it has two readings.
     fn date(&self, text: &str) -> Result<Option<Date>> {
-        let Some((numbers, month)) = fields(text) else { return Ok(None) };
+        let Some((numbers, month)) = fields(text) else {
+            return Ok(None);
+        };
         let numbers: Vec<&str> = numbers.iter().map(String::as_str).collect();
         let number = |text: &str| text.parse::<i8>().unwrap_or(0);
         let (year, month, day) = match (numbers.as_slice(), month) {
-            ([serial], None) if serial.len() == 5 => return Ok(serial.parse().ok().and_then(of_serial)),
+            ([serial], None) if serial.len() == 5 => {
+                return Ok(serial.parse().ok().and_then(of_serial));
+            }
             ([all], None) if all.len() == 8 => (&all[..4], number(&all[4..6]), number(&all[6..])),
             ([year, day], Some(month)) if year.len() == 4 => (*year, month, number(day)),
             ([day, year], Some(month)) => (*year, month, number(day)),
@@ -121,20 +156,36 @@ impl Dates {
 
 /// Whether a cell has the form of a date, and not only that of a number.
 pub(crate) fn is_date(text: &str) -> bool {
-    let is_in_order =
-        |order| Dates { order: Some(order), zone: None }.start(text).is_ok_and(|it| it.is_some());
+    let is_in_order = |order| {
+        Dates {
+            order: Some(order),
+            zone: None,
+        }
+        .start(text)
+        .is_ok_and(|it| it.is_some())
+    };
     !cell::is_digits(text) && (is_in_order(Order::DayFirst) || is_in_order(Order::MonthFirst))
 }
 
 /// Whether it is a date such as `20270108`.
 pub(crate) fn is_compact_date(text: &str) -> bool {
-    cell::is_digits(text) && Dates { order: None, zone: None }.start(text).is_ok_and(|start| start.is_some())
+    cell::is_digits(text)
+        && Dates {
+            order: None,
+            zone: None,
+        }
+        .start(text)
+        .is_ok_and(|start| start.is_some())
 }
 
 fn proven_order(text: &str) -> Option<Order> {
     let day = split(text).0;
-    let (numbers, None) = fields(day).filter(|_| !day.contains('.'))? else { return None };
-    let [first, second, _] = numbers.as_slice() else { return None };
+    let (numbers, None) = fields(day).filter(|_| !day.contains('.'))? else {
+        return None;
+    };
+    let [first, second, _] = numbers.as_slice() else {
+        return None;
+    };
     match (first.parse::<u8>().ok()?, second.parse::<u8>().ok()?) {
         (13..=31, 1..=12) => Some(Order::DayFirst),
         (1..=12, 13..=31) => Some(Order::MonthFirst),
@@ -144,7 +195,9 @@ fn proven_order(text: &str) -> Option<Order> {
 
 /// The date, and the time with its zone.
 fn split(text: &str) -> (&str, &str) {
-    let Some((before, _)) = text.split_once(':') else { return (text, "") };
+    let Some((before, _)) = text.split_once(':') else {
+        return (text, "");
+    };
     text.split_at(before.trim_end_matches(|c: char| c.is_ascii_digit()).len())
 }
 
@@ -152,7 +205,9 @@ fn split(text: &str) -> (&str, &str) {
 fn fields(text: &str) -> Option<(Vec<String>, Option<i8>)> {
     let (mut numbers, mut month) = (Vec::new(), None);
     for word in cell::words(text) {
-        let bytes = word.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+        let bytes = word
+            .as_bytes()
+            .chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
         for run in bytes.filter_map(|run| std::str::from_utf8(run).ok()) {
             match run {
                 digits if cell::is_digits(digits) => numbers.push(digits.to_owned()),
@@ -167,23 +222,35 @@ fn fields(text: &str) -> Option<(Vec<String>, Option<i8>)> {
 
 fn month_of(name: &str) -> Option<i8> {
     let has = |names: &str| name.len() >= 3 && names.split(' ').any(|full| full.starts_with(name));
-    let mut months = (1..).zip(MONTHS).filter(|(_, names)| has(names)).map(|(month, _)| month);
+    let mut months = (1..)
+        .zip(MONTHS)
+        .filter(|(_, names)| has(names))
+        .map(|(month, _)| month);
     months.next().filter(|_| months.next().is_none())
 }
 
 /// A spreadsheet's day number, of the years 2000 to 2099.
 fn of_serial(serial: i32) -> Option<Date> {
     let days = Some(serial - 36_526).filter(|days| (0..36_525).contains(days))?;
-    Date::new(2000, 1, 1).ok()?.checked_add(jiff::Span::new().days(days)).ok()
+    Date::new(2000, 1, 1)
+        .ok()?
+        .checked_add(jiff::Span::new().days(days))
+        .ok()
 }
 
 /// The time of day, and the text of its zone.
 fn time(text: &str) -> Option<(Option<Time>, &str)> {
-    let (clock, rest) =
-        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != ':' && c != '.').unwrap_or(text.len()));
+    let (clock, rest) = text.split_at(
+        text.find(|c: char| !c.is_ascii_digit() && c != ':' && c != '.')
+            .unwrap_or(text.len()),
+    );
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, ""));
     let mut parts = clock.split(':').map(|part| part.parse::<i8>().ok());
-    let (hour, minute, second) = (parts.next()??, parts.next()??, parts.next().unwrap_or(Some(0))?);
+    let (hour, minute, second) = (
+        parts.next()??,
+        parts.next()??,
+        parts.next().unwrap_or(Some(0))?,
+    );
     let nanos: i32 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     let rest = rest.trim();
     let (hour, zone) = match (rest.strip_prefix("am"), rest.strip_prefix("pm")) {
@@ -191,18 +258,29 @@ fn time(text: &str) -> Option<(Option<Time>, &str)> {
         (_, Some(zone)) if hour <= 12 => (hour % 12 + 12, zone),
         _ => (hour, rest.trim_start_matches("uhr")),
     };
-    Some((Some(Time::new(hour, minute, second, nanos).ok()?), zone.trim_matches([' ', '(', ')'])))
+    Some((
+        Some(Time::new(hour, minute, second, nanos).ok()?),
+        zone.trim_matches([' ', '(', ')']),
+    ))
 }
 
 /// `z`, `utc`, `gmt+1`, `+01:00`, `-0500`.
 fn offset(zone: &str) -> Option<Offset> {
-    let rest = zone.trim_start_matches("utc").trim_start_matches("gmt").trim();
+    let rest = zone
+        .trim_start_matches("utc")
+        .trim_start_matches("gmt")
+        .trim();
     if zone == "z" || (rest.is_empty() && !zone.is_empty()) {
         return Some(Offset::UTC);
     }
-    let digits = Some(rest.strip_prefix(['+', '-'])?.replace(':', "")).filter(|it| cell::is_digits(it))?;
+    let digits =
+        Some(rest.strip_prefix(['+', '-'])?.replace(':', "")).filter(|it| cell::is_digits(it))?;
     let number = i32::from(digits.parse::<i16>().ok()?);
-    let minutes = if digits.len() <= 2 { number * 60 } else { number / 100 * 60 + number % 100 };
+    let minutes = if digits.len() <= 2 {
+        number * 60
+    } else {
+        number / 100 * 60 + number % 100
+    };
     Offset::from_seconds(minutes * if rest.starts_with('-') { -60 } else { 60 }).ok()
 }
 

@@ -23,17 +23,33 @@ pub(crate) fn read(
     budget: &mut Budget<'_>,
 ) -> Result<Sheet> {
     let (text, encoding) = decoded(bytes, layout.encoding, budget)?;
-    let start = text.get(..text.floor_char_boundary(SAMPLE_BYTES)).unwrap_or_default();
-    if start.chars().filter(|c| c.is_control() && !c.is_whitespace() && *c != '\0').count() * 20 > start.len()
+    let start = text
+        .get(..text.floor_char_boundary(SAMPLE_BYTES))
+        .unwrap_or_default();
+    if start
+        .chars()
+        .filter(|c| c.is_control() && !c.is_whitespace() && *c != '\0')
+        .count()
+        * 20
+        > start.len()
     {
         return Err("this is neither text, nor XLSX, nor zip".to_owned());
     }
-    let separator = match (layout.separator, start.strip_prefix("sep=").and_then(|rest| rest.bytes().next()))
-    {
+    let separator = match (
+        layout.separator,
+        start
+            .strip_prefix("sep=")
+            .and_then(|rest| rest.bytes().next()),
+    ) {
         (Some("tab" | "\\t"), _) => b'\t',
         (Some(given), _) => match given.as_bytes() {
             [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => *byte,
-            _ => return Err(format!("--separator takes one character or `tab`, not {}", shown(given))),
+            _ => {
+                return Err(format!(
+                    "--separator takes one character or `tab`, not {}",
+                    shown(given)
+                ));
+            }
         },
         (None, Some(declared)) if SEPARATORS.contains(&declared) => declared,
         (None, _) => likeliest(start, fit),
@@ -41,8 +57,15 @@ pub(crate) fn read(
     budget.reserve(SHEET_BYTES + text.len())?;
     let (text, outcome) = regular(&text, separator);
     outcome?;
-    let between = if separator == b'\t' { "tabs".to_owned() } else { format!("`{}`", char::from(separator)) };
-    let sheet = Sheet::new(name, format!("CSV in {}, separated by {between}", encoding.name()));
+    let between = if separator == b'\t' {
+        "tabs".to_owned()
+    } else {
+        format!("`{}`", char::from(separator))
+    };
+    let sheet = Sheet::new(
+        name,
+        format!("CSV in {}, separated by {between}", encoding.name()),
+    );
     parsed(sheet, &text, separator, budget)
 }
 
@@ -51,19 +74,35 @@ fn decoded<'a>(
     label: Option<&str>,
     budget: &Budget<'_>,
 ) -> Result<(Cow<'a, str>, &'static Encoding)> {
-    let zeros =
-        |offset: usize| bytes.iter().take(200).skip(offset).step_by(2).filter(|byte| **byte == 0).count();
+    let zeros = |offset: usize| {
+        bytes
+            .iter()
+            .take(200)
+            .skip(offset)
+            .step_by(2)
+            .filter(|byte| **byte == 0)
+            .count()
+    };
     let most = bytes.len().min(200) / 4;
     let encoding = match label {
-        Some(label) => Encoding::for_label(label.as_bytes())
-            .ok_or_else(|| format!("--encoding {} is unknown; one is windows-1252", shown(label)))?,
+        Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
+            format!(
+                "--encoding {} is unknown; one is windows-1252",
+                shown(label)
+            )
+        })?,
         None if zeros(1) > most => UTF_16LE,
         None if zeros(0) > most => UTF_16BE,
         None if std::str::from_utf8(bytes).is_ok() => UTF_8,
         None => {
-            let rest = bytes.get(Encoding::ascii_valid_up_to(bytes).saturating_sub(16)..).unwrap_or_default();
+            let rest = bytes
+                .get(Encoding::ascii_valid_up_to(bytes).saturating_sub(16)..)
+                .unwrap_or_default();
             let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
-            detector.feed(rest.get(..SAMPLE_BYTES).unwrap_or(rest), rest.len() <= SAMPLE_BYTES);
+            detector.feed(
+                rest.get(..SAMPLE_BYTES).unwrap_or(rest),
+                rest.len() <= SAMPLE_BYTES,
+            );
             detector.guess(None, Utf8Detection::Allow)
         }
     };
@@ -73,8 +112,17 @@ fn decoded<'a>(
     // A byte order mark overrides the encoding.
     let (text, encoding, is_malformed) = encoding.decode(bytes);
     if is_malformed {
-        let line = text.split('\u{fffd}').next().unwrap_or_default().matches('\n').count() + 1;
-        return Err(format!("line {line} is not in {}: name the encoding with --encoding", encoding.name()));
+        let line = text
+            .split('\u{fffd}')
+            .next()
+            .unwrap_or_default()
+            .matches('\n')
+            .count()
+            + 1;
+        return Err(format!(
+            "line {line} is not in {}: name the encoding with --encoding",
+            encoding.name()
+        ));
     }
     Ok((text, encoding))
 }
@@ -118,7 +166,9 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
         match (byte, opened, blank_from) {
             (b'"', Some(_), _) if bytes.next_if_eq(&b'"').is_some() => out.push(b'"'),
             (b'"', Some(first), _) => {
-                let ends_cell = bytes.peek().is_none_or(|next| b" \r\n".contains(next) || *next == separator);
+                let ends_cell = bytes
+                    .peek()
+                    .is_none_or(|next| b" \r\n".contains(next) || *next == separator);
                 unclosed = unclosed.or((first < line && !ends_cell).then_some(first));
                 opened = None;
             }
@@ -157,14 +207,23 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
 }
 
 fn parsed(mut sheet: Sheet, text: &[u8], separator: u8, budget: &mut Budget<'_>) -> Result<Sheet> {
-    let mut reader =
-        csv::ReaderBuilder::new().has_headers(false).flexible(true).delimiter(separator).from_reader(text);
+    let mut reader = csv::ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .delimiter(separator)
+        .from_reader(text);
     let mut record = csv::StringRecord::new();
-    while reader.read_record(&mut record).map_err(|error| error.to_string())? {
-        let Some(position) = record.position() else { continue };
+    while reader
+        .read_record(&mut record)
+        .map_err(|error| error.to_string())?
+    {
+        let Some(position) = record.position() else {
+            continue;
+        };
         // The position of a record is before the empty lines that precede it.
         let rest = text.get(position.byte() as usize..).unwrap_or_default();
-        let line = position.line() as usize + rest.iter().take_while(|byte| **byte == b'\n').count();
+        let line =
+            position.line() as usize + rest.iter().take_while(|byte| **byte == b'\n').count();
         sheet.push(line as u32, record.iter(), budget)?;
     }
     Ok(sheet)

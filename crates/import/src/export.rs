@@ -13,9 +13,18 @@ pub fn tariff_to_csv(tariff: &Tariff) -> impl Iterator<Item = String> + Send + u
         let mut writer = csv::Writer::from_writer(Vec::new());
         for rate in page.iter().filter(|rate| rates.same(rate) == Some(rate)) {
             // Writing to memory does not fail.
-            let _ = writer.write_record(cells(rate).iter().chain(&common).chain([&flag(rate.imported)]));
+            let _ = writer.write_record(
+                cells(rate)
+                    .iter()
+                    .chain(&common)
+                    .chain([&flag(rate.imported)]),
+            );
         }
-        writer.into_inner().ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
+        writer
+            .into_inner()
+            .ok()
+            .and_then(|bytes| String::from_utf8(bytes).ok())
+            .unwrap_or_default()
     });
     std::iter::once(HEADER.to_owned()).chain(pages)
 }
@@ -26,7 +35,11 @@ pub(crate) fn time(at: WallTime) -> String {
 }
 
 fn cells(rate: &Rate) -> [String; 14] {
-    let increment = |which: usize| rate.increments.map(|it| it[which].to_string()).unwrap_or_default();
+    let increment = |which: usize| {
+        rate.increments
+            .map(|it| it[which].to_string())
+            .unwrap_or_default()
+    };
     let is_international = |prefix: &str| prefix.starts_with('+') && !prefix.starts_with("+0");
     [
         rate.prefix.to_string(),
@@ -42,19 +55,26 @@ fn cells(rate: &Rate) -> [String; 14] {
         rate.intrastate.map(price).unwrap_or_default(),
         rate.indeterminate.map(price).unwrap_or_default(),
         (if rate.incoming { "inbound" } else { "outbound" }).to_owned(),
-        flag(!is_international(&rate.prefix) || !rate.origins.iter().all(|it| is_international(it))),
+        flag(
+            !is_international(&rate.prefix) || !rate.origins.iter().all(|it| is_international(it)),
+        ),
     ]
 }
 
 fn flag(is_set: bool) -> String {
-    if is_set { "true".to_owned() } else { String::new() }
+    if is_set {
+        "true".to_owned()
+    } else {
+        String::new()
+    }
 }
 
 /// Three decimals get a fourth, so that they are no group of thousands.
 fn price(price: UnitPrice) -> String {
     let text = price.to_string();
-    let is_ambiguous =
-        text.split_once('.').is_some_and(|(whole, decimals)| whole != "0" && decimals.len() == 3);
+    let is_ambiguous = text
+        .split_once('.')
+        .is_some_and(|(whole, decimals)| whole != "0" && decimals.len() == 3);
     if is_ambiguous { text + "0" } else { text }
 }
 
@@ -62,7 +82,11 @@ fn price(price: UnitPrice) -> String {
 fn text(text: &str) -> String {
     let text = crate::cell::one_line(text);
     let is_number = text.strip_prefix('+').is_some_and(crate::cell::is_digits);
-    if text.starts_with(['=', '+', '-', '@']) && !is_number { format!("'{text}") } else { text.into_owned() }
+    if text.starts_with(['=', '+', '-', '@']) && !is_number {
+        format!("'{text}")
+    } else {
+        text.into_owned()
+    }
 }
 
 const HEADER: &str = "prefix,destination,per_minute,setup,first_increment,next_increment,effective_from,effective_until,origins,\

@@ -79,22 +79,45 @@ pub fn merge(
 ) -> Result<(Tariff, RateChanges)> {
     let name = Name::new(&options.tariff)
         .map_err(|why| format!("--tariff {}: {why}", crate::cell::shown(&options.tariff)))?;
-    let mut tariff = old.cloned().unwrap_or_else(|| Tariff { name, ..Tariff::default() });
+    let mut tariff = old.cloned().unwrap_or_else(|| Tariff {
+        name,
+        ..Tariff::default()
+    });
     let before = std::mem::take(&mut tariff.rates);
     let keeps_blocks = !options.unblock && !deck.is_export;
-    let merger = Merger::new(deck, Blocks::of(old.filter(|_| keeps_blocks), now), options.amend, now);
+    let merger = Merger::new(
+        deck,
+        Blocks::of(old.filter(|_| keeps_blocks), now),
+        options.amend,
+        now,
+    );
     let mut changes = RateChanges::default();
     let mut rates = Vec::with_capacity(deck.entries.len());
-    before.counted().for_each(|rate| merger.keep(rate, &mut rates, &mut changes));
-    tariff.currency = currency(old, deck, options.currency.is_some() && rates.iter().all(|it| it.blocked))?;
+    before
+        .counted()
+        .for_each(|rate| merger.keep(rate, &mut rates, &mut changes));
+    tariff.currency = currency(
+        old,
+        deck,
+        options.currency.is_some() && rates.iter().all(|it| it.blocked),
+    )?;
     if let Some(increments) = deck.increments.filter(|it| *it != tariff.increments) {
-        rates.iter_mut().for_each(|kept| kept.increments = kept.increments.or(Some(tariff.increments)));
+        rates
+            .iter_mut()
+            .for_each(|kept| kept.increments = kept.increments.or(Some(tariff.increments)));
         tariff.increments = increments;
     }
     let (mut uncovered, mut has_plain) = (0, false);
-    let mut kept_blocks: BTreeSet<SmolStr> =
-        before.iter().filter(|rate| merger.is_spared_block(rate)).map(|block| block.prefix.clone()).collect();
-    for mut rate in deck.entries.iter().filter_map(|entry| merger.rate(entry, &before)) {
+    let mut kept_blocks: BTreeSet<SmolStr> = before
+        .iter()
+        .filter(|rate| merger.is_spared_block(rate))
+        .map(|block| block.prefix.clone())
+        .collect();
+    for mut rate in deck
+        .entries
+        .iter()
+        .filter_map(|entry| merger.rate(entry, &before))
+    {
         // An export of release 0.3 does not say which of its blocks are hand-made.
         if deck.is_export && !options.unblock && before.same(&rate).is_some_and(is_hand_made) {
             rate.imported = false;
@@ -102,14 +125,17 @@ pub fn merge(
         for rate in merger.outside_blocks(rate, &mut changes, &mut kept_blocks) {
             let replaced = predecessor(&before, &rate, now);
             changes.count(replaced, &rate, now);
-            uncovered +=
-                usize::from(merger.is_first_and_later(&rate) && in_force(&before, &rate, now).is_none());
+            uncovered += usize::from(
+                merger.is_first_and_later(&rate) && in_force(&before, &rate, now).is_none(),
+            );
             has_plain |= rate.increments.is_none() && !rate.blocked;
             rates.push(rate);
         }
     }
     if !kept_blocks.is_empty() {
-        changes.warnings.push(kept_blocks_warning(&kept_blocks, changes.withheld));
+        changes
+            .warnings
+            .push(kept_blocks_warning(&kept_blocks, changes.withheld));
     }
     if uncovered > 0 {
         changes.warnings.push(format!(
@@ -117,19 +143,32 @@ pub fn merge(
         ));
     }
     if has_plain && old.is_none() && deck.increments.is_none() {
-        changes
-            .warnings
-            .push("rates without increments are charged by the second: --increments sets others".to_owned());
+        changes.warnings.push(
+            "rates without increments are charged by the second: --increments sets others"
+                .to_owned(),
+        );
     }
     tariff.rates = rates.into();
     let is_crowded = |(incoming, prefix): &&(bool, &str)| {
-        tariff.rates.of_prefix(prefix, *incoming).nth(Rates::OF_A_PREFIX_MAX).is_some()
+        tariff
+            .rates
+            .of_prefix(prefix, *incoming)
+            .nth(Rates::OF_A_PREFIX_MAX)
+            .is_some()
     };
     if let Some((_, prefix)) = merger.listed.keys().find(is_crowded) {
-        return Err(format!("{prefix} would have more than {} rates", Rates::OF_A_PREFIX_MAX));
+        return Err(format!(
+            "{prefix} would have more than {} rates",
+            Rates::OF_A_PREFIX_MAX
+        ));
     }
-    let history = old.map(|old| RateHistory::after_import(old, &tariff, now)).unwrap_or_default();
-    let imports = Imports { options: deck.options.clone(), history };
+    let history = old
+        .map(|old| RateHistory::after_import(old, &tariff, now))
+        .unwrap_or_default();
+    let imports = Imports {
+        options: deck.options.clone(),
+        history,
+    };
     // `None` would keep what the stored tariff has.
     if tariff.imports.is_some() || imports != Imports::default() {
         tariff.imports = Some(Box::new(imports));
@@ -142,7 +181,11 @@ pub fn merge(
 
 /// Names the blocks that stay although the deck would replace or remove them.
 fn kept_blocks_warning(prefixes: &BTreeSet<SmolStr>, withheld: usize) -> String {
-    let listed: Vec<&str> = prefixes.iter().take(EXAMPLES_MAX).map(SmolStr::as_str).collect();
+    let listed: Vec<&str> = prefixes
+        .iter()
+        .take(EXAMPLES_MAX)
+        .map(SmolStr::as_str)
+        .collect();
     let more = match prefixes.len() - listed.len() {
         0 => String::new(),
         count => format!(" and {count} more"),
@@ -165,14 +208,20 @@ fn is_dialled_form(prefix: &str) -> bool {
 
 /// `may_change`: the user has named the currency, and no old price stays.
 fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String> {
-    match (deck.currency.as_deref(), old.map(|it| it.currency.as_str()).filter(|it| !it.is_empty())) {
+    match (
+        deck.currency.as_deref(),
+        old.map(|it| it.currency.as_str())
+            .filter(|it| !it.is_empty()),
+    ) {
         (Some(named), Some(old)) if money::fits(named, old) => Ok(old.to_owned()),
         (Some(named), Some(old)) if !may_change => Err(format!(
             "the deck is in {named}, and the tariff in {old}: import it into another tariff, or replace all rates at once \
              with --currency, also those of the other direction and those without a plus"
         )),
         (None, Some(old)) => Ok(old.to_owned()),
-        (Some("$"), _) => Err("`$` may be any dollar: name the currency with --currency".to_owned()),
+        (Some("$"), _) => {
+            Err("`$` may be any dollar: name the currency with --currency".to_owned())
+        }
         (Some(named), _) => Ok(named.to_owned()),
         (None, None) => Err("the file names no currency: give it with --currency".to_owned()),
     }
@@ -203,22 +252,45 @@ enum Fate {
 impl<'a> Merger<'a> {
     fn new(deck: &'a Deck, blocks: Blocks<'a>, amends: bool, now: WallTime) -> Merger<'a> {
         let mut listed: BTreeMap<(bool, &str), Vec<&Entry>> = BTreeMap::new();
-        deck.entries
+        deck.entries.iter().for_each(|it| {
+            listed
+                .entry((it.rate.incoming, &it.rate.prefix))
+                .or_default()
+                .push(it)
+        });
+        let start = deck.effective.or(deck
+            .entries
             .iter()
-            .for_each(|it| listed.entry((it.rate.incoming, &it.rate.prefix)).or_default().push(it));
-        let start = deck.effective.or(deck.entries.iter().map(|it| it.rate.effective_from).min().flatten());
+            .map(|it| it.rate.effective_from)
+            .min()
+            .flatten());
         let dialled_directions = listed
             .keys()
             .filter(|(_, prefix)| is_dialled_form(prefix))
             .map(|(incoming, _)| *incoming)
             .collect();
-        Merger { deck, blocks, listed, dialled_directions, start, amends, now }
+        Merger {
+            deck,
+            blocks,
+            listed,
+            dialled_directions,
+            start,
+            amends,
+            now,
+        }
     }
 
     /// The deck's entries for the prefix of a rate and one origin.
-    fn entries<'s>(&'s self, rate: &'s Rate, origin: &'s str) -> impl Iterator<Item = &'s Entry> + Clone {
+    fn entries<'s>(
+        &'s self,
+        rate: &'s Rate,
+        origin: &'s str,
+    ) -> impl Iterator<Item = &'s Entry> + Clone {
         let listed: &BTreeMap<(bool, &str), Vec<&Entry>> = &self.listed;
-        let all = listed.get(&(rate.incoming, rate.prefix.as_str())).into_iter().flatten();
+        let all = listed
+            .get(&(rate.incoming, rate.prefix.as_str()))
+            .into_iter()
+            .flatten();
         all.copied().filter(move |entry| entry.has_origin(origin))
     }
 
@@ -237,9 +309,13 @@ impl<'a> Merger<'a> {
         let mut fates: BTreeMap<Fate, Vec<String>> = BTreeMap::new();
         let mut unlisted = None;
         for origin in origins(old) {
-            let fate =
-                self.fate(old, origin).unwrap_or_else(|| *unlisted.get_or_insert_with(|| self.unlisted(old)));
-            fates.entry(fate).or_default().extend((!origin.is_empty()).then(|| origin.to_owned()));
+            let fate = self
+                .fate(old, origin)
+                .unwrap_or_else(|| *unlisted.get_or_insert_with(|| self.unlisted(old)));
+            fates
+                .entry(fate)
+                .or_default()
+                .extend((!origin.is_empty()).then(|| origin.to_owned()));
         }
         for (fate, origins) in fates {
             let mut rate = old.with_origins(origins);
@@ -247,7 +323,9 @@ impl<'a> Merger<'a> {
                 rates.extend(Some(rate).filter(|it| !self.is_forgotten(it)));
                 continue;
             };
-            let outlives = old.effective_until.is_none_or(|until| Some(until) > end.max(Some(self.now)));
+            let outlives = old
+                .effective_until
+                .is_none_or(|until| Some(until) > end.max(Some(self.now)));
             if fate == Fate::Removed(end) && outlives {
                 changes.removed += 1;
                 changes.note(
@@ -259,7 +337,8 @@ impl<'a> Merger<'a> {
                 );
             }
             if let Some(end) = end.filter(|end| old.effective_from < Some(*end)) {
-                rate.effective_until = Some(old.effective_until.map_or(end, |until| until.min(end)));
+                rate.effective_until =
+                    Some(old.effective_until.map_or(end, |until| until.min(end)));
                 rates.extend(Some(rate).filter(|it| !self.is_forgotten(it)));
             }
         }
@@ -289,7 +368,10 @@ impl<'a> Merger<'a> {
     }
 
     fn has_direction(&self, incoming: bool) -> bool {
-        self.listed.range((incoming, "")..).next().is_some_and(|(key, _)| key.0 == incoming)
+        self.listed
+            .range((incoming, "")..)
+            .next()
+            .is_some_and(|(key, _)| key.0 == incoming)
     }
 
     /// Whether the deck has a hand-made block as it is. The block then takes the place of its row.
@@ -307,13 +389,19 @@ impl<'a> Merger<'a> {
         kept_blocks: &mut BTreeSet<SmolStr>,
     ) -> Vec<Rate> {
         if let Some(block) = self.blocks.repeated_by(&rate) {
-            return if self.repeats(block) { vec![block.clone()] } else { Vec::new() };
+            return if self.repeats(block) {
+                vec![block.clone()]
+            } else {
+                Vec::new()
+            };
         }
         let is_superseded = |origin: &str, at: WallTime| {
             let mut starts = self.entries(&rate, origin).map(|it| it.rate.effective_from);
             starts.any(|start| start > rate.effective_from && start <= Some(at))
         };
-        let Some(remainder) = self.blocks.remainder(&rate, is_superseded) else { return vec![rate] };
+        let Some(remainder) = self.blocks.remainder(&rate, is_superseded) else {
+            return vec![rate];
+        };
         if !rate.blocked {
             let blocks = origins(&rate).filter_map(|origin| self.blocks.over(&rate, origin));
             kept_blocks.extend(blocks.map(|block| block.prefix.clone()));
@@ -340,25 +428,39 @@ impl<'a> Merger<'a> {
     /// calls: those of longer prefixes, and that of the next shorter one.
     fn unlisted(&self, old: &Rate) -> Fate {
         let (incoming, prefix) = (old.incoming, old.prefix.as_str());
-        let has_ended = self.start.is_some() && old.effective_until.is_some_and(|until| until <= self.now);
+        let has_ended =
+            self.start.is_some() && old.effective_until.is_some_and(|until| until <= self.now);
         if self.amends || has_ended || self.deck.skipped.contains(prefix) {
             return Fate::Stays;
         }
         let listed: &BTreeMap<(bool, &str), Vec<&Entry>> = &self.listed;
         let longer = listed.range((Bound::Included((incoming, prefix)), Bound::Unbounded));
-        let longer =
-            longer.take_while(|(key, _)| key.0 == incoming && key.1.starts_with(prefix)).map(|(_, it)| it);
-        let shorter =
-            (1..prefix.len()).rev().find_map(|length| listed.get(&(incoming, prefix.get(..length)?)));
-        let first = |entries: &Vec<&Entry>| entries.iter().map(|it| it.rate.effective_from).min().flatten();
-        let last_start = longer.chain(shorter).filter_map(first).filter(|start| *start > self.now).max();
+        let longer = longer
+            .take_while(|(key, _)| key.0 == incoming && key.1.starts_with(prefix))
+            .map(|(_, it)| it);
+        let shorter = (1..prefix.len())
+            .rev()
+            .find_map(|length| listed.get(&(incoming, prefix.get(..length)?)));
+        let first = |entries: &Vec<&Entry>| {
+            entries
+                .iter()
+                .map(|it| it.rate.effective_from)
+                .min()
+                .flatten()
+        };
+        let last_start = longer
+            .chain(shorter)
+            .filter_map(first)
+            .filter(|start| *start > self.now)
+            .max();
         Fate::Removed(last_start.max(self.start))
     }
 
     /// A rate stays for a day after its end, for the calls that were answered under it. Then only the
     /// tariff's history has it.
     fn is_forgotten(&self, rate: &Rate) -> bool {
-        rate.effective_until.is_some_and(|until| until.0 < self.now.0 - ENDED_KEPT_MS)
+        rate.effective_until
+            .is_some_and(|until| until.0 < self.now.0 - ENDED_KEPT_MS)
     }
 
     /// The rate of an entry, which ends where the deck removes its prefix.
@@ -368,14 +470,19 @@ impl<'a> Merger<'a> {
         let mut others = self.entries(&entry.rate, origin);
         if let EntryKind::Removal { has_price } = entry.kind {
             // A tariff that never had the prefix gets the row's price until the removal.
-            let is_unknown = before.get(&rate.prefix, rate.incoming).is_none() && others.nth(1).is_none();
+            let is_unknown =
+                before.get(&rate.prefix, rate.incoming).is_none() && others.nth(1).is_none();
             let is_needed = has_price && is_unknown && rate.effective_from > Some(self.now);
             rate.effective_until = rate.effective_from.take();
             return is_needed.then_some(rate);
         }
-        let removals = others.filter(|it| it.is_removal()).filter_map(|it| it.rate.effective_from);
-        let end =
-            removals.filter(|end| Some(*end) > entry.rate.effective_from).chain(rate.effective_until).min();
+        let removals = others
+            .filter(|it| it.is_removal())
+            .filter_map(|it| it.rate.effective_from);
+        let end = removals
+            .filter(|end| Some(*end) > entry.rate.effective_from)
+            .chain(rate.effective_until)
+            .min();
         rate.effective_until = end;
         Some(rate)
     }
@@ -384,20 +491,29 @@ impl<'a> Merger<'a> {
     fn is_first_and_later(&self, rate: &Rate) -> bool {
         let origin = origins(rate).next().unwrap_or_default();
         rate.effective_from > Some(self.now)
-            && self.entries(rate, origin).all(|it| it.rate.effective_from >= rate.effective_from)
+            && self
+                .entries(rate, origin)
+                .all(|it| it.rate.effective_from >= rate.effective_from)
     }
 
     fn first_scheduled(&self) -> Option<WallTime> {
         let rates = self.deck.entries.iter().filter(|it| !it.is_removal());
-        rates.filter_map(|it| it.rate.effective_from).filter(|start| *start > self.now).min()
+        rates
+            .filter_map(|it| it.rate.effective_from)
+            .filter(|start| *start > self.now)
+            .min()
     }
 }
 
 /// The old rate that a new one is compared with.
 pub(crate) fn predecessor<'a>(before: &'a Rates, rate: &Rate, now: WallTime) -> Option<&'a Rate> {
-    before
-        .same(rate)
-        .or_else(|| in_force(before, rate, rate.effective_from.map_or(now, |from| from.max(now))))
+    before.same(rate).or_else(|| {
+        in_force(
+            before,
+            rate,
+            rate.effective_from.map_or(now, |from| from.max(now)),
+        )
+    })
 }
 
 /// The old rate for the prefix and the first origin of a new one, at a time.
@@ -408,7 +524,10 @@ fn in_force<'a>(before: &'a Rates, rate: &Rate, at: WallTime) -> Option<&'a Rate
             && old.effective_until.is_none_or(|end| at < end)
             && origins(old).any(|it| it == origin)
     };
-    before.of_prefix(&rate.prefix, rate.incoming).filter(applies).max_by_key(|old| old.effective_from)
+    before
+        .of_prefix(&rate.prefix, rate.incoming)
+        .filter(applies)
+        .max_by_key(|old| old.effective_from)
 }
 
 impl RateChanges {
@@ -421,9 +540,18 @@ impl RateChanges {
                 it.setup,
             ]
         };
-        let rest = |it: &Rate| (it.increments, it.effective_until, it.destination.clone(), it.origins.len());
+        let rest = |it: &Rate| {
+            (
+                it.increments,
+                it.effective_until,
+                it.destination.clone(),
+                it.origins.len(),
+            )
+        };
         let (change, count) = match old {
-            _ if new.blocked && old.is_none_or(|old| !old.blocked) => ("blocked", &mut self.blocked),
+            _ if new.blocked && old.is_none_or(|old| !old.blocked) => {
+                ("blocked", &mut self.blocked)
+            }
             None => ("new", &mut self.new),
             Some(old) if old.blocked != new.blocked => ("new", &mut self.new),
             Some(old) if prices(new) > prices(old) => ("dearer", &mut self.dearer),
@@ -448,8 +576,16 @@ impl RateChanges {
         new: Option<&Rate>,
         at: Option<WallTime>,
     ) {
-        let Some(rate) = new.or(old).filter(|_| count <= EXAMPLES_MAX) else { return };
-        let price = |it: &Rate| if it.blocked { "blocked".to_owned() } else { it.per_minute.to_string() };
+        let Some(rate) = new.or(old).filter(|_| count <= EXAMPLES_MAX) else {
+            return;
+        };
+        let price = |it: &Rate| {
+            if it.blocked {
+                "blocked".to_owned()
+            } else {
+                it.per_minute.to_string()
+            }
+        };
         self.examples.push(RateChange {
             change,
             prefix: rate.prefix.to_string(),

@@ -36,15 +36,24 @@ impl Prices {
                 .rfind(|c| matches!(c, '.' | ',')),
         });
         let first = separators.next();
-        Prices { given, usual: first.filter(|first| separators.all(|other| other == *first)) }
+        Prices {
+            given,
+            usual: first.filter(|first| separators.all(|other| other == *first)),
+        }
     }
 
     /// With `in_cents`, the column is in hundredths of its currency.
     pub(crate) fn read(self, text: &str, in_cents: bool) -> Result<Amount> {
-        if let Some(price) =
-            Some(text).filter(|it| it.starts_with("0.") && !in_cents).and_then(UnitPrice::parse)
+        if let Some(price) = Some(text)
+            .filter(|it| it.starts_with("0.") && !in_cents)
+            .and_then(UnitPrice::parse)
         {
-            return Ok(Amount { price, currency: None, names_cents: false, is_rounded: false });
+            return Ok(Amount {
+                price,
+                currency: None,
+                names_cents: false,
+                is_rounded: false,
+            });
         }
         let no_price = || format!("{} is no price", shown(text));
         let plain = cell::plain(text);
@@ -58,24 +67,40 @@ impl Prices {
         };
         let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
         let exponent = i32::from(exponent.parse::<i8>().map_err(|_| no_price())?);
-        let (whole, decimals) = self.split(mantissa, is_ambiguous(number))?.ok_or_else(no_price)?;
-        let digits: u128 = format!("{whole}{decimals}").parse().map_err(|_| no_price())?;
-        let shift = DECIMALS + exponent - decimals.len() as i32 - if in_cents || has_cents { 2 } else { 0 };
-        let factor = 10u128.checked_pow(shift.unsigned_abs()).ok_or_else(no_price)?;
+        let (whole, decimals) = self
+            .split(mantissa, is_ambiguous(number))?
+            .ok_or_else(no_price)?;
+        let digits: u128 = format!("{whole}{decimals}")
+            .parse()
+            .map_err(|_| no_price())?;
+        let shift =
+            DECIMALS + exponent - decimals.len() as i32 - if in_cents || has_cents { 2 } else { 0 };
+        let factor = 10u128
+            .checked_pow(shift.unsigned_abs())
+            .ok_or_else(no_price)?;
         let (units, is_rounded) = match shift < 0 {
-            true => (Some(digits.saturating_add(factor / 2) / factor), !digits.is_multiple_of(factor)),
+            true => (
+                Some(digits.saturating_add(factor / 2) / factor),
+                !digits.is_multiple_of(factor),
+            ),
             false => (digits.checked_mul(factor), false),
         };
         let units = units.and_then(|units| u64::try_from(units).ok());
         let units = units.ok_or_else(|| format!("{} is too large for a price", shown(text)))?;
-        Ok(Amount { price: UnitPrice(units), currency, names_cents: has_cents, is_rounded })
+        Ok(Amount {
+            price: UnitPrice(units),
+            currency,
+            names_cents: has_cents,
+            is_rounded,
+        })
     }
 
     /// The digits before and behind the decimal separator.
     fn split(self, number: &str, is_ambiguous: bool) -> Result<Option<(String, &str)>> {
         let Some(at) = number.rfind(['.', ',']) else {
             // `0900` is the second half of a price that a comma has split.
-            let is_whole = cell::is_digits(number) && (!number.starts_with('0') || number.len() == 1);
+            let is_whole =
+                cell::is_digits(number) && (!number.starts_with('0') || number.len() == 1);
             return Ok(is_whole.then(|| (number.to_owned(), "")));
         };
         let (whole, rest) = number.split_at(at);
@@ -90,29 +115,39 @@ impl Prices {
             ));
         }
         let mut groups = whole.split(if separator == '.' { ',' } else { '.' });
-        let is_number = groups.next().is_some_and(|first| first.bytes().all(|b| b.is_ascii_digit()))
+        let is_number = groups
+            .next()
+            .is_some_and(|first| first.bytes().all(|b| b.is_ascii_digit()))
             && groups.all(|group| group.len() == 3 && cell::is_digits(group));
-        Ok((is_number && cell::is_digits(decimals)).then(|| (whole.replace(['.', ','], ""), decimals)))
+        Ok((is_number && cell::is_digits(decimals))
+            .then(|| (whole.replace(['.', ','], ""), decimals)))
     }
 }
 
 /// Whether a cell has the form of a price.
 pub(crate) fn is_price(text: &str) -> bool {
     cell::is_numeric(text)
-        || parts(text).is_some_and(|(before, _, after)| unit(&format!("{before} {after}")).is_some())
+        || parts(text)
+            .is_some_and(|(before, _, after)| unit(&format!("{before} {after}")).is_some())
 }
 
 /// Whether a price has digits other than zero behind its decimal separator.
 pub(crate) fn has_decimals(text: &str) -> bool {
-    let Some((_, number, _)) = parts(text) else { return false };
-    let is_fraction = |(_, rest): (&str, &str)| cell::is_digits(rest) && rest.contains(|c| c != '0');
-    number.split_once(['.', ',']).is_some_and(is_fraction) || number.contains("E-") || number.contains("e-")
+    let Some((_, number, _)) = parts(text) else {
+        return false;
+    };
+    let is_fraction =
+        |(_, rest): (&str, &str)| cell::is_digits(rest) && rest.contains(|c| c != '0');
+    number.split_once(['.', ',']).is_some_and(is_fraction)
+        || number.contains("E-")
+        || number.contains("e-")
 }
 
 /// The currency that a heading or a cell names, if it names exactly one: its ISO code, or `$`.
 pub(crate) fn currency(text: &str) -> Option<&'static str> {
     currency_by(text, |word| {
-        currency_word(word).or(any_currency_word(word).filter(|code| text.contains(code) && *code != "ALL"))
+        currency_word(word)
+            .or(any_currency_word(word).filter(|code| text.contains(code) && *code != "ALL"))
     })
 }
 
@@ -124,29 +159,48 @@ pub(crate) fn common_currency(text: &str) -> Option<&'static str> {
 fn currency_by(text: &str, code_of: impl Fn(&str) -> Option<&'static str>) -> Option<&'static str> {
     let words = cell::words(text);
     let mut named = words.iter().filter_map(|word| code_of(word));
-    let signs = [("€", "EUR"), ("£", "GBP"), ("US$", "USD"), ("R$", "BRL"), ("$", "$")];
+    let signs = [
+        ("€", "EUR"),
+        ("£", "GBP"),
+        ("US$", "USD"),
+        ("R$", "BRL"),
+        ("$", "$"),
+    ];
     match named.next() {
         Some(first) => named.all(|other| other == first).then_some(first),
-        None => signs.into_iter().find(|(sign, _)| text.contains(sign)).map(|(_, code)| code),
+        None => signs
+            .into_iter()
+            .find(|(sign, _)| text.contains(sign))
+            .map(|(_, code)| code),
     }
 }
 
 pub(crate) fn currency_word(word: &str) -> Option<&'static str> {
-    let word = if is_in("euro euros eurocent eurocents", word) { "eur" } else { word };
+    let word = if is_in("euro euros eurocent eurocents", word) {
+        "eur"
+    } else {
+        word
+    };
     let word = if word == "gbx" { "gbp" } else { word };
-    CURRENCIES.split_ascii_whitespace().find(|code| code.eq_ignore_ascii_case(word))
+    CURRENCIES
+        .split_ascii_whitespace()
+        .find(|code| code.eq_ignore_ascii_case(word))
 }
 
 /// The same with the codes of [`RARE_CURRENCIES`].
 pub(crate) fn any_currency_word(word: &str) -> Option<&'static str> {
-    currency_word(word)
-        .or_else(|| RARE_CURRENCIES.split_ascii_whitespace().find(|code| code.eq_ignore_ascii_case(word)))
+    currency_word(word).or_else(|| {
+        RARE_CURRENCIES
+            .split_ascii_whitespace()
+            .find(|code| code.eq_ignore_ascii_case(word))
+    })
 }
 
 /// Whether a cell names hundredths of a currency, as `EUR cents`, `1.2 ct` and `GBp` do.
 pub(crate) fn names_hundredths(text: &str) -> bool {
-    let is_hundredths =
-        |word: &String| is_cents(word.trim_start_matches(|c: char| c.is_ascii_digit())) || word == "gbx";
+    let is_hundredths = |word: &String| {
+        is_cents(word.trim_start_matches(|c: char| c.is_ascii_digit())) || word == "gbx"
+    };
     text.contains('¢')
         || text.contains("GBp")
         || (text.contains(char::is_alphabetic) && cell::words(text).iter().any(is_hundredths))
@@ -181,11 +235,14 @@ fn parts(text: &str) -> Option<(&str, &str, &str)> {
 fn unit(text: &str) -> Option<(Option<&'static str>, bool)> {
     let words = cell::words(text);
     let is_known = |word: &String| {
-        any_currency_word(word).is_some_and(|code| currency_word(word).is_some() || text.contains(code))
+        any_currency_word(word)
+            .is_some_and(|code| currency_word(word).is_some() || text.contains(code))
             || is_cents(word)
             || is_in("us r per pro par por min minute minuut minuto call", word)
     };
-    let has_only_signs = text.chars().all(|c| c.is_alphabetic() || " /.+$€£¥₹¢".contains(c));
+    let has_only_signs = text
+        .chars()
+        .all(|c| c.is_alphabetic() || " /.+$€£¥₹¢".contains(c));
     let has_cents = text.contains('¢') || words.iter().any(|word| is_cents(word));
     (has_only_signs && words.iter().all(is_known)).then(|| (currency(text), has_cents))
 }
@@ -193,7 +250,10 @@ fn unit(text: &str) -> Option<(Option<&'static str>, bool)> {
 /// `1.234` and `12,500`: one separator, before three digits.
 fn is_ambiguous(number: &str) -> bool {
     number.split_once(['.', ',']).is_some_and(|(whole, rest)| {
-        (1..=3).contains(&whole.len()) && !whole.starts_with('0') && rest.len() == 3 && cell::is_digits(rest)
+        (1..=3).contains(&whole.len())
+            && !whole.starts_with('0')
+            && rest.len() == 3
+            && cell::is_digits(rest)
     })
 }
 

@@ -50,18 +50,33 @@ pub fn read_numbers(
         check_north_american(&table)?;
     }
     let owners = Owners::of(resources);
-    let default = options.trunk.as_deref().map(|name| owners.trunk(name)).transpose();
+    let default = options
+        .trunk
+        .as_deref()
+        .map(|name| owners.trunk(name))
+        .transpose();
     let settings = keys.iter().filter(|key| !matches!(**key, "e164" | "trunk"));
     let reader = RowReader {
         phones: Phones::new(options.country.as_deref())?,
         default: default.map_err(|why| format!("--trunk: {why}"))?,
         owners,
         quantity: table.column("quantity"),
-        own: ["e164", "trunk", "customer", "range_end", "country", "country_code", "area_code"]
-            .map(|it| table.column(it)),
-        settings: settings.filter_map(|key| Some((*key, table.column(key)?))).collect(),
+        own: [
+            "e164",
+            "trunk",
+            "customer",
+            "range_end",
+            "country",
+            "country_code",
+            "area_code",
+        ]
+        .map(|it| table.column(it)),
+        settings: settings
+            .filter_map(|key| Some((*key, table.column(key)?)))
+            .collect(),
     };
-    let (mut rows, mut seen): (Vec<NumberRow>, BTreeMap<String, usize>) = (Vec::new(), BTreeMap::new());
+    let (mut rows, mut seen): (Vec<NumberRow>, BTreeMap<String, usize>) =
+        (Vec::new(), BTreeMap::new());
     let mut room = Ok(());
     table.each_row(
         |row| reader.has_data(row),
@@ -72,10 +87,17 @@ pub fn read_numbers(
             }
             let mut read = reader.read(row)?;
             room = reserve(memory_of_numbers(&read));
-            let mut earlier =
-                read.numbers.iter().filter_map(|number| Some((number, &rows[*seen.get(number)?])));
-            if let Some((number, other)) = earlier.find(|(_, other)| other.settings != read.settings) {
-                return Err(format!("{number} is also in line {}, with other values", other.line));
+            let mut earlier = read
+                .numbers
+                .iter()
+                .filter_map(|number| Some((number, &rows[*seen.get(number)?])));
+            if let Some((number, other)) =
+                earlier.find(|(_, other)| other.settings != read.settings)
+            {
+                return Err(format!(
+                    "{number} is also in line {}, with other values",
+                    other.line
+                ));
             }
             read.numbers.retain(|number| {
                 !seen.contains_key(number) && seen.insert(number.clone(), rows.len()).is_none()
@@ -87,24 +109,33 @@ pub fn read_numbers(
     room?;
     match reading.rows {
         0 => Err("the file has no rows with numbers".to_owned()),
-        _ if seen.len() > NUMBERS_MAX => {
-            Err(format!("the file has more than {NUMBERS_MAX} numbers: import it in parts"))
-        }
+        _ if seen.len() > NUMBERS_MAX => Err(format!(
+            "the file has more than {NUMBERS_MAX} numbers: import it in parts"
+        )),
         _ => Ok(rows),
     }
 }
 
 /// Stops at a list whose numbers all have ten digits and are valid behind +1. Many are also valid as they stand.
 fn check_north_american(table: &Table) -> Result<()> {
-    let Some(at) = table.column("e164") else { return Ok(()) };
-    if table.column("country").or(table.column("country_code")).is_some() {
+    let Some(at) = table.column("e164") else {
+        return Ok(());
+    };
+    if table
+        .column("country")
+        .or(table.column("country_code"))
+        .is_some()
+    {
         return Ok(());
     }
     let is_national = |text: &str| {
         let digits: String = text.chars().filter(char::is_ascii_digit).collect();
         !text.contains('+') && digits.len() == 10 && trunk::is_valid_number(&format!("1{digits}"))
     };
-    let mut numbers = table.values(at).filter(|text| cell::is_numeric(text)).peekable();
+    let mut numbers = table
+        .values(at)
+        .filter(|text| cell::is_numeric(text))
+        .peekable();
     if numbers.peek().is_some() && numbers.all(is_national) {
         return Err(format!(
             "{} may have North American numbers without their 1: decide with --country US, or name their country",
@@ -130,9 +161,14 @@ impl RowReader<'_> {
     fn has_data(&self, row: Row<'_>) -> bool {
         let [number, trunk, customer, ..] = self.own.map(|at| row.get(at));
         let is_sentence = number.starts_with(char::is_alphabetic)
-            && cell::words(number).iter().filter(|word| !word.contains(char::is_numeric)).count() > 1;
-        let has_owner =
-            [trunk, customer].iter().any(|name| !name.is_empty() && self.owners.customer(name).is_ok());
+            && cell::words(number)
+                .iter()
+                .filter(|word| !word.contains(char::is_numeric))
+                .count()
+                > 1;
+        let has_owner = [trunk, customer]
+            .iter()
+            .any(|name| !name.is_empty() && self.owners.customer(name).is_ok());
         cell::is_numeric(number) || (has_digits_of_a_number(number) && !is_sentence) || has_owner
     }
 
@@ -148,8 +184,8 @@ impl RowReader<'_> {
             _ => phones.range(&written, &complete(end)?)?,
         };
         // Ten digits without a plus are more often a national number than a foreign one.
-        let is_short =
-            !written.starts_with(['+', '0']) && written.bytes().filter(u8::is_ascii_digit).count() <= 10;
+        let is_short = !written.starts_with(['+', '0'])
+            && written.bytes().filter(u8::is_ascii_digit).count() <= 10;
         if is_short && !cell::is_blank(country) {
             let is_of = |code: &str| numbers.iter().all(|number| number[1..].starts_with(code));
             match plan {
@@ -180,7 +216,10 @@ impl RowReader<'_> {
         };
         let mut settings = Vec::new();
         if owner.is_some() || self.own[1].or(self.own[2]).is_some() {
-            settings.push(("trunk".to_owned(), owner.map(Name::to_string).unwrap_or_default()));
+            settings.push((
+                "trunk".to_owned(),
+                owner.map(Name::to_string).unwrap_or_default(),
+            ));
         }
         for (key, at) in &self.settings {
             let value = match (*key, row.get(*at)) {
@@ -190,7 +229,11 @@ impl RowReader<'_> {
             };
             settings.push(((*key).to_owned(), value));
         }
-        Ok(NumberRow { line: row.line(), numbers, settings })
+        Ok(NumberRow {
+            line: row.line(),
+            numbers,
+            settings,
+        })
     }
 }
 
@@ -203,11 +246,15 @@ fn joined(code: &str, area: &str, number: &str) -> Result<String> {
     let is_whole = !code.is_empty()
         && digits.starts_with(&format!("{code}{area}"))
         && trunk::has_possible_length(&digits, false);
-    let has_area =
-        digits.len() >= 9 && digits.trim_start_matches('0').starts_with(area.trim_start_matches('0'));
+    let has_area = digits.len() >= 9
+        && digits
+            .trim_start_matches('0')
+            .starts_with(area.trim_start_matches('0'));
     let area = if has_area { "" } else { &area };
     Ok(match () {
-        () if number.is_empty() || number.starts_with('+') || number.starts_with("00") => number.into_owned(),
+        () if number.is_empty() || number.starts_with('+') || number.starts_with("00") => {
+            number.into_owned()
+        }
         () if is_whole => format!("+{number}"),
         () if code.is_empty() => format!("{area}{number}"),
         () => format!("+{code} {area}{number}"),
@@ -237,27 +284,44 @@ impl<'a> Owners<'a> {
     }
 
     fn trunk(&self, name: &str) -> Result<&'a Name> {
-        self.resources.trunks.get(name).map_or_else(|| self.customer(name), |trunk| Ok(&trunk.name))
+        self.resources
+            .trunks
+            .get(name)
+            .map_or_else(|| self.customer(name), |trunk| Ok(&trunk.name))
     }
 
     /// The one trunk that has this name, or whose tenant has it.
     fn customer(&self, name: &str) -> Result<&'a Name> {
-        match self.by_name.get(&cell::plain(name).to_lowercase()).map(Vec::as_slice) {
+        match self
+            .by_name
+            .get(&cell::plain(name).to_lowercase())
+            .map(Vec::as_slice)
+        {
             Some([one]) => Ok(one),
             Some([first, second, ..]) => Err(format!(
                 "{} has several trunks, such as {first} and {second}: name the trunk in a column `trunk`",
                 shown(name)
             )),
-            _ => Err(format!("{} is neither a trunk nor a tenant with a trunk", shown(name))),
+            _ => Err(format!(
+                "{} is neither a trunk nor a tenant with a trunk",
+                shown(name)
+            )),
         }
     }
 }
 
 fn role_of(heading: &str) -> Option<(&'static str, u8)> {
     let words = cell::words(heading.split(['(', '[']).next().unwrap_or_default());
-    let name: String = words.iter().map(String::as_str).filter(|word| !is_in("de du d of", word)).collect();
-    let rank = |first: &str, second: &str| [first, second].iter().position(|list| is_in(list, &name));
-    HEADINGS.iter().find_map(|(role, first, second)| Some((*role, rank(first, second)? as u8)))
+    let name: String = words
+        .iter()
+        .map(String::as_str)
+        .filter(|word| !is_in("de du d of", word))
+        .collect();
+    let rank =
+        |first: &str, second: &str| [first, second].iter().position(|list| is_in(list, &name));
+    HEADINGS
+        .iter()
+        .find_map(|(role, first, second)| Some((*role, rank(first, second)? as u8)))
 }
 
 /// A list without a known heading has its numbers in the one column that looks like it.
@@ -270,17 +334,24 @@ fn refine(table: &mut Table) -> Result<()> {
     type Test = fn(&str) -> bool;
     let wrong: [(&str, Test); 3] = [
         ("country_code", |text| !cell::is_numeric(text)),
-        ("range_end", |text| !cell::is_numeric(text) || crate::date::is_date(text)),
+        ("range_end", |text| {
+            !cell::is_numeric(text) || crate::date::is_date(text)
+        }),
         // `Nr.` often counts the rows.
         ("e164", |text| text.len() < 4),
     ];
     for (role, is_wrong) in wrong {
-        let columns: Vec<usize> =
-            table.all(role).filter(|at| !table.is_given(*at) && table.mostly(*at, is_wrong)).collect();
+        let columns: Vec<usize> = table
+            .all(role)
+            .filter(|at| !table.is_given(*at) && table.mostly(*at, is_wrong))
+            .collect();
         columns.into_iter().for_each(|at| table.set(at, None));
     }
-    let candidates: Vec<usize> =
-        table.unused().into_iter().filter(|at| table.mostly(*at, is_number)).collect();
+    let candidates: Vec<usize> = table
+        .unused()
+        .into_iter()
+        .filter(|at| table.mostly(*at, is_number))
+        .collect();
     if let ([at], None) = (candidates.as_slice(), table.column("e164")) {
         table.set(*at, Some("e164"));
     }
@@ -292,7 +363,14 @@ fn has_digits_of_a_number(text: &str) -> bool {
 }
 
 /// Roles that are no settings.
-const OWN_ROLES: [&str; 6] = ["customer", "range_end", "quantity", "country", "country_code", "area_code"];
+const OWN_ROLES: [&str; 6] = [
+    "customer",
+    "range_end",
+    "quantity",
+    "country",
+    "country_code",
+    "area_code",
+];
 const NUMBERS_MAX: usize = 500_000;
 
 /// Each role, its headings, and the headings that give way to those.
@@ -303,8 +381,16 @@ const HEADINGS: [(&str, &str, &str); 11] = [
          rangestart nummer rufnummer telefonnummer telefoonnummer numero numerotelephone numerotelefono sda",
         "phone telephone tel telefon telefoon telefono nr first from start von van desde",
     ),
-    ("range_end", "lastnumber endnumber rangeend", "to end bis tot hasta"),
-    ("quantity", "quantity qty blocksize rangesize anzahl aantal quantite cantidad", ""),
+    (
+        "range_end",
+        "lastnumber endnumber rangeend",
+        "to end bis tot hasta",
+    ),
+    (
+        "quantity",
+        "quantity qty blocksize rangesize anzahl aantal quantite cantidad",
+        "",
+    ),
     ("trunk", "trunk trunkname siptrunk troncal", ""),
     (
         "customer",
@@ -317,8 +403,16 @@ const HEADINGS: [(&str, &str, &str); 11] = [
         "countrycode cc landervorwahl landesvorwahl landcode landnummer indicatifpays codigopais",
         "",
     ),
-    ("area_code", "areacode npa vorwahl ortsvorwahl netnummer indicatif prefijo", ""),
-    ("display_name", "displayname friendlyname", "name label bezeichnung naam nom nombre"),
+    (
+        "area_code",
+        "areacode npa vorwahl ortsvorwahl netnummer indicatif prefijo",
+        "",
+    ),
+    (
+        "display_name",
+        "displayname friendlyname",
+        "name label bezeichnung naam nom nombre",
+    ),
     (
         "note",
         "note notes notiz notitie nota notas",

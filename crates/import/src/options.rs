@@ -131,11 +131,20 @@ impl BlocklistOptions {
 /// The pairs of `a=1,b=2`. A value may contain commas.
 pub(crate) fn pairs(option: &str, text: Option<&str>) -> crate::Result<Vec<(String, String)>> {
     let mut pairs: Vec<(String, String)> = Vec::new();
-    for part in text.into_iter().flat_map(|text| text.split(',')).filter(|part| !part.is_empty()) {
+    for part in text
+        .into_iter()
+        .flat_map(|text| text.split(','))
+        .filter(|part| !part.is_empty())
+    {
         match (part.split_once('='), pairs.last_mut()) {
             (Some((key, value)), _) => pairs.push((key.trim().to_owned(), value.trim().to_owned())),
             (None, Some((_, value))) => value.extend([",", part]),
-            (None, None) => return Err(format!("{option} {}: write NAME=VALUE", crate::cell::shown(part))),
+            (None, None) => {
+                return Err(format!(
+                    "{option} {}: write NAME=VALUE",
+                    crate::cell::shown(part)
+                ));
+            }
         }
     }
     Ok(pairs)
@@ -148,11 +157,18 @@ pub(crate) fn word<T: Copy>(
     words: &[(&str, T)],
 ) -> crate::Result<Option<T>> {
     let Some(text) = text else { return Ok(None) };
-    match words.iter().find(|(word, _)| word.eq_ignore_ascii_case(text)) {
+    match words
+        .iter()
+        .find(|(word, _)| word.eq_ignore_ascii_case(text))
+    {
         Some((_, value)) => Ok(Some(*value)),
         None => {
             let words: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
-            Err(format!("{option} takes one of {}, not {}", words.join(", "), crate::cell::shown(text)))
+            Err(format!(
+                "{option} takes one of {}, not {}",
+                words.join(", "),
+                crate::cell::shown(text)
+            ))
         }
     }
 }

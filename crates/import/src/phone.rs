@@ -16,14 +16,21 @@ impl Phones {
     pub(crate) fn new(country: Option<&str>) -> Result<Phones> {
         let plan = |iso: &str| {
             NationalPlan::of(&iso.to_ascii_uppercase()).ok_or_else(|| {
-                format!("--country {} is no country of ISO 3166, such as NL or GB", shown(iso))
+                format!(
+                    "--country {} is no country of ISO 3166, such as NL or GB",
+                    shown(iso)
+                )
             })
         };
-        Ok(Phones { country: country.map(plan).transpose()? })
+        Ok(Phones {
+            country: country.map(plan).transpose()?,
+        })
     }
 
     pub(crate) fn of(country: &'static NationalPlan) -> Phones {
-        Phones { country: Some(country) }
+        Phones {
+            country: Some(country),
+        }
     }
 
     pub(crate) fn has_country(self) -> bool {
@@ -35,13 +42,21 @@ impl Phones {
         let plain = cell::plain(text);
         let plain = cell::whole(&plain)?;
         let mut all = Vec::new();
-        for item in plain.split([',', ';', '\n']).map(str::trim).filter(|item| !item.is_empty()) {
+        for item in plain
+            .split([',', ';', '\n'])
+            .map(str::trim)
+            .filter(|item| !item.is_empty())
+        {
             all.extend(self.item(item)?);
             if all.len() > OF_A_CELL_MAX {
                 return Err(too_many(text));
             }
         }
-        if all.is_empty() { Err("the number is missing".to_owned()) } else { Ok(all) }
+        if all.is_empty() {
+            Err("the number is missing".to_owned())
+        } else {
+            Ok(all)
+        }
     }
 
     /// The numbers from `first` to `last`. `last` may be only the digits that differ.
@@ -49,7 +64,11 @@ impl Phones {
         let both = format!("{first} - {last}");
         let (first, last) = (cell::plain(first), cell::plain(last));
         let (first, last) = (self.one(&cell::whole(&first)?)?, cell::whole(&last)?);
-        let last = match first.len().checked_sub(last.len()).filter(|_| is_digits(&last) && last.len() <= 4) {
+        let last = match first
+            .len()
+            .checked_sub(last.len())
+            .filter(|_| is_digits(&last) && last.len() <= 4)
+        {
             Some(kept) => format!("{}{last}", &first[..kept]),
             None => self.one(&last)?,
         };
@@ -59,18 +78,23 @@ impl Phones {
                 shown(&both)
             ));
         }
-        let all = prefix::between(&first[1..], &last[1..], OF_A_CELL_MAX).ok_or_else(|| too_many(&both))?;
+        let all = prefix::between(&first[1..], &last[1..], OF_A_CELL_MAX)
+            .ok_or_else(|| too_many(&both))?;
         Ok(all.into_iter().map(|digits| format!("+{digits}")).collect())
     }
 
     fn item(self, item: &str) -> Result<Vec<String>> {
         let count = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
-        let marks = [" to ", " bis ", " t/m ", " tot ", "...", "..", "\u{2026}", "~"];
+        let marks = [
+            " to ", " bis ", " t/m ", " tot ", "...", "..", "\u{2026}", "~",
+        ];
         if let Some((first, last)) = marks.into_iter().find_map(|mark| item.split_once(mark)) {
             return self.range(first.trim(), last.trim());
         }
         // A dash also separates the parts of one number: `020 - 555 01 03`, `+1-206-555-0100`.
-        let mut halves = item.match_indices('-').map(|(at, _)| (item[..at].trim(), item[at + 1..].trim()));
+        let mut halves = item
+            .match_indices('-')
+            .map(|(at, _)| (item[..at].trim(), item[at + 1..].trim()));
         if let Some((first, last)) =
             halves.find(|(first, last)| count(first) >= 7 && count(last) >= count(first).min(9))
         {
@@ -81,8 +105,9 @@ impl Phones {
             let wild = item.len() - stem.len();
             return self.range(&format!("{stem}{}", "0".repeat(wild)), &"9".repeat(wild));
         }
-        let Some((first, last)) =
-            item.rsplit_once(['-', '/']).map(|(first, last)| (first.trim(), last.trim()))
+        let Some((first, last)) = item
+            .rsplit_once(['-', '/'])
+            .map(|(first, last)| (first.trim(), last.trim()))
         else {
             return Ok(vec![self.one(item)?]);
         };
@@ -99,11 +124,18 @@ impl Phones {
     }
 
     fn one(self, text: &str) -> Result<String> {
-        let bare = text.trim_start_matches("tel:").trim_start_matches(['\'', '(']);
+        let bare = text
+            .trim_start_matches("tel:")
+            .trim_start_matches(['\'', '(']);
         let has_plus = bare.starts_with('+');
-        let marked =
-            if has_plus || bare.starts_with("00") { bare.replace("(0)", "") } else { bare.to_owned() };
-        let digits = marked.trim_start_matches('+').replace([' ', '-', '.', '/', '(', ')'], "");
+        let marked = if has_plus || bare.starts_with("00") {
+            bare.replace("(0)", "")
+        } else {
+            bare.to_owned()
+        };
+        let digits = marked
+            .trim_start_matches('+')
+            .replace([' ', '-', '.', '/', '(', ')'], "");
         if !is_digits(&digits) || digits.len() > WRITTEN_DIGITS_MAX {
             return Err(format!("{} is no telephone number", shown(text)));
         }
@@ -114,7 +146,9 @@ impl Phones {
             Some(rest) if self.country.is_none() => Some(without_trunk_prefix(rest)),
             _ => self.without_plus(&digits),
         };
-        match found.and_then(|digits| trunk::international(&digits).map(|number| number.into_owned())) {
+        match found
+            .and_then(|digits| trunk::international(&digits).map(|number| number.into_owned()))
+        {
             Some(number) => Ok(number),
             None if has_plus => Err(format!(
                 "{} is no telephone number: it needs a country code and 7 to 15 digits",
@@ -124,7 +158,10 @@ impl Phones {
                 "{} has no country code: name the country of national numbers with --country",
                 shown(text)
             )),
-            None => Err(format!("{} is no number of its country, and has no country code", shown(text))),
+            None => Err(format!(
+                "{} is no number of its country, and has no country code",
+                shown(text)
+            )),
         }
     }
 
@@ -151,7 +188,10 @@ impl Phones {
 
 /// So many numbers from a row's one number on. A row that has a range must have so many already.
 pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<String>> {
-    let count = cell::whole(quantity)?.parse::<u32>().ok().filter(|count| *count > 0);
+    let count = cell::whole(quantity)?
+        .parse::<u32>()
+        .ok()
+        .filter(|count| *count > 0);
     let count = count.ok_or_else(|| format!("{} is no quantity of numbers", shown(quantity)))?;
     match numbers.as_slice() {
         all if all.len() == count as usize || count == 1 => Ok(numbers),
@@ -168,7 +208,10 @@ pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<St
                 .map(|digits| format!("+{digits}"))
                 .collect())
         }
-        all => Err(format!("the row has {} numbers, and its quantity is {count}", all.len())),
+        all => Err(format!(
+            "the row has {} numbers, and its quantity is {count}",
+            all.len()
+        )),
     }
 }
 

@@ -23,7 +23,9 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
         all.push(digits(text, part)?);
         return Ok(all);
     }
-    if text.contains(char::is_alphabetic) && (text.starts_with('#') || !text.contains(char::is_numeric)) {
+    if text.contains(char::is_alphabetic)
+        && (text.starts_with('#') || !text.contains(char::is_numeric))
+    {
         return Err(format!("{} is no prefix", shown(text)));
     }
     let plain = cell::plain(text);
@@ -34,8 +36,9 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
             shown(text)
         ));
     }
-    let items =
-        plain.split([',', ';', '|', '\n', '/', ':']).map(|item| item.trim_matches([' ', '"', '\t', '\r']));
+    let items = plain
+        .split([',', ';', '|', '\n', '/', ':'])
+        .map(|item| item.trim_matches([' ', '"', '\t', '\r']));
     for item in items.filter(|item| !item.is_empty()) {
         match range(item, part)? {
             Some(range) => all.extend(range),
@@ -46,7 +49,10 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
             }
         }
         if all.len() > OF_A_CELL_MAX {
-            return Err(format!("{} has more than {OF_A_CELL_MAX} prefixes", shown(text)));
+            return Err(format!(
+                "{} has more than {OF_A_CELL_MAX} prefixes",
+                shown(text)
+            ));
         }
     }
     Ok(all)
@@ -54,16 +60,28 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
 
 /// The texts from `first` to `last`, which have equal lengths. `None` if they are more than `most`.
 pub(crate) fn between(first: &str, last: &str, most: usize) -> Option<Vec<String>> {
-    let (from, to, width) = (first.parse::<u64>().ok()?, last.parse::<u64>().ok()?, first.len());
-    (to.checked_sub(from)? < most as u64).then(|| (from..=to).map(|it| format!("{it:0width$}")).collect())
+    let (from, to, width) = (
+        first.parse::<u64>().ok()?,
+        last.parse::<u64>().ok()?,
+        first.len(),
+    );
+    (to.checked_sub(from)? < most as u64)
+        .then(|| (from..=to).map(|it| format!("{it:0width$}")).collect())
 }
 
 /// The prefixes of a range; `None` if the item is none, as `1-201` is not.
 fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
     let marks = [" to ", " bis ", " t/m ", "..", "~", " - ", "-"];
-    let ends = marks.into_iter().find_map(|mark| Some((item.split_once(mark)?, mark == "-")));
-    let Some(((first, last), is_dash)) = ends.filter(|_| part != Part::Exchange) else { return Ok(None) };
-    if is_dash && (last.contains('-') || first.contains(' ') != last.contains(' ')) && part != Part::Area {
+    let ends = marks
+        .into_iter()
+        .find_map(|mark| Some((item.split_once(mark)?, mark == "-")));
+    let Some(((first, last), is_dash)) = ends.filter(|_| part != Part::Exchange) else {
+        return Ok(None);
+    };
+    if is_dash
+        && (last.contains('-') || first.contains(' ') != last.contains(' '))
+        && part != Part::Area
+    {
         return Ok(None);
     }
     let last_part = if last.trim_start().starts_with(['+', '0']) && first.starts_with(['+', '0']) {
@@ -84,26 +102,39 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
     }
     match (is_ascending, between(&first, &last, OF_A_CELL_MAX)) {
         (true, Some(all)) => Ok(Some(all)),
-        (true, None) => Err(format!("{} has more than {OF_A_CELL_MAX} prefixes", shown(item))),
+        (true, None) => Err(format!(
+            "{} has more than {OF_A_CELL_MAX} prefixes",
+            shown(item)
+        )),
         (false, _) if is_dash && part == Part::Origin && first == "1" => Ok(None),
-        (false, _) => {
-            Err(format!("{} is no range: write both ends in full, the lower one first", shown(item)))
-        }
+        (false, _) => Err(format!(
+            "{} is no range: write both ends in full, the lower one first",
+            shown(item)
+        )),
     }
 }
 
 /// The prefixes of an item whose spaces separate either prefixes, or the parts of one.
 fn spaced(item: &str, part: Part) -> Result<Vec<&str>> {
     let words: Vec<&str> = item.split_whitespace().collect();
-    let [first, rest @ ..] = words.as_slice() else { return Ok(Vec::new()) };
+    let [first, rest @ ..] = words.as_slice() else {
+        return Ok(Vec::new());
+    };
     let is_marked = |word: &str| word.starts_with('+') || word.starts_with("00");
     let is_list = match part {
         _ if rest.is_empty() || item.contains(char::is_alphabetic) => Some(false),
         Part::Exchange => Some(false),
-        Part::Area => words.iter().all(|word| word.len() == first.len()).then_some(true),
+        Part::Area => words
+            .iter()
+            .all(|word| word.len() == first.len())
+            .then_some(true),
         _ if is_marked(first) => Some(rest.iter().all(|word| is_marked(word))),
         Part::Origin => Some(true),
-        Part::Whole if rest.iter().all(|word| word.len() > 2 && word.get(..2) == first.get(..2)) => {
+        Part::Whole
+            if rest
+                .iter()
+                .all(|word| word.len() > 2 && word.get(..2) == first.get(..2)) =>
+        {
             Some(true)
         }
         Part::Whole => (first.len() <= 3).then_some(false),
@@ -111,17 +142,25 @@ fn spaced(item: &str, part: Part) -> Result<Vec<&str>> {
     match is_list {
         Some(true) => Ok(words),
         Some(false) => Ok(vec![item]),
-        None => Err(format!("{} may be one prefix or several: write commas between prefixes", shown(item))),
+        None => Err(format!(
+            "{} may be one prefix or several: write commas between prefixes",
+            shown(item)
+        )),
     }
 }
 
 fn digits(item: &str, part: Part) -> Result<String> {
-    let bare =
-        item.trim_start_matches(['^', '(']).trim_end_matches(".*").trim_end_matches(['*', '%', 'x', 'X']);
+    let bare = item
+        .trim_start_matches(['^', '('])
+        .trim_end_matches(".*")
+        .trim_end_matches(['*', '%', 'x', 'X']);
     let has_plus = bare.starts_with('+');
     let digits: String = match is_digits(bare) {
         true => bare.to_owned(),
-        false => bare.trim_start_matches('+').replace("(0)", "").replace([' ', '-', '(', ')'], ""),
+        false => bare
+            .trim_start_matches('+')
+            .replace("(0)", "")
+            .replace([' ', '-', '(', ')'], ""),
     };
     if !is_digits(&digits) {
         return Err(format!("{} is no prefix", shown(item)));
@@ -133,8 +172,10 @@ fn digits(item: &str, part: Part) -> Result<String> {
     if matches!(part, Part::Area | Part::Exchange) {
         return Ok(digits);
     }
-    let international =
-        digits.strip_prefix("00").or_else(|| digits.strip_prefix("011")).filter(|_| !has_plus);
+    let international = digits
+        .strip_prefix("00")
+        .or_else(|| digits.strip_prefix("011"))
+        .filter(|_| !has_plus);
     match international.unwrap_or(&digits) {
         rest if rest.is_empty() || rest.starts_with('0') => Err(format!(
             "{} has no country code: if the deck is national, name it with --country-code",
@@ -147,11 +188,17 @@ fn digits(item: &str, part: Part) -> Result<String> {
 
 /// Whether it may be one number with groups of thousands, such as `1,201,200`. The prefixes of a list share their first digit.
 fn has_thousands(text: &str) -> bool {
-    let Some((first, rest)) = text.split_once(',') else { return false };
+    let Some((first, rest)) = text.split_once(',') else {
+        return false;
+    };
     is_digits(first)
         && first.len() <= 3
-        && rest.split(',').all(|group| group.len() == 3 && is_digits(group))
-        && rest.split(',').any(|group| group.get(..1) != first.get(..1))
+        && rest
+            .split(',')
+            .all(|group| group.len() == 3 && is_digits(group))
+        && rest
+            .split(',')
+            .any(|group| group.get(..1) != first.get(..1))
 }
 
 /// E.164 §6.

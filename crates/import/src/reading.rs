@@ -73,7 +73,11 @@ impl Reading {
     }
 
     pub(crate) fn assume(&mut self, subject: &'static str, value: &str, source: &str) {
-        self.assumptions.push(Assumption { subject, value: value.to_owned(), source: source.to_owned() });
+        self.assumptions.push(Assumption {
+            subject,
+            value: value.to_owned(),
+            source: source.to_owned(),
+        });
     }
 
     pub(crate) fn ignore(&mut self, line: u32) {

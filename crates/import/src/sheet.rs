@@ -26,7 +26,11 @@ pub(crate) struct Row<'a> {
 
 impl Sheet {
     pub(crate) fn new(name: &str, format: String) -> Sheet {
-        Sheet { name: cell::one_line(name).into_owned(), format, ..Sheet::default() }
+        Sheet {
+            name: cell::one_line(name).into_owned(),
+            format,
+            ..Sheet::default()
+        }
     }
 
     /// Empty for a CSV file outside an archive.
@@ -65,10 +69,25 @@ impl Sheet {
     }
 
     pub(crate) fn row(&self, at: usize) -> Option<Row<'_>> {
-        let (line, first) = self.rows.get(at).map(|(line, first)| (*line, *first as usize))?;
-        let end = self.rows.get(at + 1).map_or(self.ends.len(), |(_, next)| *next as usize);
-        let start = first.checked_sub(1).and_then(|before| self.ends.get(before)).copied().unwrap_or(0);
-        Some(Row { line, text: &self.text, start, ends: self.ends.get(first..end)? })
+        let (line, first) = self
+            .rows
+            .get(at)
+            .map(|(line, first)| (*line, *first as usize))?;
+        let end = self
+            .rows
+            .get(at + 1)
+            .map_or(self.ends.len(), |(_, next)| *next as usize);
+        let start = first
+            .checked_sub(1)
+            .and_then(|before| self.ends.get(before))
+            .copied()
+            .unwrap_or(0);
+        Some(Row {
+            line,
+            text: &self.text,
+            start,
+            ends: self.ends.get(first..end)?,
+        })
     }
 
     /// The rows from an index on.
@@ -91,8 +110,11 @@ impl<'a> Row<'a> {
     /// The text of a cell; empty if there is no such column.
     pub(crate) fn get(self, column: impl Into<Option<usize>>) -> &'a str {
         let cell = |column: usize| {
-            let start = column.checked_sub(1).map_or(Some(&self.start), |before| self.ends.get(before))?;
-            self.text.get(*start as usize..*self.ends.get(column)? as usize)
+            let start = column
+                .checked_sub(1)
+                .map_or(Some(&self.start), |before| self.ends.get(before))?;
+            self.text
+                .get(*start as usize..*self.ends.get(column)? as usize)
         };
         column.into().and_then(cell).unwrap_or_default()
     }

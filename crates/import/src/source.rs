@@ -19,7 +19,11 @@ pub(crate) fn sheets(
     fit: Fit<'_>,
     reserve: Reserve<'_>,
 ) -> Result<Vec<Sheet>> {
-    let mut source = Source { layout, fit, budget: Budget::new(reserve) };
+    let mut source = Source {
+        layout,
+        fit,
+        budget: Budget::new(reserve),
+    };
     source.read("", bytes)
 }
 
@@ -34,11 +38,20 @@ type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
 impl Source<'_> {
     /// `name` is empty for the file itself.
     fn read(&mut self, name: &str, bytes: &[u8]) -> Result<Vec<Sheet>> {
-        if let Some((_, what)) = OTHER_FORMATS.iter().find(|(start, _)| bytes.starts_with(start)) {
+        if let Some((_, what)) = OTHER_FORMATS
+            .iter()
+            .find(|(start, _)| bytes.starts_with(start))
+        {
             return Err(format!("this is {what}"));
         }
         if !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"PK\x05\x06") {
-            return Ok(vec![delimited::read(name, bytes, self.layout, self.fit, &mut self.budget)?]);
+            return Ok(vec![delimited::read(
+                name,
+                bytes,
+                self.layout,
+                self.fit,
+                &mut self.budget,
+            )?]);
         }
         self.budget.reserve(DIRECTORY_FACTOR * bytes.len())?;
         let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
@@ -52,7 +65,9 @@ impl Source<'_> {
         if has("[Content_Types].xml") || has("xl/workbook.xml") {
             let mut memory = WorkbookMemory::default();
             for (at, part) in names(&archive).iter().enumerate() {
-                self.unpack(&mut archive, at, |content, size, _| memory.add_part(part, content, size))?;
+                self.unpack(&mut archive, at, |content, size, _| {
+                    memory.add_part(part, content, size)
+                })?;
             }
             self.budget.reserve(memory.bytes())?;
             return workbook::read(name, bytes, &mut self.budget);
@@ -68,7 +83,8 @@ impl Source<'_> {
         let (mut sheets, mut refused) = (Vec::new(), None);
         for (at, name) in names.iter().enumerate() {
             let last = name.rsplit('/').next().unwrap_or_default().to_lowercase();
-            let is_table = TABLE_ENDINGS.iter().any(|ending| last.ends_with(ending)) || names.len() == 1;
+            let is_table =
+                TABLE_ENDINGS.iter().any(|ending| last.ends_with(ending)) || names.len() == 1;
             // macOS adds `._NAME` for each file, and Excel `~$NAME` for an open one.
             if !is_table || last.is_empty() || last.starts_with(['.', '~']) {
                 continue;
@@ -115,7 +131,10 @@ impl Source<'_> {
 }
 
 fn names(archive: &Archive<'_>) -> Vec<String> {
-    archive.file_names().map(|name| name.map(|it| it.into_owned()).unwrap_or_default()).collect()
+    archive
+        .file_names()
+        .map(|name| name.map(|it| it.into_owned()).unwrap_or_default())
+        .collect()
 }
 
 fn damaged(error: impl std::fmt::Display) -> String {
@@ -127,7 +146,9 @@ fn damaged(error: impl std::fmt::Display) -> String {
 /// An archive may be all directory, which takes so many times its size before its members can be counted.
 const DIRECTORY_FACTOR: usize = 8;
 const MEMBERS_MAX: usize = 1_000;
-const TABLE_ENDINGS: [&str; 9] = [".csv", ".tsv", ".txt", ".xlsx", ".xlsm", ".xls", ".xlsb", ".ods", ".zip"];
+const TABLE_ENDINGS: [&str; 9] = [
+    ".csv", ".tsv", ".txt", ".xlsx", ".xlsm", ".xls", ".xlsb", ".ods", ".zip",
+];
 const OTHER_FORMATS: [(&[u8], &str); 6] = [
     (
         b"\xD0\xCF\x11\xE0",

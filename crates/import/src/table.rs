@@ -59,7 +59,12 @@ impl Table {
         reading: &mut Reading,
         reserve: Reserve<'_>,
     ) -> Result<Table> {
-        reading.roles = vocabulary.roles.iter().chain(&[IGNORE]).map(|role| (*role).to_owned()).collect();
+        reading.roles = vocabulary
+            .roles
+            .iter()
+            .chain(&[IGNORE])
+            .map(|role| (*role).to_owned())
+            .collect();
         let given = options::pairs("--column", layout.columns)?;
         if let Some((role, _)) = given.iter().find(|(role, _)| !reading.roles.contains(role)) {
             return Err(format!(
@@ -74,21 +79,36 @@ impl Table {
         if let Some(join) = vocabulary.join {
             sheets = join(sheets, reserve)?;
         }
-        reading.sheets = sheets.iter().map(|it| it.name().to_owned()).filter(|it| !it.is_empty()).collect();
+        reading.sheets = sheets
+            .iter()
+            .map(|it| it.name().to_owned())
+            .filter(|it| !it.is_empty())
+            .collect();
         if let Some(wanted) = layout.sheet.filter(|_| !sheets.is_empty()) {
             let wanted_lower = wanted.to_lowercase();
             sheets.retain(|sheet| sheet.name().to_lowercase() == wanted_lower);
             if sheets.is_empty() {
-                return Err(format!("--sheet {}: the file has {}", shown(wanted), listed(&reading.sheets)));
+                return Err(format!(
+                    "--sheet {}: the file has {}",
+                    shown(wanted),
+                    listed(&reading.sheets)
+                ));
             }
         }
-        let mut tables: Vec<(Table, Result<()>)> =
-            sheets.into_iter().map(|sheet| Table::of(sheet, &given, vocabulary)).collect();
+        let mut tables: Vec<(Table, Result<()>)> = sheets
+            .into_iter()
+            .map(|sheet| Table::of(sheet, &given, vocabulary))
+            .collect();
         let is_candidate = |table: &Table| table.missing(vocabulary).is_none();
         let candidates = tables.iter().filter(|(table, _)| is_candidate(table));
-        let names: Vec<String> = candidates.map(|(table, _)| table.sheet.name().to_owned()).collect();
+        let names: Vec<String> = candidates
+            .map(|(table, _)| table.sheet.name().to_owned())
+            .collect();
         if names.len() > 1 {
-            return Err(format!("several sheets have a table, {}: choose one with --sheet", listed(&names)));
+            return Err(format!(
+                "several sheets have a table, {}: choose one with --sheet",
+                listed(&names)
+            ));
         }
         tables.sort_by_key(|(table, _)| {
             (
@@ -100,7 +120,10 @@ impl Table {
         let (table, outcome) = tables.pop().ok_or(EMPTY_FILE)?;
         table.report(reading);
         outcome?;
-        for (other, _) in tables.iter().filter(|(other, _)| other.sheet.len() > NOTE_ROWS_MAX) {
+        for (other, _) in tables
+            .iter()
+            .filter(|(other, _)| other.sheet.len() > NOTE_ROWS_MAX)
+        {
             let (name, rows) = (shown(other.sheet.name()), other.sheet.len());
             reading.warn(&format!("the sheet {name} with {rows} rows is not read"));
         }
@@ -114,10 +137,17 @@ impl Table {
 
     fn of(sheet: Sheet, given: &Given, vocabulary: &Vocabulary<'_>) -> (Table, Result<()>) {
         let header = header(&sheet, given, vocabulary).map(|(at, _)| at);
-        let width = sheet.rows(0).take(HEADER_ROWS_MAX * 2).map(Row::width).max().unwrap_or(0);
+        let width = sheet
+            .rows(0)
+            .take(HEADER_ROWS_MAX * 2)
+            .map(Row::width)
+            .max()
+            .unwrap_or(0);
         let headings = header.and_then(|at| sheet.row(at));
         let column = |at: usize| {
-            let heading = headings.map_or("", |row| row.get(at)).trim_start_matches(['#', ' ']);
+            let heading = headings
+                .map_or("", |row| row.get(at))
+                .trim_start_matches(['#', ' ']);
             let (role, rank) = role_of(heading, vocabulary).unzip();
             Column {
                 heading: heading.to_owned(),
@@ -127,33 +157,54 @@ impl Table {
             }
         };
         let columns = (0..width).map(column).collect();
-        let mut table = Table { sheet, header, columns, layout: None };
-        let outcome = table.give(given).and_then(|()| (vocabulary.refine)(&mut table));
+        let mut table = Table {
+            sheet,
+            header,
+            columns,
+            layout: None,
+        };
+        let outcome = table
+            .give(given)
+            .and_then(|()| (vocabulary.refine)(&mut table));
         let outcome = outcome.and_then(|()| table.one_column_a_role(vocabulary));
         (table, outcome)
     }
 
     fn give(&mut self, given: &Given) -> Result<()> {
         for (role, wanted) in given {
-            let by_heading = self.columns.iter().position(|it| same_heading(&it.heading, wanted));
-            let at =
-                by_heading.or_else(|| (0..COLUMNS_MAX).find(|at| letter(*at).eq_ignore_ascii_case(wanted)));
+            let by_heading = self
+                .columns
+                .iter()
+                .position(|it| same_heading(&it.heading, wanted));
+            let at = by_heading
+                .or_else(|| (0..COLUMNS_MAX).find(|at| letter(*at).eq_ignore_ascii_case(wanted)));
             let at = at.or_else(|| wanted.parse::<usize>().ok()?.checked_sub(1));
             self.columns
                 .iter_mut()
                 .filter(|it| !it.is_given && it.role.as_ref() == Some(role))
                 .for_each(|it| it.role = None);
             let column = at.and_then(|at| self.columns.get_mut(at));
-            let column = column
-                .ok_or_else(|| format!("--column {role}={}: there is no such column", clipped(wanted)))?;
-            (column.role, column.rank, column.is_given) = ((role != IGNORE).then(|| role.clone()), 0, true);
+            let column = column.ok_or_else(|| {
+                format!(
+                    "--column {role}={}: there is no such column",
+                    clipped(wanted)
+                )
+            })?;
+            (column.role, column.rank, column.is_given) =
+                ((role != IGNORE).then(|| role.clone()), 0, true);
         }
         Ok(())
     }
 
     fn one_column_a_role(&mut self, vocabulary: &Vocabulary<'_>) -> Result<()> {
-        for role in vocabulary.roles.iter().filter(|role| !vocabulary.repeatable.contains(role)) {
-            let Some(best) = self.column(role) else { continue };
+        for role in vocabulary
+            .roles
+            .iter()
+            .filter(|role| !vocabulary.repeatable.contains(role))
+        {
+            let Some(best) = self.column(role) else {
+                continue;
+            };
             let others: Vec<usize> = self.all(role).filter(|at| *at != best).collect();
             for at in others {
                 if self.columns[at].rank == self.columns[best].rank {
@@ -170,8 +221,10 @@ impl Table {
     }
 
     fn missing(&self, vocabulary: &Vocabulary<'_>) -> Option<&'static str> {
-        let unmet =
-            vocabulary.needed.iter().find(|roles| !roles.iter().any(|role| self.column(role).is_some()));
+        let unmet = vocabulary
+            .needed
+            .iter()
+            .find(|roles| !roles.iter().any(|role| self.column(role).is_some()));
         unmet.and_then(|roles| roles.first().copied())
     }
 
@@ -182,13 +235,19 @@ impl Table {
         if let Some(layout) = self.layout {
             reading.assume("layout", layout, "the values of the columns");
         }
-        let columns = self.columns.iter().enumerate().map(|(at, column)| ColumnRole {
-            column: letter(at),
-            heading: clipped(&column.heading),
-            role: column.role.clone(),
-            examples: self.values(at).take(3).map(clipped).collect(),
-        });
-        reading.columns = columns.filter(|it| !it.heading.is_empty() || !it.examples.is_empty()).collect();
+        let columns = self
+            .columns
+            .iter()
+            .enumerate()
+            .map(|(at, column)| ColumnRole {
+                column: letter(at),
+                heading: clipped(&column.heading),
+                role: column.role.clone(),
+                examples: self.values(at).take(3).map(clipped).collect(),
+            });
+        reading.columns = columns
+            .filter(|it| !it.heading.is_empty() || !it.examples.is_empty())
+            .collect();
     }
 
     /// The column of a role.
@@ -203,8 +262,11 @@ impl Table {
 
     /// The columns that have no role and that the user has not named.
     pub(crate) fn unused(&self) -> Vec<usize> {
-        let is_unused = |column: &Column| column.role.is_none() && !column.is_given && !column.is_known;
-        (0..self.columns.len()).filter(|at| is_unused(&self.columns[*at])).collect()
+        let is_unused =
+            |column: &Column| column.role.is_none() && !column.is_given && !column.is_known;
+        (0..self.columns.len())
+            .filter(|at| is_unused(&self.columns[*at]))
+            .collect()
     }
 
     /// The number of its columns.
@@ -228,7 +290,11 @@ impl Table {
     pub(crate) fn set_known(&mut self, at: usize, role: Option<&str>) {
         let is_taken = role.is_some_and(|role| self.all(role).any(|other| self.is_given(other)));
         if let Some(column) = self.columns.get_mut(at).filter(|column| !column.is_given) {
-            column.role = if is_taken { None } else { role.map(str::to_owned) };
+            column.role = if is_taken {
+                None
+            } else {
+                role.map(str::to_owned)
+            };
             column.is_known = true;
         }
     }
@@ -245,7 +311,9 @@ impl Table {
     }
 
     pub(crate) fn heading(&self, at: impl Into<Option<usize>>) -> &str {
-        at.into().and_then(|at| self.columns.get(at)).map_or("", |column| &column.heading)
+        at.into()
+            .and_then(|at| self.columns.get(at))
+            .map_or("", |column| &column.heading)
     }
 
     /// A column in a message.
@@ -263,7 +331,9 @@ impl Table {
 
     /// The cells of a column that have a value.
     pub(crate) fn values(&self, at: usize) -> impl Iterator<Item = &str> + Clone {
-        self.body().map(move |row| row.get(at)).filter(|text| !cell::is_blank(text))
+        self.body()
+            .map(move |row| row.get(at))
+            .filter(|text| !cell::is_blank(text))
     }
 
     /// Whether most of the first values of a column pass a test.
@@ -284,7 +354,10 @@ impl Table {
 
     /// The number of cells of a CSV file's header.
     pub(crate) fn csv_width(&self) -> Option<usize> {
-        self.sheet.row(self.header?).map(Row::width).filter(|_| self.sheet.format() != workbook::FORMAT)
+        self.sheet
+            .row(self.header?)
+            .map(Row::width)
+            .filter(|_| self.sheet.format() != workbook::FORMAT)
     }
 
     /// Reads each data row. A row without the marks of data is a note if it has one cell, or stands above or below all data.
@@ -311,7 +384,9 @@ impl Table {
                 continue;
             }
             reading.rows += 1;
-            let outcome = match width.filter(|width| row.cells().skip(*width).any(|cell| !cell.is_empty())) {
+            let outcome = match width
+                .filter(|width| row.cells().skip(*width).any(|cell| !cell.is_empty()))
+            {
                 Some(width) => Err(format!(
                     "the row has {} cells and the header {width}: put a value that contains the separator in quotes",
                     row.width()
@@ -338,12 +413,22 @@ fn header(sheet: &Sheet, given: &Given, vocabulary: &Vocabulary<'_>) -> Option<(
             continue;
         }
         let role = |heading: &str| {
-            let given = given.iter().find(|(_, wanted)| same_heading(heading, wanted));
-            given.map(|(role, _)| role.as_str()).or_else(|| Some(role_of(heading, vocabulary)?.0))
+            let given = given
+                .iter()
+                .find(|(_, wanted)| same_heading(heading, wanted));
+            given
+                .map(|(role, _)| role.as_str())
+                .or_else(|| Some(role_of(heading, vocabulary)?.0))
         };
-        let known = row.filled().filter_map(role).collect::<BTreeSet<&str>>().len();
+        let known = row
+            .filled()
+            .filter_map(role)
+            .collect::<BTreeSet<&str>>()
+            .len();
         if known > 0
-            && best.is_none_or(|(_, most)| known > most || (known == most && is_number_free(sheet, at)))
+            && best.is_none_or(|(_, most)| {
+                known > most || (known == most && is_number_free(sheet, at))
+            })
         {
             best = Some((at, known));
         }
@@ -353,41 +438,67 @@ fn header(sheet: &Sheet, given: &Given, vocabulary: &Vocabulary<'_>) -> Option<(
 
 /// Whether no data is above a row: of two equal candidates, the later is the header only then.
 fn is_number_free(sheet: &Sheet, until: usize) -> bool {
-    !sheet.rows(0).take(until).any(|row| row.cells().any(cell::is_numeric))
+    !sheet
+        .rows(0)
+        .take(until)
+        .any(|row| row.cells().any(cell::is_numeric))
 }
 
 fn role_of<'a>(heading: &str, vocabulary: &Vocabulary<'a>) -> Option<(&'a str, u8)> {
-    match vocabulary.roles.iter().find(|role| **role == heading && role.contains('_')) {
+    match vocabulary
+        .roles
+        .iter()
+        .find(|role| **role == heading && role.contains('_'))
+    {
         Some(role) => Some((role, 0)),
         None => (vocabulary.role_of)(heading).or_else(|| {
             let name = cell::words(heading).join("_");
-            vocabulary.roles.iter().find(|role| **role == name).map(|role| (*role, 0))
+            vocabulary
+                .roles
+                .iter()
+                .find(|role| **role == name)
+                .map(|role| (*role, 0))
         }),
     }
 }
 
 fn same_heading(heading: &str, wanted: &str) -> bool {
-    !wanted.is_empty() && heading.trim_start_matches(['#', ' ']).to_lowercase() == wanted.to_lowercase()
+    !wanted.is_empty()
+        && heading.trim_start_matches(['#', ' ']).to_lowercase() == wanted.to_lowercase()
 }
 
 /// Whether it is a comment or a row of totals.
 fn is_remark(row: Row<'_>) -> bool {
     let first = row.filled().next().unwrap_or_default();
-    let is_error_value = first.starts_with("#N/") || first.ends_with(['!', '?']) || first.starts_with("###");
+    let is_error_value =
+        first.starts_with("#N/") || first.ends_with(['!', '?']) || first.starts_with("###");
     let is_comment = row.get(0).starts_with('#') && !is_error_value && !cell::is_numeric(first);
-    is_comment || TOTALS.iter().any(|total| total.eq_ignore_ascii_case(first.trim_end_matches(':')))
+    is_comment
+        || TOTALS
+            .iter()
+            .any(|total| total.eq_ignore_ascii_case(first.trim_end_matches(':')))
 }
 
 /// A, B, … Z, AA.
 pub(crate) fn letter(column: usize) -> String {
     let letter = |at: usize| char::from(b'A' + (at % 26) as u8);
-    (column / 26).checked_sub(1).map(letter).into_iter().chain([letter(column)]).collect()
+    (column / 26)
+        .checked_sub(1)
+        .map(letter)
+        .into_iter()
+        .chain([letter(column)])
+        .collect()
 }
 
 fn listed(names: &[String]) -> String {
     match names {
         [] => "no sheets".to_owned(),
-        _ => names.iter().take(20).map(|name| shown(name)).collect::<Vec<_>>().join(", "),
+        _ => names
+            .iter()
+            .take(20)
+            .map(|name| shown(name))
+            .collect::<Vec<_>>()
+            .join(", "),
     }
 }
 
@@ -399,4 +510,12 @@ const HEADER_ROWS_MAX: usize = 100;
 /// A sheet with more rows is more than a cover letter.
 const NOTE_ROWS_MAX: usize = 20;
 const PROGRESS_ROWS: usize = 4_096;
-const TOTALS: [&str; 7] = ["total", "totals", "grand total", "sum", "summe", "gesamt", "totaal"];
+const TOTALS: [&str; 7] = [
+    "total",
+    "totals",
+    "grand total",
+    "sum",
+    "summe",
+    "gesamt",
+    "totaal",
+];

@@ -16,14 +16,19 @@ pub(crate) const FORMAT: &str = "XLSX";
 pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Result<Vec<Sheet>> {
     let mut workbook: Xlsx<_> = Xlsx::new(Cursor::new(bytes)).map_err(damaged)?;
     let visible = workbook.sheets_metadata().iter();
-    let visible = visible.filter(|it| it.typ == SheetType::WorkSheet && it.visible == SheetVisible::Visible);
+    let visible =
+        visible.filter(|it| it.typ == SheetType::WorkSheet && it.visible == SheetVisible::Visible);
     let names: Vec<String> = visible.map(|it| it.name.clone()).collect();
     if names.len() > SHEETS_MAX {
         return Err(format!("the workbook has more than {SHEETS_MAX} sheets"));
     }
     let mut sheets = Vec::new();
     for name in names {
-        let title = if member.is_empty() { name.clone() } else { format!("{member}/{name}") };
+        let title = if member.is_empty() {
+            name.clone()
+        } else {
+            format!("{member}/{name}")
+        };
         budget.reserve(SHEET_BYTES + GROWTH * title.len())?;
         let mut sheet = Sheet::new(&title, FORMAT.to_owned());
         let mut reader = workbook.worksheet_cells_reader(&name).map_err(damaged)?;
@@ -49,20 +54,32 @@ pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Resul
 
 fn text(value: &DataRef<'_>) -> String {
     // Excel's own limit; a shared string may be in any number of cells.
-    let bounded = |text: &str| text.get(..text.floor_char_boundary(32_767)).unwrap_or_default().to_owned();
+    let bounded = |text: &str| {
+        text.get(..text.floor_char_boundary(32_767))
+            .unwrap_or_default()
+            .to_owned()
+    };
     match value {
         DataRef::Empty => String::new(),
         DataRef::SharedString(text) => bounded(text),
-        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => bounded(text),
+        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => {
+            bounded(text)
+        }
         DataRef::Int(number) => number.to_string(),
         DataRef::Float(number) => decimal(*number),
         DataRef::Bool(truth) => truth.to_string(),
         DataRef::Error(error) => error.to_string(),
-        DataRef::DateTime(time) if !(0.0..LAST_DAY).contains(&time.as_f64()) => decimal(time.as_f64()),
+        DataRef::DateTime(time) if !(0.0..LAST_DAY).contains(&time.as_f64()) => {
+            decimal(time.as_f64())
+        }
         DataRef::DateTime(time) => {
             let (year, month, day, hour, minute, second, _) = time.to_ymd_hms_milli();
             let is_time = time.as_f64() < 1.0;
-            let mut text = if is_time { String::new() } else { format!("{year:04}-{month:02}-{day:02} ") };
+            let mut text = if is_time {
+                String::new()
+            } else {
+                format!("{year:04}-{month:02}-{day:02} ")
+            };
             if is_time || (hour, minute, second) != (0, 0, 0) {
                 let _ = write!(text, "{hour:02}:{minute:02}:{second:02}");
             }
@@ -75,9 +92,15 @@ fn text(value: &DataRef<'_>) -> String {
 fn decimal(number: f64) -> String {
     let mut text = number.to_string();
     if text.len() > 15 && number.fract() != 0.0 {
-        text = format!("{number:.14e}").parse().unwrap_or(number).to_string();
+        text = format!("{number:.14e}")
+            .parse()
+            .unwrap_or(number)
+            .to_string();
     }
-    if text.split_once('.').is_some_and(|(whole, decimals)| whole != "0" && decimals.len() == 3) {
+    if text
+        .split_once('.')
+        .is_some_and(|(whole, decimals)| whole != "0" && decimals.len() == 3)
+    {
         text.push('0');
     }
     text

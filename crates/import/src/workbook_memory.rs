@@ -23,7 +23,12 @@ pub(crate) struct WorkbookMemory {
 
 impl WorkbookMemory {
     /// Measures a part. Its name does not tell its use, which the workbook's relationships decide.
-    pub(crate) fn add_part(&mut self, name: &str, content: &mut dyn Read, size: usize) -> Result<()> {
+    pub(crate) fn add_part(
+        &mut self,
+        name: &str,
+        content: &mut dyn Read,
+        size: usize,
+    ) -> Result<()> {
         if self.add_xml(content) {
             return Ok(());
         }
@@ -80,9 +85,8 @@ impl WorkbookMemory {
         match name {
             "c" | "v" | "row" => {}
             "si" => self.text_bytes += GROWTH * size_of::<String>(),
-            "xf" | "font" | "fill" | "border" | "numFmt" | "sheet" | "definedName" | "Relationship" => {
-                self.records += 1
-            }
+            "xf" | "font" | "fill" | "border" | "numFmt" | "sheet" | "definedName"
+            | "Relationship" => self.records += 1,
             _ => {}
         }
     }

@@ -41,7 +41,10 @@ impl Add<Duration> for Instant {
     type Output = Instant;
 
     fn add(self, d: Duration) -> Instant {
-        Instant(self.0.saturating_add(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)))
+        Instant(
+            self.0
+                .saturating_add(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)),
+        )
     }
 }
 
@@ -55,20 +58,30 @@ impl Sub<Duration> for Instant {
     type Output = Instant;
 
     fn sub(self, d: Duration) -> Instant {
-        Instant(self.0.saturating_sub(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)))
+        Instant(
+            self.0
+                .saturating_sub(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)),
+        )
     }
 }
 
 /// Calendar time in milliseconds since 1970-01-01T00:00:00Z. It may step, so it gives dates and no durations.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct WallTime(pub i64);
 
 impl WallTime {
     /// Midnight, UTC, of a Gregorian date; month and day count from one. `None` if the date does not exist.
     pub fn midnight(year: i64, month: i64, day: i64) -> Option<WallTime> {
-        let date =
-            NaiveDate::from_ymd_opt(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?)?;
-        Some(WallTime(i64::from(date.num_days_from_ce() - UNIX_EPOCH_DAY) * DAY_MS))
+        let date = NaiveDate::from_ymd_opt(
+            year.try_into().ok()?,
+            month.try_into().ok()?,
+            day.try_into().ok()?,
+        )?;
+        Some(WallTime(
+            i64::from(date.num_days_from_ce() - UNIX_EPOCH_DAY) * DAY_MS,
+        ))
     }
 
     /// RFC 3339, UTC, milliseconds: `2026-11-21T04:53:00.000Z`.
@@ -79,9 +92,13 @@ impl WallTime {
 
     /// The text of [`WallTime::to_rfc3339`] without an allocation. `None` outside the years 0 to 9999.
     pub fn to_rfc3339_ascii(self) -> Option<[u8; 24]> {
-        let fields @ [0..=9999, ..] = self.fields() else { return None };
+        let fields @ [0..=9999, ..] = self.fields() else {
+            return None;
+        };
         let mut text = *b"0000-00-00T00:00:00.000Z";
-        for (digits, mut value) in [0..4, 5..7, 8..10, 11..13, 14..16, 17..19, 20..23].into_iter().zip(fields)
+        for (digits, mut value) in [0..4, 5..7, 8..10, 11..13, 14..16, 17..19, 20..23]
+            .into_iter()
+            .zip(fields)
         {
             for digit in text.get_mut(digits)?.iter_mut().rev() {
                 *digit = b'0' + (value % 10) as u8;
@@ -95,7 +112,10 @@ impl WallTime {
     fn fields(self) -> [i64; 7] {
         let (days, ms) = (self.0.div_euclid(DAY_MS), self.0.rem_euclid(DAY_MS));
         // chrono's range is smaller than ours. The calendar repeats every 400 years, so one cycle is enough.
-        let (cycles, day) = (days.div_euclid(CYCLE_DAYS), days.rem_euclid(CYCLE_DAYS) as i32);
+        let (cycles, day) = (
+            days.div_euclid(CYCLE_DAYS),
+            days.rem_euclid(CYCLE_DAYS) as i32,
+        );
         let date = NaiveDate::from_num_days_from_ce_opt(UNIX_EPOCH_DAY + day).unwrap_or_default();
         let year = i64::from(date.year()) + cycles * 400;
         [
@@ -118,7 +138,9 @@ const UNIX_EPOCH_DAY: i32 = 719_163;
 
 /// The cluster's elapsed time in milliseconds. The leader stamps it on each batch, and it never steps. Durations and
 /// deadlines that outlive a node use only this.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct ClusterTime(pub u64);
 
 impl ClusterTime {
@@ -132,7 +154,10 @@ impl Add<Duration> for ClusterTime {
     type Output = ClusterTime;
 
     fn add(self, d: Duration) -> ClusterTime {
-        ClusterTime(self.0.saturating_add(u64::try_from(d.as_millis()).unwrap_or(u64::MAX)))
+        ClusterTime(
+            self.0
+                .saturating_add(u64::try_from(d.as_millis()).unwrap_or(u64::MAX)),
+        )
     }
 }
 
@@ -153,19 +178,38 @@ mod tests {
     fn civil_dates_are_right_at_the_edges() {
         // Expected values from RFC 3339 and the calendar, by hand.
         assert_eq!(WallTime(0).to_rfc3339(), "1970-01-01T00:00:00.000Z");
-        assert_eq!(WallTime(951_782_400_000).to_rfc3339(), "2000-02-29T00:00:00.000Z");
-        assert_eq!(WallTime(1_709_251_199_999).to_rfc3339(), "2024-02-29T23:59:59.999Z");
+        assert_eq!(
+            WallTime(951_782_400_000).to_rfc3339(),
+            "2000-02-29T00:00:00.000Z"
+        );
+        assert_eq!(
+            WallTime(1_709_251_199_999).to_rfc3339(),
+            "2024-02-29T23:59:59.999Z"
+        );
         assert_eq!(WallTime(-1).to_rfc3339(), "1969-12-31T23:59:59.999Z");
-        assert_eq!(WallTime(i64::MAX).to_rfc3339(), "292278994-08-17T07:12:55.807Z");
-        assert_eq!(WallTime(i64::MIN).to_rfc3339(), "-292275055-05-16T16:47:04.192Z");
+        assert_eq!(
+            WallTime(i64::MAX).to_rfc3339(),
+            "292278994-08-17T07:12:55.807Z"
+        );
+        assert_eq!(
+            WallTime(i64::MIN).to_rfc3339(),
+            "-292275055-05-16T16:47:04.192Z"
+        );
     }
 
     #[test]
     fn only_existing_dates_have_a_midnight() {
-        assert_eq!(WallTime::midnight(2000, 2, 29), Some(WallTime(951_782_400_000)));
-        for (year, month, day) in
-            [(1900, 2, 29), (2026, 13, 1), (2026, 1, 0), (2026, -1, 1), (i64::MAX, 1, 1)]
-        {
+        assert_eq!(
+            WallTime::midnight(2000, 2, 29),
+            Some(WallTime(951_782_400_000))
+        );
+        for (year, month, day) in [
+            (1900, 2, 29),
+            (2026, 13, 1),
+            (2026, 1, 0),
+            (2026, -1, 1),
+            (i64::MAX, 1, 1),
+        ] {
             assert_eq!(WallTime::midnight(year, month, day), None);
         }
     }
@@ -173,7 +217,10 @@ mod tests {
     #[test]
     fn instants_saturate_instead_of_wrapping() {
         assert_eq!(Instant::ZERO - Duration::from_secs(1), Instant::ZERO);
-        assert_eq!(Instant::from_nanos(u64::MAX) + Duration::from_secs(1), Instant::from_nanos(u64::MAX));
+        assert_eq!(
+            Instant::from_nanos(u64::MAX) + Duration::from_secs(1),
+            Instant::from_nanos(u64::MAX)
+        );
         assert_eq!(Instant::ZERO.since(Instant::from_nanos(5)), Duration::ZERO);
     }
 }

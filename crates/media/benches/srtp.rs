@@ -22,12 +22,23 @@ fn next(sequence: &mut u16) -> ([u8; LENGTH + GROWTH_MAX], RtpHeader) {
     let mut packet = [0xd5; LENGTH + GROWTH_MAX];
     let [s0, s1] = sequence.to_be_bytes();
     packet[..12].copy_from_slice(&[0x80, 8, s0, s1, 0, 0, 0, 160, 0, 0, 0, 7]);
-    (packet, RtpHeader { payload: 8, sequence: *sequence, timestamp: 160, ssrc: 7 })
+    (
+        packet,
+        RtpHeader {
+            payload: 8,
+            sequence: *sequence,
+            timestamp: 160,
+            ssrc: 7,
+        },
+    )
 }
 
 /// Secures a packet; whatever has to be recorded is.
 fn seal(sender: &mut Sender, packet: &mut [u8], header: &RtpHeader) -> usize {
-    sender.recorded(SrtpMark { count: SrtpCount::Sent(7), value: u32::MAX });
+    sender.recorded(SrtpMark {
+        count: SrtpCount::Sent(7),
+        value: u32::MAX,
+    });
     sender.seal_rtp(packet, LENGTH, header).expect("sent")
 }
 

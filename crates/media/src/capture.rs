@@ -28,7 +28,12 @@ pub(crate) struct Capture {
 
 impl Capture {
     pub(crate) const fn new(tap: Tap) -> Capture {
-        Capture { tap, is_paused: false, last: None, bytes: Vec::new() }
+        Capture {
+            tap,
+            is_paused: false,
+            last: None,
+            bytes: Vec::new(),
+        }
     }
 
     pub(crate) const fn set_tap(&mut self, tap: Tap) {
@@ -49,8 +54,14 @@ impl Capture {
         if self.tap.digits >> payload & 1 == 1 {
             let start = header_length(&self.bytes).unwrap_or_default();
             // Each event begins with its code (RFC 4733 §2.3); its duration need not be masked.
-            let events = self.bytes.get_mut(start..).unwrap_or_default().chunks_mut(4);
-            events.filter_map(|event| event.first_mut()).for_each(|code| *code = MASK);
+            let events = self
+                .bytes
+                .get_mut(start..)
+                .unwrap_or_default()
+                .chunks_mut(4);
+            events
+                .filter_map(|event| event.first_mut())
+                .for_each(|code| *code = MASK);
         }
         self.last = Some(local);
     }
@@ -58,7 +69,11 @@ impl Capture {
     /// Returns each packet once.
     pub(crate) fn poll(&mut self) -> Option<CapturedPacket<'_>> {
         let local = self.last.take()?;
-        Some(CapturedPacket { call: self.tap.call, local, packet: &self.bytes })
+        Some(CapturedPacket {
+            call: self.tap.call,
+            local,
+            packet: &self.bytes,
+        })
     }
 }
 

@@ -44,7 +44,11 @@ pub(crate) struct Events {
 
 impl Events {
     pub fn new(now: Instant) -> Events {
-        Events { queue: VecDeque::new(), marks_since: now, marks: 0 }
+        Events {
+            queue: VecDeque::new(),
+            marks_since: now,
+            marks: 0,
+        }
     }
 
     pub fn push(&mut self, endpoint: EndpointId, event: Event) {

@@ -35,7 +35,13 @@ enum Transform {
 impl Link {
     /// A link that passes packets unchanged.
     pub const fn new(from: EndpointId, to: EndpointId) -> Link {
-        Link { from, to, transform: Transform::Pass, is_paused: false, is_cut: false }
+        Link {
+            from,
+            to,
+            transform: Transform::Pass,
+            is_paused: false,
+            is_cut: false,
+        }
     }
 
     #[inline]
@@ -72,7 +78,9 @@ impl Link {
         match (methods, &mut self.transform) {
             (None, transform) => *transform = Transform::Pass,
             (Some((from, to)), Transform::Dtmf(converter)) => converter.change(from, to),
-            (Some((from, to)), transform) => *transform = Transform::Dtmf(Box::new(Converter::new(from, to))),
+            (Some((from, to)), transform) => {
+                *transform = Transform::Dtmf(Box::new(Converter::new(from, to)))
+            }
         }
     }
 
@@ -87,7 +95,9 @@ impl Link {
 
     /// Pauses or resumes RTP. A pause discards pending digits, which would otherwise be sent long after they were pressed.
     pub fn set_paused(&mut self, is_paused: bool) {
-        if let (true, false, Transform::Dtmf(converter)) = (is_paused, self.is_paused, &mut self.transform) {
+        if let (true, false, Transform::Dtmf(converter)) =
+            (is_paused, self.is_paused, &mut self.transform)
+        {
             converter.reset();
         }
         self.is_paused = is_paused;
@@ -115,8 +125,9 @@ impl Link {
             _ if self.is_cut => return Err(DropReason::Transcoded),
             (Transform::Dtmf(converter), Some(header)) => (converter, header),
             (Transform::Law(translation), Some(header)) => {
-                let header =
-                    buffer.get_mut(..packet.length()).and_then(|bytes| translation.apply(header, bytes));
+                let header = buffer
+                    .get_mut(..packet.length())
+                    .and_then(|bytes| translation.apply(header, bytes));
                 return Ok(Packet::new(
                     Component::Rtp,
                     Some(header.ok_or(DropReason::Transcoded)?),

@@ -20,9 +20,15 @@ pub(crate) struct Impairment {
 
 impl Impairment {
     /// G.711 with loss concealment.
-    pub const G711: Impairment = Impairment { equipment: 0.0, robustness: 25.1 };
+    pub const G711: Impairment = Impairment {
+        equipment: 0.0,
+        robustness: 25.1,
+    };
     /// G.729 Annex A.
-    pub const G729: Impairment = Impairment { equipment: 11.0, robustness: 19.0 };
+    pub const G729: Impairment = Impairment {
+        equipment: 11.0,
+        robustness: 19.0,
+    };
 
     /// The impairment of another codec, by its name in SDP. Without a Bpl in G.113 it has 4.3, the default of G.107.
     fn of(codec: &str) -> Option<Impairment> {
@@ -42,9 +48,13 @@ impl Impairment {
             ("iLBC", 11.0, 19.0),
         ];
         let codec = codec.strip_prefix("AAL2-").unwrap_or(codec);
-        let (_, equipment, robustness) =
-            CODECS.into_iter().find(|(name, ..)| name.eq_ignore_ascii_case(codec))?;
-        Some(Impairment { equipment, robustness })
+        let (_, equipment, robustness) = CODECS
+            .into_iter()
+            .find(|(name, ..)| name.eq_ignore_ascii_case(codec))?;
+        Some(Impairment {
+            equipment,
+            robustness,
+        })
     }
 }
 
@@ -65,7 +75,11 @@ pub(crate) fn score(codec: Impairment, packets: u64, lost: u64, jitter_us: u32) 
     }
     let loss = 100.0 * lost as f64 / (packets + lost) as f64;
     let delay = 20.0 + 2.0 * f64::from(jitter_us) / 1000.0;
-    let late = if delay > 177.3 { 0.11 * (delay - 177.3) } else { 0.0 };
+    let late = if delay > 177.3 {
+        0.11 * (delay - 177.3)
+    } else {
+        0.0
+    };
     let equipment = codec.equipment + (95.0 - codec.equipment) * loss / (loss + codec.robustness);
     let r = (93.2 - 0.024 * delay - late - equipment).clamp(0.0, 100.0);
     let mos = 1.0 + 0.035 * r + 7e-6 * r * (r - 60.0) * (100.0 - r);
@@ -116,8 +130,8 @@ mod tests {
     fn other_codecs_have_their_own_impairment() {
         // By hand, clean: R = 92.72 - Ie. G.723.1: 77.72, MOS = 1 + 2.7202 + 0.2148. GSM: 72.72, 1 + 2.5452 + 0.1766.
         // G.726 at 32 kbit/s: 85.72, 1 + 3.0002 + 0.2204. AMR: 87.72, 1 + 3.0702 + 0.2090.
-        let clean =
-            ["G723", "gsm", "G726-32", "AAL2-G726-32", "AMR"].map(|codec| codec_mos_x100(codec, 1000, 0, 0));
+        let clean = ["G723", "gsm", "G726-32", "AAL2-G726-32", "AMR"]
+            .map(|codec| codec_mos_x100(codec, 1000, 0, 0));
         assert_eq!(clean, [393, 372, 422, 422, 428].map(Some));
         // AMR with 5 % loss: Ie = 5 + 90 * 5 / 15 = 35, R = 57.72, MOS = 1 + 2.0202 - 0.0389 = 2.98.
         assert_eq!(codec_mos_x100("AMR", 950, 50, 0), Some(298));

@@ -22,7 +22,11 @@ impl Packet {
     /// `header` is `None` for RTCP and for datagrams that are not RTP.
     #[inline]
     pub const fn new(component: Component, header: Option<RtpHeader>, length: usize) -> Packet {
-        Packet { component, header, length }
+        Packet {
+            component,
+            header,
+            length,
+        }
     }
 
     #[inline]
@@ -48,7 +52,9 @@ impl Packet {
     /// The octets after the RTP header.
     pub fn payload(self, buffer: &[u8]) -> &[u8] {
         let bytes = self.bytes(buffer);
-        header_length(bytes).and_then(|start| bytes.get(start..)).unwrap_or_default()
+        header_length(bytes)
+            .and_then(|start| bytes.get(start..))
+            .unwrap_or_default()
     }
 }
 
@@ -68,7 +74,8 @@ pub struct RtpHeader {
 /// Reads an RTP header (RFC 3550 §5.1, A.1); `None` if this is not RTP.
 #[inline]
 pub fn read_rtp(bytes: &[u8]) -> Option<RtpHeader> {
-    let (&[flags, kind, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3], rest) = bytes.split_first_chunk::<12>()?;
+    let (&[flags, kind, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3], rest) =
+        bytes.split_first_chunk::<12>()?;
     if flags >> 6 != 2 {
         return None;
     }
@@ -104,7 +111,9 @@ pub(crate) fn header_length(bytes: &[u8]) -> Option<usize> {
 /// Whether this is RTCP, plain or secured: version 2, a packet type of RTCP (RFC 5761 §4: 192 to 223), room
 /// for the header and the sender's SSRC, and a first packet that ends within the datagram.
 pub fn is_rtcp(bytes: &[u8]) -> bool {
-    let Some((&[flags, kind, l0, l1, ..], _)) = bytes.split_first_chunk::<8>() else { return false };
+    let Some((&[flags, kind, l0, l1, ..], _)) = bytes.split_first_chunk::<8>() else {
+        return false;
+    };
     let length = (usize::from(u16::from_be_bytes([l0, l1])) + 1) * 4;
     flags >> 6 == 2 && matches!(kind, 192..=223) && length <= bytes.len()
 }
@@ -119,7 +128,12 @@ mod tests {
 
     #[test]
     fn a_header_is_read_field_by_field() {
-        let header = RtpHeader { payload: 8, sequence: 0x0102, timestamp: 0x0304_0506, ssrc: 0x0708_090a };
+        let header = RtpHeader {
+            payload: 8,
+            sequence: 0x0102,
+            timestamp: 0x0304_0506,
+            ssrc: 0x0708_090a,
+        };
         assert_eq!(read_rtp(&PLAIN), Some(header));
         // The marker bit is not part of the payload type.
         let mut marked = PLAIN;

@@ -54,7 +54,10 @@ fn pairs(ports: &RangeInclusive<u16>) -> Option<(u16, u16)> {
     let first = (u32::from(*ports.start()).max(1) + 1) & !1;
     // The odd port must be in the range too.
     let count = (u32::from(*ports.end()) + 1).saturating_sub(first) / 2;
-    Some((u16::try_from(first).ok()?, u16::try_from(count).ok().filter(|count| *count > 0)?))
+    Some((
+        u16::try_from(first).ok()?,
+        u16::try_from(count).ok().filter(|count| *count > 0)?,
+    ))
 }
 
 /// The capacity of a port range, in calls with one stream. Each stream has one pair per side.
@@ -68,7 +71,10 @@ pub struct Capacity {
 impl Capacity {
     /// That of a range whose ports rest for `rest` after a call.
     pub fn of(ports: &RangeInclusive<u16>, rest: Duration) -> Capacity {
-        Capacity { at_once: pairs(ports).map_or(0, |(_, count)| u32::from(count) / 2), rest }
+        Capacity {
+            at_once: pairs(ports).map_or(0, |(_, count)| u32::from(count) / 2),
+            rest,
+        }
     }
 
     /// How many of those calls must be emergency calls.
@@ -170,7 +176,10 @@ impl PortPool {
     /// From now on spare pairs go last, and first while calls are awaited.
     pub fn set_spare_aside(&mut self) {
         if self.spare.is_none() {
-            let (spare, queue) = self.queue.iter().partition(|index| self.pair(**index).is_spare());
+            let (spare, queue) = self
+                .queue
+                .iter()
+                .partition(|index| self.pair(**index).is_spare());
             (self.spare, self.queue) = (Some(spare), queue);
         }
     }
@@ -181,7 +190,11 @@ impl PortPool {
     }
 
     /// Takes a pair of which both ports lie within `ports` (a trunk's own range).
-    pub fn allocate_within(&mut self, now: Instant, ports: &RangeInclusive<u16>) -> Option<PortPair> {
+    pub fn allocate_within(
+        &mut self,
+        now: Instant,
+        ports: &RangeInclusive<u16>,
+    ) -> Option<PortPair> {
         self.wake(now);
         let fits = |pair: PortPair| ports.contains(&pair.rtp()) && ports.contains(&pair.rtcp());
         for is_spare in [self.awaits_calls, !self.awaits_calls] {
@@ -191,7 +204,10 @@ impl PortPool {
                 return Some(self.pair(index));
             }
         }
-        let at = self.resting.iter().position(|(_, index)| fits(self.pair(*index)))?;
+        let at = self
+            .resting
+            .iter()
+            .position(|(_, index)| fits(self.pair(*index)))?;
         let (_, index) = self.resting.remove(at)?;
         self.set(index, Use::Taken);
         Some(self.pair(index))
@@ -217,13 +233,19 @@ impl PortPool {
     }
 
     fn queue_of(&mut self, is_spare: bool) -> Option<&mut VecDeque<u16>> {
-        if is_spare { self.spare.as_mut() } else { Some(&mut self.queue) }
+        if is_spare {
+            self.spare.as_mut()
+        } else {
+            Some(&mut self.queue)
+        }
     }
 
     /// Takes this very pair, for a call that had it before (after a restart or a takeover); resting pairs
     /// too. False if it is in use, or not of this range.
     pub fn claim(&mut self, pair: PortPair) -> bool {
-        let Some(index) = self.index(pair) else { return false };
+        let Some(index) = self.index(pair) else {
+            return false;
+        };
         match self.uses.get(usize::from(index)) {
             Some(Use::Free) => self.free -= 1,
             Some(Use::Resting) => self.resting.retain(|(_, resting)| *resting != index),
@@ -255,7 +277,9 @@ impl PortPool {
     pub fn end_reservations(&mut self, now: Instant) {
         self.awaits_calls = false;
         for pair in std::mem::take(&mut self.reserved) {
-            let state = self.index(pair).and_then(|index| self.uses.get(usize::from(index)));
+            let state = self
+                .index(pair)
+                .and_then(|index| self.uses.get(usize::from(index)));
             if state == Some(&Use::Reserved) && self.claim(pair) {
                 self.release(now, pair);
             }
@@ -264,7 +288,9 @@ impl PortPool {
 
     /// Gives a pair back. A pair that is not in use is left alone.
     pub fn release(&mut self, now: Instant, pair: PortPair) {
-        let Some(index) = self.index(pair) else { return };
+        let Some(index) = self.index(pair) else {
+            return;
+        };
         if self.uses.get(usize::from(index)) == Some(&Use::Taken) {
             self.set(index, Use::Resting);
             self.resting.push_back((now + self.rest, index));
@@ -299,7 +325,11 @@ impl PortPool {
             if self.queued.get(usize::from(index)) == Some(&false) {
                 self.set_queued(index, true);
                 let is_spare = self.pair(index).is_spare();
-                self.spare.as_mut().filter(|_| is_spare).unwrap_or(&mut self.queue).push_back(index);
+                self.spare
+                    .as_mut()
+                    .filter(|_| is_spare)
+                    .unwrap_or(&mut self.queue)
+                    .push_back(index);
             }
         }
     }
@@ -348,27 +378,43 @@ mod tests {
         let mut pool = pool(100..=105);
         let now = Instant::ZERO;
         pool.await_calls([PortPair(100), PortPair(102)]);
-        assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(104)), None]);
+        assert_eq!(
+            [pool.allocate(now), pool.allocate(now)],
+            [Some(PortPair(104)), None]
+        );
         assert!(pool.claim(PortPair(100)));
         pool.end_reservations(now);
-        assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(102)), None]);
+        assert_eq!(
+            [pool.allocate(now), pool.allocate(now)],
+            [Some(PortPair(102)), None]
+        );
     }
 
     /// Of the 16 pairs from 160 to 191, 174 and 190 are spare.
     #[test]
     fn spare_pairs_go_last_and_first_while_calls_are_awaited() {
         let draw = |pool: &mut PortPool, second: u64, count: usize| -> BTreeSet<u16> {
-            (0..count).filter_map(|_| pool.allocate(at(second))).map(PortPair::rtp).collect()
+            (0..count)
+                .filter_map(|_| pool.allocate(at(second)))
+                .map(PortPair::rtp)
+                .collect()
         };
         let mut pool = pool(160..=191);
         pool.set_spare_aside();
         let others = draw(&mut pool, 0, 14);
         assert_eq!(draw(&mut pool, 0, 3), [174, 190].into());
-        [174, 190].into_iter().chain(others).for_each(|port| pool.release(at(0), PortPair(port)));
+        [174, 190]
+            .into_iter()
+            .chain(others)
+            .for_each(|port| pool.release(at(0), PortPair(port)));
 
         pool.await_calls([PortPair(160)]);
         assert_eq!(draw(&mut pool, 2, 2), [174, 190].into());
-        assert_eq!(draw(&mut pool, 2, 1), [162].into(), "no call is refused for want of a spare pair");
+        assert_eq!(
+            draw(&mut pool, 2, 1),
+            [162].into(),
+            "no call is refused for want of a spare pair"
+        );
         pool.release(at(2), PortPair(174));
         pool.end_reservations(at(2));
         assert!(!draw(&mut pool, 4, 13).contains(&174));
@@ -384,11 +430,18 @@ mod tests {
             (0..=3, vec![2]),
         ] {
             let mut pool = pool(ports);
-            let mut all: Vec<u16> = std::iter::from_fn(|| pool.allocate(at(0))).map(PortPair::rtp).collect();
+            let mut all: Vec<u16> = std::iter::from_fn(|| pool.allocate(at(0)))
+                .map(PortPair::rtp)
+                .collect();
             all.sort_unstable();
             assert_eq!(all, expected);
         }
-        for ports in [10_001..=10_002, 10_000..=10_000, 65_535..=65_535, RangeInclusive::new(20, 10)] {
+        for ports in [
+            10_001..=10_002,
+            10_000..=10_000,
+            65_535..=65_535,
+            RangeInclusive::new(20, 10),
+        ] {
             let (from, to) = (*ports.start(), *ports.end());
             let error = PortPool::new(ports, REST, &mut Rng::from_u64(7)).expect_err("no pair");
             assert_eq!(error, PortRangeError::Empty { from, to });
@@ -479,8 +532,9 @@ mod tests {
     fn fl12_ex12_a_trunk_gets_ports_of_its_own_range_only() {
         let mut pool = pool(10_000..=10_019);
         let own = 10_004..=10_008;
-        let mut got: Vec<u16> =
-            std::iter::from_fn(|| pool.allocate_within(at(0), &own)).map(PortPair::rtp).collect();
+        let mut got: Vec<u16> = std::iter::from_fn(|| pool.allocate_within(at(0), &own))
+            .map(PortPair::rtp)
+            .collect();
         got.sort_unstable();
         // 10,008 has its odd port outside.
         assert_eq!(got, [10_004, 10_006]);

@@ -35,7 +35,10 @@ impl Quality {
 
     /// The worse of the two scores: the CDR's `mos`; `None` when neither side sent anything.
     pub fn mos_x100(&self) -> Option<u16> {
-        [self.ingress.mos_x100, self.egress.mos_x100].into_iter().filter(|mos| *mos > 0).min()
+        [self.ingress.mos_x100, self.egress.mos_x100]
+            .into_iter()
+            .filter(|mos| *mos > 0)
+            .min()
     }
 
     /// Adds another stream of the same call.
@@ -67,7 +70,10 @@ impl From<&SideFigures> for DirectionQuality {
 
 impl From<&RelayFigures> for Quality {
     fn from(figures: &RelayFigures) -> Quality {
-        Quality { ingress: (&figures.ingress).into(), egress: (&figures.egress).into() }
+        Quality {
+            ingress: (&figures.ingress).into(),
+            egress: (&figures.egress).into(),
+        }
     }
 }
 
@@ -83,11 +89,21 @@ mod tests {
             jitter_us: 0,
             mos_x100: mos_x100(packets, lost, 0),
         };
-        let quality = Quality { ingress: side(1000, 0), egress: side(950, 50) };
+        let quality = Quality {
+            ingress: side(1000, 0),
+            egress: side(950, 50),
+        };
         assert_eq!(quality.packets_lost(), 50);
         assert_eq!(quality.mos_x100(), Some(390));
         assert_eq!(Quality::default().mos_x100(), None);
         // A side that sent nothing does not lower the score; silence is reported separately.
-        assert_eq!(Quality { ingress: side(1000, 0), egress: side(0, 0) }.mos_x100(), Some(440));
+        assert_eq!(
+            Quality {
+                ingress: side(1000, 0),
+                egress: side(0, 0)
+            }
+            .mos_x100(),
+            Some(440)
+        );
     }
 }

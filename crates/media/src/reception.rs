@@ -54,12 +54,16 @@ impl Reception {
                 }
                 // Packets of one frame or one telephone event share a timestamp: their spacing is no jitter.
                 if header.timestamp != source.timestamp {
-                    let difference = transit.wrapping_sub(source.transit).cast_signed().unsigned_abs();
+                    let difference = transit
+                        .wrapping_sub(source.transit)
+                        .cast_signed()
+                        .unsigned_abs();
                     source.transit = transit;
                     source.timestamp = header.timestamp;
                     // A jump of the sender's clock is no jitter either.
                     if difference < self.clock_rate * 2 {
-                        self.jitter_x16 = self.jitter_x16 + difference - ((self.jitter_x16 + 8) >> 4);
+                        self.jitter_x16 =
+                            self.jitter_x16 + difference - ((self.jitter_x16 + 8) >> 4);
                     }
                 }
             }
@@ -80,7 +84,8 @@ impl Reception {
 
     /// The current source, its extended highest sequence number, and the jitter in ticks.
     pub(crate) fn position(&self) -> Option<(u32, u32, u32)> {
-        self.source.map(|source| (source.ssrc, source.newest as u32, self.jitter_x16 >> 4))
+        self.source
+            .map(|source| (source.ssrc, source.newest as u32, self.jitter_x16 >> 4))
     }
 
     /// Interarrival jitter in microseconds.
@@ -91,8 +96,22 @@ impl Reception {
 
     /// The state from which the kernel can count on; `None` before the first packet.
     pub(crate) fn export(&self) -> Option<Position> {
-        let Source { ssrc, base, newest, transit, timestamp, .. } = self.source?;
-        Some(Position { ssrc, base: base as u16, newest, transit, timestamp, jitter_x16: self.jitter_x16 })
+        let Source {
+            ssrc,
+            base,
+            newest,
+            transit,
+            timestamp,
+            ..
+        } = self.source?;
+        Some(Position {
+            ssrc,
+            base: base as u16,
+            newest,
+            transit,
+            timestamp,
+            jitter_x16: self.jitter_x16,
+        })
     }
 
     /// Whether the next packet may confirm a new sequence.
@@ -102,10 +121,24 @@ impl Reception {
 
     /// Takes the state after so many packets that the kernel has counted.
     pub(crate) fn import(&mut self, packets: u64, position: Position, clock_rate: u32) {
-        let Position { ssrc, base, newest, transit, timestamp, jitter_x16 } = position;
+        let Position {
+            ssrc,
+            base,
+            newest,
+            transit,
+            timestamp,
+            jitter_x16,
+        } = position;
         // The kernel's state is read without a lock, and may be that of a first packet that is half counted.
         let base = u64::from(base).min(newest);
-        self.source = Some(Source { ssrc, base, newest, transit, timestamp, confirming: None });
+        self.source = Some(Source {
+            ssrc,
+            base,
+            newest,
+            transit,
+            timestamp,
+            confirming: None,
+        });
         (self.received, self.jitter_x16, self.clock_rate) =
             (self.received + packets, jitter_x16, clock_rate.max(1));
     }
@@ -177,7 +210,10 @@ mod tests {
 
     impl Stream {
         fn new() -> Stream {
-            Stream { reception: Reception::default(), ssrc: 1 }
+            Stream {
+                reception: Reception::default(),
+                ssrc: 1,
+            }
         }
 
         fn packet(&mut self, i: u32, delay_ms: u64) -> &mut Stream {
@@ -246,8 +282,17 @@ mod tests {
         let mut reception = Reception::default();
         for i in 0..10_u16 {
             // RFC 4733 §2.5.1.2: every packet of an event carries the timestamp of its start.
-            let header = RtpHeader { payload: 101, sequence: i, timestamp: 1600, ssrc: 9 };
-            reception.received(Instant::ZERO + Duration::from_millis(u64::from(i) * 20), &header, G711);
+            let header = RtpHeader {
+                payload: 101,
+                sequence: i,
+                timestamp: 1600,
+                ssrc: 9,
+            };
+            reception.received(
+                Instant::ZERO + Duration::from_millis(u64::from(i) * 20),
+                &header,
+                G711,
+            );
         }
         assert_eq!(reception.jitter_us(), 0);
     }

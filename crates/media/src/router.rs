@@ -39,40 +39,65 @@ pub(crate) struct Router {
 impl Router {
     pub fn new(now: Instant) -> Router {
         let (endpoints, links) = (SmallVec::new(), SmallVec::new());
-        Router { endpoints, links, events: Events::new(now), capture: None, scratch: Vec::new() }
+        Router {
+            endpoints,
+            links,
+            events: Events::new(now),
+            capture: None,
+            scratch: Vec::new(),
+        }
     }
 
     /// Adds the endpoint that `build` makes for the next id. Ids count up from 0.
     pub fn add(&mut self, build: impl FnOnce(EndpointId) -> Endpoint) -> EndpointId {
-        let id = EndpointId::new(u8::try_from(self.endpoints.len()).expect("a stream has few endpoints"));
+        let id = EndpointId::new(
+            u8::try_from(self.endpoints.len()).expect("a stream has few endpoints"),
+        );
         self.endpoints.push(build(id));
         id
     }
 
     /// Puts an endpoint in the place with this id.
     pub fn put(&mut self, id: EndpointId, endpoint: Endpoint) {
-        self.endpoints.resize_with(self.endpoints.len().max(id.index() + 1), || Endpoint::Vacant);
-        self.endpoints.get_mut(id.index()).into_iter().zip([endpoint]).for_each(|(place, it)| *place = it);
+        self.endpoints
+            .resize_with(self.endpoints.len().max(id.index() + 1), || {
+                Endpoint::Vacant
+            });
+        self.endpoints
+            .get_mut(id.index())
+            .into_iter()
+            .zip([endpoint])
+            .for_each(|(place, it)| *place = it);
     }
 
     /// Adds a link without a transform. A link from a player pauses the RTP of all other peers to the same endpoint.
     pub fn link(&mut self, from: EndpointId, to: EndpointId) {
         // Players and processors only read. With their links first, the last link to a peer can work in place.
-        let at = if self.udp(to).is_none() { 0 } else { self.links.len() };
+        let at = if self.udp(to).is_none() {
+            0
+        } else {
+            self.links.len()
+        };
         self.links.insert(at, Link::new(from, to));
         self.update_pauses();
     }
 
     /// Removes all links from and to an endpoint.
     pub fn unlink(&mut self, endpoint: EndpointId) {
-        self.links.retain(|link| link.from() != endpoint && link.to() != endpoint);
+        self.links
+            .retain(|link| link.from() != endpoint && link.to() != endpoint);
         self.update_pauses();
     }
 
     fn update_pauses(&mut self) {
-        let is_player = |id: EndpointId| matches!(self.endpoints.get(id.index()), Some(Endpoint::Player(_)));
-        let played_to: SmallVec<[EndpointId; 2]> =
-            self.links.iter().filter(|link| is_player(link.from())).map(Link::to).collect();
+        let is_player =
+            |id: EndpointId| matches!(self.endpoints.get(id.index()), Some(Endpoint::Player(_)));
+        let played_to: SmallVec<[EndpointId; 2]> = self
+            .links
+            .iter()
+            .filter(|link| is_player(link.from()))
+            .map(Link::to)
+            .collect();
         for link in &mut self.links {
             link.set_paused(!is_player(link.from()) && played_to.contains(&link.to()));
         }
@@ -99,9 +124,13 @@ impl Router {
             capture.take(source.local(), packet.bytes(buffer), header.payload);
         }
         if component == Component::Rtcp {
-            self.correct_reports(endpoint, buffer.get_mut(..packet.length()).unwrap_or_default());
+            self.correct_reports(
+                endpoint,
+                buffer.get_mut(..packet.length()).unwrap_or_default(),
+            );
         }
-        let is_relayed = self.forward(now, endpoint, packet, buffer, deliver) && component == Component::Rtp;
+        let is_relayed =
+            self.forward(now, endpoint, packet, buffer, deliver) && component == Component::Rtp;
         if let Some(source) = self.udp_mut(endpoint).filter(|_| is_relayed) {
             source.count_relayed();
         }
@@ -110,8 +139,16 @@ impl Router {
 
     /// Corrects the RTCP from an endpoint for the DTMF conversion on the links from and to it.
     fn correct_reports(&self, endpoint: EndpointId, compound: &mut [u8]) {
-        let sent = self.links.iter().filter(|link| link.from() == endpoint).find_map(Link::omitted);
-        let received = self.links.iter().filter(|link| link.to() == endpoint).find_map(Link::omitted);
+        let sent = self
+            .links
+            .iter()
+            .filter(|link| link.from() == endpoint)
+            .find_map(Link::omitted);
+        let received = self
+            .links
+            .iter()
+            .filter(|link| link.to() == endpoint)
+            .find_map(Link::omitted);
         if sent.is_some() || received.is_some() {
             reports::correct(compound, sent, received);
         }
@@ -125,13 +162,24 @@ impl Router {
         buffer: &mut [u8],
         deliver: impl FnMut(EndpointId, Delivery<'_>),
     ) -> bool {
-        let Some(Endpoint::Player(player)) = self.endpoints.get_mut(endpoint.index()) else { return false };
+        let Some(Endpoint::Player(player)) = self.endpoints.get_mut(endpoint.index()) else {
+            return false;
+        };
         let next = player.poll(now, buffer);
         if let Some((number, had_audio)) = player.poll_finished() {
-            self.events.push(endpoint, Event::Finished { number, had_audio });
+            self.events
+                .push(endpoint, Event::Finished { number, had_audio });
         }
-        let Some((header, length)) = next else { return false };
-        self.forward(now, endpoint, Packet::new(Component::Rtp, Some(header), length), buffer, deliver);
+        let Some((header, length)) = next else {
+            return false;
+        };
+        self.forward(
+            now,
+            endpoint,
+            Packet::new(Component::Rtp, Some(header), length),
+            buffer,
+            deliver,
+        );
         true
     }
 
@@ -145,9 +193,17 @@ impl Router {
         buffer: &mut [u8],
         mut deliver: impl FnMut(EndpointId, Delivery<'_>),
     ) -> bool {
-        let Router { endpoints, links, events, scratch, .. } = self;
+        let Router {
+            endpoints,
+            links,
+            events,
+            scratch,
+            ..
+        } = self;
         // A processor serves the first two endpoints, and a player.
-        let side = [RelaySide::Ingress, RelaySide::Egress].get(source.index()).copied();
+        let side = [RelaySide::Ingress, RelaySide::Egress]
+            .get(source.index())
+            .copied();
         let (mut rest, mut is_sent) = (links.as_mut_slice(), false);
         while let [link, later @ ..] = rest {
             rest = later;
@@ -158,7 +214,11 @@ impl Router {
                 Some(Endpoint::Udp(destination)) => {
                     let rewrites = link.has_transform() || destination.uses_srtp();
                     let needs_copy = rewrites && rest.iter().any(|later| later.from() == source);
-                    let buffer = if needs_copy { copy(packet.bytes(buffer), scratch) } else { &mut *buffer };
+                    let buffer = if needs_copy {
+                        copy(packet.bytes(buffer), scratch)
+                    } else {
+                        &mut *buffer
+                    };
                     let sent = link
                         .carry(packet, buffer, events)
                         .and_then(|it| destination.send(now, it, buffer, events));
@@ -198,15 +258,18 @@ impl Router {
         packet: Packet,
         buffer: &mut [u8],
     ) -> Option<(SocketAddr, usize)> {
-        let Endpoint::Udp(destination) = self.endpoints.get_mut(to.index())? else { return None };
+        let Endpoint::Udp(destination) = self.endpoints.get_mut(to.index())? else {
+            return None;
+        };
         destination.send(now, packet, buffer, &mut self.events).ok()
     }
 
     /// The rule for an endpoint's RTP, if that follows one plain link and is not captured.
     pub fn offload(&self, from: EndpointId) -> Option<Offload> {
         let mut links = self.links.iter().filter(|link| link.from() == from);
-        let link =
-            links.next().filter(|it| it.is_plain() && links.next().is_none() && self.capture.is_none())?;
+        let link = links
+            .next()
+            .filter(|it| it.is_plain() && links.next().is_none() && self.capture.is_none())?;
         self.udp(from)?.offload(self.udp(link.to())?)
     }
 
@@ -250,16 +313,26 @@ impl Router {
     }
 
     pub fn link_mut(&mut self, from: EndpointId, to: EndpointId) -> Option<&mut Link> {
-        self.links.iter_mut().find(|link| (link.from(), link.to()) == (from, to))
+        self.links
+            .iter_mut()
+            .find(|link| (link.from(), link.to()) == (from, to))
     }
 
     pub fn udp(&self, id: EndpointId) -> Option<&UdpEndpoint> {
-        if let Endpoint::Udp(endpoint) = self.endpoints.get(id.index())? { Some(endpoint) } else { None }
+        if let Endpoint::Udp(endpoint) = self.endpoints.get(id.index())? {
+            Some(endpoint)
+        } else {
+            None
+        }
     }
 
     #[inline]
     pub fn udp_mut(&mut self, id: EndpointId) -> Option<&mut UdpEndpoint> {
-        if let Endpoint::Udp(endpoint) = self.endpoints.get_mut(id.index())? { Some(endpoint) } else { None }
+        if let Endpoint::Udp(endpoint) = self.endpoints.get_mut(id.index())? {
+            Some(endpoint)
+        } else {
+            None
+        }
     }
 
     #[inline]
@@ -281,11 +354,19 @@ impl Router {
     }
 
     pub fn player(&self, id: EndpointId) -> Option<&Player> {
-        if let Endpoint::Player(player) = self.endpoints.get(id.index())? { Some(player) } else { None }
+        if let Endpoint::Player(player) = self.endpoints.get(id.index())? {
+            Some(player)
+        } else {
+            None
+        }
     }
 
     pub fn player_mut(&mut self, id: EndpointId) -> Option<&mut Player> {
-        if let Endpoint::Player(player) = self.endpoints.get_mut(id.index())? { Some(player) } else { None }
+        if let Endpoint::Player(player) = self.endpoints.get_mut(id.index())? {
+            Some(player)
+        } else {
+            None
+        }
     }
 }
 

@@ -38,12 +38,25 @@ impl RelaySession {
         for (side, config) in sides(&entry) {
             let resumed = resumed(&entry, side);
             router.add(|id| {
-                Endpoint::Udp(UdpEndpoint::new(now, id, entry.kind, config, entry.silence, resumed))
+                Endpoint::Udp(UdpEndpoint::new(
+                    now,
+                    id,
+                    entry.kind,
+                    config,
+                    entry.silence,
+                    resumed,
+                ))
             });
         }
         router.link(INGRESS, EGRESS);
         router.link(EGRESS, INGRESS);
-        let mut session = RelaySession { id, unleased: entry.unleased, tap: entry.tap, router, audio: None };
+        let mut session = RelaySession {
+            id,
+            unleased: entry.unleased,
+            tap: entry.tap,
+            router,
+            audio: None,
+        };
         session.apply_formats(now, entry);
         session
     }
@@ -63,7 +76,13 @@ impl RelaySession {
         }
         for (side, config) in sides(&entry) {
             if let Some(endpoint) = self.router.udp_mut(endpoint_of(side)) {
-                endpoint.update(now, entry.kind, config, entry.silence, resumed(&entry, side));
+                endpoint.update(
+                    now,
+                    entry.kind,
+                    config,
+                    entry.silence,
+                    resumed(&entry, side),
+                );
             }
         }
         self.apply_formats(now, entry);
@@ -94,16 +113,24 @@ impl RelaySession {
         length: usize,
     ) -> Verdict {
         // A recorder's RTCP comes to the ports that its streams are sent from.
-        if self.router.processor_mut(PROCESSOR).is_some_and(|it| it.attachments().is_recorder(from)) {
+        if self
+            .router
+            .processor_mut(PROCESSOR)
+            .is_some_and(|it| it.attachments().is_recorder(from))
+        {
             return Verdict::Drop(DropReason::Stranger);
         }
         // Each side has one link to a peer, so there is one delivery, and it is in `buffer`.
         let mut verdict = Verdict::Drop(DropReason::Nowhere);
         let port = (endpoint_of(side), component);
-        let received = self.router.received(now, port, from, buffer, length, |_, delivery| {
-            verdict = delivery
-                .map_or_else(Verdict::Drop, |(to, bytes)| Verdict::Forward { to, length: bytes.len() });
-        });
+        let received = self
+            .router
+            .received(now, port, from, buffer, length, |_, delivery| {
+                verdict = delivery.map_or_else(Verdict::Drop, |(to, bytes)| Verdict::Forward {
+                    to,
+                    length: bytes.len(),
+                });
+            });
         received.map_or_else(Verdict::Drop, |()| verdict)
     }
 
@@ -123,9 +150,9 @@ impl RelaySession {
     pub fn speak(&mut self, now: Instant, speech: Option<Speech>) {
         match (speech, self.router.player_mut(PLAYER)) {
             (Some(speech), Some(player)) => player.change(now, speech),
-            (Some(speech), None) => {
-                self.router.put(PLAYER, Endpoint::Player(Box::new(Player::new(now, speech))))
-            }
+            (Some(speech), None) => self
+                .router
+                .put(PLAYER, Endpoint::Player(Box::new(Player::new(now, speech)))),
             (None, Some(player)) => player.stop(),
             (None, None) => {}
         }
@@ -145,7 +172,11 @@ impl RelaySession {
     }
 
     /// Writes the next playback packet that is due into `buffer`, and returns its destination and length.
-    pub fn poll_playback(&mut self, now: Instant, buffer: &mut [u8]) -> Option<(SocketAddr, usize)> {
+    pub fn poll_playback(
+        &mut self,
+        now: Instant,
+        buffer: &mut [u8],
+    ) -> Option<(SocketAddr, usize)> {
         let mut next = None;
         // Packets that cannot be sent are skipped, so that playback advances during hold.
         while next.is_none() {
@@ -185,23 +216,49 @@ impl RelaySession {
     #[inline]
     pub fn poll_event(&mut self) -> Option<RelayEvent> {
         // The player's events name no side.
-        let side = |endpoint| if endpoint == EGRESS { RelaySide::Egress } else { RelaySide::Ingress };
-        let next = self.router.poll_event().map(|(endpoint, event)| (side(endpoint), event));
-        let (id, (side, event)) =
-            (self.id, next.or_else(|| self.router.processor_mut(PROCESSOR)?.poll_event())?);
+        let side = |endpoint| {
+            if endpoint == EGRESS {
+                RelaySide::Egress
+            } else {
+                RelaySide::Ingress
+            }
+        };
+        let next = self
+            .router
+            .poll_event()
+            .map(|(endpoint, event)| (side(endpoint), event));
+        let (id, (side, event)) = (
+            self.id,
+            next.or_else(|| self.router.processor_mut(PROCESSOR)?.poll_event())?,
+        );
         Some(match event {
             Event::Latched(remote) => RelayEvent::Latched { id, side, remote },
             Event::Silent => RelayEvent::Silent { id, side },
             Event::Resumed => RelayEvent::Heard { id, side },
             Event::Forged(packets) => RelayEvent::Forged { id, side, packets },
             Event::Mark(mark) => RelayEvent::Mark { id, side, mark },
-            Event::Info { digit, ms } => RelayEvent::Typed { id, side, digit, ms },
-            Event::Finished { number, had_audio } => RelayEvent::Said { id, number, heard: had_audio },
+            Event::Info { digit, ms } => RelayEvent::Typed {
+                id,
+                side,
+                digit,
+                ms,
+            },
+            Event::Finished { number, had_audio } => RelayEvent::Said {
+                id,
+                number,
+                heard: had_audio,
+            },
             Event::Digit(digit) => RelayEvent::Digit { id, digit },
-            Event::Undecodable(number) => {
-                RelayEvent::Attachment { id, number, event: AttachmentEvent::UNDECODABLE }
-            }
-            Event::Finishing(number) => RelayEvent::Attachment { id, number, event: AttachmentEvent::Closed },
+            Event::Undecodable(number) => RelayEvent::Attachment {
+                id,
+                number,
+                event: AttachmentEvent::UNDECODABLE,
+            },
+            Event::Finishing(number) => RelayEvent::Attachment {
+                id,
+                number,
+                event: AttachmentEvent::Closed,
+            },
         })
     }
 
@@ -212,8 +269,16 @@ impl RelaySession {
 
     /// The statistics so far.
     pub fn figures(&self) -> RelayFigures {
-        let figures = |id| self.router.udp(id).map(UdpEndpoint::figures).unwrap_or_default();
-        RelayFigures { ingress: figures(INGRESS), egress: figures(EGRESS) }
+        let figures = |id| {
+            self.router
+                .udp(id)
+                .map(UdpEndpoint::figures)
+                .unwrap_or_default()
+        };
+        RelayFigures {
+            ingress: figures(INGRESS),
+            egress: figures(EGRESS),
+        }
     }
 
     /// The address at which a side steadily sends and receives RTP. The shell may `connect` its socket to it, which is cheaper
@@ -230,7 +295,8 @@ impl RelaySession {
 
     /// The link from this side to the other.
     fn link_from(&mut self, side: RelaySide) -> Option<&mut Link> {
-        self.router.link_mut(endpoint_of(side), endpoint_of(side.other()))
+        self.router
+            .link_mut(endpoint_of(side), endpoint_of(side.other()))
     }
 }
 
@@ -242,13 +308,22 @@ const fn endpoint_of(side: RelaySide) -> EndpointId {
 }
 
 const fn sides(entry: &RelayEntry) -> [(RelaySide, &SideConfig); 2] {
-    [(RelaySide::Ingress, &entry.ingress), (RelaySide::Egress, &entry.egress)]
+    [
+        (RelaySide::Ingress, &entry.ingress),
+        (RelaySide::Egress, &entry.egress),
+    ]
 }
 
 /// The SRTP checkpoints that earlier owners of the call committed for one side.
 fn resumed(entry: &RelayEntry, side: RelaySide) -> Option<Vec<SrtpMark>> {
     let marks = entry.resumed.as_ref()?;
-    Some(marks.iter().filter(|(at, _)| *at == side).map(|(_, mark)| *mark).collect())
+    Some(
+        marks
+            .iter()
+            .filter(|(at, _)| *at == side)
+            .map(|(_, mark)| *mark)
+            .collect(),
+    )
 }
 
 // The endpoints, in the order in which they are added.

@@ -15,21 +15,49 @@ pub(crate) struct Translation {
 impl Translation {
     pub fn new(from: &AudioFormat, to: &AudioFormat) -> Translation {
         let audio = from.received.iter().map(|(payload, codec)| {
-            (*payload, to.payload, codec.law().filter(|_| *codec != to.codec).map(codec::translation))
+            (
+                *payload,
+                to.payload,
+                codec
+                    .law()
+                    .filter(|_| *codec != to.codec)
+                    .map(codec::translation),
+            )
         });
-        let sent = if let DigitMethod::Events(format) = to.digits { Some(format.payload) } else { None };
-        let events = from.received_events.iter().filter_map(|it| Some((it.payload, sent?, None)));
-        Translation { payloads: events.chain(audio).collect() }
+        let sent = if let DigitMethod::Events(format) = to.digits {
+            Some(format.payload)
+        } else {
+            None
+        };
+        let events = from
+            .received_events
+            .iter()
+            .filter_map(|it| Some((it.payload, sent?, None)));
+        Translation {
+            payloads: events.chain(audio).collect(),
+        }
     }
 
     /// Translates the packet in `bytes`. `None`: the destination has not negotiated its payload type.
     #[inline]
     pub fn apply(&self, header: RtpHeader, bytes: &mut [u8]) -> Option<RtpHeader> {
-        let &(_, payload, table) = self.payloads.iter().find(|(known, ..)| *known == header.payload)?;
-        let padding = bytes.last().filter(|_| bytes.first().is_some_and(|flags| flags & 0x20 != 0));
-        let (start, end) =
-            (header_length(bytes)?, bytes.len().checked_sub(padding.map_or(0, |it| usize::from(*it)))?);
-        bytes.get_mut(1).into_iter().for_each(|kind| *kind = *kind & 0x80 | payload);
+        let &(_, payload, table) = self
+            .payloads
+            .iter()
+            .find(|(known, ..)| *known == header.payload)?;
+        let padding = bytes
+            .last()
+            .filter(|_| bytes.first().is_some_and(|flags| flags & 0x20 != 0));
+        let (start, end) = (
+            header_length(bytes)?,
+            bytes
+                .len()
+                .checked_sub(padding.map_or(0, |it| usize::from(*it)))?,
+        );
+        bytes
+            .get_mut(1)
+            .into_iter()
+            .for_each(|kind| *kind = *kind & 0x80 | payload);
         if planted("other-law-dropped") {
             return None;
         }

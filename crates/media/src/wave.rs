@@ -31,7 +31,9 @@ pub enum WaveError {
         bits: u16,
     },
     /// The channel count or sample rate is implausible.
-    #[error("it has {channels} channels at {rate} Hz, and 1 to 8 channels at 4,000 to 192,000 Hz are read")]
+    #[error(
+        "it has {channels} channels at {rate} Hz, and 1 to 8 channels at 4,000 to 192,000 Hz are read"
+    )]
     Shape {
         /// Channels.
         channels: u16,
@@ -54,14 +56,23 @@ pub fn read_wave(bytes: &[u8]) -> Result<Vec<i16>, WaveError> {
     let coding = format.coding()?;
     let frame = usize::from(format.channels) * coding.length();
     let mixed = data.chunks_exact(frame).map(|frame| {
-        let sum: i32 = frame.chunks_exact(coding.length()).map(|sample| i32::from(coding.read(sample))).sum();
+        let sum: i32 = frame
+            .chunks_exact(coding.length())
+            .map(|sample| i32::from(coding.read(sample)))
+            .sum();
         (sum / i32::from(format.channels)) as i16
     });
     let samples = match format.rate {
         RATE => mixed.collect(),
-        rate => resampled(&mixed.map(f32::from).collect::<Vec<_>>(), rate, RATE).unwrap_or_default(),
+        rate => {
+            resampled(&mixed.map(f32::from).collect::<Vec<_>>(), rate, RATE).unwrap_or_default()
+        }
     };
-    if samples.is_empty() { Err(WaveError::Empty) } else { Ok(samples) }
+    if samples.is_empty() {
+        Err(WaveError::Empty)
+    } else {
+        Ok(samples)
+    }
 }
 
 /// The size of a WAV file's audio.
@@ -82,18 +93,30 @@ pub fn measure_wave(bytes: &[u8]) -> Result<WaveSize, WaveError> {
     let frames = data.len() / (usize::from(format.channels) * format.coding()?.length());
     let seconds = frames / format.rate as usize;
     let samples = (seconds + 1) * RATE as usize;
-    Ok(WaveSize { seconds, memory_bytes: (frames + 2 * samples) * size_of::<f32>() })
+    Ok(WaveSize {
+        seconds,
+        memory_bytes: (frames + 2 * samples) * size_of::<f32>(),
+    })
 }
 
 /// The format and the audio of a file.
 fn chunks(bytes: &[u8]) -> Result<(Format, &[u8]), WaveError> {
-    let parts = bytes.strip_prefix(b"RIFF").and_then(|rest| rest.get(4..)).unwrap_or_default();
+    let parts = bytes
+        .strip_prefix(b"RIFF")
+        .and_then(|rest| rest.get(4..))
+        .unwrap_or_default();
     let parts = parts.strip_prefix(b"WAVE");
-    let parts = parts.ok_or_else(|| other_format(bytes).map_or(WaveError::NotWave, WaveError::Format))?;
-    let format = part(parts, *b"fmt ").and_then(Format::read).ok_or(WaveError::Missing("fmt "))?;
+    let parts =
+        parts.ok_or_else(|| other_format(bytes).map_or(WaveError::NotWave, WaveError::Format))?;
+    let format = part(parts, *b"fmt ")
+        .and_then(Format::read)
+        .ok_or(WaveError::Missing("fmt "))?;
     let data = part(parts, *b"data").ok_or(WaveError::Missing("data"))?;
     if !(1..=CHANNELS_MAX).contains(&format.channels) || !RATES.contains(&format.rate) {
-        return Err(WaveError::Shape { channels: format.channels, rate: format.rate });
+        return Err(WaveError::Shape {
+            channels: format.channels,
+            rate: format.rate,
+        });
     }
     Ok((format, data))
 }
@@ -146,7 +169,11 @@ fn part(mut parts: &[u8], name: [u8; 4]) -> Option<&[u8]> {
         let [a, b, c, d, length @ ..] = *head;
         let length = usize::try_from(u32::from_le_bytes(length)).ok()?;
         if [a, b, c, d] == name {
-            return Some(rest.get(..length).filter(|part| !part.is_empty()).unwrap_or(rest));
+            return Some(
+                rest.get(..length)
+                    .filter(|part| !part.is_empty())
+                    .unwrap_or(rest),
+            );
         }
         // Chunks begin at even offsets.
         parts = rest.get(length.checked_add(length & 1)?..)?;
@@ -169,7 +196,12 @@ impl Format {
             EXTENSIBLE => two(24)?,
             code => code,
         };
-        Some(Format { code, channels: two(2)?, rate: four(4)?, bits: two(14)? })
+        Some(Format {
+            code,
+            channels: two(2)?,
+            rate: four(4)?,
+            bits: two(14)?,
+        })
     }
 
     /// The format tags are those of RFC 2361, appendix A.
@@ -220,8 +252,12 @@ impl Coding {
             (Coding::Pcm(_), [octet]) => (i16::from(*octet) - 128) << 8,
             (Coding::Pcm(_), [.., low, high]) => i16::from_le_bytes([*low, *high]),
             // The cast clips what is above full scale, and makes NaN 0.
-            (Coding::Float(_), &[a, b, c, d]) => (f32::from_le_bytes([a, b, c, d]) * 32_768.0) as i16,
-            (Coding::Float(_), wide) => (wide.try_into().map_or(0.0, f64::from_le_bytes) * 32_768.0) as i16,
+            (Coding::Float(_), &[a, b, c, d]) => {
+                (f32::from_le_bytes([a, b, c, d]) * 32_768.0) as i16
+            }
+            (Coding::Float(_), wide) => {
+                (wide.try_into().map_or(0.0, f64::from_le_bytes) * 32_768.0) as i16
+            }
             _ => 0,
         }
     }
@@ -245,16 +281,31 @@ mod tests {
     }
 
     fn pcm(samples: &[i16]) -> Vec<u8> {
-        samples.iter().flat_map(|sample| sample.to_le_bytes()).collect()
+        samples
+            .iter()
+            .flat_map(|sample| sample.to_le_bytes())
+            .collect()
     }
 
     #[test]
     fn pcm_and_g711_are_read_and_channels_are_mixed() {
         let samples = [0, 1000, -1000, 32767];
-        assert_eq!(read_wave(&wave(1, 1, 8000, 16, &pcm(&samples))).unwrap(), samples);
-        assert_eq!(read_wave(&wave(1, 2, 8000, 16, &pcm(&[100, 300, -5, 5]))).unwrap(), [200, 0]);
-        assert_eq!(read_wave(&wave(1, 1, 8000, 8, &[128, 255, 0])).unwrap(), [0, 32_512, -32_768]);
-        assert_eq!(read_wave(&wave(1, 1, 8000, 24, &[9, 0x34, 0x12])).unwrap(), [0x1234]);
+        assert_eq!(
+            read_wave(&wave(1, 1, 8000, 16, &pcm(&samples))).unwrap(),
+            samples
+        );
+        assert_eq!(
+            read_wave(&wave(1, 2, 8000, 16, &pcm(&[100, 300, -5, 5]))).unwrap(),
+            [200, 0]
+        );
+        assert_eq!(
+            read_wave(&wave(1, 1, 8000, 8, &[128, 255, 0])).unwrap(),
+            [0, 32_512, -32_768]
+        );
+        assert_eq!(
+            read_wave(&wave(1, 1, 8000, 24, &[9, 0x34, 0x12])).unwrap(),
+            [0x1234]
+        );
         assert_eq!(read_wave(&wave(6, 1, 8000, 8, &[0xD5])).unwrap(), [8]);
         assert_eq!(read_wave(&wave(7, 1, 8000, 8, &[0x80])).unwrap(), [32_124]);
     }
@@ -276,9 +327,27 @@ mod tests {
         check(b"name,number", WaveError::NotWave);
         check(b"RIFF\0\0\0\0WAVE", WaveError::Missing("fmt "));
         check(&wave(1, 1, 8000, 16, &[])[..48], WaveError::Missing("data"));
-        check(&wave(0x99, 1, 8000, 4, &[1]), WaveError::Coding { code: 0x99, bits: 4 });
-        check(&wave(1, 0, 8000, 16, &[1, 2]), WaveError::Shape { channels: 0, rate: 8000 });
-        check(&wave(1, 1, 1, 16, &[1, 2]), WaveError::Shape { channels: 1, rate: 1 });
+        check(
+            &wave(0x99, 1, 8000, 4, &[1]),
+            WaveError::Coding {
+                code: 0x99,
+                bits: 4,
+            },
+        );
+        check(
+            &wave(1, 0, 8000, 16, &[1, 2]),
+            WaveError::Shape {
+                channels: 0,
+                rate: 8000,
+            },
+        );
+        check(
+            &wave(1, 1, 1, 16, &[1, 2]),
+            WaveError::Shape {
+                channels: 1,
+                rate: 1,
+            },
+        );
         check(&wave(1, 1, 8000, 16, &[1]), WaveError::Empty);
     }
 
@@ -301,14 +370,26 @@ mod tests {
         let expected = [0, 16_384, -32_768, 32_767, 0];
         let single: Vec<u8> = values.into_iter().flat_map(f32::to_le_bytes).collect();
         assert_eq!(read_wave(&wave(3, 1, 8000, 32, &single)).unwrap(), expected);
-        let double: Vec<u8> = values.into_iter().map(f64::from).flat_map(f64::to_le_bytes).collect();
+        let double: Vec<u8> = values
+            .into_iter()
+            .map(f64::from)
+            .flat_map(f64::to_le_bytes)
+            .collect();
         assert_eq!(read_wave(&wave(3, 1, 8000, 64, &double)).unwrap(), expected);
     }
 
     #[test]
     fn another_rate_keeps_the_duration() {
-        assert_eq!(read_wave(&wave(1, 2, 16_000, 16, &pcm(&[7; 640]))).unwrap().len(), 160);
-        assert_eq!(read_wave(&wave(1, 1, 16_000, 16, &[7])), Err(WaveError::Empty));
+        assert_eq!(
+            read_wave(&wave(1, 2, 16_000, 16, &pcm(&[7; 640])))
+                .unwrap()
+                .len(),
+            160
+        );
+        assert_eq!(
+            read_wave(&wave(1, 1, 16_000, 16, &[7])),
+            Err(WaveError::Empty)
+        );
     }
 
     #[test]
@@ -324,13 +405,17 @@ mod tests {
             (wave(0x31, 1, 8000, 0, &[1]), "GSM"),
         ] {
             let message = read_wave(&bytes).unwrap_err().to_string();
-            assert!(message.contains(name) && message.contains("ffmpeg -i"), "{message}");
+            assert!(
+                message.contains(name) && message.contains("ffmpeg -i"),
+                "{message}"
+            );
         }
     }
 
     #[test]
     fn a_written_file_has_the_canonical_header() {
-        let expected = b"RIFF\x28\0\0\0WAVEfmt \x10\0\0\0\x01\0\x01\0\x40\x1f\0\0\x80\x3e\0\0\x02\0\x10\0\
+        let expected =
+            b"RIFF\x28\0\0\0WAVEfmt \x10\0\0\0\x01\0\x01\0\x40\x1f\0\0\x80\x3e\0\0\x02\0\x10\0\
                          data\x04\0\0\0\x01\0\xfe\xff";
         assert_eq!(write_wave(&[1, -2]), expected);
     }

@@ -44,20 +44,33 @@ impl Applied for ApplyListener {
         for delta in deltas {
             let Some(parts) = self.parts() else { return };
             match delta {
-                Delta::Call(record) => parts.site.call_watch.tell(|| CallChange::Changed(record.clone())),
-                Delta::Summary(summary) => {
-                    parts.site.call_watch.tell(|| CallChange::Summary(summary.clone()))
-                }
+                Delta::Call(record) => parts
+                    .site
+                    .call_watch
+                    .tell(|| CallChange::Changed(record.clone())),
+                Delta::Summary(summary) => parts
+                    .site
+                    .call_watch
+                    .tell(|| CallChange::Summary(summary.clone())),
                 Delta::Cdr(seq, cdr) => {
-                    parts.site.call_watch.tell(|| CallChange::Recorded(*seq, cdr.clone()));
+                    parts
+                        .site
+                        .call_watch
+                        .tell(|| CallChange::Recorded(*seq, cdr.clone()));
                 }
                 _ => {}
             }
             match delta {
                 Delta::Resources(resources) => {
                     parts.source_names.publish();
-                    parts.site.archive().into_iter().for_each(|archive| archive.reconfigure(resources));
-                    if planted("lowered-limit-drops-calls") && parts.site.cluster.is_beyond_a_limit() {
+                    parts
+                        .site
+                        .archive()
+                        .into_iter()
+                        .for_each(|archive| archive.reconfigure(resources));
+                    if planted("lowered-limit-drops-calls")
+                        && parts.site.cluster.is_beyond_a_limit()
+                    {
                         parts.calls.ids().into_iter().for_each(|call| {
                             parts.calls.hang_up(call);
                         });
@@ -84,7 +97,9 @@ impl Applied for ApplyListener {
                 Delta::HandedOver(record) if parts.calls.has(record.id) => {
                     parts.calls.tell(record.id, Msg::Wake);
                 }
-                Delta::Adopted { record, .. } | Delta::HandedOver(record) => parts.keeper.adopt(record),
+                Delta::Adopted { record, .. } | Delta::HandedOver(record) => {
+                    parts.keeper.adopt(record)
+                }
                 Delta::Removed(node) if *node == parts.site.cluster.node() => {
                     parts.leave();
                 }
@@ -104,7 +119,11 @@ impl Applied for ApplyListener {
         let Some(parts) = self.parts() else { return };
         parts.source_names.publish();
         let resources = parts.site.cluster.resources();
-        parts.site.archive().into_iter().for_each(|archive| archive.reconfigure(&resources));
+        parts
+            .site
+            .archive()
+            .into_iter()
+            .for_each(|archive| archive.reconfigure(&resources));
         parts.keeper.adopt_all();
     }
 

@@ -18,22 +18,60 @@ impl Parts {
         let mut out = String::with_capacity(8_192);
         write_build(&mut out);
         self.site.metrics.write(&mut out);
-        lock(&self.site.metrics.tally).traffic.write(&mut out, &self.site.cluster.resources());
-        lock(&self.site.metrics.tally).attempts.write(&mut out, &self.site.cluster.resources());
-        lock(&self.site.metrics.tally).queues.write(&mut out, &self.site.cluster.resources());
-        gauge(&mut out, "timers", "deadlines of calls", self.calls.timers() as u64);
+        lock(&self.site.metrics.tally)
+            .traffic
+            .write(&mut out, &self.site.cluster.resources());
+        lock(&self.site.metrics.tally)
+            .attempts
+            .write(&mut out, &self.site.cluster.resources());
+        lock(&self.site.metrics.tally)
+            .queues
+            .write(&mut out, &self.site.cluster.resources());
+        gauge(
+            &mut out,
+            "timers",
+            "deadlines of calls",
+            self.calls.timers() as u64,
+        );
         self.calls.write(&mut out);
         let (free, size) = self.homes.free_ports(self.site.now());
-        gauge(&mut out, "media_port_pairs_free", "port pairs that can be taken", free as u64);
-        gauge(&mut out, "media_port_pairs", "port pairs in all", size as u64);
+        gauge(
+            &mut out,
+            "media_port_pairs_free",
+            "port pairs that can be taken",
+            free as u64,
+        );
+        gauge(
+            &mut out,
+            "media_port_pairs",
+            "port pairs in all",
+            size as u64,
+        );
         let rules = self.site.world.relay.kernel_rules().unwrap_or(0);
-        gauge(&mut out, "media_kernel_rules", "directions of streams that the kernel forwards", rules as u64);
+        gauge(
+            &mut out,
+            "media_kernel_rules",
+            "directions of streams that the kernel forwards",
+            rules as u64,
+        );
         let usage = self.site.world.relay.usage();
         lock(&self.site.metrics.services).write(&mut out, usage);
-        let registered = self.site.metrics.carrier_registrations.load(Ordering::Relaxed);
-        gauge(&mut out, "carrier_registrations", "accounts that this node has registered", registered);
+        let registered = self
+            .site
+            .metrics
+            .carrier_registrations
+            .load(Ordering::Relaxed);
+        gauge(
+            &mut out,
+            "carrier_registrations",
+            "accounts that this node has registered",
+            registered,
+        );
         self.site.ended_calls.write(&mut out);
-        self.site.archive().into_iter().for_each(|archive| archive.write(&mut out));
+        self.site
+            .archive()
+            .into_iter()
+            .for_each(|archive| archive.write(&mut out));
         self.write_transport(&mut out);
         self.write_cluster(&mut out);
         self.write_retention(&mut out);
@@ -52,7 +90,12 @@ impl Parts {
             "whether the clocks of two nodes differ by more than a minute",
             u64::from(differ),
         );
-        let failures = self.site.config.recordings.as_ref().map_or(0, |it| it.retention_failures());
+        let failures = self
+            .site
+            .config
+            .recordings
+            .as_ref()
+            .map_or(0, |it| it.retention_failures());
         gauge(
             out,
             "recording_retention_failures",
@@ -62,8 +105,13 @@ impl Parts {
     }
 
     fn write_recordings(&self, out: &mut String) {
-        let status =
-            self.site.config.recordings.as_ref().map(|recordings| recordings.status()).unwrap_or_default();
+        let status = self
+            .site
+            .config
+            .recordings
+            .as_ref()
+            .map(|recordings| recordings.status())
+            .unwrap_or_default();
         let is_failing = status.store_failure.is_some();
         let gauges = [
             (
@@ -71,8 +119,16 @@ impl Parts {
                 "whether the last probe of the storage has failed",
                 u64::from(is_failing),
             ),
-            ("recording_spool_bytes", "audio that this node has yet to upload", status.spool_bytes),
-            ("recording_copy_bytes", "copies of other nodes' audio in this node's spool", status.copy_bytes),
+            (
+                "recording_spool_bytes",
+                "audio that this node has yet to upload",
+                status.spool_bytes,
+            ),
+            (
+                "recording_copy_bytes",
+                "copies of other nodes' audio in this node's spool",
+                status.copy_bytes,
+            ),
             (
                 "recording_single_copies",
                 "recordings in a cluster whose spooled audio no second node has",
@@ -83,7 +139,11 @@ impl Parts {
                 "the most that the spool may hold at present",
                 status.spool_capacity,
             ),
-            ("recording_backlog", "recordings of ended calls that have no file yet", status.backlog),
+            (
+                "recording_backlog",
+                "recordings of ended calls that have no file yet",
+                status.backlog,
+            ),
             (
                 "recording_backlog_seconds",
                 "how long the first of them has waited",
@@ -94,27 +154,89 @@ impl Parts {
             gauge(out, name, help, value);
         }
         let failed = "uploads of parts and files that failed, and are repeated";
-        counter(out, "recording_uploads_failed_total", failed, status.failed_uploads);
+        counter(
+            out,
+            "recording_uploads_failed_total",
+            failed,
+            status.failed_uploads,
+        );
         let lost_ms = u64::try_from(status.lost.as_millis()).unwrap_or(u64::MAX);
-        counter(out, "recording_lost_milliseconds_total", "audio that could not be spooled", lost_ms);
+        counter(
+            out,
+            "recording_lost_milliseconds_total",
+            "audio that could not be spooled",
+            lost_ms,
+        );
     }
 
     fn write_transport(&self, out: &mut String) {
         let counters = &self.transport.counters;
         let all: [(&str, &str, &AtomicU64); 13] = [
-            ("datagrams_received_total", "datagrams received", &counters.datagrams_in),
-            ("datagrams_sent_total", "datagrams handed to the network", &counters.datagrams_out),
-            ("datagrams_unsent_total", "datagrams that a full buffer dropped", &counters.datagrams_dropped),
-            ("datagram_batches_sent_total", "batches handed to the network", &counters.sends),
-            ("connections_accepted_total", "connections accepted", &counters.accepted),
-            ("connections_dialled_total", "connections opened by us", &counters.dialled),
-            ("connections_evicted_total", "connections closed to make room", &counters.evicted),
-            ("connections_timed_out_total", "connections closed for slowness", &counters.timed_out),
-            ("connections_unframeable_total", "connections closed for nonsense", &counters.unframeable),
-            ("tls_handshakes_failed_total", "handshakes of TLS that failed", &counters.handshakes_failed),
-            ("connections_congested_total", "connections of peers that do not read", &counters.congested),
-            ("stream_messages_received_total", "messages over streams", &counters.stream_messages_in),
-            ("stream_messages_sent_total", "messages over streams", &counters.stream_messages_out),
+            (
+                "datagrams_received_total",
+                "datagrams received",
+                &counters.datagrams_in,
+            ),
+            (
+                "datagrams_sent_total",
+                "datagrams handed to the network",
+                &counters.datagrams_out,
+            ),
+            (
+                "datagrams_unsent_total",
+                "datagrams that a full buffer dropped",
+                &counters.datagrams_dropped,
+            ),
+            (
+                "datagram_batches_sent_total",
+                "batches handed to the network",
+                &counters.sends,
+            ),
+            (
+                "connections_accepted_total",
+                "connections accepted",
+                &counters.accepted,
+            ),
+            (
+                "connections_dialled_total",
+                "connections opened by us",
+                &counters.dialled,
+            ),
+            (
+                "connections_evicted_total",
+                "connections closed to make room",
+                &counters.evicted,
+            ),
+            (
+                "connections_timed_out_total",
+                "connections closed for slowness",
+                &counters.timed_out,
+            ),
+            (
+                "connections_unframeable_total",
+                "connections closed for nonsense",
+                &counters.unframeable,
+            ),
+            (
+                "tls_handshakes_failed_total",
+                "handshakes of TLS that failed",
+                &counters.handshakes_failed,
+            ),
+            (
+                "connections_congested_total",
+                "connections of peers that do not read",
+                &counters.congested,
+            ),
+            (
+                "stream_messages_received_total",
+                "messages over streams",
+                &counters.stream_messages_in,
+            ),
+            (
+                "stream_messages_sent_total",
+                "messages over streams",
+                &counters.stream_messages_out,
+            ),
         ];
         for (name, help, value) in all {
             counter(out, name, help, value.load(Ordering::Relaxed));
@@ -122,14 +244,34 @@ impl Parts {
         write_certificates(self.site.config.tls.as_ref(), out);
         let (open, strangers) = self.transport.streams.open();
         gauge(out, "connections", "open connections", open as u64);
-        gauge(out, "connections_of_strangers", "open connections of sources not known", strangers as u64);
+        gauge(
+            out,
+            "connections_of_strangers",
+            "open connections of sources not known",
+            strangers as u64,
+        );
     }
 
     fn write_cluster(&self, out: &mut String) {
         let status = self.site.cluster.cluster().status();
-        gauge(out, "leader", "whether this node leads", u64::from(status.leads));
-        gauge(out, "raft_term", "in which term the leader leads", status.term);
-        gauge(out, "homes", "homes that this node holds", self.homes.all().len() as u64);
+        gauge(
+            out,
+            "leader",
+            "whether this node leads",
+            u64::from(status.leads),
+        );
+        gauge(
+            out,
+            "raft_term",
+            "in which term the leader leads",
+            status.term,
+        );
+        gauge(
+            out,
+            "homes",
+            "homes that this node holds",
+            self.homes.all().len() as u64,
+        );
         let standing = self.site.cluster.cluster().standing();
         let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         gauge(
@@ -146,7 +288,12 @@ impl Parts {
             needed,
         );
         self.write_lease(out, standing.stalls);
-        gauge(out, "log_applied_index", "the last batch that was applied", status.applied);
+        gauge(
+            out,
+            "log_applied_index",
+            "the last batch that was applied",
+            status.applied,
+        );
         gauge(
             out,
             "proposals_waiting",
@@ -159,17 +306,57 @@ impl Parts {
             "nodes whose state is not this one's at the same index of the log",
             self.reporter.differing() as u64,
         );
-        gauge(out, "cdrs_waiting", "CDRs that too few nodes have on disk", status.cdrs_waiting as u64);
+        gauge(
+            out,
+            "cdrs_waiting",
+            "CDRs that too few nodes have on disk",
+            status.cdrs_waiting as u64,
+        );
         let bytes = self.site.cluster.cluster().cdr_bytes();
-        gauge(out, "cdr_files_bytes", "what call detail records take of the disk, with their indexes", bytes);
+        gauge(
+            out,
+            "cdr_files_bytes",
+            "what call detail records take of the disk, with their indexes",
+            bytes,
+        );
         let syncs = status.syncs;
-        counter(out, "log_syncs_total", "times the log was made durable", syncs.count);
-        counter(out, "log_bytes_total", "bytes written to the log", syncs.bytes);
-        histogram(out, "log_sync_seconds", "how long it takes to make the log durable", &syncs);
+        counter(
+            out,
+            "log_syncs_total",
+            "times the log was made durable",
+            syncs.count,
+        );
+        counter(
+            out,
+            "log_bytes_total",
+            "bytes written to the log",
+            syncs.bytes,
+        );
+        histogram(
+            out,
+            "log_sync_seconds",
+            "how long it takes to make the log durable",
+            &syncs,
+        );
         let commits = status.commits;
-        counter(out, "proposal_batches_total", "batches of this node that were committed", commits.count);
-        counter(out, "proposals_total", "commands in these batches", commits.bytes);
-        histogram(out, "commit_seconds", "from a batch's sending until it was applied here", &commits);
+        counter(
+            out,
+            "proposal_batches_total",
+            "batches of this node that were committed",
+            commits.count,
+        );
+        counter(
+            out,
+            "proposals_total",
+            "commands in these batches",
+            commits.bytes,
+        );
+        histogram(
+            out,
+            "commit_seconds",
+            "from a batch's sending until it was applied here",
+            &commits,
+        );
         self.write_state(out);
     }
 
@@ -183,10 +370,30 @@ impl Parts {
         });
         // 52 bits, so that the value is exact as a float.
         let digest = self.site.cluster.read(cluster::State::digest) >> 12;
-        gauge(out, "state_digest", "equal on nodes that have applied the same", digest);
-        gauge(out, "cluster_calls", "live calls of the whole cluster", calls as u64);
-        gauge(out, "cluster_slots", "slots held in the whole cluster", slots as u64);
-        gauge(out, "targets_down", "targets that do not answer OPTIONS", down as u64);
+        gauge(
+            out,
+            "state_digest",
+            "equal on nodes that have applied the same",
+            digest,
+        );
+        gauge(
+            out,
+            "cluster_calls",
+            "live calls of the whole cluster",
+            calls as u64,
+        );
+        gauge(
+            out,
+            "cluster_slots",
+            "slots held in the whole cluster",
+            slots as u64,
+        );
+        gauge(
+            out,
+            "targets_down",
+            "targets that do not answer OPTIONS",
+            down as u64,
+        );
         let (_, certificate) = self.site.cluster.read(State::certificate);
         gauge(
             out,
@@ -209,47 +416,102 @@ impl Parts {
 
     fn write_lease(&self, out: &mut String, stalls: u64) {
         let (may_send, kept) = (self.site.cluster.may_send(), self.lease.kept_count() as u64);
-        gauge(out, "lease", "whether this node may speak for its homes", u64::from(may_send));
-        gauge(out, "kept_addresses", "floating addresses that this node keeps without a lease", kept);
-        counter(out, "lease_stalls_total", "times this node stood still and fell silent", stalls);
+        gauge(
+            out,
+            "lease",
+            "whether this node may speak for its homes",
+            u64::from(may_send),
+        );
+        gauge(
+            out,
+            "kept_addresses",
+            "floating addresses that this node keeps without a lease",
+            kept,
+        );
+        counter(
+            out,
+            "lease_stalls_total",
+            "times this node stood still and fell silent",
+            stalls,
+        );
     }
 }
 
 /// Appends the number of dead nodes, which may have left Prometheus' targets together with their pods.
 fn write_nodes(state: &State, out: &mut String) {
     let down = state.nodes().filter(|(_, node)| !node.alive).count();
-    gauge(out, "nodes_down", "nodes that the cluster holds dead, and that are not removed", down as u64);
+    gauge(
+        out,
+        "nodes_down",
+        "nodes that the cluster holds dead, and that are not removed",
+        down as u64,
+    );
 }
 
 /// Appends the number of shards, their status and their contents.
 fn write_shards(state: &State, out: &mut String) {
     let shards = || state.shards().iter().map(|(_, shard)| shard);
-    gauge(out, "shards", "shards beside the main group", shards().count() as u64);
+    gauge(
+        out,
+        "shards",
+        "shards beside the main group",
+        shards().count() as u64,
+    );
     let stuck = shards().filter(|it| !it.has_majority(state)).count();
-    gauge(out, "shards_without_majority", "those of them of which too few nodes are alive", stuck as u64);
-    gauge(out, "shard_calls", "live calls that shards keep", shards().map(|it| it.calls as u64).sum());
+    gauge(
+        out,
+        "shards_without_majority",
+        "those of them of which too few nodes are alive",
+        stuck as u64,
+    );
+    gauge(
+        out,
+        "shard_calls",
+        "live calls that shards keep",
+        shards().map(|it| it.calls as u64).sum(),
+    );
 }
 
 /// Appends the build information. The commit comes from `BANYAN_COMMIT` in cargo's environment.
 fn write_build(out: &mut String) {
-    let (version, commit) = (env!("CARGO_PKG_VERSION"), option_env!("BANYAN_COMMIT").unwrap_or_default());
+    let (version, commit) = (
+        env!("CARGO_PKG_VERSION"),
+        option_env!("BANYAN_COMMIT").unwrap_or_default(),
+    );
     header(
         out,
         "build_info",
         "always 1; its labels say which release runs, and which commit it was built from",
         "gauge",
     );
-    let _ = writeln!(out, "banyan_build_info{{version=\"{version}\",commit=\"{commit}\"}} 1");
+    let _ = writeln!(
+        out,
+        "banyan_build_info{{version=\"{version}\",commit=\"{commit}\"}} 1"
+    );
 }
 
 /// Appends the usage and the value of each cluster-wide limit.
 fn write_limits(state: &State, out: &mut String) {
     let resources = state.resources();
-    let trunks = resources.trunks.values().map(|it| (Scope::Trunk(it.name.clone()), &it.limits));
-    let gateways = resources.gateways.values().map(|it| (Scope::Gateway(it.name.clone()), &it.limits));
+    let trunks = resources
+        .trunks
+        .values()
+        .map(|it| (Scope::Trunk(it.name.clone()), &it.limits));
+    let gateways = resources
+        .gateways
+        .values()
+        .map(|it| (Scope::Gateway(it.name.clone()), &it.limits));
     let (mut used, mut limits) = (String::new(), String::new());
     for (scope, set) in trunks.chain(gateways) {
-        let Usage { concurrent, paid_legs, second, minute, hour, day, week } = state.usage(&scope);
+        let Usage {
+            concurrent,
+            paid_legs,
+            second,
+            minute,
+            hour,
+            day,
+            week,
+        } = state.usage(&scope);
         let all = [
             ("concurrent", set.concurrent, concurrent),
             ("paid_legs", set.paid_legs, paid_legs),
@@ -262,12 +524,21 @@ fn write_limits(state: &State, out: &mut String) {
         for (limit, value, count) in all {
             let Some(value) = value else { continue };
             // Names of resources need no escapes.
-            let labels = format!("{{{}=\"{}\",limit=\"{limit}\"}}", scope.kind(), scope.name());
+            let labels = format!(
+                "{{{}=\"{}\",limit=\"{limit}\"}}",
+                scope.kind(),
+                scope.name()
+            );
             let _ = writeln!(used, "banyan_limit_used{labels} {count}");
             let _ = writeln!(limits, "banyan_limit{labels} {value}");
         }
     }
-    header(out, "limit_used", "calls that count against a limit, over the whole cluster", "gauge");
+    header(
+        out,
+        "limit_used",
+        "calls that count against a limit, over the whole cluster",
+        "gauge",
+    );
     out.push_str(&used);
     header(out, "limit", "limits of trunks and gateways", "gauge");
     out.push_str(&limits);
@@ -275,25 +546,49 @@ fn write_limits(state: &State, out: &mut String) {
 
 /// Appends the progress of each sink.
 fn write_sinks(state: &State, out: &mut String) {
-    let sinks = || state.resources().sinks.keys().filter_map(|name| Some((name, state.sink(name)?)));
-    let mut write = |name: &str, help: &str, kind: &str, value: &dyn Fn(&SinkProgress, u64) -> u64| {
-        header(out, name, help, kind);
-        for (sink, progress) in sinks() {
-            let _ =
-                writeln!(out, "banyan_{name}{{sink=\"{sink}\"}} {}", value(progress, state.made_for(sink)));
-        }
+    let sinks = || {
+        state
+            .resources()
+            .sinks
+            .keys()
+            .filter_map(|name| Some((name, state.sink(name)?)))
     };
+    let mut write =
+        |name: &str, help: &str, kind: &str, value: &dyn Fn(&SinkProgress, u64) -> u64| {
+            header(out, name, help, kind);
+            for (sink, progress) in sinks() {
+                let _ = writeln!(
+                    out,
+                    "banyan_{name}{{sink=\"{sink}\"}} {}",
+                    value(progress, state.made_for(sink))
+                );
+            }
+        };
 
-    write("sink_delivered_seq", "the last CDR that a sink has", "gauge", &|it, _| it.delivered);
-    write("sink_behind", "CDRs that a sink does not have yet", "gauge", &|it, made| {
-        made.saturating_sub(it.delivered)
-    });
-    write("sink_failing", "whether a sink is not reached, or takes no CDRs", "gauge", &|it, _| {
-        u64::from(it.fails)
-    });
-    write("sink_errors_total", "times a sink was not reached, or did not take CDRs", "counter", &|it, _| {
-        it.errors
-    });
+    write(
+        "sink_delivered_seq",
+        "the last CDR that a sink has",
+        "gauge",
+        &|it, _| it.delivered,
+    );
+    write(
+        "sink_behind",
+        "CDRs that a sink does not have yet",
+        "gauge",
+        &|it, made| made.saturating_sub(it.delivered),
+    );
+    write(
+        "sink_failing",
+        "whether a sink is not reached, or takes no CDRs",
+        "gauge",
+        &|it, _| u64::from(it.fails),
+    );
+    write(
+        "sink_errors_total",
+        "times a sink was not reached, or did not take CDRs",
+        "counter",
+        &|it, _| it.errors,
+    );
 }
 
 /// Appends the alerts about tenants that are raised.
@@ -305,9 +600,18 @@ fn write_billing_alerts(state: &State, out: &mut String) {
         "gauge",
     );
     for (tenant, kind) in state.tenant_alerts().keys() {
-        let _ = writeln!(out, "banyan_tenant_alert{{tenant=\"{tenant}\",alert=\"{}\"}} 1", kind.word());
+        let _ = writeln!(
+            out,
+            "banyan_tenant_alert{{tenant=\"{tenant}\",alert=\"{}\"}} 1",
+            kind.word()
+        );
     }
-    header(out, "unpriced_call_alert", "1 while a trunk's recent call to a carrier had no price", "gauge");
+    header(
+        out,
+        "unpriced_call_alert",
+        "1 while a trunk's recent call to a carrier had no price",
+        "gauge",
+    );
     for trunk in state.unpriced_calls().keys() {
         let _ = writeln!(out, "banyan_unpriced_call_alert{{trunk=\"{trunk}\"}} 1");
     }
@@ -359,10 +663,18 @@ fn write_certificates(tls: Option<&transport::Tls>, out: &mut String) {
         }
     }
     let help = "whether this node presents a self-signed certificate until ACME has issued one";
-    gauge(out, "certificate_interim", help, u64::from(tls.is_some_and(transport::Tls::is_interim)));
+    gauge(
+        out,
+        "certificate_interim",
+        help,
+        u64::from(tls.is_some_and(transport::Tls::is_interim)),
+    );
     let help = "when a certificate of [[sip.tls.client]] ends, in seconds since 1970";
     header(out, "client_certificate_end_seconds", help, "gauge");
-    for (name, validity) in tls.map(transport::Tls::client_validities).unwrap_or_default() {
+    for (name, validity) in tls
+        .map(transport::Tls::client_validities)
+        .unwrap_or_default()
+    {
         let _ = writeln!(
             out,
             "banyan_client_certificate_end_seconds{{name=\"{name}\"}} {}",
@@ -377,7 +689,11 @@ mod tests {
 
     #[test]
     fn buckets_of_a_histogram_count_all_that_was_no_slower() {
-        let mut sample = SyncSample { count: 6, sum_ns: 9_000_000, ..SyncSample::default() };
+        let mut sample = SyncSample {
+            count: 6,
+            sum_ns: 9_000_000,
+            ..SyncSample::default()
+        };
         // Three within 50 us, two within 100 us, one beyond a second.
         (sample.buckets[0], sample.buckets[1], sample.buckets[14]) = (3, 2, 1);
         let mut text = String::new();
@@ -390,7 +706,10 @@ mod tests {
             "_sum 0.009\n",
             "_count 6\n",
         ] {
-            assert!(text.contains(&format!("banyan_x_seconds{line}")), "{line} in {text}");
+            assert!(
+                text.contains(&format!("banyan_x_seconds{line}")),
+                "{line} in {text}"
+            );
         }
     }
 }

@@ -46,7 +46,9 @@ pub enum MemberError {
         at: SocketAddr,
     },
     /// The node is still catching up with the log.
-    #[error("node {0} is a member and still learns the log; `banyan node status` shows how far it is")]
+    #[error(
+        "node {0} is a member and still learns the log; `banyan node status` shows how far it is"
+    )]
     Learning(NodeId),
     /// Another process has that id.
     #[error("node {node} is a member already, at {at}; each node needs an id of its own")]
@@ -60,7 +62,9 @@ pub enum MemberError {
     #[error("node {0} is not drained: run `banyan node drain {0}` first")]
     NotDrained(NodeId),
     /// The node is still being drained.
-    #[error("node {node} still holds {homes} floating home(s) and {calls} call(s); wait until it holds none")]
+    #[error(
+        "node {node} still holds {homes} floating home(s) and {calls} call(s); wait until it holds none"
+    )]
     Holds {
         /// Which node.
         node: NodeId,
@@ -120,24 +124,46 @@ impl NodeHandle {
     pub async fn join(&self, node: NodeId, at: SocketAddr) -> Result<bool, MemberError> {
         let before = self.cluster().status().members;
         let known = before.iter().find(|member| member.node == node);
-        let lives = || self.cluster().read(|state| state.node(node).is_some_and(|node| node.alive));
-        if let Some(there) = known.and_then(|member| member.at).filter(|there| *there != at)
+        let lives = || {
+            self.cluster()
+                .read(|state| state.node(node).is_some_and(|node| node.alive))
+        };
+        if let Some(there) = known
+            .and_then(|member| member.at)
+            .filter(|there| *there != at)
             && lives()
         {
             return Err(MemberError::Taken { node, at: there });
         }
-        match self.within(JOIN_MAX, self.cluster().join(node, at)).await.ok_or(MemberError::Learning(node))? {
+        match self
+            .within(JOIN_MAX, self.cluster().join(node, at))
+            .await
+            .ok_or(MemberError::Learning(node))?
+        {
             Err(ChangeError::Silent(_)) => return Err(MemberError::Unreachable { node, at }),
             joined => joined?,
         }
         // The node that replied may no longer be the leader, and this node may lag, so both may describe an earlier
         // node with that id. Once this tick is applied here, so is everything committed before it.
-        self.order(Command::Tick).await.map_err(|_| MemberError::Learning(node))?;
-        let is_member = || self.cluster().status().members.iter().any(|member| member.node == node);
+        self.order(Command::Tick)
+            .await
+            .map_err(|_| MemberError::Learning(node))?;
+        let is_member = || {
+            self.cluster()
+                .status()
+                .members
+                .iter()
+                .any(|member| member.node == node)
+        };
         if !self.until(BOOT_MAX, || lives() && is_member()).await {
             return Err(MemberError::Learning(node));
         }
-        Ok(self.cluster().status().members.iter().any(|member| member.node == node && member.is_voter))
+        Ok(self
+            .cluster()
+            .status()
+            .members
+            .iter()
+            .any(|member| member.node == node && member.is_voter))
     }
 
     /// Moves a node's homes and their calls to other nodes. It gets no homes until it is resumed.
@@ -145,7 +171,11 @@ impl NodeHandle {
     /// # Errors
     /// It is the last node that can hold homes, or the command is not committed.
     pub async fn drain_node(&self, node: NodeId) -> Result<(), MemberError> {
-        self.order(Command::Drain { node, until: DrainedUntil::Resume }).await
+        self.order(Command::Drain {
+            node,
+            until: DrainedUntil::Resume,
+        })
+        .await
     }
 
     /// Lets a drained node take homes again.
@@ -163,9 +193,13 @@ impl NodeHandle {
     /// The node is needed, or is not in the required state.
     pub async fn remove(&self, node: NodeId, force: bool) -> Result<(), MemberError> {
         let members = self.cluster().status().members;
-        let known =
-            self.cluster().read(|state| Some((state.node(node)?.alive, state.node(node)?.drained.is_some())));
-        if !members.iter().any(|member| member.is_voter && member.node != node) {
+        let known = self
+            .cluster()
+            .read(|state| Some((state.node(node)?.alive, state.node(node)?.drained.is_some())));
+        if !members
+            .iter()
+            .any(|member| member.is_voter && member.node != node)
+        {
             return Err(ChangeError::LastVoter.into());
         }
         if let Some(silent) = self.blocking_voter(node, &members) {
@@ -176,8 +210,14 @@ impl NodeHandle {
             self.order(Command::Remove(node)).await?;
         }
         // Only the leader knows for sure whether the node is a member; the local view may be stale.
-        match self.within(JOIN_MAX, self.cluster().remove(node)).await.ok_or(MemberError::NoQuorum)? {
-            Err(ChangeError::Unknown(_)) if known.is_none() => return Err(MemberError::Unknown(node)),
+        match self
+            .within(JOIN_MAX, self.cluster().remove(node))
+            .await
+            .ok_or(MemberError::NoQuorum)?
+        {
+            Err(ChangeError::Unknown(_)) if known.is_none() => {
+                return Err(MemberError::Unknown(node));
+            }
             Err(ChangeError::Unknown(_)) => {}
             removed => removed?,
         }
@@ -190,7 +230,9 @@ impl NodeHandle {
 
     /// A voter that is down, if too few live voters would remain without `node`.
     fn blocking_voter(&self, node: NodeId, members: &[Member]) -> Option<NodeId> {
-        let rest = members.iter().filter(|member| member.is_voter && member.node != node);
+        let rest = members
+            .iter()
+            .filter(|member| member.is_voter && member.node != node);
         let (there, down): (Vec<NodeId>, Vec<NodeId>) = self.cluster().read(|state| {
             let is_there = |id: &NodeId| state.node(*id).is_some_and(|node| node.alive);
             rest.map(|member| member.node).partition(is_there)
@@ -216,7 +258,11 @@ impl NodeHandle {
             (false, _) => return Ok(()),
             (true, false) if !force => return Err(MemberError::NotDrained(node)),
             (true, true) if load.floating > 0 || load.calls > 0 => {
-                return Err(MemberError::Holds { node, homes: load.floating, calls: load.calls });
+                return Err(MemberError::Holds {
+                    node,
+                    homes: load.floating,
+                    calls: load.calls,
+                });
             }
             (true, true) => {
                 let keeps = |state: &cluster::State| {
@@ -226,7 +272,8 @@ impl NodeHandle {
                         .find(|(_, it)| it.replicas.contains(&node))
                         .map(|(id, it)| (id, it.calls))
                 };
-                self.until(RETIRE_MAX, || self.cluster().read(keeps).is_none()).await;
+                self.until(RETIRE_MAX, || self.cluster().read(keeps).is_none())
+                    .await;
                 if let Some((shard, calls)) = self.cluster().read(keeps) {
                     return Err(MemberError::Keeps { node, shard, calls });
                 }
@@ -235,8 +282,15 @@ impl NodeHandle {
             // A dead node is evicted soon.
             (true, false) => {}
         }
-        let is_gone = || self.cluster().read(|state| state.node(node).is_none_or(|node| !node.alive));
-        if self.until(RETIRE_MAX, is_gone).await { Ok(()) } else { Err(MemberError::Lives(node)) }
+        let is_gone = || {
+            self.cluster()
+                .read(|state| state.node(node).is_none_or(|node| !node.alive))
+        };
+        if self.until(RETIRE_MAX, is_gone).await {
+            Ok(())
+        } else {
+            Err(MemberError::Lives(node))
+        }
     }
 
     /// The homes and calls that a node holds.
@@ -261,7 +315,9 @@ impl NodeHandle {
         // The main thread writes this node's own report every second.
         let own = self.cluster().node();
         let silent = self.reports().get(&own).map(|(_, ago)| *ago);
-        let silent = silent.max(Some(self.parts.calls.lag().oldest)).filter(|ago| *ago > STUCK);
+        let silent = silent
+            .max(Some(self.parts.calls.lag().oldest))
+            .filter(|ago| *ago > STUCK);
         silent.map(|ago| format!("the node has stood still for {} s", ago.as_secs()))
     }
 
@@ -275,24 +331,40 @@ impl NodeHandle {
         self.parts.removed.notified().await;
         let own = self.cluster().node();
         // This node's vote may still be needed for its own removal, and the operator's request needs a response.
-        let is_member = || self.cluster().status().members.iter().any(|member| member.node == own);
-        self.until(RETIRE_MAX, || self.cluster().is_removed() || !is_member()).await;
+        let is_member = || {
+            self.cluster()
+                .status()
+                .members
+                .iter()
+                .any(|member| member.node == own)
+        };
+        self.until(RETIRE_MAX, || self.cluster().is_removed() || !is_member())
+            .await;
         self.until(EXIT_DELAY, || false).await;
         self.cluster().removal()
     }
 
     async fn order(&self, command: Command) -> Result<(), MemberError> {
-        match self.within(ANSWER_MAX, self.cluster().proposer().ask(command)).await {
+        match self
+            .within(ANSWER_MAX, self.cluster().proposer().ask(command))
+            .await
+        {
             None => Err(MemberError::NoQuorum),
             Some(None) => Err(MemberError::Fenced),
-            Some(Some(Outcome::Refused(Refused::UnknownNode(node)))) => Err(MemberError::Unknown(node)),
+            Some(Some(Outcome::Refused(Refused::UnknownNode(node)))) => {
+                Err(MemberError::Unknown(node))
+            }
             Some(Some(Outcome::Refused(refused))) => Err(refused.into()),
             Some(Some(_)) => Ok(()),
         }
     }
 
     /// Runs a future with a timeout.
-    pub(crate) async fn within<T>(&self, limit: Duration, task: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn within<T>(
+        &self,
+        limit: Duration,
+        task: impl Future<Output = T>,
+    ) -> Option<T> {
         let world = &self.parts.site.world;
         tokio::select! {
             biased;

@@ -59,7 +59,10 @@ impl Node {
     ///
     /// # Errors
     /// An address is in use, or the disk or the log is unusable.
-    pub fn start(world: World, config: NodeConfig) -> BoxFuture<'static, Result<NodeHandle, StartError>> {
+    pub fn start(
+        world: World,
+        config: NodeConfig,
+    ) -> BoxFuture<'static, Result<NodeHandle, StartError>> {
         // Boxed, so that the crates that start nodes don't each compile one.
         Box::pin(Self::started(world, config))
     }
@@ -72,16 +75,29 @@ impl Node {
         let mut rng = Rng::seeded(seed);
         let listener = ApplyListener::default();
         let opened = Replica::open(&world, &config, &mut rng, listener.clone()).await?;
-        let Opened { replica: cluster, incarnation, secret } = opened;
-        for (held, _) in cluster.held().iter().filter(|(_, floating)| floating.is_none()) {
+        let Opened {
+            replica: cluster,
+            incarnation,
+            secret,
+        } = opened;
+        for (held, _) in cluster
+            .held()
+            .iter()
+            .filter(|(_, floating)| floating.is_none())
+        {
             cluster.cluster().shards().handed_over(held.home).await;
         }
         let (metrics, readiness) = (Metrics::default(), Readiness::new());
         let chance = Chance::new(rng, incarnation, config.first_id);
         let refused = Mutex::default();
         let is_told = config.trace_bytes > 0 || config.collector.is_some() || config.trace_disk;
-        let trace_buffer =
-            || TraceBuffer::new(world.clock.clone(), config.trace_bytes, config.trace_file.as_deref());
+        let trace_buffer = || {
+            TraceBuffer::new(
+                world.clock.clone(),
+                config.trace_bytes,
+                config.trace_file.as_deref(),
+            )
+        };
         let trace_buffer = is_told.then(trace_buffer);
         let (ended_calls, call_watch) = (EndedCalls::default(), CallWatch::default());
         let site = Site {
@@ -105,17 +121,26 @@ impl Node {
         parts.trunks.start()?;
         listener.attach(&parts);
         let node = NodeHandle { parts };
-        node.parts.site.follow_clocks(node.parts.reporter.clocks().survey());
+        node.parts
+            .site
+            .follow_clocks(node.parts.reporter.clocks().survey());
         node.run_background();
         let held = node.parts.site.cluster.held();
-        let fixed = held.iter().find(|(held, floating)| held.name == own.name && floating.is_none());
+        let fixed = held
+            .iter()
+            .find(|(held, floating)| held.name == own.name && floating.is_none());
         let (held, _) = fixed.ok_or(StartError::NoHome)?;
         node.parts.keeper.enter(&own, held, sockets).await?;
         let keeper = node.parts.keeper.clone();
         keeper.look();
-        node.parts.site.spawn("homes", async move { keeper.keep_homes(own).await });
+        node.parts
+            .site
+            .spawn("homes", async move { keeper.keep_homes(own).await });
         // An operator's drain outlasts a restart.
-        node.parts.site.readiness.set_drained(node.parts.site.cluster.is_drained());
+        node.parts
+            .site
+            .readiness
+            .set_drained(node.parts.site.cluster.is_drained());
         node.parts.site.readiness.start();
         Ok(node)
     }
@@ -124,7 +149,9 @@ impl Node {
 impl NodeHandle {
     /// Whether the call with this hexadecimal id is known to be over. Without a lease the node may not know of a live call.
     pub fn has_call_ended(&self, id: &str) -> bool {
-        let Some(id) = call::CallId::from_hex(id.as_bytes()) else { return false };
+        let Some(id) = call::CallId::from_hex(id.as_bytes()) else {
+            return false;
+        };
         self.cluster().may_send() && self.cluster().read(|state| state.live_call(id).is_none())
     }
 
@@ -153,13 +180,20 @@ impl NodeHandle {
     /// The way to the spools of the other nodes.
     pub fn spool_link(&self) -> attachments::SendFrame {
         let node = self.clone();
-        Arc::new(move |to, frame| node.cluster().send(call::NodeId(to), env::Purpose::Spool, frame))
+        Arc::new(move |to, frame| {
+            node.cluster()
+                .send(call::NodeId(to), env::Purpose::Spool, frame)
+        })
     }
 
     /// Publishes what is wrong with the storage or the spool of recordings.
     pub fn set_recording_problems(&self, messages: Vec<String>) {
         let aspect = crate::Aspect::Recording;
-        let problem = |message| crate::Problem { aspect, severity: crate::Severity::Urgent, message };
+        let problem = |message| crate::Problem {
+            aspect,
+            severity: crate::Severity::Urgent,
+            message,
+        };
         self.parts.site.health.set(
             self.parts.site.now(),
             aspect,
@@ -206,7 +240,13 @@ impl NodeHandle {
         if parts.site.health.is_disconnected() {
             return "a network for SIP and media does not work: `banyan node status` says which";
         }
-        parts.site.metrics.supplies.out().and_then(Full::lacks).unwrap_or("the node starts")
+        parts
+            .site
+            .metrics
+            .supplies
+            .out()
+            .and_then(Full::lacks)
+            .unwrap_or("the node starts")
     }
 
     /// The problems of this node, and of each other node that has reported recently.
@@ -223,7 +263,9 @@ impl NodeHandle {
     /// needed.
     pub fn with_passwords_kept(&self, set: Vec<Resource>) -> Vec<Resource> {
         let (realm, seal) = (&self.parts.site.config.domain, &self.parts.seal);
-        set.into_iter().map(|resource| resource.with_passwords_kept(realm, seal)).collect()
+        set.into_iter()
+            .map(|resource| resource.with_passwords_kept(realm, seal))
+            .collect()
     }
 
     /// The digest realm, over which trunks' passwords are hashed.
@@ -250,7 +292,12 @@ impl NodeHandle {
 
     /// Decrypts a sealed text; `None` if it was encrypted under another cluster's secret, or for another `owner` or
     /// `what`.
-    pub fn unseal(&self, owner: &str, what: &str, sealed: &[u8]) -> Option<zeroize::Zeroizing<String>> {
+    pub fn unseal(
+        &self,
+        owner: &str,
+        what: &str,
+        sealed: &[u8],
+    ) -> Option<zeroize::Zeroizing<String>> {
         self.parts.seal.open(owner, what, sealed)
     }
 
@@ -276,19 +323,31 @@ impl NodeHandle {
 
     /// The SIP listen addresses, with the ports that were actually bound.
     pub fn addresses(&self) -> Vec<(Transport, SocketAddr)> {
-        self.parts.homes.all().iter().flat_map(|home| home.context().addresses.clone()).collect()
+        self.parts
+            .homes
+            .all()
+            .iter()
+            .flat_map(|home| home.context().addresses.clone())
+            .collect()
     }
 
     /// Every address of the cluster as peers see it: those of all floating homes, and of each node that has reported its own.
     pub fn published(&self) -> BTreeSet<Published> {
-        self.parts.reporter.published().into_iter().chain(self.published_floating()).collect()
+        self.parts
+            .reporter
+            .published()
+            .into_iter()
+            .chain(self.published_floating())
+            .collect()
     }
 
     /// The addresses of the floating homes alone.
     pub fn published_floating(&self) -> BTreeSet<Published> {
         self.cluster().read(|state| {
             let floating = state.homes().filter_map(|(_, home)| home.floating());
-            floating.flat_map(|home| self.config().floating_home(home).published()).collect()
+            floating
+                .flat_map(|home| self.config().floating_home(home).published())
+                .collect()
         })
     }
 
@@ -299,7 +358,10 @@ impl NodeHandle {
 
     /// Publishes the state of this node's certificates and secrets.
     pub fn set_key_report(&self, report: crate::KeyReport, problems: Vec<crate::Problem>) {
-        self.parts.site.health.replace(self.parts.site.now(), crate::Aspect::Keys, problems);
+        self.parts
+            .site
+            .health
+            .replace(self.parts.site.now(), crate::Aspect::Keys, problems);
         self.parts.reporter.keys.set_own(report);
     }
 
@@ -316,7 +378,11 @@ impl NodeHandle {
     /// The numbers of timers, media port pairs and media sessions in use. All are zero without calls.
     pub fn leftovers(&self) -> [usize; 3] {
         let (free, size) = self.parts.homes.free_ports(self.parts.site.now());
-        [self.parts.calls.timers(), size - free, self.parts.calls.common.sessions.len()]
+        [
+            self.parts.calls.timers(),
+            size - free,
+            self.parts.calls.common.sessions.len(),
+        ]
     }
 
     /// Ends a call on behalf of an operator, on whichever node it runs. False if no node has it, or that node is
@@ -337,12 +403,18 @@ impl NodeHandle {
 
     /// The key that signs a trunk's look-ups.
     pub fn lookup_key(&self, trunk: &trunk::Trunk) -> String {
-        self.parts.site.secret.lookup_key(trunk, &self.cluster().read(|state| state.resources().clone()))
+        self.parts.site.secret.lookup_key(
+            trunk,
+            &self.cluster().read(|state| state.resources().clone()),
+        )
     }
 
     /// The key that signs a trunk's streams, and with which a bot ends the trunk's calls.
     pub fn stream_key(&self, trunk: &trunk::Trunk) -> String {
-        self.parts.site.secret.stream_key(trunk, &self.cluster().read(|state| state.resources().clone()))
+        self.parts.site.secret.stream_key(
+            trunk,
+            &self.cluster().read(|state| state.resources().clone()),
+        )
     }
 
     /// The From tag of a call's attempt, by which a trace tells its legs apart.
@@ -362,7 +434,13 @@ impl NodeHandle {
 
     /// Why the tenant of a party may not name an address. A node that holds no address leaves that to the call.
     pub fn barred(&self, party: &Party, at: SocketAddr) -> Option<trunk::Barred> {
-        self.parts.homes.all().first()?.context().check_owner(party, at).err()
+        self.parts
+            .homes
+            .all()
+            .first()?
+            .context()
+            .check_owner(party, at)
+            .err()
     }
 
     /// The addresses that a name in `access.hosts` admits.
@@ -377,9 +455,13 @@ impl NodeHandle {
         called: &str,
         caller_id: &str,
     ) -> Vec<trunk::LookedUp> {
-        let Some(first) = self.parts.homes.all().into_iter().next() else { return Vec::new() };
-        let home =
-            self.parts.homes.serving(&first, &call::concerned(caller, called, &first.context().resources));
+        let Some(first) = self.parts.homes.all().into_iter().next() else {
+            return Vec::new();
+        };
+        let home = self.parts.homes.serving(
+            &first,
+            &call::concerned(caller, called, &first.context().resources),
+        );
         let context = home.context();
         let queries = {
             let routing = trunk::Routing::new(0, &*context.bindings, self.wall());
@@ -387,7 +469,10 @@ impl NodeHandle {
                 &context.resources,
                 caller,
                 called,
-                trunk::Routing { caller: caller_id, ..routing },
+                trunk::Routing {
+                    caller: caller_id,
+                    ..routing
+                },
             )
         };
         match self.parts.numbers.start(&home, queries) {
@@ -472,8 +557,12 @@ impl NodeHandle {
             return;
         }
         let cluster = &parts.site.cluster;
-        let own = cluster.to_yield().filter(|home| home.is_own && cluster.may_send());
-        let calls = own.map(|home| cluster.mobility(home.id)).unwrap_or_default();
+        let own = cluster
+            .to_yield()
+            .filter(|home| home.is_own && cluster.may_send());
+        let calls = own
+            .map(|home| cluster.mobility(home.id))
+            .unwrap_or_default();
         if calls.movable == 0 || !self.end_calls(calls.staying).await {
             self.end_calls(parts.calls.ids()).await;
         }
@@ -502,7 +591,9 @@ impl NodeHandle {
             tracing::warn!(calls = meant.len(), "drain: ending the calls that are left");
         }
         for call in meant {
-            self.parts.calls.tell(call, Msg::input(Input::Hangup("node drains")));
+            self.parts
+                .calls
+                .tell(call, Msg::input(Input::Hangup("node drains")));
         }
         self.wait_for_calls(GOODBYE).await
     }
@@ -537,7 +628,10 @@ impl NodeHandle {
             if world.clock.now() >= deadline {
                 return false;
             }
-            world.spawn.sleep_until(world.clock.now() + DRAIN_POLL).await;
+            world
+                .spawn
+                .sleep_until(world.clock.now() + DRAIN_POLL)
+                .await;
         }
         true
     }
@@ -551,7 +645,10 @@ impl NodeHandle {
         spawn.spawn("housekeeping", Box::pin(housekeeping(self.parts.clone())));
         spawn.spawn("evacuate", Box::pin(self.parts.keeper.clone().evacuate()));
         let reporter = self.parts.reporter.clone();
-        spawn.spawn("reachability", Box::pin(async move { reporter.health.probe().await }));
+        spawn.spawn(
+            "reachability",
+            Box::pin(async move { reporter.health.probe().await }),
+        );
         let streams = self.parts.transport.streams.clone();
         spawn.spawn("tcp sweep", Box::pin(async move { streams.sweep().await }));
     }
@@ -565,7 +662,12 @@ async fn keep_lease(parts: Arc<Parts>) {
         if parts.lease.propagate() {
             parts.emergencies.report();
         }
-        parts.site.world.spawn.sleep_until(parts.site.now().next_tick(parts.lease.every())).await;
+        parts
+            .site
+            .world
+            .spawn
+            .sleep_until(parts.site.now().next_tick(parts.lease.every()))
+            .await;
     }
 }
 
@@ -578,7 +680,9 @@ async fn tick(parts: Arc<Parts>) {
         parts.calls.tick();
         if !parts.calls.common.sessions.is_empty() {
             parts.site.world.relay.poll_events(&mut events);
-            events.drain(..).for_each(|event| parts.calls.common.sessions.noticed(event));
+            events
+                .drain(..)
+                .for_each(|event| parts.calls.common.sessions.noticed(event));
             for call in parts.site.cluster.read(cluster::State::queue_turns) {
                 parts.calls.tell(call, Msg::input(Input::Turn));
             }
@@ -589,7 +693,12 @@ async fn tick(parts: Arc<Parts>) {
 async fn housekeeping(parts: Arc<Parts>) {
     let mut suspended_calls = SuspendedCalls::default();
     loop {
-        parts.site.world.spawn.sleep_until(parts.site.now().next_tick(HOUSEKEEPING)).await;
+        parts
+            .site
+            .world
+            .spawn
+            .sleep_until(parts.site.now().next_tick(HOUSEKEEPING))
+            .await;
         parts.site.follow_clocks(parts.reporter.clocks().survey());
         parts.responses.expire(parts.site.now());
         parts.transport.expire();
@@ -599,20 +708,33 @@ async fn housekeeping(parts: Arc<Parts>) {
             if !parts.site.health.is_disconnected() {
                 parts.site.cluster.reclaim().await;
             }
-            parts.site.cluster.cluster().set_placement(&parts.site.config.seat);
+            parts
+                .site
+                .cluster
+                .cluster()
+                .set_placement(&parts.site.config.seat);
         }
         parts.keeper.end_reservations();
         parts.keeper.note_holders();
         parts.trunks.tend();
-        parts.trunks.probe_contacts(&parts.calls.common.silent_contacts);
+        parts
+            .trunks
+            .probe_contacts(&parts.calls.common.silent_contacts);
         parts.source_names.tend();
         parts.shared_names.tend();
         parts.signing.tend();
         parts.refusals.report();
         paid_calls::tend(&parts.site, &parts.calls);
         suspended_calls.tend(&parts.site, &parts.calls);
-        parts.calls.common.kept_ends.report(&parts.site, &parts.calls);
-        parts.site.readiness.set_drained(parts.site.cluster.is_drained());
+        parts
+            .calls
+            .common
+            .kept_ends
+            .report(&parts.site, &parts.calls);
+        parts
+            .site
+            .readiness
+            .set_drained(parts.site.cluster.is_drained());
         if parts.site.cluster.cluster().is_removed() && !parts.site.cluster.may_send() {
             parts.leave();
         }

@@ -78,18 +78,41 @@ impl Parts {
         let undialled = ExpiringAddresses::new(site.world.clock.clone());
         let sink = StreamSink::default();
         let base = Base::new(&site, sink.clone());
-        let numbers = Arc::new(NumberLookups::new(site.clone(), base.locator.clone(), base.requests.clone()));
+        let numbers = Arc::new(NumberLookups::new(
+            site.clone(),
+            base.locator.clone(),
+            base.requests.clone(),
+        ));
         let switch = Arc::new(base.switch(&undialled, &numbers));
         sink.attach(&switch);
         switch.receive_internal_messages();
         let Base {
-            homes, lease, transport, responses, locator, requests, emergencies, calls, overload, ..
+            homes,
+            lease,
+            transport,
+            responses,
+            locator,
+            requests,
+            emergencies,
+            calls,
+            overload,
+            ..
         } = base;
 
-        let source_names = Arc::new(SourceNames::new(site.clone(), homes.clone(), locator.clone()));
+        let source_names = Arc::new(SourceNames::new(
+            site.clone(),
+            homes.clone(),
+            locator.clone(),
+        ));
         let failed_hosts = calls.common.failed_hosts.clone();
-        let services =
-            Services::new(site.clone(), homes.clone(), locator, requests, seal.clone(), failed_hosts);
+        let services = Services::new(
+            site.clone(),
+            homes.clone(),
+            locator,
+            requests,
+            seal.clone(),
+            failed_hosts,
+        );
         let trunks = Arc::new(Trunks::new(services));
         let keeper = Arc::new(HomeKeeper {
             site: site.clone(),
@@ -161,10 +184,15 @@ impl Base {
         let forwarding = Arc::new(Forwarding::new(site.clone()));
         let (counters, streams) = streams(&site, sink);
         let (to_homes, to_lease, to_others) = (homes.clone(), lease.clone(), forwarding.clone());
-        let transport = TransportLayer::new(&site, counters, streams, to_homes, to_lease, to_others);
+        let transport =
+            TransportLayer::new(&site, counters, streams, to_homes, to_lease, to_others);
         let transport = Arc::new(transport);
         let responses = Arc::new(ResponseCache::new(site.config.times.give_up()));
-        let responder = Arc::new(Responder::new(site.clone(), transport.clone(), responses.clone()));
+        let responder = Arc::new(Responder::new(
+            site.clone(),
+            transport.clone(),
+            responses.clone(),
+        ));
         let locator = Arc::new(Locator::new(site.clone(), site.world.resolver.clone()));
         let requests = Arc::new(ClientRequests::new(site.clone(), transport.clone()));
         let emergencies = Arc::new(EmergencyCalls::new(site.clone(), homes.clone()));
@@ -185,7 +213,12 @@ impl Base {
             resting: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));
-        let overload = Overload::new(site.clone(), calls.clone(), transport.clone(), responder.clone());
+        let overload = Overload::new(
+            site.clone(),
+            calls.clone(),
+            transport.clone(),
+            responder.clone(),
+        );
         let overload = Arc::new(overload);
         Base {
             site,
@@ -204,7 +237,10 @@ impl Base {
     }
 
     fn switch(&self, undialled: &Arc<ExpiringAddresses>, numbers: &Arc<NumberLookups>) -> Switch {
-        let authenticator = Arc::new(Authenticator::new(self.site.clone(), self.transport.streams.clone()));
+        let authenticator = Arc::new(Authenticator::new(
+            self.site.clone(),
+            self.transport.streams.clone(),
+        ));
         Switch {
             site: self.site.clone(),
             homes: self.homes.clone(),

@@ -33,7 +33,10 @@ impl Authorities {
     /// The file has no certificate, or an unreadable one.
     pub fn read(pem: &[u8]) -> Result<Authorities, AuthoritiesError> {
         let all = certificates(pem)?;
-        Ok(Authorities { of_signers: all.clone(), of_lists: all })
+        Ok(Authorities {
+            of_signers: all.clone(),
+            of_lists: all,
+        })
     }
 
     /// Adds the certificates of a PEM file as trusted for CRLs and their issuers, but not for signers.
@@ -55,11 +58,19 @@ impl Authorities {
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<X509>, AuthoritiesError> {
-    let all = CertificateDer::pem_slice_iter(pem).enumerate().map(|(place, der)| {
-        der.ok().and_then(|der| X509::read(&der)).ok_or(AuthoritiesError::Unreadable(place + 1))
-    });
+    let all = CertificateDer::pem_slice_iter(pem)
+        .enumerate()
+        .map(|(place, der)| {
+            der.ok()
+                .and_then(|der| X509::read(&der))
+                .ok_or(AuthoritiesError::Unreadable(place + 1))
+        });
     let all = all.collect::<Result<Vec<_>, _>>()?;
-    if all.is_empty() { Err(AuthoritiesError::None) } else { Ok(all) }
+    if all.is_empty() {
+        Err(AuthoritiesError::None)
+    } else {
+        Ok(all)
+    }
 }
 
 #[cfg(test)]
@@ -68,8 +79,14 @@ mod tests {
 
     #[test]
     fn a_file_without_an_authority_says_so() {
-        assert_eq!(Authorities::read(b"nothing").err(), Some(AuthoritiesError::None));
+        assert_eq!(
+            Authorities::read(b"nothing").err(),
+            Some(AuthoritiesError::None)
+        );
         let broken = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
-        assert_eq!(Authorities::read(broken.as_bytes()).err(), Some(AuthoritiesError::Unreadable(1)));
+        assert_eq!(
+            Authorities::read(broken.as_bytes()).err(),
+            Some(AuthoritiesError::Unreadable(1))
+        );
     }
 }

@@ -28,7 +28,10 @@ pub fn divertible<'a>(
     now: WallTime,
 ) -> Option<&'a str> {
     let chain = search(tokens, orig, &is_ours, now, FORWARDED_FRESH_S).ok()?;
-    tokens.get(*chain.last()?)?.called().find(|number| is_ours(number))
+    tokens
+        .get(*chain.last()?)?
+        .called()
+        .find(|number| is_ours(number))
 }
 
 fn search(
@@ -57,7 +60,9 @@ fn search(
         }
         // Each token is used once, so a loop of diversions ends.
         diversions.retain(|(next, index)| {
-            let follows = last.called().any(|number| is_same_number(next.signed_for(), number));
+            let follows = last
+                .called()
+                .any(|number| is_same_number(next.signed_for(), number));
             if follows {
                 chains.push_back((*next, [&chain[..], &[*index]].concat()));
             }
@@ -81,13 +86,28 @@ mod tests {
 
     /// A token of the caller `orig` to `dest`, so many seconds old; with `div`, a diversion from that number.
     fn token(orig: &str, div: Option<&str>, dest: &str, age_s: i64) -> Token {
-        let (signer, iat) =
-            (Signer::new(KEY.as_bytes(), "https://a.example/c.pem").expect("a key"), NOW.0 / 1_000 - age_s);
+        let (signer, iat) = (
+            Signer::new(KEY.as_bytes(), "https://a.example/c.pem").expect("a key"),
+            NOW.0 / 1_000 - age_s,
+        );
         let value = match div {
-            Some(div) => signer.divert(&Diversion { orig, div, dest, iat }),
-            None => signer.sign(&Claims { attestation: Attestation::A, orig, dest, iat, origid: "x" }),
+            Some(div) => signer.divert(&Diversion {
+                orig,
+                div,
+                dest,
+                iat,
+            }),
+            None => signer.sign(&Claims {
+                attestation: Attestation::A,
+                orig,
+                dest,
+                iat,
+                origid: "x",
+            }),
         };
-        Token::read(&value.expect("signed")).expect("well-formed").expect("known")
+        Token::read(&value.expect("signed"))
+            .expect("well-formed")
+            .expect("known")
     }
 
     fn to(tokens: &[Token], called: &str) -> Result<Vec<usize>, Invalid> {
@@ -97,36 +117,74 @@ mod tests {
     /// RFC 8224 §6.2.
     #[test]
     fn a_token_is_for_one_caller_one_number_and_one_minute() {
-        for (age_s, expected) in
-            [(60, Ok(vec![0])), (61, Err(Invalid::Stale)), (-60, Ok(vec![0])), (-61, Err(Invalid::Stale))]
-        {
-            assert_eq!(to(&[token("1", None, "2", age_s)], "+2"), expected, "{age_s}");
+        for (age_s, expected) in [
+            (60, Ok(vec![0])),
+            (61, Err(Invalid::Stale)),
+            (-60, Ok(vec![0])),
+            (-61, Err(Invalid::Stale)),
+        ] {
+            assert_eq!(
+                to(&[token("1", None, "2", age_s)], "+2"),
+                expected,
+                "{age_s}"
+            );
         }
         assert_eq!(to(&[token("9", None, "2", 0)], "2"), Err(Invalid::Caller));
         assert_eq!(to(&[token("1", None, "2", 0)], "3"), Err(Invalid::Called));
-        assert_eq!(chain(&[token("", None, "2", 0)], "anonymous", |_| true, NOW), Err(Invalid::Caller));
+        assert_eq!(
+            chain(&[token("", None, "2", 0)], "anonymous", |_| true, NOW),
+            Err(Invalid::Caller)
+        );
     }
 
     /// RFC 8946 §4.2.
     #[test]
     fn diversions_are_followed_in_any_order_and_without_a_gap() {
-        let (base, second, third) =
-            (token("1", None, "2", 0), token("1", Some("2"), "3", 0), token("1", Some("3"), "4", 0));
-        assert_eq!(to(&[third.clone(), base.clone(), second.clone()], "4"), Ok(vec![1, 2, 0]));
-        assert_eq!(to(&[base.clone(), third.clone()], "4"), Err(Invalid::Called));
+        let (base, second, third) = (
+            token("1", None, "2", 0),
+            token("1", Some("2"), "3", 0),
+            token("1", Some("3"), "4", 0),
+        );
+        assert_eq!(
+            to(&[third.clone(), base.clone(), second.clone()], "4"),
+            Ok(vec![1, 2, 0])
+        );
+        assert_eq!(
+            to(&[base.clone(), third.clone()], "4"),
+            Err(Invalid::Called)
+        );
         assert_eq!(to(&[second.clone(), third], "4"), Err(Invalid::Called));
-        assert_eq!(to(&[base.clone(), token("9", Some("2"), "3", 0)], "3"), Err(Invalid::Caller));
-        assert_eq!(to(&[base, second, token("1", Some("3"), "2", 0)], "4"), Err(Invalid::Called));
+        assert_eq!(
+            to(&[base.clone(), token("9", Some("2"), "3", 0)], "3"),
+            Err(Invalid::Caller)
+        );
+        assert_eq!(
+            to(&[base, second, token("1", Some("3"), "2", 0)], "4"),
+            Err(Invalid::Called)
+        );
     }
 
     #[test]
     fn a_call_may_ring_for_five_minutes_before_it_is_forwarded() {
-        let forwarded =
-            |first_s, last_s| to(&[token("1", None, "2", first_s), token("1", Some("2"), "3", last_s)], "3");
+        let forwarded = |first_s, last_s| {
+            to(
+                &[
+                    token("1", None, "2", first_s),
+                    token("1", Some("2"), "3", last_s),
+                ],
+                "3",
+            )
+        };
         assert_eq!(forwarded(300, 60), Ok(vec![0, 1]));
         assert_eq!(forwarded(301, 0), Err(Invalid::Stale));
         assert_eq!(forwarded(100, 61), Err(Invalid::Stale));
-        assert_eq!(divertible(&[token("1", None, "2", 300)], "1", |_| true, NOW), Some("2"));
-        assert_eq!(divertible(&[token("1", None, "2", 301)], "1", |_| true, NOW), None);
+        assert_eq!(
+            divertible(&[token("1", None, "2", 300)], "1", |_| true, NOW),
+            Some("2")
+        );
+        assert_eq!(
+            divertible(&[token("1", None, "2", 301)], "1", |_| true, NOW),
+            None
+        );
     }
 }

@@ -22,7 +22,9 @@ impl Constraints {
                 (Class::ContextSpecific, MUST_EXCLUDE) => constraints.excluded = texts(&list)?,
                 (Class::ContextSpecific, PERMITTED_VALUES) => {
                     for entry in items(list.data)? {
-                        let [claim, values] = &items(entry.data)?[..] else { return None };
+                        let [claim, values] = &items(entry.data)?[..] else {
+                            return None;
+                        };
                         constraints.permitted.push((text(claim)?, texts(values)?));
                     }
                 }
@@ -36,12 +38,16 @@ impl Constraints {
     pub fn allow(&self, claims: &Map<String, Value>) -> bool {
         let is_permitted = |value: &Value, permitted: &String| match value {
             Value::String(value) => value == permitted,
-            value => serde_json::from_str::<Value>(permitted).is_ok_and(|permitted| permitted == *value),
+            value => {
+                serde_json::from_str::<Value>(permitted).is_ok_and(|permitted| permitted == *value)
+            }
         };
         self.required.iter().all(|name| claims.contains_key(name))
             && !self.excluded.iter().any(|name| claims.contains_key(name))
             && self.permitted.iter().all(|(name, values)| {
-                claims.get(name).is_none_or(|value| values.iter().any(|it| is_permitted(value, it)))
+                claims
+                    .get(name)
+                    .is_none_or(|value| values.iter().any(|it| is_permitted(value, it)))
             })
     }
 }

@@ -1,7 +1,9 @@
 //! CAs and certificates for tests.
 
 use machine::WallTime;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, IsCa, KeyPair,
+};
 
 use crate::Authorities;
 
@@ -29,7 +31,11 @@ fn params(name: &str, is_ca: IsCa) -> CertificateParams {
 }
 
 pub fn root(name: &str) -> Ca {
-    Ca::self_signed(params(name, IsCa::Ca(BasicConstraints::Unconstrained)), key()).expect("a root")
+    Ca::self_signed(
+        params(name, IsCa::Ca(BasicConstraints::Unconstrained)),
+        key(),
+    )
+    .expect("a root")
 }
 
 pub fn intermediate(by: &Ca, name: &str, change: Change) -> Ca {

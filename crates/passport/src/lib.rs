@@ -60,7 +60,9 @@ pub enum Attestation {
 impl Attestation {
     /// Parses the value of the `attest` claim.
     pub fn from_word(word: &str) -> Option<Attestation> {
-        [Attestation::A, Attestation::B, Attestation::C].into_iter().find(|it| it.word() == word)
+        [Attestation::A, Attestation::B, Attestation::C]
+            .into_iter()
+            .find(|it| it.word() == word)
     }
 
     /// The value of the `attest` claim.
@@ -97,7 +99,10 @@ impl Verstat {
 
 /// A telephone number as a PASSporT has it: digits, `#` and `*` (RFC 8224 §8.3).
 fn canonical(number: &str) -> String {
-    number.chars().filter(|it| it.is_ascii_digit() || matches!(it, '#' | '*')).collect()
+    number
+        .chars()
+        .filter(|it| it.is_ascii_digit() || matches!(it, '#' | '*'))
+        .collect()
 }
 
 /// Whether two texts are the same telephone number.

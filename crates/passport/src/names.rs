@@ -65,7 +65,9 @@ impl TypedName {
 
     /// The names in a subject field: itself unless it is empty, and its e-mail addresses.
     pub fn in_subject(subject: &X509Name<'_>) -> Vec<TypedName> {
-        let addresses = subject.iter_email().filter_map(|address| address.as_str().ok());
+        let addresses = subject
+            .iter_email()
+            .filter_map(|address| address.as_str().ok());
         let mut names: Vec<TypedName> = addresses.map(TypedName::email).collect();
         if subject.iter().next().is_some() {
             names.push(TypedName::directory(subject));
@@ -74,7 +76,11 @@ impl TypedName {
     }
 
     fn directory(name: &X509Name<'_>) -> TypedName {
-        TypedName::Directory(name.iter().map(|part| part.iter().map(attribute).collect()).collect())
+        TypedName::Directory(
+            name.iter()
+                .map(|part| part.iter().map(attribute).collect())
+                .collect(),
+        )
     }
 
     fn email(address: &str) -> TypedName {
@@ -99,7 +105,9 @@ impl TypedName {
             (TypedName::Dns(host), TypedName::Dns(base)) => {
                 base.is_empty() || is_host_within(host, base) || host.ends_with(&format!(".{base}"))
             }
-            (TypedName::Email(address), TypedName::Email(base)) if base.contains('@') => address == base,
+            (TypedName::Email(address), TypedName::Email(base)) if base.contains('@') => {
+                address == base
+            }
             (TypedName::Email(address), TypedName::Email(base)) => {
                 is_host_within(address.rsplit_once('@')?.1, base)
             }
@@ -129,7 +137,11 @@ impl NameConstraints {
     /// The constraints of an extension with the value `der`. `None` if a subtree is malformed.
     pub fn of(extension: &extensions::NameConstraints<'_>, der: &[u8]) -> Option<NameConstraints> {
         let bases = |subtrees: &Option<Vec<GeneralSubtree<'_>>>| {
-            subtrees.iter().flatten().map(|subtree| TypedName::of(&subtree.base)).collect()
+            subtrees
+                .iter()
+                .flatten()
+                .map(|subtree| TypedName::of(&subtree.base))
+                .collect()
         };
         let constraints = NameConstraints {
             permitted: bases(&extension.permitted_subtrees),
@@ -149,7 +161,12 @@ impl NameConstraints {
         let mut permitted = self.permitted.iter().filter(applies).peekable();
         let is_permitted =
             permitted.peek().is_none() || permitted.any(|base| name.is_within(base) == Some(true));
-        is_permitted && self.excluded.iter().filter(applies).all(|base| name.is_within(base) == Some(false))
+        is_permitted
+            && self
+                .excluded
+                .iter()
+                .filter(applies)
+                .all(|base| name.is_within(base) == Some(false))
     }
 }
 
@@ -166,11 +183,18 @@ pub(crate) fn web_urls<'a>(names: impl IntoIterator<Item = &'a GeneralName<'a>>)
 
 /// A base with a leading dot stands for the hosts below it, any other for one host.
 fn is_host_within(host: &str, base: &str) -> bool {
-    if base.starts_with('.') { host.ends_with(base) } else { host == base }
+    if base.starts_with('.') {
+        host.ends_with(base)
+    } else {
+        host == base
+    }
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Attribute {
-    let words = attribute.as_slice().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    let words = attribute
+        .as_slice()
+        .split(u8::is_ascii_whitespace)
+        .filter(|word| !word.is_empty());
     let value = words.collect::<Vec<_>>().join(&b' ').to_ascii_lowercase();
     (attribute.attr_type().as_bytes().to_vec(), value)
 }

@@ -37,18 +37,20 @@ impl Numbers {
         while !entries.is_empty() {
             let (rest, entry) = Any::from_der(entries).ok()?;
             entries = rest;
-            ranges.push(match (entry.class(), entry.header.is_constructed(), entry.tag()) {
-                (Class::ContextSpecific, true, CARRIER) => return Some(Numbers::Any),
-                (Class::ContextSpecific, true, RANGE) => {
-                    let (_, range) = Sequence::from_der(entry.data).ok()?;
-                    let (count, start) = Ia5String::from_der(&range.content).ok()?;
-                    Range::new(start.as_ref(), u64::from_der(count).ok()?.1)?
-                }
-                (Class::ContextSpecific, true, ONE) => {
-                    Range::new(Ia5String::from_der(entry.data).ok()?.1.as_ref(), 1)?
-                }
-                _ => return None,
-            });
+            ranges.push(
+                match (entry.class(), entry.header.is_constructed(), entry.tag()) {
+                    (Class::ContextSpecific, true, CARRIER) => return Some(Numbers::Any),
+                    (Class::ContextSpecific, true, RANGE) => {
+                        let (_, range) = Sequence::from_der(entry.data).ok()?;
+                        let (count, start) = Ia5String::from_der(&range.content).ok()?;
+                        Range::new(start.as_ref(), u64::from_der(count).ok()?.1)?
+                    }
+                    (Class::ContextSpecific, true, ONE) => {
+                        Range::new(Ia5String::from_der(entry.data).ok()?.1.as_ref(), 1)?
+                    }
+                    _ => return None,
+                },
+            );
         }
         Some(Numbers::Ranges(ranges))
     }
@@ -56,13 +58,19 @@ impl Numbers {
 
 impl Range {
     fn new(start: &str, count: u64) -> Option<Range> {
-        Some(Range { digits: start.len(), start: start.parse().ok()?, count })
+        Some(Range {
+            digits: start.len(),
+            start: start.parse().ok()?,
+            count,
+        })
     }
 
     fn has(&self, number: &str) -> bool {
         let number = canonical(number);
         let value: Option<u64> = number.parse().ok().filter(|_| number.len() == self.digits);
-        value.and_then(|value| value.checked_sub(self.start)).is_some_and(|place| place < self.count)
+        value
+            .and_then(|value| value.checked_sub(self.start))
+            .is_some_and(|place| place < self.count)
     }
 }
 

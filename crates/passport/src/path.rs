@@ -20,9 +20,17 @@ impl Path {
         if !end.is_usable_at(now) || end.has_other_purpose {
             return None;
         }
-        let mut search = Search { path: vec![end], others, trusted, now, signatures_left: SIGNATURES_MAX };
+        let mut search = Search {
+            path: vec![end],
+            others,
+            trusted,
+            now,
+            signatures_left: SIGNATURES_MAX,
+        };
         let is_trusted = trusted.iter().any(|entry| entry.signed == end.signed);
-        search.complete(is_trusted).then(|| Path(search.path.into_iter().cloned().collect()))
+        search
+            .complete(is_trusted)
+            .then(|| Path(search.path.into_iter().cloned().collect()))
     }
 
     pub fn all(&self) -> &[X509] {
@@ -57,12 +65,24 @@ impl Search<'_> {
     ///
     /// A path goes on from a trusted intermediate CA to a trusted root if it can, so that the root's CRL is checked.
     fn complete(&mut self, is_trusted: bool) -> bool {
-        let Some(&last) = self.path.last() else { return false };
+        let Some(&last) = self.path.last() else {
+            return false;
+        };
         let others = if is_trusted { &[] } else { self.others };
-        let trusted = if is_trusted && last.is_self_issued() { &[] } else { self.trusted };
-        let candidates = trusted.iter().map(|ca| (ca, true)).chain(others.iter().map(|ca| (ca, false)));
+        let trusted = if is_trusted && last.is_self_issued() {
+            &[]
+        } else {
+            self.trusted
+        };
+        let candidates = trusted
+            .iter()
+            .map(|ca| (ca, true))
+            .chain(others.iter().map(|ca| (ca, false)));
         for (ca, is_ca_trusted) in candidates {
-            if ca.subject != last.issuer || !self.may_append(ca, is_ca_trusted) || self.signatures_left == 0 {
+            if ca.subject != last.issuer
+                || !self.may_append(ca, is_ca_trusted)
+                || self.signatures_left == 0
+            {
                 continue;
             }
             self.signatures_left -= 1;
@@ -80,8 +100,17 @@ impl Search<'_> {
 
     /// §6.1.4 (k) to (o). RFC 5280 leaves open whether they apply to a trust anchor; here they do, as in OpenSSL.
     fn may_append(&self, ca: &X509, is_trusted: bool) -> bool {
-        let is_ca = if is_trusted { ca.may_be_anchor() } else { ca.may_be_intermediate() };
-        let cas_below = self.path.iter().skip(1).filter(|below| !below.is_self_issued()).count();
+        let is_ca = if is_trusted {
+            ca.may_be_anchor()
+        } else {
+            ca.may_be_intermediate()
+        };
+        let cas_below = self
+            .path
+            .iter()
+            .skip(1)
+            .filter(|below| !below.is_self_issued())
+            .count();
         is_ca
             && ca.is_usable_at(self.now)
             && ca.path_max.is_none_or(|max| cas_below <= max as usize)
@@ -92,7 +121,10 @@ impl Search<'_> {
     fn meets_constraints(&self) -> bool {
         let mut names = Vec::new();
         for (place, certificate) in self.path.iter().enumerate() {
-            if !names.iter().all(|name| certificate.name_constraints.allow(name)) {
+            if !names
+                .iter()
+                .all(|name| certificate.name_constraints.allow(name))
+            {
                 return false;
             }
             // §6.1.3 (b): the names of a self-issued CA are exempt.
@@ -100,7 +132,9 @@ impl Search<'_> {
                 names.extend(certificate.names.iter().cloned());
             }
         }
-        self.path.split_last().is_some_and(|(_anchor, below)| policies::are_met(below))
+        self.path
+            .split_last()
+            .is_some_and(|(_anchor, below)| policies::are_met(below))
     }
 }
 

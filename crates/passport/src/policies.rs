@@ -20,7 +20,9 @@ pub(crate) struct Policies {
 
 /// Whether a path keeps to the policy constraints of its CAs. It has the end entity first, and lacks the trust anchor.
 pub(crate) fn are_met(path: &[&X509]) -> bool {
-    let Some((end, issuers)) = path.split_first() else { return true };
+    let Some((end, issuers)) = path.split_first() else {
+        return true;
+    };
     let mut state = State {
         expected: BTreeSet::from([ANY_POLICY]),
         explicit_policy: u32::MAX,
@@ -52,14 +54,20 @@ impl<'a> State<'a> {
     /// §6.1.3 (d) and (e).
     fn intersect(&mut self, policies: &'a Policies, is_self_issued_ca: bool) {
         let expects_any = self.expected.contains(ANY_POLICY);
-        let asserts_any =
-            policies.asserted.contains(ANY_POLICY) && (self.inhibit_any_policy > 0 || is_self_issued_ca);
+        let asserts_any = policies.asserted.contains(ANY_POLICY)
+            && (self.inhibit_any_policy > 0 || is_self_issued_ca);
         if !asserts_any {
-            self.expected.retain(|policy| *policy != ANY_POLICY && policies.asserted.contains(*policy));
+            self.expected
+                .retain(|policy| *policy != ANY_POLICY && policies.asserted.contains(*policy));
         }
         if expects_any {
-            self.expected
-                .extend(policies.asserted.iter().map(Vec::as_slice).filter(|policy| *policy != ANY_POLICY));
+            self.expected.extend(
+                policies
+                    .asserted
+                    .iter()
+                    .map(Vec::as_slice)
+                    .filter(|policy| *policy != ANY_POLICY),
+            );
         }
     }
 
@@ -73,7 +81,9 @@ impl<'a> State<'a> {
             if from == ANY_POLICY || to == ANY_POLICY {
                 return false;
             }
-            if self.policy_mapping > 0 && (before.contains(from.as_slice()) || before.contains(ANY_POLICY)) {
+            if self.policy_mapping > 0
+                && (before.contains(from.as_slice()) || before.contains(ANY_POLICY))
+            {
                 self.expected.insert(to);
             }
         }
@@ -87,7 +97,9 @@ impl<'a> State<'a> {
             (&mut self.policy_mapping, policies.inhibit_mapping),
             (&mut self.inhibit_any_policy, policies.inhibit_any),
         ] {
-            *counter = counter.saturating_sub(u32::from(!is_self_issued)).min(limit.unwrap_or(u32::MAX));
+            *counter = counter
+                .saturating_sub(u32::from(!is_self_issued))
+                .min(limit.unwrap_or(u32::MAX));
         }
     }
 }

@@ -27,7 +27,9 @@ pub enum ListError {
     #[error("it is no CRL in DER or PEM form")]
     Malformed,
     /// Its signature is wrong, or its signer is unknown.
-    #[error("no trusted CA has signed it; add the root of its signer to [sip.stir] crl_authorities")]
+    #[error(
+        "no trusted CA has signed it; add the root of its signer to [sip.stir] crl_authorities"
+    )]
     Untrusted,
 }
 
@@ -118,7 +120,9 @@ impl RevocationList {
     /// Whether it revokes a certificate or one of its issuers.
     fn revokes(&self, certificate: &Certificate) -> bool {
         let is_listed = |member: &X509| {
-            self.revoked.get(&member.issuer).is_some_and(|serials| serials.contains(&member.serial))
+            self.revoked
+                .get(&member.issuer)
+                .is_some_and(|serials| serials.contains(&member.serial))
         };
         certificate.path().all().iter().any(is_listed)
     }
@@ -130,7 +134,8 @@ impl RevocationList {
         if self.scope.is_indirect {
             return point.issuers.is_empty() || point.issuers.contains(&self.issuer);
         }
-        self.issuer == ca.subject && (self.signer_key == ca.key_info || self.anchor_key == anchor.key_info)
+        self.issuer == ca.subject
+            && (self.signer_key == ca.key_info || self.anchor_key == anchor.key_info)
     }
 
     /// Whether it has been issued, and its successor is not yet due.
@@ -182,15 +187,17 @@ impl UnverifiedList {
                 serials.insert(entry.serial().to_bytes_be());
             }
         }
-        let mut entry_extensions =
-            parsed.iter_revoked_certificates().flat_map(RevokedCertificate::extensions);
+        let mut entry_extensions = parsed
+            .iter_revoked_certificates()
+            .flat_map(RevokedCertificate::extensions);
         let mut list = RevocationList {
             issuer,
             signer_key: Vec::new(),
             anchor_key: Vec::new(),
             scope: Scope::FULL,
-            is_supported: entry_extensions
-                .all(|extension| !extension.critical || extension.oid.as_bytes() == CERTIFICATE_ISSUER),
+            is_supported: entry_extensions.all(|extension| {
+                !extension.critical || extension.oid.as_bytes() == CERTIFICATE_ISSUER
+            }),
             revoked,
             this_update: parsed.last_update().timestamp(),
             next_update: parsed.next_update().map(|due| due.timestamp()),
@@ -199,17 +206,28 @@ impl UnverifiedList {
         for extension in parsed.extensions() {
             match extension.parsed_extension() {
                 ParsedExtension::AuthorityInfoAccess(access) => {
-                    signer_url =
-                        web_urls(access.iter().map(|entry| &entry.access_location)).into_iter().next();
+                    signer_url = web_urls(access.iter().map(|entry| &entry.access_location))
+                        .into_iter()
+                        .next();
                 }
                 ParsedExtension::IssuingDistributionPoint(point) => list.scope = Scope::of(point),
                 ParsedExtension::AuthorityKeyIdentifier(_) => {}
-                _ => list.is_supported &= !extension.critical && extension.oid.as_bytes() != DELTA_INDICATOR,
+                _ => {
+                    list.is_supported &=
+                        !extension.critical && extension.oid.as_bytes() != DELTA_INDICATOR
+                }
             }
         }
-        let signed =
-            Signed::new(parsed.tbs_cert_list.as_ref(), &parsed.signature_algorithm, &parsed.signature_value);
-        Some(UnverifiedList { list, signed, signer_url })
+        let signed = Signed::new(
+            parsed.tbs_cert_list.as_ref(),
+            &parsed.signature_algorithm,
+            &parsed.signature_value,
+        );
+        Some(UnverifiedList {
+            list,
+            signed,
+            signer_url,
+        })
     }
 
     /// The URL of its signer's certificate (RFC 5280 §5.2.7).
@@ -229,7 +247,10 @@ impl UnverifiedList {
     ) -> Result<RevocationList, ListError> {
         let path = named_by.path();
         let issuers = path.links().map(|(_, issuer)| (issuer, path.anchor()));
-        let trusted = authorities.of_lists().iter().filter(|entry| entry.is_usable_at(now));
+        let trusted = authorities
+            .of_lists()
+            .iter()
+            .filter(|entry| entry.is_usable_at(now));
         self.verify_by(issuers.chain(trusted.map(|entry| (entry, entry))))
     }
 
@@ -243,7 +264,8 @@ impl UnverifiedList {
         authorities: &Authorities,
         now: WallTime,
     ) -> Result<RevocationList, ListError> {
-        let path = X509::read_all(signer).and_then(|chain| Path::find(&chain, authorities.of_lists(), now));
+        let path = X509::read_all(signer)
+            .and_then(|chain| Path::find(&chain, authorities.of_lists(), now));
         self.verify_by(path.iter().map(|path| (path.end_entity(), path.anchor())))
     }
 
@@ -267,7 +289,10 @@ impl UnverifiedList {
 
 /// The issuer that an entry of an indirect CRL names.
 fn issuer_of(entry: &RevokedCertificate<'_>) -> Option<Name> {
-    let extension = entry.extensions().iter().find(|it| it.oid.as_bytes() == CERTIFICATE_ISSUER)?;
+    let extension = entry
+        .extensions()
+        .iter()
+        .find(|it| it.oid.as_bytes() == CERTIFICATE_ISSUER)?;
     let mut names = Any::from_der(extension.value).ok()?.1.data;
     loop {
         match GeneralName::from_der(names).ok()? {
@@ -290,14 +315,19 @@ mod tests {
 
     /// The PEM blocks of the file, which `data/indirect.py` writes with Python's `cryptography`.
     fn block(name: &str) -> &'static [u8] {
-        let (_, rest) =
-            include_str!("../data/indirect.pem").split_once(&format!("# {name}\n")).expect("a block");
+        let (_, rest) = include_str!("../data/indirect.pem")
+            .split_once(&format!("# {name}\n"))
+            .expect("a block");
         rest.split('#').next().unwrap_or_default().as_bytes()
     }
 
     fn certificate(name: &str) -> Certificate {
-        Certificate::read(block(name), &Authorities::read(block("root")).expect("a CA"), NOW)
-            .expect("a chain")
+        Certificate::read(
+            block(name),
+            &Authorities::read(block("root")).expect("a CA"),
+            NOW,
+        )
+        .expect("a chain")
     }
 
     #[test]
@@ -305,7 +335,9 @@ mod tests {
         let fetched = UnverifiedList::read(block("list")).unwrap();
         assert_eq!(fetched.signer_url(), Some("https://pa.example/signer.crt"));
         let administrator = Authorities::read(block("administrator")).unwrap();
-        let list = fetched.verify_with(block("list signer"), &administrator, NOW).unwrap();
+        let list = fetched
+            .verify_with(block("list signer"), &administrator, NOW)
+            .unwrap();
         for (name, is_revoked) in [
             ("first 1", true),
             ("first 2", true),
@@ -324,18 +356,31 @@ mod tests {
         let fetched = UnverifiedList::read(block("list")).unwrap();
         let administrator = Authorities::read(block("administrator")).unwrap();
         let untrusted = Some(ListError::Untrusted);
-        assert_eq!(fetched.verify(&certificate("first 1"), &administrator, NOW).err(), untrusted);
         assert_eq!(
-            fetched.verify_with(block("list signer"), &trusting(&root("other")), NOW).err(),
+            fetched
+                .verify(&certificate("first 1"), &administrator, NOW)
+                .err(),
             untrusted
         );
         assert_eq!(
-            fetched.verify_with(block("list signer without cRLSign"), &administrator, NOW).err(),
+            fetched
+                .verify_with(block("list signer"), &trusting(&root("other")), NOW)
+                .err(),
+            untrusted
+        );
+        assert_eq!(
+            fetched
+                .verify_with(block("list signer without cRLSign"), &administrator, NOW)
+                .err(),
             untrusted
         );
         assert!(
             fetched
-                .verify(&certificate("first 1"), &Authorities::read(block("list signer")).unwrap(), NOW)
+                .verify(
+                    &certificate("first 1"),
+                    &Authorities::read(block("list signer")).unwrap(),
+                    NOW
+                )
                 .is_ok()
         );
     }
@@ -344,12 +389,22 @@ mod tests {
     fn a_crl_authority_is_trusted_for_lists_and_not_for_signers() {
         let for_lists = root("for lists");
         let pem = [block("administrator"), for_lists.pem().as_bytes()].concat();
-        let authorities = Authorities::read(block("root")).unwrap().with_crl_authorities(&pem).unwrap();
+        let authorities = Authorities::read(block("root"))
+            .unwrap()
+            .with_crl_authorities(&pem)
+            .unwrap();
         let fetched = UnverifiedList::read(block("list")).unwrap();
-        assert!(fetched.verify_with(block("list signer"), &authorities, NOW).is_ok());
+        assert!(
+            fetched
+                .verify_with(block("list signer"), &authorities, NOW)
+                .is_ok()
+        );
         assert!(Certificate::read(block("first 1"), &authorities, NOW).is_ok());
         let signer = issue(&for_lists, &key(), OF_CARRIER, |_| {});
-        assert_eq!(Certificate::read(signer.as_bytes(), &authorities, NOW).err(), Some(Invalid::Untrusted));
+        assert_eq!(
+            Certificate::read(signer.as_bytes(), &authorities, NOW).err(),
+            Some(Invalid::Untrusted)
+        );
     }
 
     #[test]
@@ -357,12 +412,16 @@ mod tests {
         let der = CertificateRevocationListDer::from_pem_slice(block("list")).unwrap();
         let signer = X509::read_all(block("list signer")).unwrap();
         let is_taken = |der: &[u8]| {
-            UnverifiedList::read(der).is_ok_and(|list| list.verify_by(signer.iter().zip(&signer)).is_ok())
+            UnverifiedList::read(der)
+                .is_ok_and(|list| list.verify_by(signer.iter().zip(&signer)).is_ok())
         };
         assert!(is_taken(&der));
         // The last 90 bytes have the signature and its framing.
         for place in 4..der.len() - 90 {
-            for byte in [0, 0x30, 0x84].into_iter().filter(|byte| *byte != der[place]) {
+            for byte in [0, 0x30, 0x84]
+                .into_iter()
+                .filter(|byte| *byte != der[place])
+            {
                 let mut changed = der.to_vec();
                 changed[place] = byte;
                 assert!(!is_taken(&changed), "{place}");

@@ -30,7 +30,10 @@ impl Scope {
     pub fn of(point: &IssuingDistributionPoint<'_>) -> Scope {
         Scope {
             is_indirect: point.indirect_crl,
-            names: full_name(point.distribution_point.as_ref()).iter().map(TypedName::of).collect(),
+            names: full_name(point.distribution_point.as_ref())
+                .iter()
+                .map(TypedName::of)
+                .collect(),
             has_end_entities: !point.only_contains_ca_certs && !point.only_contains_attribute_certs,
             has_cas: !point.only_contains_user_certs && !point.only_contains_attribute_certs,
             reasons: reasons(point.only_some_reasons.as_ref()),
@@ -39,9 +42,18 @@ impl Scope {
 
     /// The reasons for which the CRL would list a certificate that names it in `point`: §6.3.3 (b) (2) and (d).
     pub fn reasons_for(&self, certificate: &X509, point: &DistributionPoint) -> u16 {
-        let has_kind = if certificate.is_ca() { self.has_cas } else { self.has_end_entities };
-        let has_name = self.names.is_empty() || self.names.iter().any(|name| point.names.contains(name));
-        if has_kind && has_name { self.reasons & point.reasons } else { 0 }
+        let has_kind = if certificate.is_ca() {
+            self.has_cas
+        } else {
+            self.has_end_entities
+        };
+        let has_name =
+            self.names.is_empty() || self.names.iter().any(|name| point.names.contains(name));
+        if has_kind && has_name {
+            self.reasons & point.reasons
+        } else {
+            0
+        }
     }
 }
 

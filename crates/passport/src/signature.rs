@@ -17,15 +17,25 @@ pub(crate) struct Signed {
 }
 
 impl Signed {
-    pub fn new(bytes: &[u8], algorithm: &AlgorithmIdentifier<'_>, signature: &BitString<'_>) -> Signed {
+    pub fn new(
+        bytes: &[u8],
+        algorithm: &AlgorithmIdentifier<'_>,
+        signature: &BitString<'_>,
+    ) -> Signed {
         let algorithm = algorithm.algorithm.as_bytes().to_vec();
-        Signed { bytes: bytes.to_vec(), algorithm, signature: signature.data.to_vec() }
+        Signed {
+            bytes: bytes.to_vec(),
+            algorithm,
+            signature: signature.data.to_vec(),
+        }
     }
 
     /// Whether this `subjectPublicKey` verifies it.
     pub fn is_by(&self, key: &[u8]) -> bool {
         let by_ring = |algorithm: &'static dyn VerificationAlgorithm| {
-            UnparsedPublicKey::new(algorithm, key).verify(&self.bytes, &self.signature).is_ok()
+            UnparsedPublicKey::new(algorithm, key)
+                .verify(&self.bytes, &self.signature)
+                .is_ok()
         };
         match (self.algorithm.as_slice(), key.len()) {
             (ECDSA_SHA256, P256_BYTES) => by_ring(&algorithms::ECDSA_P256_SHA256_ASN1),
@@ -49,15 +59,25 @@ impl Signed {
         }
     }
 
-    fn verify_ecdsa(&self, key: &[u8], hash: &'static digest::Algorithm) -> Result<(), p256::ecdsa::Error> {
+    fn verify_ecdsa(
+        &self,
+        key: &[u8],
+        hash: &'static digest::Algorithm,
+    ) -> Result<(), p256::ecdsa::Error> {
         let digest = digest::digest(hash, &self.bytes);
         match key.len() {
-            P256_BYTES => p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?
-                .verify_prehash(digest.as_ref(), &p256::ecdsa::Signature::from_der(&self.signature)?),
-            P384_BYTES => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?
-                .verify_prehash(digest.as_ref(), &p384::ecdsa::Signature::from_der(&self.signature)?),
-            _ => p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?
-                .verify_prehash(digest.as_ref(), &p521::ecdsa::Signature::from_der(&self.signature)?),
+            P256_BYTES => p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(
+                digest.as_ref(),
+                &p256::ecdsa::Signature::from_der(&self.signature)?,
+            ),
+            P384_BYTES => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(
+                digest.as_ref(),
+                &p384::ecdsa::Signature::from_der(&self.signature)?,
+            ),
+            _ => p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(
+                digest.as_ref(),
+                &p521::ecdsa::Signature::from_der(&self.signature)?,
+            ),
         }
     }
 }

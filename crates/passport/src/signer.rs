@@ -8,7 +8,9 @@ use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 use serde::Serialize;
 use thiserror::Error;
-use x509_parser::asn1_rs::{self, Any, BitString, FromDer as _, OptTaggedExplicit, Sequence, TaggedExplicit};
+use x509_parser::asn1_rs::{
+    self, Any, BitString, FromDer as _, OptTaggedExplicit, Sequence, TaggedExplicit,
+};
 
 use crate::{Attestation, canonical};
 
@@ -77,16 +79,24 @@ impl Signer {
             _ => None,
         };
 
-        Ok(Signer { key: key.ok_or(KeyError::NotP256)?, chance, address: address.to_owned() })
+        Ok(Signer {
+            key: key.ok_or(KeyError::NotP256)?,
+            chance,
+            address: address.to_owned(),
+        })
     }
 
     /// The value of the header field Identity for a call (RFC 8224 §4); nothing where the system has no chance left.
     pub fn sign(&self, claims: &Claims<'_>) -> Option<String> {
         let payload = Payload {
             attest: claims.attestation.word(),
-            dest: Numbers { tn: [canonical(claims.dest)] },
+            dest: Numbers {
+                tn: [canonical(claims.dest)],
+            },
             iat: claims.iat,
-            orig: Number { tn: canonical(claims.orig) },
+            orig: Number {
+                tn: canonical(claims.orig),
+            },
             origid: claims.origid,
         };
         self.value("shaken", &payload)
@@ -95,27 +105,43 @@ impl Signer {
     /// The same for a call that is forwarded.
     pub fn divert(&self, claims: &Diversion<'_>) -> Option<String> {
         let payload = DivPayload {
-            dest: Numbers { tn: [canonical(claims.dest)] },
-            div: Number { tn: canonical(claims.div) },
+            dest: Numbers {
+                tn: [canonical(claims.dest)],
+            },
+            div: Number {
+                tn: canonical(claims.div),
+            },
             iat: claims.iat,
-            orig: Number { tn: canonical(claims.orig) },
+            orig: Number {
+                tn: canonical(claims.orig),
+            },
         };
         self.value("div", &payload)
     }
 
     fn value(&self, ppt: &str, payload: &impl Serialize) -> Option<String> {
-        let header = Header { alg: "ES256", ppt, typ: "passport", x5u: &self.address };
+        let header = Header {
+            alg: "ES256",
+            ppt,
+            typ: "passport",
+            x5u: &self.address,
+        };
         let signed = format!("{}.{}", encoded(&header), encoded(payload));
         let signature = self.key.sign(&self.chance, signed.as_bytes()).ok()?;
         let signature = BASE64.encode(signature);
-        Some(format!("{signed}.{signature};info=<{}>;alg=ES256;ppt=\"{ppt}\"", self.address))
+        Some(format!(
+            "{signed}.{signature};info=<{}>;alg=ES256;ppt=\"{ppt}\"",
+            self.address
+        ))
     }
 }
 
 /// Omits the key.
 impl std::fmt::Debug for Signer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Signer").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("Signer")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -126,7 +152,13 @@ fn from_sec1(der: &[u8], chance: &SystemRandom) -> Option<EcdsaKeyPair> {
     let (rest, private) = <&[u8]>::from_der(rest).ok()?;
     let (rest, _curve) = OptTaggedExplicit::<Any<'_>, asn1_rs::Error, 0>::from_der(rest).ok()?;
     let (_, public) = TaggedExplicit::<BitString<'_>, asn1_rs::Error, 1>::from_der(rest).ok()?;
-    EcdsaKeyPair::from_private_key_and_public_key(&ES256, private, &public.into_inner().data, chance).ok()
+    EcdsaKeyPair::from_private_key_and_public_key(
+        &ES256,
+        private,
+        &public.into_inner().data,
+        chance,
+    )
+    .ok()
 }
 
 /// JSON without whitespace and with keys in lexicographic order (RFC 8225 §9), in base64 (RFC 7515 §2).
@@ -183,7 +215,10 @@ pub(crate) mod tests {
 
     #[test]
     fn a_damaged_key_causes_no_panic() {
-        let (key, chance) = (PrivateKeyDer::from_pem_slice(KEY.as_bytes()).unwrap(), SystemRandom::new());
+        let (key, chance) = (
+            PrivateKeyDer::from_pem_slice(KEY.as_bytes()).unwrap(),
+            SystemRandom::new(),
+        );
         let der = key.secret_der();
         assert!(from_sec1(der, &chance).is_some());
         for at in 0..der.len() {
@@ -209,8 +244,14 @@ pub(crate) mod tests {
         };
         let value = signer.sign(&claims).unwrap();
         let (token, parameters) = value.split_once(';').unwrap();
-        assert_eq!(parameters, "info=<https://cert.example.org/passport.cer>;alg=ES256;ppt=\"shaken\"");
-        let parts: Vec<_> = token.split('.').map(|part| BASE64.decode(part).unwrap()).collect();
+        assert_eq!(
+            parameters,
+            "info=<https://cert.example.org/passport.cer>;alg=ES256;ppt=\"shaken\""
+        );
+        let parts: Vec<_> = token
+            .split('.')
+            .map(|part| BASE64.decode(part).unwrap())
+            .collect();
         let text = |place: usize| std::str::from_utf8(&parts[place]).unwrap();
         assert_eq!(
             text(0),
@@ -227,12 +268,21 @@ pub(crate) mod tests {
     #[test]
     fn a_diversion_has_the_claims_of_the_example_of_its_rfc() {
         let signer = Signer::new(KEY.as_bytes(), "https://www.example.com/cert.cer").unwrap();
-        let claims =
-            Diversion { orig: "+12155551212", div: "+12155551213", dest: "+12155551214", iat: 1_443_208_345 };
+        let claims = Diversion {
+            orig: "+12155551212",
+            div: "+12155551213",
+            dest: "+12155551214",
+            iat: 1_443_208_345,
+        };
         let value = signer.divert(&claims).unwrap();
-        assert!(value.ends_with(";info=<https://www.example.com/cert.cer>;alg=ES256;ppt=\"div\""), "{value}");
-        let parts =
-            value.split('.').take(2).map(|part| String::from_utf8(BASE64.decode(part).unwrap()).unwrap());
+        assert!(
+            value.ends_with(";info=<https://www.example.com/cert.cer>;alg=ES256;ppt=\"div\""),
+            "{value}"
+        );
+        let parts = value
+            .split('.')
+            .take(2)
+            .map(|part| String::from_utf8(BASE64.decode(part).unwrap()).unwrap());
         let expected = [
             r#"{"alg":"ES256","ppt":"div","typ":"passport","x5u":"https://www.example.com/cert.cer"}"#,
             r#"{"dest":{"tn":["12155551214"]},"div":{"tn":"12155551213"},"iat":1443208345,"orig":{"tn":"12155551212"}}"#,
@@ -254,11 +304,15 @@ pub(crate) mod tests {
     #[test]
     fn no_key_is_in_what_is_printed_of_its_signer() {
         let signer = Signer::new(KEY.as_bytes(), "https://a.example/c.pem").unwrap();
-        assert_eq!(format!("{signer:?}"), "Signer { address: \"https://a.example/c.pem\", .. }");
+        assert_eq!(
+            format!("{signer:?}"),
+            "Signer { address: \"https://a.example/c.pem\", .. }"
+        );
     }
 
     /// The block that `openssl ecparam -genkey` writes before the key without `-noout`.
-    const PARAMETERS: &str = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
+    const PARAMETERS: &str =
+        "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
 
     pub(crate) const PKCS8: &str = "-----BEGIN PRIVATE KEY-----\n\
         MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgV5nVHbTxAK9y7ka5\n\

@@ -119,11 +119,16 @@ impl Token {
             Kind::Plain => true,
             // RFC 8588 §4, §5.
             Kind::Shaken => {
-                token.attestation().is_some() && token.text("origid").is_some_and(|it| !it.is_empty())
+                token.attestation().is_some()
+                    && token.text("origid").is_some_and(|it| !it.is_empty())
             }
             Kind::Div => !token.signed_for().is_empty(),
         };
-        if is_complete { Ok(Some(token)) } else { Err(Invalid::Incomplete) }
+        if is_complete {
+            Ok(Some(token))
+        } else {
+            Err(Invalid::Incomplete)
+        }
     }
 
     /// The URL of the signer's certificate.
@@ -133,7 +138,9 @@ impl Token {
 
     /// The attestation level.
     pub fn attestation(&self) -> Option<Attestation> {
-        self.text("attest").filter(|_| self.kind == Kind::Shaken).and_then(Attestation::from_word)
+        self.text("attest")
+            .filter(|_| self.kind == Kind::Shaken)
+            .and_then(Attestation::from_word)
     }
 
     /// Its type.
@@ -156,7 +163,11 @@ impl Token {
     /// The number for which its signer needs authority: the caller, or the number that forwards (RFC 8946 §4.2).
     pub(crate) fn signed_for(&self) -> &str {
         match self.kind {
-            Kind::Div => self.claims.get(DIV).and_then(|it| it.get("tn")?.as_str()).unwrap_or_default(),
+            Kind::Div => self
+                .claims
+                .get(DIV)
+                .and_then(|it| it.get("tn")?.as_str())
+                .unwrap_or_default(),
             Kind::Plain | Kind::Shaken => self.caller(),
         }
     }
@@ -193,8 +204,10 @@ fn parameters_of(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let end = rest.find(['=', ';'])?;
         let (name, after) = rest.split_at(end);
         let value = after.trim_start_matches('=').trim_start();
-        let closed =
-            value.strip_prefix('<').map(|it| (it, '>')).or(value.strip_prefix('"').map(|it| (it, '"')));
+        let closed = value
+            .strip_prefix('<')
+            .map(|it| (it, '>'))
+            .or(value.strip_prefix('"').map(|it| (it, '"')));
         let (value, after) = match closed {
             Some((value, closes)) => value.split_once(closes).unwrap_or((value, "")),
             None => value.split_at(value.find(';').unwrap_or(value.len())),
@@ -266,9 +279,15 @@ mod tests {
     /// A signer, and its certificate for these numbers.
     fn certified(numbers: &[u8], change: Change) -> (Signer, Certificate) {
         let (root, key) = (root("root"), key());
-        let certificate =
-            Certificate::read(issue(&root, &key, numbers, change).as_bytes(), &trusting(&root), NOW);
-        (Signer::new(key.serialize_pem().as_bytes(), ADDRESS).unwrap(), certificate.unwrap())
+        let certificate = Certificate::read(
+            issue(&root, &key, numbers, change).as_bytes(),
+            &trusting(&root),
+            NOW,
+        );
+        (
+            Signer::new(key.serialize_pem().as_bytes(), ADDRESS).unwrap(),
+            certificate.unwrap(),
+        )
     }
 
     /// A signed value, and its signer's certificate.
@@ -293,8 +312,14 @@ mod tests {
     fn what_was_signed_is_read_and_checked() {
         let (value, certificate) = signed();
         let token = read(&value);
-        assert_eq!((token.address(), token.attestation()), (ADDRESS, Some(Attestation::B)));
-        assert_eq!((token.caller(), token.called().next()), ("12155551212", Some("12155551213")));
+        assert_eq!(
+            (token.address(), token.attestation()),
+            (ADDRESS, Some(Attestation::B))
+        );
+        assert_eq!(
+            (token.caller(), token.called().next()),
+            ("12155551212", Some("12155551213"))
+        );
         assert_eq!(token.is_signed_by(&certificate, NOW), Ok(()));
         let (_, another) = signed();
         assert_eq!(token.is_signed_by(&another, NOW), Err(Invalid::Signature));
@@ -305,14 +330,25 @@ mod tests {
     fn a_token_needs_the_claims_of_its_type() {
         let (signer, _) = certified(OF_CARRIER, |_| {});
         let shaken = signer.sign(&claims()).unwrap();
-        let div = signer.divert(&Diversion { orig: CALLER, div: CALLED, dest: "+1", iat: 0 }).unwrap();
+        let div = signer
+            .divert(&Diversion {
+                orig: CALLER,
+                div: CALLED,
+                dest: "+1",
+                iat: 0,
+            })
+            .unwrap();
         for (value, old, new) in [
             (&shaken, "attest", "x"),
             (&shaken, "\"B\"", "\"D\""),
             (&shaken, "origid", "x"),
             (&div, "div", "x"),
         ] {
-            assert_eq!(Token::read(&changed(value, old, new)).err(), Some(Invalid::Incomplete), "{old}");
+            assert_eq!(
+                Token::read(&changed(value, old, new)).err(),
+                Some(Invalid::Incomplete),
+                "{old}"
+            );
         }
     }
 
@@ -321,8 +357,17 @@ mod tests {
     fn a_diversion_is_signed_for_the_number_that_forwards() {
         let (signer, certificate) = certified(OF_ONE, |_| {});
         let check = |orig, div| {
-            read(&signer.divert(&Diversion { orig, div, dest: CALLED, iat: 0 }).unwrap())
-                .is_signed_by(&certificate, NOW)
+            read(
+                &signer
+                    .divert(&Diversion {
+                        orig,
+                        div,
+                        dest: CALLED,
+                        iat: 0,
+                    })
+                    .unwrap(),
+            )
+            .is_signed_by(&certificate, NOW)
         };
         assert_eq!(check(CALLER, "+31201234567"), Ok(()));
         assert_eq!(check("+31201234567", CALLER), Err(Invalid::Number));
@@ -336,9 +381,24 @@ mod tests {
             it.custom_extensions.push(extension(27, only_c));
             it.not_after = rcgen::date_time_ymd(2026, 12, 20);
         });
-        let token = |attestation| read(&signer.sign(&Claims { attestation, ..claims() }).unwrap());
-        assert_eq!(token(Attestation::C).is_signed_by(&certificate, NOW), Ok(()));
-        assert_eq!(token(Attestation::A).is_signed_by(&certificate, NOW), Err(Invalid::Claims));
+        let token = |attestation| {
+            read(
+                &signer
+                    .sign(&Claims {
+                        attestation,
+                        ..claims()
+                    })
+                    .unwrap(),
+            )
+        };
+        assert_eq!(
+            token(Attestation::C).is_signed_by(&certificate, NOW),
+            Ok(())
+        );
+        assert_eq!(
+            token(Attestation::A).is_signed_by(&certificate, NOW),
+            Err(Invalid::Claims)
+        );
         assert_eq!(
             token(Attestation::C).is_signed_by(&certificate, WallTime(NOW.0 + 1_000)),
             Err(Invalid::Untrusted)
@@ -350,7 +410,10 @@ mod tests {
         let (value, certificate) = signed();
         let token = read(&changed(&value, "\"attest\":\"B\"", "\"attest\":\"A\""));
         assert_eq!(token.attestation(), Some(Attestation::A));
-        assert_eq!(token.is_signed_by(&certificate, NOW), Err(Invalid::Signature));
+        assert_eq!(
+            token.is_signed_by(&certificate, NOW),
+            Err(Invalid::Signature)
+        );
     }
 
     /// RFC 8224 §4 leaves spaces, quotes, capitals and the order of the parameters to the sender.
@@ -364,7 +427,11 @@ mod tests {
             format!("{token};PPT=\"shaken\";alg=\"ES256\";Info=<{ADDRESS}>"),
             format!("{first}\r\n {second};info=<{ADDRESS}>;alg=ES256;ppt=Shaken;more"),
         ] {
-            assert_eq!(read(&value).is_signed_by(&certificate, NOW), Ok(()), "{value}");
+            assert_eq!(
+                read(&value).is_signed_by(&certificate, NOW),
+                Ok(()),
+                "{value}"
+            );
         }
     }
 
@@ -375,8 +442,18 @@ mod tests {
         assert!(is_passed_over(&value.replace("ppt=\"shaken\"", "ppt=rcd")));
         assert!(is_passed_over("..c2ln;info=<https://a.example/c.pem>"));
         let error = |value: &str| Token::read(value).err();
-        assert_eq!(error(&value.replace(ADDRESS, "https://elsewhere.example/")), Some(Invalid::Address));
-        for value in ["", "a", "a.b", "a.b.c;info=<x>", "e30.e30.e30;info=<x>;ppt=shaken", "ä.ö.ü;ppt"] {
+        assert_eq!(
+            error(&value.replace(ADDRESS, "https://elsewhere.example/")),
+            Some(Invalid::Address)
+        );
+        for value in [
+            "",
+            "a",
+            "a.b",
+            "a.b.c;info=<x>",
+            "e30.e30.e30;info=<x>;ppt=shaken",
+            "ä.ö.ü;ppt",
+        ] {
             assert_eq!(error(value), Some(Invalid::Malformed), "{value}");
         }
     }

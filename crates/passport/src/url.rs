@@ -22,13 +22,19 @@ pub enum UrlError {
 /// # Errors
 /// SHAKEN forbids fetching it.
 pub fn check_url(url: &str) -> Result<(), UrlError> {
-    let (_, rest) =
-        url.split_once("://").filter(|(it, _)| it.eq_ignore_ascii_case("https")).ok_or(UrlError::Scheme)?;
+    let (_, rest) = url
+        .split_once("://")
+        .filter(|(it, _)| it.eq_ignore_ascii_case("https"))
+        .ok_or(UrlError::Scheme)?;
     let authority = rest.split('/').next().unwrap_or_default();
     if authority.contains('@') || rest.contains([';', '?', '#']) {
         return Err(UrlError::Parts);
     }
-    match authority.rsplit(']').next().and_then(|it| it.split_once(':')) {
+    match authority
+        .rsplit(']')
+        .next()
+        .and_then(|it| it.split_once(':'))
+    {
         None | Some((_, "443" | "8443")) => Ok(()),
         Some(_) => Err(UrlError::Port),
     }

@@ -73,7 +73,10 @@ impl X509 {
                 &parsed.signature_algorithm,
                 &parsed.signature_value,
             ),
-            validity: (parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()),
+            validity: (
+                parsed.validity().not_before.timestamp(),
+                parsed.validity().not_after.timestamp(),
+            ),
             is_version_1: parsed.version() == X509Version::V1,
             // RFC 5280 §4.1.1.2.
             is_unusable: parsed.signature_algorithm.algorithm != parsed.signature.algorithm,
@@ -119,7 +122,8 @@ impl X509 {
                 self.distribution_points = DistributionPoint::all_in(points);
             }
             (_, ParsedExtension::SubjectAlternativeName(names)) => {
-                self.names.extend(names.general_names.iter().map(TypedName::of));
+                self.names
+                    .extend(names.general_names.iter().map(TypedName::of));
             }
             (_, ParsedExtension::NameConstraints(constraints)) => {
                 match NameConstraints::of(constraints, extension.value) {
@@ -128,13 +132,17 @@ impl X509 {
                 }
             }
             (_, ParsedExtension::CertificatePolicies(policies)) => {
-                self.policies.asserted =
-                    policies.iter().map(|policy| policy.policy_id.as_bytes().to_vec()).collect();
+                self.policies.asserted = policies
+                    .iter()
+                    .map(|policy| policy.policy_id.as_bytes().to_vec())
+                    .collect();
             }
             (_, ParsedExtension::PolicyMappings(all)) => {
                 for mapping in &all.mappings {
                     let from = mapping.issuer_domain_policy.as_bytes().to_vec();
-                    self.policies.mappings.push((from, mapping.subject_domain_policy.as_bytes().to_vec()));
+                    self.policies
+                        .mappings
+                        .push((from, mapping.subject_domain_policy.as_bytes().to_vec()));
                 }
             }
             (_, ParsedExtension::PolicyConstraints(constraints)) => {
@@ -176,7 +184,8 @@ impl X509 {
 
     /// A trusted CA may lack basicConstraints if it has keyUsage, or is a root of version 1, which has no extensions.
     fn is_ca_if_trusted(&self) -> bool {
-        self.ca.unwrap_or(self.usage.is_some() || (self.is_version_1 && self.is_self_issued()))
+        self.ca
+            .unwrap_or(self.usage.is_some() || (self.is_version_1 && self.is_self_issued()))
     }
 
     /// Whether its key may be used for this. Without keyUsage, only a CA may sign CRLs.

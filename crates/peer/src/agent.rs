@@ -89,9 +89,19 @@ impl Agent {
         let plan = self.mix.caller(&mut self.rng);
         let call = CallRef::caller(u32::try_from(self.callers.len()).unwrap_or(u32::MAX));
         let audio = Audio::ours(self.ports.open(call));
-        let mut caller = Caller::new(self.local.clone(), call, destination, plan, audio, scheduled);
+        let mut caller = Caller::new(
+            self.local.clone(),
+            call,
+            destination,
+            plan,
+            audio,
+            scheduled,
+        );
         caller.calls(to);
-        self.callers.push(Some(Slot { machine: Box::new(caller), armed: None }));
+        self.callers.push(Some(Slot {
+            machine: Box::new(caller),
+            armed: None,
+        }));
         self.give(now, call, Input::Start);
         call
     }
@@ -132,7 +142,10 @@ impl Agent {
             self.give(now, call, Input::Received { message, flow });
         } else if message.status().is_none() && message.cseq.1 != Method::Ack {
             // The call is over and forgotten (RFC 3261 §12.2.2).
-            self.outputs.push_back(Output::Send { flow, bytes: respond(&message, 481, "gone", None, None) });
+            self.outputs.push_back(Output::Send {
+                flow,
+                bytes: respond(&message, 481, "gone", None, None),
+            });
         }
     }
 
@@ -180,8 +193,16 @@ impl Agent {
 
     /// The calls that are answered and not about to end, as this end sees it.
     pub fn talking(&self) -> Vec<CallRef> {
-        let callers = self.callers.iter().zip(0..).filter(|(slot, _)| talks(slot, Caller::talks));
-        let callees = self.callees.iter().zip(0..).filter(|(slot, _)| talks(slot, Callee::talks));
+        let callers = self
+            .callers
+            .iter()
+            .zip(0..)
+            .filter(|(slot, _)| talks(slot, Caller::talks));
+        let callees = self
+            .callees
+            .iter()
+            .zip(0..)
+            .filter(|(slot, _)| talks(slot, Callee::talks));
         callers
             .map(|(_, number)| CallRef::caller(number))
             .chain(callees.map(|(_, number)| CallRef::callee(number)))
@@ -190,13 +211,19 @@ impl Agent {
 
     /// The number or user name that this callee was called at, while the callee is retained.
     pub fn called(&self, callee: CallRef) -> Option<&str> {
-        let slot = self.callees.get(callee.number as usize).filter(|_| callee.side == Side::Callee)?;
+        let slot = self
+            .callees
+            .get(callee.number as usize)
+            .filter(|_| callee.side == Side::Callee)?;
         Some(slot.as_ref()?.machine.called())
     }
 
     /// The To header of this callee's INVITE, while it is retained. Has the number when the Request-URI is a Contact.
     pub fn to(&self, callee: CallRef) -> Option<&str> {
-        let slot = self.callees.get(callee.number as usize).filter(|_| callee.side == Side::Callee)?;
+        let slot = self
+            .callees
+            .get(callee.number as usize)
+            .filter(|_| callee.side == Side::Callee)?;
         Some(slot.as_ref()?.machine.to())
     }
 
@@ -235,7 +262,10 @@ impl Agent {
                 let audio = Audio::ours(self.ports.open(call));
                 let invite = Box::new(message.clone());
                 let callee = Callee::new(self.local.clone(), call, plan, audio, invite, flow);
-                self.callees.push(Some(Slot { machine: Box::new(callee), armed: None }));
+                self.callees.push(Some(Slot {
+                    machine: Box::new(callee),
+                    armed: None,
+                }));
                 self.invites.insert(key, number);
                 self.give(now, call, Input::Start);
             }
@@ -253,9 +283,15 @@ impl Agent {
     fn stray(&mut self, message: &Message, flow: Flow) {
         let method = message.cseq.1;
         if method != Method::Ack {
-            self.outputs.push_back(Output::Send { flow, bytes: respond(message, 481, "none", None, None) });
+            self.outputs.push_back(Output::Send {
+                flow,
+                bytes: respond(message, 481, "none", None, None),
+            });
         }
-        self.outputs.push_back(Output::Stray(Violation::UnexpectedRequest { method: method.as_str() }));
+        self.outputs
+            .push_back(Output::Stray(Violation::UnexpectedRequest {
+                method: method.as_str(),
+            }));
     }
 
     fn is_alive(&self, call: CallRef) -> bool {
@@ -311,7 +347,8 @@ impl Agent {
                     && let Some(slot) = entry.take_if(|slot| slot.machine.is_gone())
                 {
                     let (branch, call_id) = slot.machine.key();
-                    self.invites.remove(&(call_id.to_owned(), branch.to_owned()));
+                    self.invites
+                        .remove(&(call_id.to_owned(), branch.to_owned()));
                 }
             }
         }
@@ -338,7 +375,10 @@ impl Agent {
 }
 
 /// Drains a call's outputs. Returns its deadline if the timer queue does not cover it yet.
-fn drain<M: Machine<Output = Output>>(slot: &mut Slot<M>, outputs: &mut VecDeque<Output>) -> Option<Instant> {
+fn drain<M: Machine<Output = Output>>(
+    slot: &mut Slot<M>,
+    outputs: &mut VecDeque<Output>,
+) -> Option<Instant> {
     while let Some(output) = slot.machine.poll_output() {
         outputs.push_back(output);
     }

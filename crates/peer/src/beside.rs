@@ -26,7 +26,14 @@ impl Beside {
     /// Creates a fork beside the callee with this tag.
     pub(crate) fn new(tag: &str, contact: &str) -> Beside {
         let (tag, contact) = (format!("{tag}.2"), contact.to_owned());
-        Beside { tag, contact, answer: None, answered: false, acknowledged: false, left: false }
+        Beside {
+            tag,
+            contact,
+            answer: None,
+            answered: false,
+            acknowledged: false,
+            left: false,
+        }
     }
 
     /// Whether a request is addressed to this fork.
@@ -39,7 +46,9 @@ impl Beside {
         match (self.left, self.acknowledged) {
             _ if !self.answered => Ok(()),
             (false, _) => Err(Violation::ForkLeft),
-            (true, false) => Err(Violation::Missing { header: "ACK of a second answer" }),
+            (true, false) => Err(Violation::Missing {
+                header: "ACK of a second answer",
+            }),
             (true, true) => Ok(()),
         }
     }
@@ -57,7 +66,14 @@ impl Beside {
         (sdp, lines): (&[u8], &str),
         pending: impl FnOnce(bytes::Bytes) -> Pending,
     ) -> Output {
-        let bytes = respond_with(invite, 200, &self.tag, Some(&self.contact), Some(sdp), lines);
+        let bytes = respond_with(
+            invite,
+            200,
+            &self.tag,
+            Some(&self.contact),
+            Some(sdp),
+            lines,
+        );
         let pending = pending(bytes);
         let output = pending.send();
         (self.answer, self.answered) = (Some(pending), true);
@@ -77,7 +93,10 @@ impl Beside {
             }
             _ => 481,
         };
-        Some(Output::Send { flow, bytes: respond(request, status, &self.tag, None, None) })
+        Some(Output::Send {
+            flow,
+            bytes: respond(request, status, &self.tag, None, None),
+        })
     }
 
     /// Retransmits the 2xx if that is due.

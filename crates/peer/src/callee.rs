@@ -88,8 +88,15 @@ impl Callee {
         };
         let manners = plan.manners;
         let is_routed = manners.has(Manner::Route) || manners.has(Manner::StrictRoute);
-        let recorded = if is_routed { local.record_routes.clone() } else { Vec::new() };
-        let lines = recorded.iter().map(|route| format!("Record-Route: {route}\r\n")).collect();
+        let recorded = if is_routed {
+            local.record_routes.clone()
+        } else {
+            Vec::new()
+        };
+        let lines = recorded
+            .iter()
+            .map(|route| format!("Record-Route: {route}\r\n"))
+            .collect();
         let dialog = Dialog {
             call_id: invite.call_id.clone(),
             local: format!("{};tag={tag}", invite.to),
@@ -176,19 +183,38 @@ impl Callee {
             // RFC 3261 §8.2.6.1: a 100 where the answer takes longer than 200 ms.
             self.say(100, None);
         }
-        self.timers.set(Timer::Ring, now + if is_slow { SLOW } else { self.plan.ring_after });
+        self.timers.set(
+            Timer::Ring,
+            now + if is_slow { SLOW } else { self.plan.ring_after },
+        );
         self.handle_timeout(now);
     }
 
     /// Sends a response to the INVITE.
     fn say(&mut self, status: u16, sdp: Option<&[u8]>) -> bytes::Bytes {
         let moved = self.moved().filter(|_| status == MOVED);
-        let ours = (101..300).contains(&status).then_some(self.session.dialog.contact.as_str());
+        let ours = (101..300)
+            .contains(&status)
+            .then_some(self.session.dialog.contact.as_str());
         let contact = moved.as_deref().or(ours);
-        let lines = if status > 100 { self.lines.as_str() } else { "" };
-        let bytes = respond_with(&self.invite, status, &self.session.dialog.local_tag, contact, sdp, lines);
+        let lines = if status > 100 {
+            self.lines.as_str()
+        } else {
+            ""
+        };
+        let bytes = respond_with(
+            &self.invite,
+            status,
+            &self.session.dialog.local_tag,
+            contact,
+            sdp,
+            lines,
+        );
         self.said = Some(bytes.clone());
-        self.session.outputs.push_back(Output::Send { flow: self.invite_flow, bytes: bytes.clone() });
+        self.session.outputs.push_back(Output::Send {
+            flow: self.invite_flow,
+            bytes: bytes.clone(),
+        });
         bytes
     }
 
@@ -197,7 +223,11 @@ impl Callee {
         let manners = self.plan.manners;
         if manners.has(Manner::Fork) {
             let beside = Beside::new(&self.session.dialog.local_tag, &self.session.dialog.contact);
-            self.session.outputs.push_back(beside.ring(&self.invite, self.invite_flow, &self.lines));
+            self.session.outputs.push_back(beside.ring(
+                &self.invite,
+                self.invite_flow,
+                &self.lines,
+            ));
             self.beside = Some(beside);
         }
         let reliable = manners.has(Manner::EarlyAnswer) && self.invite.reliable;
@@ -209,9 +239,14 @@ impl Callee {
         }
         if reliable && self.is_updating() {
             // Simulate early media from another source: advertise an unused port until the UPDATE.
-            self.session.audio.address.set_port(self.session.receive_address.port() + 1);
+            self.session
+                .audio
+                .address
+                .set_port(self.session.receive_address.port() + 1);
         }
-        let Some(sdp) = self.describe(now) else { return };
+        let Some(sdp) = self.describe(now) else {
+            return;
+        };
         self.described = true;
         if !reliable {
             self.say(183, Some(&sdp));
@@ -223,7 +258,13 @@ impl Callee {
         let bytes = self.say(183, Some(&sdp));
         self.lines = recorded;
         let (numbers, sent) = ((rseq, self.invite.cseq.0), (bytes, self.invite_flow));
-        self.session.early = Some(Reliable::sent(now, &self.session, numbers, sent, self.offer.is_none()));
+        self.session.early = Some(Reliable::sent(
+            now,
+            &self.session,
+            numbers,
+            sent,
+            self.offer.is_none(),
+        ));
     }
 
     /// Whether it sends an UPDATE before it answers.
@@ -270,7 +311,9 @@ impl Callee {
         let sdp = if self.described {
             None
         } else {
-            let Some(sdp) = self.describe(now) else { return };
+            let Some(sdp) = self.describe(now) else {
+                return;
+            };
             self.session.offered_late = self.offer.is_none();
             Some(sdp)
         };
@@ -292,15 +335,26 @@ impl Callee {
 
     /// The Contacts for a 302, if the call is redirected. After `TURNS_MAX` redirects it is not, so that chains end.
     fn moved(&self) -> Option<String> {
-        let Start::Request(_, uri) = &self.invite.start else { return None };
-        let turn = uri.split_once(";turn=").map_or(0, |(_, turn)| turn.parse().unwrap_or(0));
+        let Start::Request(_, uri) = &self.invite.start else {
+            return None;
+        };
+        let turn = uri
+            .split_once(";turn=")
+            .map_or(0, |(_, turn)| turn.parse().unwrap_or(0));
         let moved = self.plan.redirect.as_ref().filter(|_| turn < TURNS_MAX)?;
         let turn = (turn + 1).to_string();
-        Some(moved.contacts.replace("{user}", user_of(uri)).replace("{turn}", &turn))
+        Some(
+            moved
+                .contacts
+                .replace("{user}", user_of(uri))
+                .replace("{turn}", &turn),
+        )
     }
 
     fn await_ack(&mut self, now: Instant, status: u16) {
-        let Some(bytes) = self.said.clone() else { return };
+        let Some(bytes) = self.said.clone() else {
+            return;
+        };
         let (local, cseq, flow) = (&self.session.local, self.invite.cseq.0, self.invite_flow);
         self.session.answer = Some(Pending::response(now, local, status, cseq, bytes, flow));
     }
@@ -313,7 +367,11 @@ impl Callee {
         if *method == Method::Cancel {
             return self.on_cancel(now, message, flow);
         }
-        if let Some(beside) = self.beside.as_mut().filter(|beside| beside.is_asked(message)) {
+        if let Some(beside) = self
+            .beside
+            .as_mut()
+            .filter(|beside| beside.is_asked(message))
+        {
             let said = beside.hear(message, flow);
             return self.session.outputs.extend(said);
         }
@@ -390,27 +448,43 @@ impl Callee {
                 self.timers.set(Timer::Update, now + UPDATE_AGAIN)
             }
             (State::Ringing, Happened::Updated(status @ 300..)) => {
-                self.session.broke(Violation::UnexpectedResponse { status, method: "UPDATE" });
+                self.session.broke(Violation::UnexpectedResponse {
+                    status,
+                    method: "UPDATE",
+                });
                 self.refuse(now, 500);
             }
-            (State::Ringing, Happened::Pracked | Happened::Updated(_)) if self.overdue => self.answer(now),
+            (State::Ringing, Happened::Pracked | Happened::Updated(_)) if self.overdue => {
+                self.answer(now)
+            }
             (_, Happened::Pracked | Happened::Updated(_)) => {}
             (State::Answered, Happened::ByeReceived) if !self.cancelled => {
                 // RFC 3261 §13.2.2.4: every 2xx is acknowledged, BYE or not.
                 self.end(now, Outcome::TimedOut("ACK before BYE"));
             }
             (State::Answered | State::Up, Happened::ByeReceived) => {
-                self.end(now, if self.cancelled { Outcome::Cancelled } else { Outcome::Completed });
+                self.end(
+                    now,
+                    if self.cancelled {
+                        Outcome::Cancelled
+                    } else {
+                        Outcome::Completed
+                    },
+                );
             }
             // Glare: our own BYE still waits for its answer.
             (State::Ending, Happened::ByeReceived) => {}
             (State::Ringing | State::Refused, Happened::ByeReceived) => {
-                self.session.broke(Violation::UnexpectedRequest { method: "BYE" });
+                self.session
+                    .broke(Violation::UnexpectedRequest { method: "BYE" });
             }
             (_, Happened::ByeAnswered(status)) => {
                 // 481: the far side's BYE crossed ours and ended the dialog first.
                 if !(200..300).contains(&status) && status != 481 {
-                    self.session.broke(Violation::UnexpectedResponse { status, method: "BYE" });
+                    self.session.broke(Violation::UnexpectedResponse {
+                        status,
+                        method: "BYE",
+                    });
                 }
                 self.end(now, Outcome::Completed);
             }
@@ -431,7 +505,11 @@ impl Callee {
         match (timer, self.state) {
             (Timer::Ring, State::Ringing) => {
                 // A redirect server responds without ringing, unless the plan has it ring first.
-                let at_once = self.plan.redirect.as_ref().is_some_and(|moved| !moved.rings);
+                let at_once = self
+                    .plan
+                    .redirect
+                    .as_ref()
+                    .is_some_and(|moved| !moved.rings);
                 if at_once && self.moved().is_some() {
                     return self.refuse(now, MOVED);
                 }
@@ -445,7 +523,9 @@ impl Callee {
             },
             (Timer::HangUp, State::Up) => {
                 let call = self.session.call;
-                self.session.outputs.push_back(Output::StopMedia { call, ended: false });
+                self.session
+                    .outputs
+                    .push_back(Output::StopMedia { call, ended: false });
                 self.state = State::Ending;
                 self.session.send_request(now, Method::Bye);
             }
@@ -453,7 +533,12 @@ impl Callee {
             (Timer::Beside, State::Up) => self.answer_beside(now),
             // A timer left over from an earlier state.
             (
-                Timer::Ring | Timer::Answer | Timer::Update | Timer::Beside | Timer::HangUp | Timer::Linger,
+                Timer::Ring
+                | Timer::Answer
+                | Timer::Update
+                | Timer::Beside
+                | Timer::HangUp
+                | Timer::Linger,
                 _,
             ) => {}
         }
@@ -461,10 +546,17 @@ impl Callee {
 
     /// Sends the second fork's 2xx.
     fn answer_beside(&mut self, now: Instant) {
-        let Some(beside) = &mut self.beside else { return };
+        let Some(beside) = &mut self.beside else {
+            return;
+        };
         let mut audio = self.session.audio.clone();
-        audio.address.set_port(self.session.receive_address.port() + 1);
-        let sdp = audio.write(u64::from(self.session.call.number) + 1, self.session.sdp_version + 1);
+        audio
+            .address
+            .set_port(self.session.receive_address.port() + 1);
+        let sdp = audio.write(
+            u64::from(self.session.call.number) + 1,
+            self.session.sdp_version + 1,
+        );
         let (local, cseq, flow) = (&self.session.local, self.invite.cseq.0, self.invite_flow);
         let pending = |bytes| Pending::response(now, local, 200, cseq, bytes, flow);
         let output = beside.answer(&self.invite, (&sdp, &self.lines), pending);
@@ -482,7 +574,11 @@ impl Callee {
         if let Some(Err(violation)) = self.beside.as_ref().map(Beside::check) {
             self.session.broke(violation);
         }
-        let outcome = self.session.violation.take().map_or(outcome, Outcome::Broken);
+        let outcome = self
+            .session
+            .violation
+            .take()
+            .map_or(outcome, Outcome::Broken);
         self.session.tell(Event::Ended(outcome));
     }
 }
@@ -519,14 +615,22 @@ impl Machine for Callee {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.session.next(), self.timers.next(), self.beside.as_ref().and_then(Beside::next)])
+        earliest([
+            self.session.next(),
+            self.timers.next(),
+            self.beside.as_ref().and_then(Beside::next),
+        ])
     }
 }
 
 /// The user part of a SIP URI, without its parameters (RFC 3261 §19.1.1).
 fn user_of(uri: &str) -> &str {
-    let user = uri.split_once(':').and_then(|(_, rest)| rest.split_once('@'));
-    user.map_or("callee", |(user, _)| user.split(';').next().unwrap_or("callee"))
+    let user = uri
+        .split_once(':')
+        .and_then(|(_, rest)| rest.split_once('@'));
+    user.map_or("callee", |(user, _)| {
+        user.split(';').next().unwrap_or("callee")
+    })
 }
 
 /// Moved Temporarily (RFC 3261 §21.3.3).

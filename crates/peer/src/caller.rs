@@ -196,7 +196,15 @@ impl Caller {
         self.invite_branch.clone_from(&branch);
         self.invite_cseq = cseq;
         let flow = self.destination.flow;
-        let pending = Pending::request(now, &self.session.local, Method::Invite, cseq, branch, bytes, flow);
+        let pending = Pending::request(
+            now,
+            &self.session.local,
+            Method::Invite,
+            cseq,
+            branch,
+            bytes,
+            flow,
+        );
         self.session.outputs.push_back(pending.send());
         self.invite = Some(pending);
     }
@@ -237,7 +245,9 @@ impl Caller {
     }
 
     fn on_invite_response(&mut self, now: Instant, message: &Message, status: u16, flow: Flow) {
-        let Some(invite) = &mut self.invite else { return self.on_repeated_final(message, status) };
+        let Some(invite) = &mut self.invite else {
+            return self.on_repeated_final(message, status);
+        };
         if status < 200 {
             invite.provisional();
         }
@@ -317,7 +327,15 @@ impl Caller {
         let rack = format!("RAck: {rseq} {} INVITE", self.invite_cseq);
         let bytes = session.write(Method::Prack, &branch, cseq, answer.as_deref(), &rack);
         let flow = session.next_hop();
-        let prack = Pending::request(now, &session.local, Method::Prack, cseq, branch, bytes, flow);
+        let prack = Pending::request(
+            now,
+            &session.local,
+            Method::Prack,
+            cseq,
+            branch,
+            bytes,
+            flow,
+        );
         session.outputs.push_back(prack.send());
         self.heard.asks(prack);
     }
@@ -328,14 +346,20 @@ impl Caller {
         }
         // 481 is valid if the final response was already sent and the PRACK is no longer awaited.
         if status >= 300 && status != 481 {
-            self.session.broke(Violation::UnexpectedResponse { status, method: "PRACK" });
+            self.session.broke(Violation::UnexpectedResponse {
+                status,
+                method: "PRACK",
+            });
         }
     }
 
     /// Processes the SDP of the 2xx. Returns our answer if the 2xx carries the offer.
     fn agree(&mut self, message: &Message) -> Option<Vec<u8>> {
         let described = self.heard.is_described(&message.to_tag);
-        match (self.plan.manners.has(Manner::LateOffer) && !described, message.body.is_empty()) {
+        match (
+            self.plan.manners.has(Manner::LateOffer) && !described,
+            message.body.is_empty(),
+        ) {
             (true, _) => {
                 let answer = self.session.answer_to(message);
                 if answer.is_none() {
@@ -371,7 +395,11 @@ impl Caller {
         self.session.begin_media();
         self.state = State::Up;
         self.session.tell(Event::Answered);
-        let grace = if self.plan.waits_for_bye { BYE_GRACE } else { Duration::ZERO };
+        let grace = if self.plan.waits_for_bye {
+            BYE_GRACE
+        } else {
+            Duration::ZERO
+        };
         self.timers.set(Timer::Hold, now + self.plan.hold + grace);
         if let Some(after) = self.plan.reinvite_after {
             self.timers.set(Timer::Reinvite, now + after);
@@ -398,7 +426,14 @@ impl Caller {
 
     fn refused(&mut self, message: &Message) {
         let (uri, branch, cseq) = (&self.destination.uri, &self.invite_branch, self.invite_cseq);
-        self.session.acknowledge_refusal(uri, &message.to, branch, cseq, self.destination.flow, false);
+        self.session.acknowledge_refusal(
+            uri,
+            &message.to,
+            branch,
+            cseq,
+            self.destination.flow,
+            false,
+        );
     }
 
     fn send_cancel(&mut self, now: Instant) {
@@ -421,25 +456,40 @@ impl Caller {
         .write();
         let branch = self.invite_branch.clone();
         let flow = self.destination.flow;
-        let pending =
-            Pending::request(now, &self.session.local, Method::Cancel, self.invite_cseq, branch, bytes, flow);
+        let pending = Pending::request(
+            now,
+            &self.session.local,
+            Method::Cancel,
+            self.invite_cseq,
+            branch,
+            bytes,
+            flow,
+        );
         self.session.outputs.push_back(pending.send());
         self.cancel = Some(pending);
     }
 
     fn on_cancel_response(&mut self, message: &Message, status: u16) {
-        let Some(cancel) = self.cancel.take_if(|_| status >= 200) else { return };
+        let Some(cancel) = self.cancel.take_if(|_| status >= 200) else {
+            return;
+        };
         if let Err(violation) = self.session.check_response(message, &cancel) {
             self.session.broke(violation);
         }
         // 481 where the final answer was already on its way (§9.2).
         if status != 200 && status != 481 {
-            self.session.broke(Violation::UnexpectedResponse { status, method: "CANCEL" });
+            self.session.broke(Violation::UnexpectedResponse {
+                status,
+                method: "CANCEL",
+            });
         }
     }
 
     fn hang_up(&mut self, now: Instant) {
-        self.session.outputs.push_back(Output::StopMedia { call: self.session.call, ended: false });
+        self.session.outputs.push_back(Output::StopMedia {
+            call: self.session.call,
+            ended: false,
+        });
         if self.state != State::Cancelling {
             self.state = State::Ending;
         }
@@ -463,27 +513,48 @@ impl Caller {
     fn on_session(&mut self, now: Instant, happened: Happened) {
         match (self.state, happened) {
             (State::Ended, _)
-            | (_, Happened::Nothing | Happened::Acknowledged | Happened::Pracked | Happened::Updated(_)) => {}
-            (State::Up, Happened::ByeReceived) if self.plan.waits_for_bye || self.plan.allows_bye => {
+            | (
+                _,
+                Happened::Nothing
+                | Happened::Acknowledged
+                | Happened::Pracked
+                | Happened::Updated(_),
+            ) => {}
+            (State::Up, Happened::ByeReceived)
+                if self.plan.waits_for_bye || self.plan.allows_bye =>
+            {
                 self.end(now, Outcome::Completed);
             }
             (State::Up, Happened::ByeReceived) => self.end(now, Outcome::HungUp),
             // Glare: our own BYE still waits for its answer.
             (State::Ending | State::Cancelling, Happened::ByeReceived) => {}
             (State::Calling, Happened::ByeReceived) => {
-                self.session.broke(Violation::UnexpectedRequest { method: "BYE" });
+                self.session
+                    .broke(Violation::UnexpectedRequest { method: "BYE" });
             }
             (state, Happened::ByeAnswered(status)) => {
                 // 481 is right if the dialog ended first, by the far side's BYE or by our own 481.
                 let may_have_ended = self.plan.allows_bye || self.session.denied_dialog;
                 let expected = (200..300).contains(&status) || (status == 481 && may_have_ended);
                 if !expected {
-                    self.session.broke(Violation::UnexpectedResponse { status, method: "BYE" });
+                    self.session.broke(Violation::UnexpectedResponse {
+                        status,
+                        method: "BYE",
+                    });
                 }
                 let cancelled = state == State::Cancelling;
-                self.end(now, if cancelled { Outcome::Cancelled } else { Outcome::Completed });
+                self.end(
+                    now,
+                    if cancelled {
+                        Outcome::Cancelled
+                    } else {
+                        Outcome::Completed
+                    },
+                );
             }
-            (_, Happened::Unanswered(Method::Bye)) => self.end(now, Outcome::TimedOut("answer to BYE")),
+            (_, Happened::Unanswered(Method::Bye)) => {
+                self.end(now, Outcome::TimedOut("answer to BYE"))
+            }
             (_, Happened::Unanswered(_)) => self.end(now, Outcome::TimedOut("answer to re-INVITE")),
             (_, Happened::Unacknowledged) => self.end(now, Outcome::TimedOut("ACK")),
         }
@@ -498,12 +569,21 @@ impl Caller {
                 self.state = State::Cancelling;
                 self.timers.set(Timer::Patience, now + FINAL_GRACE);
                 // RFC 3261 §9.1: no CANCEL before a provisional response.
-                if self.progressed || self.invite.as_ref().is_some_and(|invite| invite.next().is_none()) {
+                if self.progressed
+                    || self
+                        .invite
+                        .as_ref()
+                        .is_some_and(|invite| invite.next().is_none())
+                {
                     self.send_cancel(now);
                 }
             }
-            (Timer::Patience, State::Cancelling) => self.end(now, Outcome::TimedOut("final after CANCEL")),
-            (Timer::Hold, State::Up) if self.plan.waits_for_bye => self.end(now, Outcome::TimedOut("BYE")),
+            (Timer::Patience, State::Cancelling) => {
+                self.end(now, Outcome::TimedOut("final after CANCEL"))
+            }
+            (Timer::Hold, State::Up) if self.plan.waits_for_bye => {
+                self.end(now, Outcome::TimedOut("BYE"))
+            }
             (Timer::Hold, State::Up) => self.hang_up(now),
             (Timer::Reinvite, State::Up) => self.change(now),
             (Timer::Resume, State::Up) => {
@@ -546,7 +626,8 @@ impl Caller {
 
     fn progress(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.progressed, true) {
-            self.session.tell(Event::Progress(now.since(self.scheduled)));
+            self.session
+                .tell(Event::Progress(now.since(self.scheduled)));
         }
     }
 
@@ -560,7 +641,11 @@ impl Caller {
         self.timers.clear_all();
         self.timers.set(Timer::Linger, now + LINGER);
         self.session.close();
-        let outcome = self.session.violation.take().map_or(outcome, Outcome::Broken);
+        let outcome = self
+            .session
+            .violation
+            .take()
+            .map_or(outcome, Outcome::Broken);
         self.session.tell(Event::Ended(outcome));
     }
 }

@@ -55,8 +55,15 @@ impl Account {
         });
         let cnonce = refusal.from_tag.as_bytes();
         let mut credentials = Credentials::new(&self.username, &self.password);
-        let answer =
-            credentials.answer(offers, method.as_str().as_bytes(), uri.as_bytes(), 1, cnonce).ok()?;
+        let answer = credentials
+            .answer(
+                offers,
+                method.as_str().as_bytes(),
+                uri.as_bytes(),
+                1,
+                cnonce,
+            )
+            .ok()?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         // RFC 3261 §25.1: these two characters are escaped in a quoted string.
         let username = self.username.replace('\\', "\\\\").replace('"', "\\\"");
@@ -71,7 +78,11 @@ impl Account {
             let _ = write!(line, ", algorithm={}", algorithm.name());
         }
         if let Some((count, cnonce)) = answer.counted {
-            let _ = write!(line, ", qop=auth, nc={count:08x}, cnonce=\"{}\"", text(&cnonce));
+            let _ = write!(
+                line,
+                ", qop=auth, nc={count:08x}, cnonce=\"{}\"",
+                text(&cnonce)
+            );
         }
         if let Some(opaque) = answer.opaque {
             let _ = write!(line, ", opaque=\"{}\"", text(&opaque));
@@ -92,7 +103,11 @@ impl Guard {
     pub(crate) fn challenge(&self, nonce: &str) -> String {
         let mut line = String::with_capacity(128);
         // Writing into a String cannot fail.
-        let _ = write!(line, "WWW-Authenticate: Digest realm=\"{}\", nonce=\"{nonce}\", ", self.realm);
+        let _ = write!(
+            line,
+            "WWW-Authenticate: Digest realm=\"{}\", nonce=\"{nonce}\", ",
+            self.realm
+        );
         line.push_str("algorithm=MD5, qop=\"auth\"\r\n");
         line
     }
@@ -102,7 +117,9 @@ impl Guard {
     /// # Errors
     /// The credentials are wrong.
     pub(crate) fn check(&self, request: &Message) -> Result<Option<Proof>, Violation> {
-        let Some(claim) = request.credentials.as_deref() else { return Ok(None) };
+        let Some(claim) = request.credentials.as_deref() else {
+            return Ok(None);
+        };
         let get = |name| field(claim, name).unwrap_or_default();
         if get("realm") != self.realm {
             return Ok(None);
@@ -112,15 +129,30 @@ impl Guard {
             String::from_utf8(Algorithm::Md5.hash(&parts)).unwrap_or_default()
         };
         // RFC 3261 §22.4: an ACK has the credentials of its INVITE.
-        let method = if request.cseq.1 == Method::Ack { Method::Invite } else { request.cseq.1 };
+        let method = if request.cseq.1 == Method::Ack {
+            Method::Invite
+        } else {
+            request.cseq.1
+        };
         let secret = hash(&[&self.username, &self.realm, &self.password]);
         let what = hash(&[method.as_str(), get("uri")]);
-        let expected = hash(&[&secret, get("nonce"), get("nc"), get("cnonce"), "auth", &what]);
+        let expected = hash(&[
+            &secret,
+            get("nonce"),
+            get("nc"),
+            get("cnonce"),
+            "auth",
+            &what,
+        ]);
         if get("username") != self.username || get("response") != expected {
             return Err(Violation::Credentials("they are wrong"));
         }
-        let count = u32::from_str_radix(get("nc"), 16).map_err(|_| Violation::Credentials("no count"))?;
-        Ok(Some(Proof { nonce: get("nonce").to_owned(), count }))
+        let count =
+            u32::from_str_radix(get("nc"), 16).map_err(|_| Violation::Credentials("no count"))?;
+        Ok(Some(Proof {
+            nonce: get("nonce").to_owned(),
+            count,
+        }))
     }
 }
 
@@ -131,14 +163,19 @@ fn field<'a>(claim: &'a str, name: &str) -> Option<&'a str> {
         is_quoted ^= character == '"';
         character == ',' && !is_quoted
     });
-    let found =
-        fields.filter_map(|it| it.trim().split_once('=')).find(|(it, _)| it.eq_ignore_ascii_case(name));
+    let found = fields
+        .filter_map(|it| it.trim().split_once('='))
+        .find(|(it, _)| it.eq_ignore_ascii_case(name));
     found.map(|(_, value)| value.trim_matches('"'))
 }
 
 /// Whether a challenge has `stale=true`: the password was right, but the nonce is no longer valid.
 pub(crate) fn is_stale(refusal: &Message) -> bool {
-    refusal.challenges.iter().filter_map(|it| field(it, "stale")).any(|it| it.eq_ignore_ascii_case("true"))
+    refusal
+        .challenges
+        .iter()
+        .filter_map(|it| field(it, "stale"))
+        .any(|it| it.eq_ignore_ascii_case("true"))
 }
 
 #[cfg(test)]
@@ -156,7 +193,11 @@ mod tests {
     /// The hashes follow RFC 2617 §3.2.2 and were computed with md5sum.
     #[test]
     fn the_right_proof_is_taken_and_another_realm_is_none() {
-        let guard = Guard { realm: "r".into(), username: "u".into(), password: "p".into() };
+        let guard = Guard {
+            realm: "r".into(),
+            username: "u".into(),
+            password: "p".into(),
+        };
         let claim = |realm: &str, response: &str| {
             format!(
                 "Authorization: Digest username=\"u\", realm=\"{realm}\", nonce=\"n\", uri=\"sip:a@192.0.2.1\", \
@@ -164,7 +205,10 @@ mod tests {
             )
         };
         let right = "2552867f1eb54ca8357a76970390467d";
-        let proof = Some(Proof { nonce: "n".into(), count: 10 });
+        let proof = Some(Proof {
+            nonce: "n".into(),
+            count: 10,
+        });
         assert_eq!(guard.check(&request(&claim("r", right))), Ok(proof));
         assert_eq!(guard.check(&request("")), Ok(None));
         assert_eq!(guard.check(&request(&claim("elsewhere", right))), Ok(None));
@@ -183,21 +227,48 @@ mod tests {
             );
             Message::read(text.as_bytes()).expect("valid")
         };
-        let account = Account { username: "u".into(), password: "p".into() };
+        let account = Account {
+            username: "u".into(),
+            password: "p".into(),
+        };
         let answer = |refusal: &Message| account.answer(refusal, Method::Bye, "sip:a@192.0.2.1");
-        let asked = "Digest realm=\"r\", nonce=\"n\", opaque=\"o,o\", qop=\"auth,auth-int\", algorithm=MD5";
+        let asked =
+            "Digest realm=\"r\", nonce=\"n\", opaque=\"o,o\", qop=\"auth,auth-int\", algorithm=MD5";
         let expected = "Digest username=\"u\", realm=\"r\", nonce=\"n\", uri=\"sip:a@192.0.2.1\", \
                         response=\"4812423dff4728b6647225a1d96ec35b\", algorithm=MD5, qop=auth, nc=00000001, cnonce=\"c\", \
                         opaque=\"o,o\"";
         let asks = refusal("401 Unauthorized", &format!("WWW-Authenticate: {asked}"));
         assert_eq!(answer(&asks), Some(format!("Authorization: {expected}")));
-        let asks = refusal("407 Proxy Authentication Required", &format!("Proxy-Authenticate: {asked}"));
-        assert_eq!(answer(&asks), Some(format!("Proxy-Authorization: {expected}")));
-        assert_eq!(answer(&refusal("403 Forbidden", &format!("WWW-Authenticate: {asked}"))), None);
-        assert_eq!(answer(&refusal("401 Unauthorized", "WWW-Authenticate: Bearer realm=\"r\"")), None);
+        let asks = refusal(
+            "407 Proxy Authentication Required",
+            &format!("Proxy-Authenticate: {asked}"),
+        );
+        assert_eq!(
+            answer(&asks),
+            Some(format!("Proxy-Authorization: {expected}"))
+        );
+        assert_eq!(
+            answer(&refusal(
+                "403 Forbidden",
+                &format!("WWW-Authenticate: {asked}")
+            )),
+            None
+        );
+        assert_eq!(
+            answer(&refusal(
+                "401 Unauthorized",
+                "WWW-Authenticate: Bearer realm=\"r\""
+            )),
+            None
+        );
         assert!(!format!("{account:?}").contains('u'));
-        let odd = Account { username: "a\"\\b".into(), password: "p".into() };
-        let line = odd.answer(&asks, Method::Bye, "sip:a@192.0.2.1").expect("answered");
+        let odd = Account {
+            username: "a\"\\b".into(),
+            password: "p".into(),
+        };
+        let line = odd
+            .answer(&asks, Method::Bye, "sip:a@192.0.2.1")
+            .expect("answered");
         assert!(line.contains(r#"username="a\"\\b", realm"#), "{line}");
     }
 }

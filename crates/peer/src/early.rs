@@ -32,8 +32,20 @@ impl Reliable {
         (bytes, flow): (bytes::Bytes, Flow),
         offers: bool,
     ) -> Reliable {
-        let waits = Some(Pending::response(now, &session.local, 183, cseq, bytes, flow));
-        Reliable { rseq, cseq, offers, waits }
+        let waits = Some(Pending::response(
+            now,
+            &session.local,
+            183,
+            cseq,
+            bytes,
+            flow,
+        ));
+        Reliable {
+            rseq,
+            cseq,
+            offers,
+            waits,
+        }
     }
 
     /// Whether its PRACK has not come.
@@ -42,7 +54,12 @@ impl Reliable {
     }
 
     /// Retransmits it if due. Returns whether it went unacknowledged for 64·T1.
-    pub(crate) fn tick(&mut self, now: Instant, call: CallRef, out: &mut impl Extend<Output>) -> bool {
+    pub(crate) fn tick(
+        &mut self,
+        now: Instant,
+        call: CallRef,
+        out: &mut impl Extend<Output>,
+    ) -> bool {
         tick(&mut self.waits, now, call, out)
     }
 
@@ -54,7 +71,10 @@ impl Reliable {
 impl Session {
     /// Handles a PRACK for our reliable provisional response.
     pub(crate) fn on_prack(&mut self, request: &Message, flow: Flow) -> Happened {
-        let named = self.early.as_ref().filter(|early| request.rack == Some((early.rseq, early.cseq)));
+        let named = self
+            .early
+            .as_ref()
+            .filter(|early| request.rack == Some((early.rseq, early.cseq)));
         let Some(offers) = named.map(|early| early.offers) else {
             self.broke(Violation::UnexpectedRequest { method: "PRACK" });
             self.respond(request, flow, 481, None);
@@ -67,8 +87,16 @@ impl Session {
             self.answer_to(request)
         };
         self.respond(request, flow, 200, answer.as_deref());
-        let first = self.early.as_mut().and_then(|early| early.waits.take()).is_some();
-        if first { Happened::Pracked } else { Happened::Nothing }
+        let first = self
+            .early
+            .as_mut()
+            .and_then(|early| early.waits.take())
+            .is_some();
+        if first {
+            Happened::Pracked
+        } else {
+            Happened::Nothing
+        }
     }
 }
 
@@ -91,7 +119,10 @@ impl Heard {
     /// Whether a reliable response is the next one of its dialog (RFC 3262 §4).
     pub(crate) fn is_next(&mut self, response: &Message, rseq: u32) -> bool {
         let early = self.dialogs.entry(response.to_tag.clone()).or_default();
-        if early.rseq.is_some_and(|last| last.checked_add(1) != Some(rseq)) {
+        if early
+            .rseq
+            .is_some_and(|last| last.checked_add(1) != Some(rseq))
+        {
             return false;
         }
         early.rseq = Some(rseq);
@@ -111,12 +142,20 @@ impl Heard {
 
     /// Returns the PRACK that this response belongs to, if any.
     pub(crate) fn answered(&mut self, response: &Message) -> Option<Pending> {
-        let place = self.pracks.iter().position(|prack| prack.branch == response.branch)?;
+        let place = self
+            .pracks
+            .iter()
+            .position(|prack| prack.branch == response.branch)?;
         (response.status() >= Some(200)).then(|| self.pracks.swap_remove(place))
     }
 
     /// Retransmits the PRACKs that are due. Returns whether one had no response for 64·T1.
-    pub(crate) fn tick(&mut self, now: Instant, call: CallRef, out: &mut impl Extend<Output>) -> bool {
+    pub(crate) fn tick(
+        &mut self,
+        now: Instant,
+        call: CallRef,
+        out: &mut impl Extend<Output>,
+    ) -> bool {
         let mut expired = false;
         self.pracks.retain_mut(|prack| {
             let mut waits = Some(prack.clone());
@@ -127,6 +166,9 @@ impl Heard {
     }
 
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.pracks.iter().map(Pending::next).fold(None, |first, next| earliest([first, next]))
+        self.pracks
+            .iter()
+            .map(Pending::next)
+            .fold(None, |first, next| earliest([first, next]))
     }
 }

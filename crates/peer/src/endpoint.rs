@@ -73,7 +73,10 @@ impl Endpoint {
             Transport::Udp => {
                 let local = agent.local();
                 datagrams = Some(world.network.bind(address)?);
-                source = local.source.map(|source| world.network.bind(source)).transpose()?;
+                source = local
+                    .source
+                    .map(|source| world.network.bind(source))
+                    .transpose()?;
                 for door in &local.doors {
                     doors.push(world.network.bind(*door)?);
                 }
@@ -113,7 +116,10 @@ impl Endpoint {
             && !self.outgoing.is_empty()
         {
             // A datagram dropped by a full buffer is ordinary loss; retransmission recovers it.
-            self.source.as_ref().unwrap_or(datagrams).send(&self.outgoing);
+            self.source
+                .as_ref()
+                .unwrap_or(datagrams)
+                .send(&self.outgoing);
             self.outgoing.clear();
         }
     }
@@ -128,13 +134,19 @@ impl Endpoint {
         };
         match (flow, &self.datagrams) {
             (Flow::Datagram(to), Some(_)) => {
-                let ping = pings.then(|| Outgoing { to, bytes: Bytes::from_static(EMPTY_LINES) });
+                let ping = pings.then(|| Outgoing {
+                    to,
+                    bytes: Bytes::from_static(EMPTY_LINES),
+                });
                 self.outgoing.extend(ping);
                 self.outgoing.push(Outgoing { to, bytes });
             }
             (Flow::Datagram(_), None) => {}
             (Flow::Dialled(to), _) => {
-                let found = self.connections.iter_mut().find(|connection| connection.flow == flow);
+                let found = self
+                    .connections
+                    .iter_mut()
+                    .find(|connection| connection.flow == flow);
                 match found {
                     Some(connection) => connection.unsent.extend_from_slice(&bytes),
                     None => {
@@ -146,7 +158,10 @@ impl Endpoint {
                 }
             }
             (Flow::Accepted(_), _) => {
-                let found = self.connections.iter_mut().find(|connection| connection.flow == flow);
+                let found = self
+                    .connections
+                    .iter_mut()
+                    .find(|connection| connection.flow == flow);
                 match (found, next_hop(&bytes)) {
                     (Some(connection), _) => connection.unsent.extend_from_slice(&bytes),
                     (None, Some(to)) => self.send(Flow::Dialled(to), bytes),
@@ -179,14 +194,20 @@ impl Endpoint {
             while let Poll::Ready(stream) = listener.poll_accept(cx) {
                 let flow = Flow::Accepted(self.accepted);
                 self.accepted += 1;
-                self.connections.push(Connection::new(flow, Wire::Open(stream?)));
+                self.connections
+                    .push(Connection::new(flow, Wire::Open(stream?)));
             }
         }
         for connection in &mut self.connections {
             busy |= connection.poll(cx, clock, &mut self.agent);
         }
-        self.connections.retain(|connection| !matches!(connection.state, Wire::Closed));
-        if busy { Poll::Ready(Ok(())) } else { Poll::Pending }
+        self.connections
+            .retain(|connection| !matches!(connection.state, Wire::Closed));
+        if busy {
+            Poll::Ready(Ok(()))
+        } else {
+            Poll::Pending
+        }
     }
 }
 
@@ -206,7 +227,12 @@ fn next_hop(bytes: &[u8]) -> Option<SocketAddr> {
 
 impl Connection {
     fn new(flow: Flow, state: Wire) -> Connection {
-        Connection { flow, state, received: Vec::new(), unsent: Vec::new() }
+        Connection {
+            flow,
+            state,
+            received: Vec::new(),
+            unsent: Vec::new(),
+        }
     }
 
     /// Whether the agent took a message.
@@ -218,7 +244,9 @@ impl Connection {
                 Poll::Pending => return false,
             }
         }
-        let Wire::Open(stream) = &mut self.state else { return false };
+        let Wire::Open(stream) = &mut self.state else {
+            return false;
+        };
         while !self.unsent.is_empty() {
             match stream.poll_write(cx, &self.unsent) {
                 Poll::Ready(Ok(written)) if written > 0 => {
@@ -272,7 +300,10 @@ pub async fn drive(
         let mut wake = until;
         for endpoint in &mut *endpoints {
             endpoint.pump(now, sink);
-            wake = endpoint.agent.poll_timeout().map_or(wake, |at| wake.min(at));
+            wake = endpoint
+                .agent
+                .poll_timeout()
+                .map_or(wake, |at| wake.min(at));
         }
         if last_turn {
             return Ok(());

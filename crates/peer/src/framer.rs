@@ -3,7 +3,10 @@
 
 /// The length of the first whole message in `bytes`, keep-alive line ends included; `None` if more must come.
 pub(crate) fn first_message(bytes: &[u8]) -> Option<usize> {
-    let skipped = bytes.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count();
+    let skipped = bytes
+        .iter()
+        .take_while(|byte| matches!(byte, b'\r' | b'\n'))
+        .count();
     let rest = bytes.get(skipped..).filter(|rest| !rest.is_empty())?;
     let head = rest.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
     let body = rest.get(..head).map_or(0, content_length);
@@ -13,12 +16,17 @@ pub(crate) fn first_message(bytes: &[u8]) -> Option<usize> {
 
 fn content_length(head: &[u8]) -> usize {
     for line in head.split(|byte| *byte == b'\n') {
-        let Some(colon) = line.iter().position(|byte| *byte == b':') else { continue };
+        let Some(colon) = line.iter().position(|byte| *byte == b':') else {
+            continue;
+        };
         let (name, value) = line.split_at(colon);
         let name = name.trim_ascii();
         if name.eq_ignore_ascii_case(b"Content-Length") || name.eq_ignore_ascii_case(b"l") {
             let value = value.get(1..).unwrap_or_default().trim_ascii();
-            return std::str::from_utf8(value).ok().and_then(|text| text.parse().ok()).unwrap_or(0);
+            return std::str::from_utf8(value)
+                .ok()
+                .and_then(|text| text.parse().ok())
+                .unwrap_or(0);
         }
     }
     0

@@ -62,12 +62,18 @@ pub struct CallRef {
 impl CallRef {
     /// The caller's end with this number.
     pub const fn caller(number: u32) -> CallRef {
-        CallRef { side: Side::Caller, number }
+        CallRef {
+            side: Side::Caller,
+            number,
+        }
     }
 
     /// The callee's end with this number.
     pub const fn callee(number: u32) -> CallRef {
-        CallRef { side: Side::Callee, number }
+        CallRef {
+            side: Side::Callee,
+            number,
+        }
     }
 }
 
@@ -219,7 +225,10 @@ impl Local {
         }
         // A suffix after a dot marks another fork of the same callee.
         let number = number.split('.').next()?;
-        Some(CallRef { side, number: number.parse().ok()? })
+        Some(CallRef {
+            side,
+            number: number.parse().ok()?,
+        })
     }
 
     /// The call that one of our branches names.
@@ -251,7 +260,9 @@ pub(crate) fn address_of(uri: &str) -> Option<SocketAddr> {
     let rest = uri.strip_prefix("sip:")?;
     let host = rest.rsplit_once('@').map_or(rest, |(_, host)| host);
     let host = host.split([';', '?', '>']).next()?;
-    host.parse().ok().or_else(|| Some(SocketAddr::new(host.parse().ok()?, 5060)))
+    host.parse()
+        .ok()
+        .or_else(|| Some(SocketAddr::new(host.parse().ok()?, 5060)))
 }
 
 #[cfg(test)]
@@ -260,7 +271,12 @@ mod tests {
 
     #[test]
     fn our_names_lead_back_to_the_call_and_foreign_ones_do_not() {
-        let local = Local::new(Transport::Udp, "127.0.0.1:5070".parse().expect("literal"), 0xbeef, true);
+        let local = Local::new(
+            Transport::Udp,
+            "127.0.0.1:5070".parse().expect("literal"),
+            0xbeef,
+            true,
+        );
         let tag = local.tag(CallRef::callee(17));
         assert_eq!(tag, "s0000beef-17");
         assert_eq!(local.call_of_tag(&tag), Some(CallRef::callee(17)));
@@ -274,7 +290,11 @@ mod tests {
     #[test]
     fn addresses_come_out_of_uris() {
         let check = |uri: &str, expected: Option<&str>| {
-            assert_eq!(address_of(uri), expected.map(|text| text.parse().expect("literal")), "{uri}");
+            assert_eq!(
+                address_of(uri),
+                expected.map(|text| text.parse().expect("literal")),
+                "{uri}"
+            );
         };
         check("sip:a@192.0.2.1:5080;transport=udp", Some("192.0.2.1:5080"));
         check("sip:192.0.2.1", Some("192.0.2.1:5060"));

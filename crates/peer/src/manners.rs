@@ -46,8 +46,8 @@ pub enum Manner {
 }
 
 use Manner::{
-    Challenge, Contact, EarlyAnswer, Fork, LateOffer, Lines, Number, Ping, PlainAnswer, Port, Reliable,
-    Route, SameVersion, Slow, Streams, StrictRoute, Update, ZeroHold,
+    Challenge, Contact, EarlyAnswer, Fork, LateOffer, Lines, Number, Ping, PlainAnswer, Port,
+    Reliable, Route, SameVersion, Slow, Streams, StrictRoute, Update, ZeroHold,
 };
 
 impl Manner {
@@ -76,22 +76,46 @@ impl Manner {
     /// Its name, and what it is, in words.
     pub const fn words(self) -> (&'static str, &'static str) {
         match self {
-            Reliable => ("reliable", "callers take reliable 18x, and acknowledge them"),
-            EarlyAnswer => ("early-answer", "callees answer in a reliable 183, and not in their 200"),
-            PlainAnswer => ("plain-answer", "callees answer in a plain 183, and not in their 200"),
+            Reliable => (
+                "reliable",
+                "callers take reliable 18x, and acknowledge them",
+            ),
+            EarlyAnswer => (
+                "early-answer",
+                "callees answer in a reliable 183, and not in their 200",
+            ),
+            PlainAnswer => (
+                "plain-answer",
+                "callees answer in a plain 183, and not in their 200",
+            ),
             LateOffer => ("late-offer", "callers leave the offer to the callee"),
             Fork => ("fork", "callees ring in two places, and both answer"),
-            Update => ("update", "ends change their session by UPDATE while it rings"),
+            Update => (
+                "update",
+                "ends change their session by UPDATE while it rings",
+            ),
             Route => ("route", "proxies record routes: requests must come by them"),
             StrictRoute => ("strict-route", "proxies record routes as RFC 2543 has them"),
-            Port => ("port", "ends send from a port at which they do not hear, without rport"),
-            Challenge => ("challenge", "callees want credentials for whatever they are asked"),
+            Port => (
+                "port",
+                "ends send from a port at which they do not hear, without rport",
+            ),
+            Challenge => (
+                "challenge",
+                "callees want credentials for whatever they are asked",
+            ),
             Contact => ("contact", "ends move to another Contact as they talk"),
             Ping => ("ping", "ends send empty lines before their messages"),
             Lines => ("lines", "descriptions have their lines in another order"),
             Streams => ("streams", "offers have a second stream, which is refused"),
-            ZeroHold => ("zero-hold", "callers hold by the address 0.0.0.0, and go on"),
-            SameVersion => ("same-version", "callers hold and go on under one o= version"),
+            ZeroHold => (
+                "zero-hold",
+                "callers hold by the address 0.0.0.0, and go on",
+            ),
+            SameVersion => (
+                "same-version",
+                "callers hold and go on under one o= version",
+            ),
             Number => ("number", "callers spell numbers as people do"),
             Slow => ("slow", "callees say nothing for a second, and then ring"),
         }
@@ -115,7 +139,11 @@ pub struct Manners(u32);
 impl Manners {
     /// The set of these manners.
     pub fn of(manners: impl IntoIterator<Item = Manner>) -> Manners {
-        Manners(manners.into_iter().fold(0, |all, manner| all | 1 << manner as u32))
+        Manners(
+            manners
+                .into_iter()
+                .fold(0, |all, manner| all | 1 << manner as u32),
+        )
     }
 
     /// Whether this is among them.
@@ -130,7 +158,9 @@ impl Manners {
 
     /// Each of them.
     pub fn iter(self) -> impl Iterator<Item = Manner> {
-        Manner::ALL.into_iter().filter(move |manner| self.has(*manner))
+        Manner::ALL
+            .into_iter()
+            .filter(move |manner| self.has(*manner))
     }
 
     /// Draws the manners of one call, each with probability `SHARE`. An empty set consumes no random numbers.
@@ -165,6 +195,10 @@ mod tests {
         let all = Manners::of([Fork, Route]);
         let drawn: Vec<Manners> = (0..60).map(|_| all.draw(&mut rng)).collect();
         assert!(drawn.contains(&all) && drawn.contains(&Manners::default()));
-        assert!(drawn.iter().all(|drawn| drawn.iter().all(|manner| all.has(manner))));
+        assert!(
+            drawn
+                .iter()
+                .all(|drawn| drawn.iter().all(|manner| all.has(manner)))
+        );
     }
 }

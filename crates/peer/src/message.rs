@@ -139,8 +139,16 @@ impl Message {
             let request = rsip::Request::try_from(bytes).map_err(|_| Violation::Unreadable)?;
             // rsip has accepted the first line; its text is kept, because rsip's own printing is lossy.
             let mut line = bytes.split(|b| *b == b' ');
-            let uri = line.nth(1).map(String::from_utf8_lossy).unwrap_or_default().into_owned();
-            Message::gather(Start::Request(Method::of(request.method), uri), request.headers, request.body)
+            let uri = line
+                .nth(1)
+                .map(String::from_utf8_lossy)
+                .unwrap_or_default()
+                .into_owned();
+            Message::gather(
+                Start::Request(Method::of(request.method), uri),
+                request.headers,
+                request.body,
+            )
         }
     }
 
@@ -161,7 +169,9 @@ impl Message {
             Some(length) if length != self.body.len() => return Err(Violation::ContentLength),
             // RFC 3261 §20.14: mandatory over streams; a body without it is an error too.
             None if over_stream || !self.body.is_empty() => {
-                return Err(Violation::Missing { header: "Content-Length" });
+                return Err(Violation::Missing {
+                    header: "Content-Length",
+                });
             }
             _ => {}
         }
@@ -171,7 +181,9 @@ impl Message {
         match &self.start {
             Start::Request(method, _) => {
                 if self.max_forwards.is_none() {
-                    return Err(Violation::Missing { header: "Max-Forwards" });
+                    return Err(Violation::Missing {
+                        header: "Max-Forwards",
+                    });
                 }
                 if self.cseq.1 != *method {
                     return Err(Violation::CSeqMismatch);
@@ -247,50 +259,80 @@ impl Message {
                 // rsip reads only the first of several Vias in one line; count them all.
                 let text = via.value().to_owned();
                 if self.vias.is_empty() {
-                    let typed = via.typed().map_err(|_| Violation::Malformed { header: "Via" })?;
-                    self.branch = typed.branch().map(|branch| branch.value().to_owned()).unwrap_or_default();
+                    let typed = via
+                        .typed()
+                        .map_err(|_| Violation::Malformed { header: "Via" })?;
+                    self.branch = typed
+                        .branch()
+                        .map(|branch| branch.value().to_owned())
+                        .unwrap_or_default();
                 }
                 self.vias.extend(split_commas(&text).map(str::to_owned));
             }
             Header::From(from) => {
                 self.from = from.value().to_owned();
-                let typed = from.typed().map_err(|_| Violation::Malformed { header: "From" })?;
-                self.from_tag = typed.tag().map(|tag| tag.value().to_owned()).unwrap_or_default();
+                let typed = from
+                    .typed()
+                    .map_err(|_| Violation::Malformed { header: "From" })?;
+                self.from_tag = typed
+                    .tag()
+                    .map(|tag| tag.value().to_owned())
+                    .unwrap_or_default();
             }
             Header::To(to) => {
                 self.to = to.value().to_owned();
-                let typed = to.typed().map_err(|_| Violation::Malformed { header: "To" })?;
-                self.to_tag = typed.tag().map(|tag| tag.value().to_owned()).unwrap_or_default();
+                let typed = to
+                    .typed()
+                    .map_err(|_| Violation::Malformed { header: "To" })?;
+                self.to_tag = typed
+                    .tag()
+                    .map(|tag| tag.value().to_owned())
+                    .unwrap_or_default();
             }
             Header::CallId(id) => self.call_id = id.value().to_owned(),
             Header::CSeq(cseq) => {
-                let typed = cseq.typed().map_err(|_| Violation::Malformed { header: "CSeq" })?;
+                let typed = cseq
+                    .typed()
+                    .map_err(|_| Violation::Malformed { header: "CSeq" })?;
                 self.cseq = (typed.seq, Method::of(typed.method));
             }
             Header::Contact(contact) => {
                 let text = contact.value().to_owned();
-                contact.typed().map_err(|_| Violation::Malformed { header: "Contact" })?;
+                contact
+                    .typed()
+                    .map_err(|_| Violation::Malformed { header: "Contact" })?;
                 if self.contact.is_none() {
                     self.contact = Some(uri_of(&text).to_owned());
                 }
             }
             Header::RecordRoute(route) => {
                 let text = route.value().to_owned();
-                route.typed().map_err(|_| Violation::Malformed { header: "Record-Route" })?;
-                self.record_routes.extend(split_commas(&text).map(str::to_owned));
+                route.typed().map_err(|_| Violation::Malformed {
+                    header: "Record-Route",
+                })?;
+                self.record_routes
+                    .extend(split_commas(&text).map(str::to_owned));
             }
-            Header::Route(route) => self.routes.extend(split_commas(route.value()).map(str::to_owned)),
+            Header::Route(route) => self
+                .routes
+                .extend(split_commas(route.value()).map(str::to_owned)),
             Header::MaxForwards(hops) => {
                 let hops = hops.value().trim().parse();
-                self.max_forwards = Some(hops.map_err(|_| Violation::Malformed { header: "Max-Forwards" })?);
+                self.max_forwards = Some(hops.map_err(|_| Violation::Malformed {
+                    header: "Max-Forwards",
+                })?);
             }
             Header::Require(require) => {
                 self.reliable |= lists_reliable(require.value());
                 self.require = Some(require.value().to_owned());
             }
             Header::Supported(supported) => self.reliable |= lists_reliable(supported.value()),
-            Header::WwwAuthenticate(challenge) => self.challenges.push(challenge.value().to_owned()),
-            Header::ProxyAuthenticate(challenge) => self.challenges.push(challenge.value().to_owned()),
+            Header::WwwAuthenticate(challenge) => {
+                self.challenges.push(challenge.value().to_owned())
+            }
+            Header::ProxyAuthenticate(challenge) => {
+                self.challenges.push(challenge.value().to_owned())
+            }
             Header::Authorization(claim) => self.credentials = Some(claim.value().to_owned()),
             Header::ProxyAuthorization(claim) => self.credentials = Some(claim.value().to_owned()),
             Header::Other(name, value) if name.eq_ignore_ascii_case("RSeq") => {
@@ -302,8 +344,9 @@ impl Message {
             }
             Header::ContentLength(length) => {
                 let length = length.value().trim().parse();
-                self.content_length =
-                    Some(length.map_err(|_| Violation::Malformed { header: "Content-Length" })?);
+                self.content_length = Some(length.map_err(|_| Violation::Malformed {
+                    header: "Content-Length",
+                })?);
             }
             Header::ContentType(kind) => self.content_type = Some(kind.value().to_owned()),
             _ => {}
@@ -314,7 +357,8 @@ impl Message {
 
 /// Whether a list of extensions has that of reliable provisional responses.
 fn lists_reliable(list: &str) -> bool {
-    list.split(',').any(|tag| tag.trim().eq_ignore_ascii_case(RELIABLE))
+    list.split(',')
+        .any(|tag| tag.trim().eq_ignore_ascii_case(RELIABLE))
 }
 
 /// `RSeq CSeq INVITE`.
@@ -368,9 +412,18 @@ mod tests {
     #[test]
     fn the_fields_of_a_request_are_read() {
         let message = Message::read(BYE.as_bytes()).expect("valid");
-        assert_eq!(message.start, Start::Request(Method::Bye, "sip:alice@192.0.2.1:5070".into()));
-        assert_eq!((message.branch.as_str(), message.cseq), ("z9hG4bKx", (3, Method::Bye)));
-        assert_eq!((message.from_tag.as_str(), message.to_tag.as_str()), ("b1", "a1"));
+        assert_eq!(
+            message.start,
+            Start::Request(Method::Bye, "sip:alice@192.0.2.1:5070".into())
+        );
+        assert_eq!(
+            (message.branch.as_str(), message.cseq),
+            ("z9hG4bKx", (3, Method::Bye))
+        );
+        assert_eq!(
+            (message.from_tag.as_str(), message.to_tag.as_str()),
+            ("b1", "a1")
+        );
         assert_eq!(message.check(true), Ok(()));
     }
 
@@ -383,14 +436,38 @@ mod tests {
             assert_eq!(got, Err(expected), "{new}");
         };
         check("z9hG4bKx", "x", Violation::Branch); // RFC 3261 §8.1.1.7
-        check("Call-ID: 7@example.com\r\n", "", Violation::Missing { header: "Call-ID" });
+        check(
+            "Call-ID: 7@example.com\r\n",
+            "",
+            Violation::Missing { header: "Call-ID" },
+        );
         check("CSeq: 3 BYE\r\n", "", Violation::Missing { header: "CSeq" });
         check("CSeq: 3 BYE", "CSeq: 3 INFO", Violation::CSeqMismatch);
-        check("Content-Length: 0\r\n", "", Violation::Missing { header: "Content-Length" });
-        check("Content-Length: 0", "Content-Length: 7", Violation::ContentLength); // §18.3
-        check("Max-Forwards: 69\r\n", "", Violation::Missing { header: "Max-Forwards" });
+        check(
+            "Content-Length: 0\r\n",
+            "",
+            Violation::Missing {
+                header: "Content-Length",
+            },
+        );
+        check(
+            "Content-Length: 0",
+            "Content-Length: 7",
+            Violation::ContentLength,
+        ); // §18.3
+        check(
+            "Max-Forwards: 69\r\n",
+            "",
+            Violation::Missing {
+                header: "Max-Forwards",
+            },
+        );
         check(";tag=b1", "", Violation::Missing { header: "From tag" });
-        check("\r\nMax", "\r\nVia: SIP/2.0/UDP a;branch=z9hG4bKy\r\nMax", Violation::SecondVia);
+        check(
+            "\r\nMax",
+            "\r\nVia: SIP/2.0/UDP a;branch=z9hG4bKy\r\nMax",
+            Violation::SecondVia,
+        );
         check("SIP/2.0\r\n", "SIP/9\r\n", Violation::Unreadable);
         check("\r\nMax", "\r\nRequire: 100rel\r\nMax", Violation::Require);
     }

@@ -45,15 +45,26 @@ impl Session {
     /// Starts, redirects or pauses our media according to the far side's SDP.
     fn follow_media(&mut self, theirs: &Audio) {
         let call = self.call;
-        let payload = theirs.payloads.iter().copied().find(|payload| Some(*payload) != theirs.events);
+        let payload = theirs
+            .payloads
+            .iter()
+            .copied()
+            .find(|payload| Some(*payload) != theirs.events);
         let both_ways = theirs.direction.is_both_ways() && self.audio.direction.is_both_ways();
         let both_ways = both_ways && self.audio.is_reachable();
         match (theirs.direction, payload) {
             (Direction::SendRecv | Direction::RecvOnly, Some(payload)) if theirs.is_reachable() => {
                 let remote = theirs.address;
-                self.outputs.push_back(Output::StartMedia { call, remote, payload, both_ways });
+                self.outputs.push_back(Output::StartMedia {
+                    call,
+                    remote,
+                    payload,
+                    both_ways,
+                });
             }
-            _ => self.outputs.push_back(Output::StopMedia { call, ended: false }),
+            _ => self
+                .outputs
+                .push_back(Output::StopMedia { call, ended: false }),
         }
     }
 
@@ -78,7 +89,10 @@ impl Session {
             return None;
         }
         let kind = message.content_type.as_deref().unwrap_or_default();
-        if !kind.get(..15).is_some_and(|kind| kind.eq_ignore_ascii_case("application/sdp")) {
+        if !kind
+            .get(..15)
+            .is_some_and(|kind| kind.eq_ignore_ascii_case("application/sdp"))
+        {
             self.broke(Violation::ContentType);
             return None;
         }

@@ -36,6 +36,9 @@ pub enum Outcome {
 impl Outcome {
     /// Whether the call went as planned.
     pub const fn is_good(&self) -> bool {
-        matches!(self, Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged)
+        matches!(
+            self,
+            Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged
+        )
     }
 }

@@ -47,7 +47,11 @@ impl Pending {
         flow: Flow,
     ) -> Pending {
         let resends = local.retransmit && local.transport == Transport::Udp;
-        let ceiling = if method == Method::Invite { T1 * 64 } else { T2 };
+        let ceiling = if method == Method::Invite {
+            T1 * 64
+        } else {
+            T2
+        };
         Pending {
             method,
             cseq,
@@ -118,7 +122,10 @@ impl Pending {
 
     /// The output that sends it (again).
     pub(crate) fn send(&self) -> Output {
-        Output::Send { flow: self.flow, bytes: self.bytes.clone() }
+        Output::Send {
+            flow: self.flow,
+            bytes: self.bytes.clone(),
+        }
     }
 
     /// The next deadline for `due`.
@@ -138,7 +145,13 @@ pub(crate) fn tick(
     match message.due(now) {
         Due::Nothing => false,
         Due::Resend => {
-            out.extend([message.send(), Output::Event { call, event: Event::Retransmitted }]);
+            out.extend([
+                message.send(),
+                Output::Event {
+                    call,
+                    event: Event::Retransmitted,
+                },
+            ]);
             false
         }
         Due::Expired => {
@@ -170,7 +183,15 @@ mod tests {
         let address = "127.0.0.1:5070".parse().expect("literal");
         let local = Local::new(transport, address, 1, true);
         let flow = Flow::Datagram(address);
-        Pending::request(at(0), &local, method, 1, "z9hG4bK1".into(), Bytes::new(), flow)
+        Pending::request(
+            at(0),
+            &local,
+            method,
+            1,
+            "z9hG4bK1".into(),
+            Bytes::new(),
+            flow,
+        )
     }
 
     fn resends(pending: &mut Pending) -> Vec<u64> {
@@ -189,13 +210,18 @@ mod tests {
     fn timer_a_doubles_until_timer_b_ends_it() {
         // RFC 3261 §17.1.1.2: 500 ms, then doubled each time; B after 32 s (a zero here).
         let expected = [500, 1500, 3500, 7500, 15_500, 31_500, 0];
-        assert_eq!(resends(&mut pending(Transport::Udp, Method::Invite)), expected);
+        assert_eq!(
+            resends(&mut pending(Transport::Udp, Method::Invite)),
+            expected
+        );
     }
 
     #[test]
     fn timer_e_doubles_up_to_t2() {
         // RFC 3261 §17.1.2.2: 500 ms, 1 s, 2 s, then 4 s each; F after 32 s.
-        let expected = [500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500, 0];
+        let expected = [
+            500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500, 0,
+        ];
         assert_eq!(resends(&mut pending(Transport::Udp, Method::Bye)), expected);
     }
 

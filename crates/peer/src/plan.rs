@@ -171,7 +171,11 @@ impl Mix {
         let manners = self.manners.draw(rng);
         let changes = CHANGES.into_iter().any(|manner| manners.has(manner));
         let reinvite_after = plan.reinvite_after.or(changes.then_some(hold / 2));
-        CallerPlan { reinvite_after, manners, ..plan }
+        CallerPlan {
+            reinvite_after,
+            manners,
+            ..plan
+        }
     }
 
     /// Draws what the next callee does.
@@ -185,12 +189,15 @@ impl Mix {
             answers_late: chance(rng, self.answer_late),
             redirect: None,
             challenges_bye: false,
-            challenges_reinvite: self.challenges_reinvite > 0.0 && chance(rng, self.challenges_reinvite),
+            challenges_reinvite: self.challenges_reinvite > 0.0
+                && chance(rng, self.challenges_reinvite),
             manners: Manners::default(),
         };
         // Draw only if enabled, so that other runs keep their random sequence.
         let ends = self.callee_ends > 0.0 && chance(rng, self.callee_ends);
-        let spread = u64::try_from(self.hold_spread.as_nanos()).unwrap_or(u64::MAX).max(1);
+        let spread = u64::try_from(self.hold_spread.as_nanos())
+            .unwrap_or(u64::MAX)
+            .max(1);
         let ends = ends.then(|| self.hold + Duration::from_nanos(rng.below(spread)));
         let redirect = self.moved(rng);
         let challenges = self.challenges > 0.0 && chance(rng, self.challenges);
@@ -213,12 +220,20 @@ impl Mix {
         }
         let drawn = usize::try_from(rng.below(lists)).unwrap_or(0);
         let rings = rng.below(8) == 0;
-        self.contacts.get(drawn).map(|contacts| Moved { contacts: contacts.clone(), rings })
+        self.contacts.get(drawn).map(|contacts| Moved {
+            contacts: contacts.clone(),
+            rings,
+        })
     }
 }
 
 /// The manners that modify a call after it is answered.
-const CHANGES: [Manner; 4] = [Manner::Contact, Manner::Streams, Manner::ZeroHold, Manner::SameVersion];
+const CHANGES: [Manner; 4] = [
+    Manner::Contact,
+    Manner::Streams,
+    Manner::ZeroHold,
+    Manner::SameVersion,
+];
 
 /// Whether an event with this probability happens. Draws even for 0, so that one fraction does not shift the
 /// others of the same seed.
@@ -234,15 +249,28 @@ mod tests {
 
     #[test]
     fn a_share_of_callees_sends_callers_to_one_of_its_lists_and_others_draw_nothing_for_it() {
-        let never = Mix { contacts: vec!["<sip:{user}@192.0.2.9>".into()], ..Mix::default() };
+        let never = Mix {
+            contacts: vec!["<sip:{user}@192.0.2.9>".into()],
+            ..Mix::default()
+        };
         let (mut rng, mut other) = (Rng::from_u64(7), Rng::from_u64(7));
         assert_eq!(never.callee(&mut rng), Mix::default().callee(&mut other));
         assert_eq!(rng.next_u64(), other.next_u64());
         let lists = ["<sip:a@192.0.2.1>", "<sip:b@192.0.2.2>"].map(String::from);
-        let always = Mix { redirect: 1.0, contacts: lists.to_vec(), ..Mix::default() };
-        let drawn: Vec<Moved> = (0..40).filter_map(|_| always.callee(&mut rng).redirect).collect();
+        let always = Mix {
+            redirect: 1.0,
+            contacts: lists.to_vec(),
+            ..Mix::default()
+        };
+        let drawn: Vec<Moved> = (0..40)
+            .filter_map(|_| always.callee(&mut rng).redirect)
+            .collect();
         assert_eq!(drawn.len(), 40);
-        assert!(lists.iter().all(|list| drawn.iter().any(|moved| moved.contacts == *list)));
+        assert!(
+            lists
+                .iter()
+                .all(|list| drawn.iter().any(|moved| moved.contacts == *list))
+        );
         assert!(drawn.iter().any(|moved| moved.rings) && drawn.iter().any(|moved| !moved.rings));
     }
 
@@ -258,13 +286,22 @@ mod tests {
 
     #[test]
     fn who_challenges_does_so_once_and_nothing_is_drawn_where_nobody_does() {
-        let mix = Mix { challenges: 1.0, challenges_reinvite: 1.0, ..Mix::default() };
+        let mix = Mix {
+            challenges: 1.0,
+            challenges_reinvite: 1.0,
+            ..Mix::default()
+        };
         let mut rng = Rng::from_u64(7);
         let plans: Vec<CalleePlan> = (0..100).map(|_| mix.callee(&mut rng)).collect();
         // Each challenges either the INVITE or the BYE, and every re-INVITE.
-        assert!(plans.iter().all(|plan| (plan.refuse == Some(407)) != plan.challenges_bye));
         assert!(
-            plans.iter().any(|plan| plan.challenges_bye) && plans.iter().any(|plan| plan.refuse.is_some())
+            plans
+                .iter()
+                .all(|plan| (plan.refuse == Some(407)) != plan.challenges_bye)
+        );
+        assert!(
+            plans.iter().any(|plan| plan.challenges_bye)
+                && plans.iter().any(|plan| plan.refuse.is_some())
         );
         assert!(plans.iter().all(|plan| plan.challenges_reinvite));
         // A callee without challenges draws three fractions: refusals, glare, late answers.

@@ -64,7 +64,13 @@ impl Audio {
     /// Our offer: PCMA, PCMU and telephone-event.
     pub fn ours(address: SocketAddr) -> Audio {
         let payloads = vec![PCMA, PCMU, 101];
-        Audio { address, payloads, events: Some(101), direction: Direction::SendRecv, others: Vec::new() }
+        Audio {
+            address,
+            payloads,
+            events: Some(101),
+            direction: Direction::SendRecv,
+            others: Vec::new(),
+        }
     }
 
     /// Reads the audio line of a session description; `None` where there is none.
@@ -75,11 +81,15 @@ impl Audio {
         let mut direction = Direction::SendRecv;
         let mut other = false;
         for line in text.split("\r\n") {
-            let Some((kind, value)) = line.split_once('=') else { continue };
+            let Some((kind, value)) = line.split_once('=') else {
+                continue;
+            };
             match kind {
                 "m" if audio.is_some() => {
                     other = true;
-                    audio.iter_mut().for_each(|audio| audio.others.push(value.to_owned()));
+                    audio
+                        .iter_mut()
+                        .for_each(|audio| audio.others.push(value.to_owned()));
                 }
                 "m" => match read_media(value, direction) {
                     Some(read) => (audio, other) = (Some(read), false),
@@ -88,7 +98,11 @@ impl Audio {
                 _ if other => {}
                 "c" => {
                     let ip: IpAddr = value.rsplit(' ').next()?.split('/').next()?.parse().ok()?;
-                    *(if audio.is_some() { &mut media } else { &mut session }) = Some(ip);
+                    *(if audio.is_some() {
+                        &mut media
+                    } else {
+                        &mut session
+                    }) = Some(ip);
                 }
                 "a" => {
                     read_attribute(value, &mut direction, audio.as_mut());
@@ -105,15 +119,26 @@ impl Audio {
     /// Our answer to this offer, with RTP at `address`: the first G.711 codec offered, and telephone-event if offered.
     /// `None` if the offer has no G.711.
     pub fn answer(&self, address: SocketAddr) -> Option<Audio> {
-        let codec = *self.payloads.iter().find(|payload| matches!(**payload, PCMA | PCMU))?;
+        let codec = *self
+            .payloads
+            .iter()
+            .find(|payload| matches!(**payload, PCMA | PCMU))?;
         let payloads = std::iter::once(codec).chain(self.events).collect();
         let others = self.others.iter().map(|other| refused(other)).collect();
-        Some(Audio { address, payloads, events: self.events, direction: self.direction.answer(), others })
+        Some(Audio {
+            address,
+            payloads,
+            events: self.events,
+            direction: self.direction.answer(),
+            others,
+        })
     }
 
     /// Whether this answer picks at least one codec of what we offer.
     pub fn has_codec(&self) -> bool {
-        self.payloads.iter().any(|payload| matches!(*payload, PCMA | PCMU))
+        self.payloads
+            .iter()
+            .any(|payload| matches!(*payload, PCMA | PCMU))
     }
 
     /// Whether the writer receives RTP: 0.0.0.0 is an RFC 2543 hold (§B.5).
@@ -125,12 +150,24 @@ impl Audio {
     pub fn write(&self, session: u64, version: u32) -> Vec<u8> {
         let mut out = Vec::with_capacity(320);
         let ip = self.address.ip().to_string();
-        let family = if self.address.is_ipv4() { "IP4 " } else { "IP6 " };
+        let family = if self.address.is_ipv4() {
+            "IP4 "
+        } else {
+            "IP6 "
+        };
         out.extend_from_slice(b"v=0\r\no=- ");
         push_number(&mut out, session);
         out.push(b' ');
         push_number(&mut out, u64::from(version));
-        for part in [" IN ", family, &ip, "\r\ns=-\r\nc=IN ", family, &ip, "\r\nt=0 0\r\nm=audio "] {
+        for part in [
+            " IN ",
+            family,
+            &ip,
+            "\r\ns=-\r\nc=IN ",
+            family,
+            &ip,
+            "\r\nt=0 0\r\nm=audio ",
+        ] {
             out.extend_from_slice(part.as_bytes());
         }
         push_number(&mut out, u64::from(self.address.port()));
@@ -167,10 +204,13 @@ impl Audio {
         let text = String::from_utf8(self.write(session, version)).unwrap_or_default();
         let (head, media) = text.split_once("m=audio").unwrap_or((&text, ""));
         let (first, rest) = head.split_once("c=").unwrap_or((head, ""));
-        let (audio, others) =
-            media.split_once("m=").map_or((media, None), |(audio, rest)| (audio, Some(rest)));
+        let (audio, others) = media
+            .split_once("m=")
+            .map_or((media, None), |(audio, rest)| (audio, Some(rest)));
         let connection = rest.trim_end_matches("t=0 0\r\n");
-        let others = others.map(|others| format!("m={others}")).unwrap_or_default();
+        let others = others
+            .map(|others| format!("m={others}"))
+            .unwrap_or_default();
         format!("{first}t=0 0\r\nc={connection}m=audio{audio}b=AS:80\r\n{others}").into_bytes()
     }
 }
@@ -178,7 +218,10 @@ impl Audio {
 /// The media line that rejects this one: the same with port 0 (RFC 3264 §6).
 fn refused(line: &str) -> String {
     let mut words = line.splitn(3, ' ');
-    let (kind, rest) = (words.next().unwrap_or_default(), words.nth(1).unwrap_or_default());
+    let (kind, rest) = (
+        words.next().unwrap_or_default(),
+        words.nth(1).unwrap_or_default(),
+    );
     format!("{kind} 0 {rest}")
 }
 
@@ -186,22 +229,27 @@ fn refused(line: &str) -> String {
 pub(crate) fn is_orderly(body: &[u8]) -> bool {
     let text = std::str::from_utf8(body).unwrap_or_default();
     let (mut order, mut last) = ("vosiuepcbtrzka", 0);
-    text.lines().filter_map(|line| line.chars().next()).all(|kind| {
-        if kind == 'm' {
-            (order, last) = ("micbka", 0);
-        }
-        let place = order.find(kind);
-        // Repeat times follow each time, and other times may follow those.
-        let fits = place.is_some_and(|place| place >= last || kind == 't' && last == place + 1);
-        last = place.unwrap_or(last);
-        fits
-    })
+    text.lines()
+        .filter_map(|line| line.chars().next())
+        .all(|kind| {
+            if kind == 'm' {
+                (order, last) = ("micbka", 0);
+            }
+            let place = order.find(kind);
+            // Repeat times follow each time, and other times may follow those.
+            let fits = place.is_some_and(|place| place >= last || kind == 't' && last == place + 1);
+            last = place.unwrap_or(last);
+            fits
+        })
 }
 
 /// Whether a description has streams, and refuses them all (RFC 3264 §6).
 pub(crate) fn refuses_all(body: &[u8]) -> bool {
     let text = std::str::from_utf8(body).unwrap_or_default();
-    let mut ports = text.lines().filter_map(|line| line.strip_prefix("m=")?.split(' ').nth(1)).peekable();
+    let mut ports = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("m=")?.split(' ').nth(1))
+        .peekable();
     ports.peek().is_some() && ports.all(|port| port == "0")
 }
 
@@ -218,7 +266,13 @@ fn read_media(value: &str, direction: Direction) -> Option<Audio> {
     let payloads: Vec<u8> = words.map_while(|word| word.parse().ok()).collect();
     let address = SocketAddr::new(IpAddr::from([0, 0, 0, 0]), port);
     let others = Vec::new();
-    (!payloads.is_empty()).then_some(Audio { address, payloads, events: None, direction, others })
+    (!payloads.is_empty()).then_some(Audio {
+        address,
+        payloads,
+        events: None,
+        direction,
+        others,
+    })
 }
 
 fn read_attribute(value: &str, direction: &mut Direction, audio: Option<&mut Audio>) {
@@ -228,9 +282,14 @@ fn read_attribute(value: &str, direction: &mut Direction, audio: Option<&mut Aud
         "recvonly" => *direction = Direction::RecvOnly,
         "inactive" => *direction = Direction::Inactive,
         _ => {
-            let map = value.strip_prefix("rtpmap:").and_then(|rest| rest.split_once(' '));
+            let map = value
+                .strip_prefix("rtpmap:")
+                .and_then(|rest| rest.split_once(' '));
             if let (Some(audio), Some((payload, codec))) = (audio, map)
-                && codec.as_bytes().get(..EVENTS.len()).is_some_and(|name| name.eq_ignore_ascii_case(EVENTS))
+                && codec
+                    .as_bytes()
+                    .get(..EVENTS.len())
+                    .is_some_and(|name| name.eq_ignore_ascii_case(EVENTS))
             {
                 audio.events = payload.parse().ok();
             }
@@ -252,7 +311,10 @@ mod tests {
     fn what_is_written_is_read_back() {
         let audio = Audio::ours("127.0.0.5:4000".parse().expect("literal"));
         assert_eq!(Audio::read(&audio.write(7, 1)), Some(audio.clone()));
-        let held = Audio { direction: Direction::SendOnly, ..audio };
+        let held = Audio {
+            direction: Direction::SendOnly,
+            ..audio
+        };
         assert_eq!(Audio::read(&held.write(7, 2)), Some(held));
     }
 
@@ -265,7 +327,9 @@ mod tests {
         )
         .expect("audio");
         assert_eq!(offer.address, "192.0.2.1:4000".parse().expect("literal"));
-        let answer = offer.answer("127.0.0.1:6000".parse().expect("literal")).expect("a common codec");
+        let answer = offer
+            .answer("127.0.0.1:6000".parse().expect("literal"))
+            .expect("a common codec");
         assert_eq!((answer.payloads, answer.events), (vec![0, 97], Some(97)));
         assert_eq!(answer.direction, Direction::RecvOnly);
     }

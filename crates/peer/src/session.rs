@@ -170,7 +170,10 @@ impl Session {
 
     /// Queues an event.
     pub(crate) fn tell(&mut self, event: Event) {
-        self.outputs.push_back(Output::Event { call: self.call, event });
+        self.outputs.push_back(Output::Event {
+            call: self.call,
+            event,
+        });
     }
 
     /// A branch never used before.
@@ -200,7 +203,11 @@ impl Session {
         dialog.remote_tag.clone_from(&response.to_tag);
         // The caller's route set is the Record-Route in reverse, without the proxies on our side.
         let ours = &local.record_routes;
-        let beyond = response.record_routes.iter().rev().filter(|route| !ours.contains(route));
+        let beyond = response
+            .record_routes
+            .iter()
+            .rev()
+            .filter(|route| !ours.contains(route));
         dialog.routes = beyond.cloned().collect();
         if let Some(target) = &response.contact {
             dialog.target.clone_from(target);
@@ -217,7 +224,12 @@ impl Session {
 
     /// Changes our Contact (§12.2).
     pub(crate) fn move_on(&mut self) {
-        let user = self.dialog.contact.split([':', '@']).nth(1).unwrap_or_default();
+        let user = self
+            .dialog
+            .contact
+            .split([':', '@'])
+            .nth(1)
+            .unwrap_or_default();
         let next = self.local.second_contact(user);
         self.dialog.former = Some(std::mem::replace(&mut self.dialog.contact, next));
     }
@@ -280,7 +292,10 @@ impl Session {
         self.over = true;
         self.request = None;
         self.answer = None;
-        self.outputs.push_back(Output::StopMedia { call: self.call, ended: true });
+        self.outputs.push_back(Output::StopMedia {
+            call: self.call,
+            ended: true,
+        });
     }
 
     /// Responds to a request, and caches the response for retransmissions.
@@ -303,11 +318,15 @@ impl Session {
         sdp: Option<&[u8]>,
         lines: &str,
     ) -> Bytes {
-        let with_contact = matches!(request.cseq.1, Method::Invite | Method::Update) && status < 300;
+        let with_contact =
+            matches!(request.cseq.1, Method::Invite | Method::Update) && status < 300;
         let contact = with_contact.then_some(self.dialog.contact.as_str());
         let bytes = respond_with(request, status, &self.dialog.local_tag, contact, sdp, lines);
         self.last = Some((request.branch.clone(), bytes.clone()));
-        self.outputs.push_back(Output::Send { flow, bytes: bytes.clone() });
+        self.outputs.push_back(Output::Send {
+            flow,
+            bytes: bytes.clone(),
+        });
         bytes
     }
 
@@ -315,7 +334,10 @@ impl Session {
     pub(crate) fn repeat(&mut self, request: &Message, flow: Flow) -> bool {
         match &self.last {
             Some((branch, bytes)) if *branch == request.branch => {
-                self.outputs.push_back(Output::Send { flow, bytes: bytes.clone() });
+                self.outputs.push_back(Output::Send {
+                    flow,
+                    bytes: bytes.clone(),
+                });
                 true
             }
             _ => false,
@@ -332,7 +354,10 @@ impl Session {
             return Happened::Nothing;
         }
         // RFC 3261 §15.1.1: the session ends for the sender of a BYE.
-        let leaving = self.request.as_ref().is_some_and(|pending| pending.method == Method::Bye);
+        let leaving = self
+            .request
+            .as_ref()
+            .is_some_and(|pending| pending.method == Method::Bye);
         if self.over || (leaving && method != Method::Bye) {
             self.denied_dialog = true;
             self.respond(request, flow, 481, None);
@@ -345,7 +370,11 @@ impl Session {
         }
         self.last_requester.clone_from(&request.from_tag);
         // RFC 3261 §12.2.2: a lower number is out of order.
-        if self.dialog.cseq_remote.is_some_and(|last| request.cseq.0 <= last) {
+        if self
+            .dialog
+            .cseq_remote
+            .is_some_and(|last| request.cseq.0 <= last)
+        {
             self.broke(Violation::CSeqOrder);
             self.respond(request, flow, 500, None);
             return Happened::Nothing;
@@ -374,7 +403,9 @@ impl Session {
             Method::Prack if self.early.is_some() => return self.on_prack(request, flow),
             // Never offered, or not in Allow.
             Method::Prack | Method::Cancel | Method::Ack | Method::Register | Method::Other => {
-                self.broke(Violation::UnexpectedRequest { method: method.as_str() });
+                self.broke(Violation::UnexpectedRequest {
+                    method: method.as_str(),
+                });
                 self.respond(request, flow, 481, None);
             }
         }
@@ -385,7 +416,11 @@ impl Session {
     pub(crate) fn on_response(&mut self, response: &Message) -> Happened {
         let status = response.status().unwrap_or_default();
         let cseq = response.cseq.0;
-        let Some(pending) = self.request.as_mut().filter(|pending| pending.branch == response.branch) else {
+        let Some(pending) = self
+            .request
+            .as_mut()
+            .filter(|pending| pending.branch == response.branch)
+        else {
             // A 2xx that came again because our ACK was lost.
             if response.cseq.1 == Method::Invite && (200..300).contains(&status) {
                 self.acknowledge(cseq, false, None);
@@ -396,7 +431,9 @@ impl Session {
             pending.provisional();
             return Happened::Nothing;
         }
-        let Some(pending) = self.request.take() else { return Happened::Nothing };
+        let Some(pending) = self.request.take() else {
+            return Happened::Nothing;
+        };
         if let Err(violation) = self.check_response(response, &pending) {
             self.broke(violation);
         }
@@ -429,14 +466,21 @@ impl Session {
             self.acknowledge_refusal(&uri, &to, &pending.branch, cseq, pending.flow, true);
             // RFC 3261 §14.1: 491 is glare; anything else refuses a refresh that changes nothing.
             if status != 491 {
-                self.broke(Violation::UnexpectedResponse { status, method: "INVITE" });
+                self.broke(Violation::UnexpectedResponse {
+                    status,
+                    method: "INVITE",
+                });
             }
         }
         Happened::Nothing
     }
 
     /// Checks the rules common to all responses to our requests (§8.1.3.3).
-    pub(crate) fn check_response(&self, response: &Message, pending: &Pending) -> Result<(), Violation> {
+    pub(crate) fn check_response(
+        &self,
+        response: &Message,
+        pending: &Pending,
+    ) -> Result<(), Violation> {
         response.check(self.local.transport.is_stream())?;
         if response.from_tag != self.dialog.local_tag {
             return Err(Violation::TagChanged { header: "From" });
@@ -462,7 +506,11 @@ impl Session {
         if tick(&mut self.answer, now, self.call, &mut self.outputs) {
             return Happened::Unacknowledged;
         }
-        if self.early.as_mut().is_some_and(|early| early.tick(now, self.call, &mut self.outputs)) {
+        if self
+            .early
+            .as_mut()
+            .is_some_and(|early| early.tick(now, self.call, &mut self.outputs))
+        {
             return Happened::Unanswered(Method::Prack);
         }
         Happened::Nothing
@@ -471,7 +519,11 @@ impl Session {
     /// When `tick` has something to do.
     pub(crate) fn next(&self) -> Option<Instant> {
         let next = |pending: &Option<Pending>| pending.as_ref().and_then(Pending::next);
-        earliest([next(&self.request), next(&self.answer), self.early.as_ref().and_then(Reliable::next)])
+        earliest([
+            next(&self.request),
+            next(&self.answer),
+            self.early.as_ref().and_then(Reliable::next),
+        ])
     }
 
     fn on_ack(&mut self, request: &Message) -> Happened {
@@ -494,22 +546,40 @@ impl Session {
 
     /// Whether a request has the required credentials, if any. Otherwise responds with 401.
     fn is_proved(&mut self, now: Instant, request: &Message, flow: Flow) -> bool {
-        let Some(lines) = self.challenge(request) else { return true };
+        let Some(lines) = self.challenge(request) else {
+            return true;
+        };
         let bytes = self.respond_with(request, flow, 401, None, &lines);
         if request.cseq.1 == Method::Invite {
-            self.answer = Some(Pending::response(now, &self.local, 401, request.cseq.0, bytes, flow));
+            self.answer = Some(Pending::response(
+                now,
+                &self.local,
+                401,
+                request.cseq.0,
+                bytes,
+                flow,
+            ));
         }
         false
     }
 
     /// The challenge for a request that lacks valid credentials, if one is needed (RFC 3261 §22.2).
     pub(crate) fn challenge(&mut self, request: &Message) -> Option<String> {
-        let guard = self.local.guard.as_ref().filter(|_| self.manners.has(Manner::Challenge))?;
+        let guard = self
+            .local
+            .guard
+            .as_ref()
+            .filter(|_| self.manners.has(Manner::Challenge))?;
         let proof = guard.check(request);
         if let Ok(Some(proof)) = &proof {
-            let before = self.proof.as_ref().filter(|before| before.nonce == proof.nonce);
+            let before = self
+                .proof
+                .as_ref()
+                .filter(|before| before.nonce == proof.nonce);
             let again = before.is_some_and(|before| before.count >= proof.count);
-            self.proved = (request.cseq.1 == Method::Invite).then_some(request.cseq.0).or(self.proved);
+            self.proved = (request.cseq.1 == Method::Invite)
+                .then_some(request.cseq.0)
+                .or(self.proved);
             self.proof = Some(proof.clone());
             if again {
                 self.broke(Violation::Credentials("their count comes again"));
@@ -526,12 +596,23 @@ impl Session {
 
     fn refuse_reinvite(&mut self, now: Instant, request: &Message, flow: Flow, status: u16) {
         let bytes = self.respond(request, flow, status, None);
-        self.answer = Some(Pending::response(now, &self.local, status, request.cseq.0, bytes, flow));
+        self.answer = Some(Pending::response(
+            now,
+            &self.local,
+            status,
+            request.cseq.0,
+            bytes,
+            flow,
+        ));
     }
 
     fn on_reinvite(&mut self, now: Instant, request: &Message, flow: Flow) {
         // RFC 3261 §14.2: our own re-INVITE is under way.
-        if self.request.as_ref().is_some_and(|pending| pending.method == Method::Invite) {
+        if self
+            .request
+            .as_ref()
+            .is_some_and(|pending| pending.method == Method::Invite)
+        {
             return self.refuse_reinvite(now, request, flow, 491);
         }
         if self.challenges_reinvite {
@@ -549,18 +630,33 @@ impl Session {
             }
         };
         let bytes = self.respond(request, flow, 200, Some(&sdp));
-        self.answer = Some(Pending::response(now, &self.local, 200, request.cseq.0, bytes, flow));
+        self.answer = Some(Pending::response(
+            now,
+            &self.local,
+            200,
+            request.cseq.0,
+            bytes,
+            flow,
+        ));
     }
 
     fn check_request(&mut self, request: &Message) {
         let over_stream = self.local.transport.is_stream();
-        let Start::Request(_, uri) = &request.start else { return };
+        let Start::Request(_, uri) = &request.start else {
+            return;
+        };
         let bare = |uri: &str| uri.split(';').next().map(str::to_owned);
         let places = [Some(&self.dialog.contact), self.dialog.former.as_ref()];
-        let hops = places.into_iter().flatten().map(|target| Hop::of(target, &self.dialog.far_routes));
+        let hops = places
+            .into_iter()
+            .flatten()
+            .map(|target| Hop::of(target, &self.dialog.far_routes));
         let hops: Vec<Hop> = hops.filter(|hop| bare(&hop.uri) == bare(uri)).collect();
         let by = |hop: &Hop| {
-            hop.routes.iter().map(|route| uri_of(route)).eq(request.routes.iter().map(|it| uri_of(it)))
+            hop.routes
+                .iter()
+                .map(|route| uri_of(route))
+                .eq(request.routes.iter().map(|it| uri_of(it)))
         };
         let is_early = !self.up && self.tags.contains(&request.from_tag);
         if let Err(violation) = request.check(over_stream) {
@@ -593,7 +689,11 @@ impl Session {
             branch,
             routes: &hop.routes,
             record_routes: &[],
-            lines: if line.is_empty() { &[] } else { std::slice::from_ref(&line) },
+            lines: if line.is_empty() {
+                &[]
+            } else {
+                std::slice::from_ref(&line)
+            },
             from: &self.dialog.local,
             to: &self.dialog.remote,
             call_id: &self.dialog.call_id,
@@ -610,7 +710,11 @@ impl Session {
         if self.local.transport.is_stream() {
             return self.dialog.flow;
         }
-        let hop = self.dialog.routes.first().map_or(self.dialog.target.as_str(), |route| uri_of(route));
+        let hop = self
+            .dialog
+            .routes
+            .first()
+            .map_or(self.dialog.target.as_str(), |route| uri_of(route));
         address_of(hop).map_or(self.dialog.flow, Flow::Datagram)
     }
 }

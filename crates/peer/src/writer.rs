@@ -40,7 +40,17 @@ impl Request<'_> {
     pub fn write(&self) -> Bytes {
         let mut out = Vec::with_capacity(640 + self.sdp.map_or(0, <[u8]>::len));
         let method = self.method.as_str();
-        push(&mut out, &[method, " ", self.uri, " SIP/2.0\r\nVia: ", self.via, self.branch]);
+        push(
+            &mut out,
+            &[
+                method,
+                " ",
+                self.uri,
+                " SIP/2.0\r\nVia: ",
+                self.via,
+                self.branch,
+            ],
+        );
         push(&mut out, &["\r\nMax-Forwards: 70\r\n"]);
         for route in self.routes {
             push(&mut out, &["Route: ", route, "\r\n"]);
@@ -51,7 +61,17 @@ impl Request<'_> {
         for line in self.lines {
             push(&mut out, &[line, "\r\n"]);
         }
-        push(&mut out, &["From: ", self.from, "\r\nTo: ", self.to, "\r\nCall-ID: ", self.call_id]);
+        push(
+            &mut out,
+            &[
+                "From: ",
+                self.from,
+                "\r\nTo: ",
+                self.to,
+                "\r\nCall-ID: ",
+                self.call_id,
+            ],
+        );
         push(&mut out, &["\r\nCSeq: "]);
         push_number(&mut out, u64::from(self.cseq));
         push(&mut out, &[" ", method, "\r\n"]);
@@ -94,7 +114,10 @@ pub fn respond_with(
             push(&mut out, &["Record-Route: ", route, "\r\n"]);
         }
     }
-    push(&mut out, &["From: ", &request.from, "\r\nTo: ", &request.to]);
+    push(
+        &mut out,
+        &["From: ", &request.from, "\r\nTo: ", &request.to],
+    );
     if request.to_tag.is_empty() && status > 100 {
         push(&mut out, &[";tag=", to_tag]);
     }
@@ -175,8 +198,7 @@ fn reason(status: u16) -> &'static str {
 }
 
 /// The challenge that a 407 must carry (RFC 3261 §22.3); no credentials exist for its realm.
-const CHALLENGE: &str =
-    "Proxy-Authenticate: Digest realm=\"elsewhere.example\", nonce=\"4f\", algorithm=MD5, qop=\"auth\"\r\n";
+const CHALLENGE: &str = "Proxy-Authenticate: Digest realm=\"elsewhere.example\", nonce=\"4f\", algorithm=MD5, qop=\"auth\"\r\n";
 
 const ALLOW: &str = "INVITE, ACK, BYE, CANCEL, OPTIONS, UPDATE, INFO";
 
@@ -234,6 +256,10 @@ mod tests {
             challenge.contains("\r\nProxy-Authenticate: Digest realm=\"elsewhere.example\", "),
             "{challenge}"
         );
-        assert!(!std::str::from_utf8(&response).expect("text").contains("Authenticate"));
+        assert!(
+            !std::str::from_utf8(&response)
+                .expect("text")
+                .contains("Authenticate")
+        );
     }
 }

@@ -54,13 +54,12 @@ impl Admit {
     /// The trunk that the call is billed on, and its account: the caller's, or the first that is called or forwards it.
     pub fn billed_on(&self) -> Option<(&Name, Option<u8>)> {
         let first = self.plan.targets.first();
-        let trunk =
-            std::iter::once(&self.party).chain(first.map(|target| &target.party)).find_map(
-                |party| match party {
-                    Party::Trunk { name, account } => Some((name, *account)),
-                    Party::Gateway { .. } => None,
-                },
-            );
+        let trunk = std::iter::once(&self.party)
+            .chain(first.map(|target| &target.party))
+            .find_map(|party| match party {
+                Party::Trunk { name, account } => Some((name, *account)),
+                Party::Gateway { .. } => None,
+            });
         trunk.or_else(|| Some((&first?.forwarded.as_ref()?.trunk, None)))
     }
 }

@@ -10,7 +10,12 @@ use crate::LegState;
 
 impl LegState {
     /// The far end for the caller that has this leg, with the SDP that the IVR was given and its own.
-    pub fn of_application(&self, call_id: &[u8], local_sdp: &Bytes, remote_sdp: &Bytes) -> LegState {
+    pub fn of_application(
+        &self,
+        call_id: &[u8],
+        local_sdp: &Bytes,
+        remote_sdp: &Bytes,
+    ) -> LegState {
         let flow = self.flow.of_application();
         let dialog = DialogState {
             role: Role::Uac,
@@ -18,7 +23,12 @@ impl LegState {
             secure: false,
             call_id: String::from_utf8_lossy(call_id).into(),
             remote_tag: "flow".into(),
-            remote_target: if flow.remote.is_ipv4() { "sip:0.0.0.0" } else { "sip:[::]" }.into(),
+            remote_target: if flow.remote.is_ipv4() {
+                "sip:0.0.0.0"
+            } else {
+                "sip:[::]"
+            }
+            .into(),
             route_set: Box::default(),
             cseq: LocalCseq::starting_at(2),
             remote_cseq: None,

@@ -59,7 +59,10 @@ impl Attempt {
         }
         let mut admit = Admit::clone(admit);
         let at = usize::from(self.from_target).min(admit.plan.targets.len());
-        admit.plan.targets.splice(at..at, self.onward.iter().cloned());
+        admit
+            .plan
+            .targets
+            .splice(at..at, self.onward.iter().cloned());
         Arc::new(admit)
     }
 }
@@ -112,7 +115,11 @@ impl Challenged {
 
     /// Continues the counters of `had`, an answered challenge whose nonce was reported stale.
     pub fn after(mut self, had: &Challenged) -> Challenged {
-        let uses = if self.nonce == had.nonce { (had.answers & 0xf0).saturating_add(0x10) } else { 0 };
+        let uses = if self.nonce == had.nonce {
+            (had.answers & 0xf0).saturating_add(0x10)
+        } else {
+            0
+        };
         self.answers = uses | (had.answers() + 1);
         self
     }

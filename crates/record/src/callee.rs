@@ -26,13 +26,21 @@ impl CdrCallee {
         called: impl Iterator<Item = &'a Party>,
     ) -> Option<Box<CdrCallee>> {
         let caller = admit.party.trunk()?;
-        let trunk = called.filter_map(Party::trunk).find(|trunk| *trunk != caller)?.clone();
-        Some(Box::new(CdrCallee { trunk, tenant: None, is_withheld: admit.caller.private }))
+        let trunk = called
+            .filter_map(Party::trunk)
+            .find(|trunk| *trunk != caller)?
+            .clone();
+        Some(Box::new(CdrCallee {
+            trunk,
+            tenant: None,
+            is_withheld: admit.caller.private,
+        }))
     }
 
     /// The callee of a call that was refused because the called trunk is full.
     pub(crate) fn full(admit: &Admit) -> Option<Box<CdrCallee>> {
-        let mut callee = CdrCallee::among(admit, admit.plan.targets.iter().take(1).map(|it| &it.party))?;
+        let mut callee =
+            CdrCallee::among(admit, admit.plan.targets.iter().take(1).map(|it| &it.party))?;
         // A caller ID that is not the caller's own would have been replaced.
         callee.is_withheld |= admit.caller.restricted_to.is_some();
         Some(callee)

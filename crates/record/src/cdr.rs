@@ -10,8 +10,8 @@ use crate::id::{CallId, NodeId};
 use crate::live::{CallRecord, Phase, Tried};
 use crate::owners::CdrOwners;
 use crate::{
-    Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, QueueOutcome, QueueVisits, Refuse, Side,
-    limit,
+    Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, QueueOutcome, QueueVisits, Refuse,
+    Side, limit,
 };
 
 /// One attempt of a call.
@@ -161,7 +161,10 @@ pub struct Cdr {
 impl Cdr {
     /// The id of its tenant.
     pub fn tenant_id(&self) -> Option<TenantId> {
-        self.later_tenant.as_deref().cloned().or_else(|| self.tenant.as_ref().map(TenantId::first))
+        self.later_tenant
+            .as_deref()
+            .cloned()
+            .or_else(|| self.tenant.as_ref().map(TenantId::first))
     }
 
     /// Whether it is the second record of a call, that of the leg on which a trunk forwards it.
@@ -171,16 +174,25 @@ impl Cdr {
 
     /// Milliseconds from answer to end; 0 if never answered. Never negative (I-30).
     pub fn duration_ms(&self) -> u64 {
-        self.answered_at.map_or(0, |answered| u64::try_from(self.ended_at.0 - answered.0).unwrap_or(0))
+        self.answered_at.map_or(0, |answered| {
+            u64::try_from(self.ended_at.0 - answered.0).unwrap_or(0)
+        })
     }
 
     /// The billed number. For an outbound call: the number in P-Charge-Info, else the caller ID. For a charged inbound
     /// call: the called number. `None` if a forwarding trunk pays.
     pub fn billing_number(&self) -> Option<&str> {
         let facts = &self.facts;
-        let is_number = |text: &&str| text.trim_start_matches('+').starts_with(|c: char| c.is_ascii_digit());
+        let is_number = |text: &&str| {
+            text.trim_start_matches('+')
+                .starts_with(|c: char| c.is_ascii_digit())
+        };
         match self.direction {
-            Direction::Out => facts.charge_number.as_deref().filter(is_number).or(facts.presented.as_deref()),
+            Direction::Out => facts
+                .charge_number
+                .as_deref()
+                .filter(is_number)
+                .or(facts.presented.as_deref()),
             Direction::In => self.price.as_ref().map(|_| facts.to.as_str()),
             Direction::Forward => None,
         }
@@ -189,19 +201,36 @@ impl Cdr {
     /// The caller ID that the called trunk was shown, if another trunk called it.
     pub fn callee_caller_id(&self) -> Option<&str> {
         let is_withheld = self.callee.as_ref()?.is_withheld;
-        Some(self.facts.presented.as_deref().filter(|_| !is_withheld).unwrap_or(Facts::WITHHELD))
+        Some(
+            self.facts
+                .presented
+                .as_deref()
+                .filter(|_| !is_withheld)
+                .unwrap_or(Facts::WITHHELD),
+        )
     }
 
     /// The call as tariffs see it.
     pub fn rated(&self) -> Rated<'_> {
-        let call = self.facts.rated(self.direction, self.answered_at.unwrap_or(self.started_at));
-        Rated { lasted_ms: self.answered_at.map(|_| self.duration_ms()), ..call }
+        let call = self
+            .facts
+            .rated(self.direction, self.answered_at.unwrap_or(self.started_at));
+        Rated {
+            lasted_ms: self.answered_at.map(|_| self.duration_ms()),
+            ..call
+        }
     }
 
     /// The gateway that charges for the call. A forwarded leg is charged in its own record.
     pub fn carrier(&self) -> Option<&Name> {
-        let is_forwarded = self.attempts.last().is_some_and(|it| it.forwarded_by.is_some());
-        let last = self.attempts.last().map_or(self.gateway.as_ref(), |it| it.gateway.as_ref());
+        let is_forwarded = self
+            .attempts
+            .last()
+            .is_some_and(|it| it.forwarded_by.is_some());
+        let last = self
+            .attempts
+            .last()
+            .map_or(self.gateway.as_ref(), |it| it.gateway.as_ref());
         match self.direction {
             Direction::In => self.gateway.as_ref(),
             Direction::Out => last.filter(|_| !is_forwarded),
@@ -211,12 +240,17 @@ impl Cdr {
 
     /// The destination's name, by the trunk's tariff or else the gateway's.
     pub fn destination(&self) -> Option<&str> {
-        [&self.price, &self.cost].into_iter().flatten().find_map(|it| it.destination.as_deref())
+        [&self.price, &self.cost]
+            .into_iter()
+            .flatten()
+            .find_map(|it| it.destination.as_deref())
     }
 
     /// Sets price and cost by the tariffs of the trunk and the gateway.
     pub fn rate(&mut self, resources: &Resources) {
-        self.rate_by(trunk::Matching::default(), |scope, _| resources.tariff_of(scope));
+        self.rate_by(trunk::Matching::default(), |scope, _| {
+            resources.tariff_of(scope)
+        });
         self.drop_incoming_price_without_gateway();
     }
 
@@ -233,10 +267,15 @@ impl Cdr {
         matching: trunk::Matching,
         tariff_of: impl Fn(&Scope, &str) -> Option<&'t Tariff>,
     ) {
-        let call = Rated { matching, ..self.rated() };
+        let call = Rated {
+            matching,
+            ..self.rated()
+        };
         let price = |scope: Option<Scope>| tariff_of(&scope?, call.to)?.price(call).map(Box::new);
-        let prices =
-            (price(self.trunk.clone().map(Scope::Trunk)), price(self.carrier().cloned().map(Scope::Gateway)));
+        let prices = (
+            price(self.trunk.clone().map(Scope::Trunk)),
+            price(self.carrier().cloned().map(Scope::Gateway)),
+        );
         (self.price, self.cost) = prices;
     }
 
@@ -244,7 +283,9 @@ impl Cdr {
     pub fn drop_new_fields(&mut self) {
         self.cost = None;
         self.callee = None;
-        self.price.iter_mut().for_each(|it| (it.billed_s, it.destination) = (None, None));
+        self.price
+            .iter_mut()
+            .for_each(|it| (it.billed_s, it.destination) = (None, None));
         self.attempts
             .iter_mut()
             .for_each(|it| (it.gateway, it.ringing_at, it.forwarded_by) = (None, None, None));
@@ -252,7 +293,12 @@ impl Cdr {
 
     /// The record of a call that ended. `nodes` are those that admitted and ended it; `call_id_b` counts only where
     /// the call's own record names no Call-ID of the callee's leg.
-    pub fn ended(record: &CallRecord, end: &End, call_id_b: Option<String>, nodes: (NodeId, NodeId)) -> Cdr {
+    pub fn ended(
+        record: &CallRecord,
+        end: &End,
+        call_id_b: Option<String>,
+        nodes: (NodeId, NodeId),
+    ) -> Cdr {
         let mut cdr = Cdr::begin(record.id, &record.admit, nodes);
         let answered = match &record.phase {
             // Ignore an answer that was committed after the caller had been refused.
@@ -261,9 +307,14 @@ impl Cdr {
         };
         cdr.call_id_b = record.egress_call_id().map(str::to_owned).or(call_id_b);
         cdr.ringing_at = record.ringing_at.map(|at| at.max(cdr.started_at));
-        cdr.answered_at =
-            answered.map(|confirm| confirm.answered_at.max(cdr.ringing_at.unwrap_or(cdr.started_at)));
-        cdr.ended_at = end.at.max(cdr.answered_at.or(cdr.ringing_at).unwrap_or(cdr.started_at));
+        cdr.answered_at = answered.map(|confirm| {
+            confirm
+                .answered_at
+                .max(cdr.ringing_at.unwrap_or(cdr.started_at))
+        });
+        cdr.ended_at = end
+            .at
+            .max(cdr.answered_at.or(cdr.ringing_at).unwrap_or(cdr.started_at));
         if planted("bill-negative") {
             cdr.ended_at = end.at;
         }
@@ -272,22 +323,34 @@ impl Cdr {
         cdr.hangup_by = end.by;
         let last = record.attempts.len().saturating_sub(1);
         let attempts = record.attempts.iter().enumerate();
-        cdr.attempts =
-            attempts.map(|(i, tried)| cdr.attempt(tried, (i == last).then_some(end.status))).collect();
+        cdr.attempts = attempts
+            .map(|(i, tried)| cdr.attempt(tried, (i == last).then_some(end.status)))
+            .collect();
         cdr.redirect = record.attempts.iter().rev().find_map(|tried| {
             let by = tried.redirected.as_ref()?;
             let (server, rule) = (by.server.clone(), by.rule.clone());
             let (to, forwarded) = (tried.uri.clone(), by.reauthorized);
-            Some(Box::new(CdrRedirect { server, to, rule, forwarded }))
+            Some(Box::new(CdrRedirect {
+                server,
+                to,
+                rule,
+                forwarded,
+            }))
         });
         // A forwarded leg has its own CDR, so its attempts are skipped here.
-        let mut parties = record.attempts.iter().rev().filter(|it| !is_forwarded(it)).map(|it| &it.party);
+        let mut parties = record
+            .attempts
+            .iter()
+            .rev()
+            .filter(|it| !is_forwarded(it))
+            .map(|it| &it.party);
         if cdr.trunk.is_none() {
             let trunk = parties.find_map(|party| match party {
                 Party::Trunk { name, account } => Some((name.clone(), *account)),
                 Party::Gateway { .. } => None,
             });
-            (cdr.trunk, cdr.account) = trunk.map_or((None, None), |(name, account)| (Some(name), account));
+            (cdr.trunk, cdr.account) =
+                trunk.map_or((None, None), |(name, account)| (Some(name), account));
         } else if let (None, Some(Party::Gateway { name })) = (&cdr.gateway, parties.next()) {
             cdr.gateway = Some(name.clone());
         }
@@ -299,16 +362,28 @@ impl Cdr {
         cdr.ingress_quality = end.ingress_quality;
         cdr.egress_quality = end.egress_quality;
         cdr.events = end.events.clone();
-        for event in record.events.iter().chain(record.services.iter().flat_map(|services| &services.events))
+        for event in record
+            .events
+            .iter()
+            .chain(record.services.iter().flat_map(|services| &services.events))
         {
             if !cdr.events.contains(event) {
                 cdr.events.push(event.clone());
             }
         }
         cdr.queues = record.queues.clone();
-        let outcome = if end.by == HangupBy::Caller { QueueOutcome::Abandoned } else { QueueOutcome::Ended };
+        let outcome = if end.by == HangupBy::Caller {
+            QueueOutcome::Abandoned
+        } else {
+            QueueOutcome::Ended
+        };
         cdr.queues.end(outcome, cdr.ended_at);
-        let is_added = |side| record.transfers.as_ref().is_some_and(|it| it.added(side).is_some());
+        let is_added = |side| {
+            record
+                .transfers
+                .as_ref()
+                .is_some_and(|it| it.added(side).is_some())
+        };
         if Side::BOTH.into_iter().any(is_added) {
             cdr.events.push(CdrEvent::Transferred.name().to_owned());
         }
@@ -327,7 +402,9 @@ impl Cdr {
                 Party::Gateway { name } => Some(name.clone()),
                 Party::Trunk { .. } => None,
             },
-            ringing_at: self.ringing_at.filter(|at| (tried.started_at..=ended_at).contains(at)),
+            ringing_at: self
+                .ringing_at
+                .filter(|at| (tried.started_at..=ended_at).contains(at)),
             forwarded_by: tried.forwarded.as_ref().map(|it| it.trunk.clone()),
         }
     }
@@ -338,18 +415,26 @@ impl Cdr {
         let first = record.attempts.iter().position(is_forwarded)?;
         let last = record.attempts.iter().rfind(|tried| is_forwarded(tried))?;
         let forwarded = last.forwarded.as_ref()?;
-        let attempts = record.attempts.iter().zip(&cdr.attempts).filter(|(tried, _)| is_forwarded(tried));
+        let attempts = record
+            .attempts
+            .iter()
+            .zip(&cdr.attempts)
+            .filter(|(tried, _)| is_forwarded(tried));
         let attempts: Vec<CdrAttempt> = attempts.map(|(_, attempt)| attempt.clone()).collect();
-        let mut answered_at = cdr.answered_at.filter(|_| record.attempts.last().is_some_and(is_forwarded));
+        let mut answered_at = cdr
+            .answered_at
+            .filter(|_| record.attempts.last().is_some_and(is_forwarded));
         if by_callee {
             let answer = last.ended.filter(|_| !record.is_in_flow());
-            answered_at =
-                answered_at.zip(answer).map(|(first, own)| own.at.clamp(first, cdr.ended_at.max(first)));
+            answered_at = answered_at
+                .zip(answer)
+                .map(|(first, own)| own.at.clamp(first, cdr.ended_at.max(first)));
         }
         let started_at = record.attempts.get(first)?.started_at;
         // Unless it was answered, it ended with its last attempt.
         let last_attempt = attempts.last()?;
-        let (ended_at, sip_status) = match (answered_at, last_attempt.ended_at, last_attempt.status) {
+        let (ended_at, sip_status) = match (answered_at, last_attempt.ended_at, last_attempt.status)
+        {
             (None, Some(at), Some(status)) => (at.max(started_at), status),
             _ => (cdr.ended_at, cdr.sip_status),
         };
@@ -371,7 +456,9 @@ impl Cdr {
             direction: Direction::Forward,
             facts,
             started_at,
-            ringing_at: cdr.ringing_at.filter(|at| (started_at..=ended_at).contains(at)),
+            ringing_at: cdr
+                .ringing_at
+                .filter(|at| (started_at..=ended_at).contains(at)),
             answered_at,
             ended_at,
             sip_status,
@@ -387,7 +474,13 @@ impl Cdr {
     }
 
     /// The CDR of a call that a limit refused at admission.
-    pub fn limited(id: CallId, admit: &Admit, limited: &Limited, resources: &Resources, node: NodeId) -> Cdr {
+    pub fn limited(
+        id: CallId,
+        admit: &Admit,
+        limited: &Limited,
+        resources: &Resources,
+        node: NodeId,
+    ) -> Cdr {
         let refusal = limit::refusal(limited, resources, &admit.plan);
         let mut cdr = Cdr::begin(id, admit, (node, node));
         cdr.sip_status = refusal.status;
@@ -398,7 +491,13 @@ impl Cdr {
 
     /// The record of a call that policy refused.
     pub fn refused(id: CallId, refuse: &Refuse, node: NodeId) -> Cdr {
-        let mut cdr = Cdr::empty(id, &refuse.party, refuse.facts.clone(), refuse.started_at, (node, node));
+        let mut cdr = Cdr::empty(
+            id,
+            &refuse.party,
+            refuse.facts.clone(),
+            refuse.started_at,
+            (node, node),
+        );
         cdr.tenant = refuse.tenant.clone();
         cdr.sip_status = refuse.status;
         cdr.reason = refuse.reason.clone();
@@ -406,7 +505,13 @@ impl Cdr {
     }
 
     fn begin(id: CallId, admit: &Admit, nodes: (NodeId, NodeId)) -> Cdr {
-        let mut cdr = Cdr::empty(id, &admit.party, admit.facts.clone(), admit.started_at, nodes);
+        let mut cdr = Cdr::empty(
+            id,
+            &admit.party,
+            admit.facts.clone(),
+            admit.started_at,
+            nodes,
+        );
         cdr.tenant = admit.plan.tenant.clone();
         cdr.direction = admit.plan.direction;
         if let Some((name, account)) = admit.billed_on() {
@@ -415,7 +520,13 @@ impl Cdr {
         cdr
     }
 
-    fn empty(id: CallId, party: &Party, facts: Facts, at: WallTime, nodes: (NodeId, NodeId)) -> Cdr {
+    fn empty(
+        id: CallId,
+        party: &Party,
+        facts: Facts,
+        at: WallTime,
+        nodes: (NodeId, NodeId),
+    ) -> Cdr {
         let (trunk, account, gateway) = match party {
             Party::Trunk { name, account } => (Some(name.clone()), *account, None),
             Party::Gateway { name } => (None, None, Some(name.clone())),
@@ -426,7 +537,11 @@ impl Cdr {
             call_id_a: facts.call_id.clone(),
             call_id_b: None,
             tenant: None,
-            direction: if trunk.is_some() { Direction::Out } else { Direction::In },
+            direction: if trunk.is_some() {
+                Direction::Out
+            } else {
+                Direction::In
+            },
             trunk,
             account,
             facts,

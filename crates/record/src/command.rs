@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use trunk::Name;
 
 use crate::{
-    Admit, Attempt, CallId, Confirm, End, Identified, IvrState, Mark, PendingInvite, Progress, Refuse,
-    Rehome, Replacement, ServiceRecord, Side, TransferRecord, Update,
+    Admit, Attempt, CallId, Confirm, End, Identified, IvrState, Mark, PendingInvite, Progress,
+    Refuse, Rehome, Replacement, ServiceRecord, Side, TransferRecord, Update,
 };
 
 /// A change to an admitted call.

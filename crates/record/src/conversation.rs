@@ -26,7 +26,11 @@ impl CallRecord {
     pub fn is_paused_by(&self, tenant: Option<&Name>) -> bool {
         self.services.as_ref().is_some_and(|services| match tenant {
             Some(_) => services.is_paused_for(tenant),
-            None => services.is_paused && services.paused_for.is_empty() && services.resumed_for.is_empty(),
+            None => {
+                services.is_paused
+                    && services.paused_for.is_empty()
+                    && services.resumed_for.is_empty()
+            }
         })
     }
 
@@ -46,7 +50,12 @@ impl CallRecord {
 
     /// The tenants for which its audio is copied, or else the owner of the call. `None` is the provider.
     pub fn recorded_for(&self) -> BTreeSet<Option<Name>> {
-        let mut tenants: BTreeSet<_> = self.services.iter().flat_map(|it| it.tenants()).map(Some).collect();
+        let mut tenants: BTreeSet<_> = self
+            .services
+            .iter()
+            .flat_map(|it| it.tenants())
+            .map(Some)
+            .collect();
         if tenants.is_empty() {
             tenants.insert(self.admit.plan.tenant.clone());
         }

@@ -94,15 +94,23 @@ mod tests {
     /// The table is the end of its page. `BANYAN_PAGES=write` writes it.
     #[test]
     fn the_manual_lists_every_event() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cdr-fields.md");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/cdr-fields.md"
+        );
         let page = std::fs::read_to_string(path).unwrap();
         let heading = "| event | meaning |\n| --- | --- |\n";
         let (before, listed) = page.split_once(heading).unwrap();
-        let rows: String =
-            TABLE.iter().map(|(form, meaning)| format!("| `{form}` | {meaning} |\n")).collect();
+        let rows: String = TABLE
+            .iter()
+            .map(|(form, meaning)| format!("| `{form}` | {meaning} |\n"))
+            .collect();
         if std::env::var("BANYAN_PAGES").is_ok_and(|value| value == "write") {
             return std::fs::write(path, format!("{before}{heading}{rows}")).unwrap();
         }
-        assert!(listed == rows, "docs/reference/cdr-fields.md lacks an event: run with BANYAN_PAGES=write");
+        assert!(
+            listed == rows,
+            "docs/reference/cdr-fields.md lacks an event: run with BANYAN_PAGES=write"
+        );
     }
 }

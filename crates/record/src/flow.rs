@@ -26,9 +26,16 @@ impl Flow {
 
     /// That flow, for a caller with this one. Its port is that of the discard service (RFC 863).
     pub fn of_application(self) -> Flow {
-        let nowhere: IpAddr =
-            if self.local.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        Flow { remote: SocketAddr::new(nowhere, 9), connection: 0, ..self }
+        let nowhere: IpAddr = if self.local.is_ipv4() {
+            Ipv4Addr::UNSPECIFIED.into()
+        } else {
+            Ipv6Addr::UNSPECIFIED.into()
+        };
+        Flow {
+            remote: SocketAddr::new(nowhere, 9),
+            connection: 0,
+            ..self
+        }
     }
 
     /// As a connection's number: whichever the peer has opened to us from its address.
@@ -49,7 +56,8 @@ impl Flow {
 
     /// Whether another flow joins the same address of ours to the same host, over the same transport.
     pub fn has_same_ends(&self, other: Flow) -> bool {
-        (self.transport, self.local, self.remote.ip()) == (other.transport, other.local, other.remote.ip())
+        (self.transport, self.local, self.remote.ip())
+            == (other.transport, other.local, other.remote.ip())
     }
 
     /// Whether SRTP keys may be sent along it.

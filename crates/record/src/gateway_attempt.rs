@@ -66,26 +66,39 @@ impl Cdr {
     /// The attempts at gateways. Redirects, and INVITEs that were repeated with credentials or another session interval,
     /// are left out. The record of a forwarded leg has none, because the call's own record has them.
     pub fn gateway_attempts(&self) -> impl Iterator<Item = GatewayAttempt<'_>> {
-        let count = if self.is_forward() { 0 } else { self.attempts.len() };
+        let count = if self.is_forward() {
+            0
+        } else {
+            self.attempts.len()
+        };
         (0..count).filter_map(|at| self.gateway_attempt(at))
     }
 
     fn gateway_attempt(&self, at: usize) -> Option<GatewayAttempt<'_>> {
         let (attempt, later) = self.attempts.get(at..)?.split_first()?;
         let (gateway, status) = (attempt.gateway.as_ref()?, attempt.status?);
-        let is_repeated = later.first().is_some_and(|next| next.gateway.as_ref() == Some(gateway));
+        let is_repeated = later
+            .first()
+            .is_some_and(|next| next.gateway.as_ref() == Some(gateway));
         if status / 100 == 3 || (is_repeated && matches!(status, 401 | 407 | 422 | 488)) {
             return None;
         }
-        let elsewhere = later.iter().filter(|it| it.gateway.as_ref().is_some_and(|other| other != gateway));
-        let mut statuses = elsewhere.filter(|it| !self.is_given_up(it)).filter_map(|it| it.status);
+        let elsewhere = later
+            .iter()
+            .filter(|it| it.gateway.as_ref().is_some_and(|other| other != gateway));
+        let mut statuses = elsewhere
+            .filter(|it| !self.is_given_up(it))
+            .filter_map(|it| it.status);
         let is_reached_elsewhere = statuses.clone().any(|status| status < 300 || status == 486);
         let ended_at = attempt.ended_at.unwrap_or(self.ended_at);
         let waited_ms = between(attempt.started_at, ended_at);
         // Only the first 18x of a call is recorded, and none after a flow has answered.
-        let knows_ringing =
-            [self.ringing_at, self.answered_at].into_iter().flatten().all(|at| at >= attempt.started_at);
-        let has_rung = attempt.ringing_at.is_some() || (!knows_ringing && waited_ms > RINGS_AFTER_MS);
+        let knows_ringing = [self.ringing_at, self.answered_at]
+            .into_iter()
+            .flatten()
+            .all(|at| at >= attempt.started_at);
+        let has_rung =
+            attempt.ringing_at.is_some() || (!knows_ringing && waited_ms > RINGS_AFTER_MS);
         let result = match status {
             _ if self.is_given_up(attempt) => AttemptResult::Cancelled,
             ..300 => AttemptResult::Answered,
@@ -104,7 +117,8 @@ impl Cdr {
         };
 
         let answered_at = Some(ended_at).filter(|_| result == AttemptResult::Answered);
-        let is_silent = knows_ringing && !has_rung && (result == AttemptResult::Cancelled || status == 408);
+        let is_silent =
+            knows_ringing && !has_rung && (result == AttemptResult::Cancelled || status == 408);
         Some(GatewayAttempt {
             gateway,
             trunk: attempt.forwarded_by.as_ref().or(self.trunk.as_ref()),
@@ -129,7 +143,10 @@ impl Cdr {
             return true;
         }
         // An attempt that is open at the end of the call has the call's status.
-        let is_open = self.attempts.last().is_some_and(|last| std::ptr::eq(last, attempt))
+        let is_open = self
+            .attempts
+            .last()
+            .is_some_and(|last| std::ptr::eq(last, attempt))
             && attempt.ended_at == Some(self.ended_at)
             && attempt.status == Some(self.sip_status);
         match self.answered_at {
@@ -158,8 +175,14 @@ mod tests {
     /// A call whose attempts take 3 s each, written as `a 503, b 180 200`. It ends with the last, or a minute after a 200.
     fn call(attempts: &str, hangup_by: HangupBy) -> Cdr {
         let refuse = Refuse {
-            key: InviteKey { dialog: 1, branch: 1 },
-            party: Party::Trunk { name: Name::new("pbx").unwrap(), account: None },
+            key: InviteKey {
+                dialog: 1,
+                branch: 1,
+            },
+            party: Party::Trunk {
+                name: Name::new("pbx").unwrap(),
+                account: None,
+            },
             tenant: None,
             facts: Facts::default(),
             started_at: WallTime(0),
@@ -167,10 +190,14 @@ mod tests {
             reason: String::new(),
             proof: None,
         };
-        let mut cdr = Cdr { hangup_by, ..Cdr::refused(CallId(1), &refuse, NodeId(1)) };
+        let mut cdr = Cdr {
+            hangup_by,
+            ..Cdr::refused(CallId(1), &refuse, NodeId(1))
+        };
         for text in attempts.split(", ") {
             let (words, at): (Vec<&str>, _) = (text.split(' ').collect(), cdr.ended_at.0);
-            (cdr.sip_status, cdr.ended_at) = (words.last().unwrap().parse().unwrap(), WallTime(at + 3_000));
+            (cdr.sip_status, cdr.ended_at) =
+                (words.last().unwrap().parse().unwrap(), WallTime(at + 3_000));
             cdr.attempts.push(CdrAttempt {
                 target: String::new(),
                 status: Some(cdr.sip_status),
@@ -182,13 +209,17 @@ mod tests {
             });
         }
         if cdr.sip_status == 200 {
-            (cdr.answered_at, cdr.ended_at) = (Some(cdr.ended_at), WallTime(cdr.ended_at.0 + 60_000));
+            (cdr.answered_at, cdr.ended_at) =
+                (Some(cdr.ended_at), WallTime(cdr.ended_at.0 + 60_000));
         }
         cdr
     }
 
     fn results(cdr: &Cdr) -> String {
-        cdr.gateway_attempts().map(|it| it.result.word()).collect::<Vec<_>>().join(" ")
+        cdr.gateway_attempts()
+            .map(|it| it.result.word())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     #[test]
@@ -209,15 +240,25 @@ mod tests {
             ("a 503, b 404", "rejected rejected"),
             ("a 404, b 200", "failed answered"),
         ] {
-            assert_eq!(results(&call(attempts, HangupBy::Callee)), expected, "{attempts}");
+            assert_eq!(
+                results(&call(attempts, HangupBy::Callee)),
+                expected,
+                "{attempts}"
+            );
         }
     }
 
     #[test]
     fn an_attempt_that_the_caller_or_the_cluster_ends_is_cancelled() {
-        assert_eq!(results(&call("a 503, b 487", HangupBy::Caller)), "failed cancelled");
+        assert_eq!(
+            results(&call("a 503, b 487", HangupBy::Caller)),
+            "failed cancelled"
+        );
         assert_eq!(results(&call("a 503", HangupBy::System)), "cancelled");
-        let taken_over = Cdr { node_end: NodeId(2), ..call("a 503, b 200", HangupBy::Caller) };
+        let taken_over = Cdr {
+            node_end: NodeId(2),
+            ..call("a 503, b 200", HangupBy::Caller)
+        };
         assert_eq!(results(&taken_over), "cancelled answered");
         // The caller hangs up in a flow, while the gateway rings.
         let in_flow = Cdr {
@@ -232,12 +273,20 @@ mod tests {
     fn pdd_and_duration_are_those_of_the_attempt_and_a_forwarded_leg_counts_once() {
         let times = |attempts| {
             let cdr = call(attempts, HangupBy::Caller);
-            cdr.gateway_attempts().map(|it| (it.delay_ms, it.duration_ms)).collect::<Vec<_>>()
+            cdr.gateway_attempts()
+                .map(|it| (it.delay_ms, it.duration_ms))
+                .collect::<Vec<_>>()
         };
-        assert_eq!(times("a 503, b 180 200"), [(None, 0), (Some(1_000), 60_000)]);
+        assert_eq!(
+            times("a 503, b 180 200"),
+            [(None, 0), (Some(1_000), 60_000)]
+        );
         assert_eq!(times("a 200"), [(Some(3_000), 60_000)]);
-        let leg =
-            Cdr { id: CallId(1).forwarded(), linked: Some(CallId(1)), ..call("a 200", HangupBy::Caller) };
+        let leg = Cdr {
+            id: CallId(1).forwarded(),
+            linked: Some(CallId(1)),
+            ..call("a 200", HangupBy::Caller)
+        };
         assert_eq!(results(&leg), "");
     }
 }

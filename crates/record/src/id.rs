@@ -34,7 +34,11 @@ impl CallId {
         if text.len() != 16 {
             return None;
         }
-        text.iter().try_fold(0u64, |n, c| Some(n << 4 | u64::from((*c as char).to_digit(16)?))).map(CallId)
+        text.iter()
+            .try_fold(0u64, |n, c| {
+                Some(n << 4 | u64::from((*c as char).to_digit(16)?))
+            })
+            .map(CallId)
     }
 
     /// Appends the 16 hexadecimal digits.
@@ -54,13 +58,19 @@ pub fn hex(n: u64) -> [u8; 16] {
     let mut out = [0; 16];
     for (shift, digit) in (0..16).rev().zip(&mut out) {
         let nibble = (n >> (shift * 4)) as u8 & 0xF;
-        *digit = if nibble < 10 { b'0' + nibble } else { b'a' + nibble - 10 };
+        *digit = if nibble < 10 {
+            b'0' + nibble
+        } else {
+            b'a' + nibble - 10
+        };
     }
     out
 }
 
 /// One life of one node's process: State numbers them over the whole cluster, at `Boot`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Incarnation(pub u32);
 
 /// A node, as the node file names it.
@@ -78,7 +88,9 @@ impl fmt::Display for NodeId {
 pub struct HomeId(pub u32);
 
 /// The number of times that a home has changed owner; a stale epoch may neither send nor commit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Epoch(pub u64);
 
 #[cfg(test)]

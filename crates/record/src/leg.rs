@@ -44,12 +44,20 @@ pub struct Ports {
 impl Ports {
     /// The ports that the peer of a side sends to.
     pub fn of(&self, side: Side) -> &[u16] {
-        if side == Side::Ingress { &self.ingress } else { &self.egress }
+        if side == Side::Ingress {
+            &self.ingress
+        } else {
+            &self.egress
+        }
     }
 
     /// Those of both sides.
     pub fn pairs(&self) -> impl Iterator<Item = media::PortPair> {
-        self.ingress.iter().chain(&self.egress).copied().filter_map(media::PortPair::new)
+        self.ingress
+            .iter()
+            .chain(&self.egress)
+            .copied()
+            .filter_map(media::PortPair::new)
     }
 }
 

@@ -51,10 +51,12 @@ pub use crate::leg::{LegState, Ports, Side};
 pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
 pub use crate::mark::{Count, Mark};
 pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners};
-pub use crate::queue::{QueueId, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS};
+pub use crate::queue::{
+    QueueId, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS,
+};
 pub use crate::services::{
-    DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession, ServiceRecord,
-    recording_name,
+    DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession,
+    ServiceRecord, recording_name,
 };
 pub use crate::session::{Confirm, PendingInvite, Rehome, Update};
 pub use crate::transfers::{

@@ -20,21 +20,38 @@ pub struct Refusal {
 
 impl Refusal {
     fn new(status: u16, text: impl Into<String>) -> Refusal {
-        Refusal { status, text: text.into(), retry_after_s: None, q850: None }
+        Refusal {
+            status,
+            text: text.into(),
+            retry_after_s: None,
+            q850: None,
+        }
     }
 
     fn retry_after(self, seconds: u32) -> Refusal {
-        Refusal { retry_after_s: Some(seconds), ..self }
+        Refusal {
+            retry_after_s: Some(seconds),
+            ..self
+        }
     }
 
     fn cause(self, q850: u8) -> Refusal {
-        Refusal { q850: Some(q850), ..self }
+        Refusal {
+            q850: Some(q850),
+            ..self
+        }
     }
 }
 
 /// The refusal for a limit: the default, or the one that the limit's owner configured.
 pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal {
-    let Limited { kind, scope, limit, egress, .. } = limited;
+    let Limited {
+        kind,
+        scope,
+        limit,
+        egress,
+        ..
+    } = limited;
     match kind {
         LimitedBy::Concurrent => {
             let side = if *egress { Side::Egress } else { Side::Ingress };
@@ -45,28 +62,37 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
                 _ => full(text, side, &Answers::default()),
             }
         }
-        LimitedBy::PaidLegs => {
-            Refusal::new(503, format!("limits.paid_legs: {scope} has {limit} legs to carriers already"))
-                .cause(34)
-        }
-        LimitedBy::Second | LimitedBy::Minute | LimitedBy::Hour | LimitedBy::Day | LimitedBy::Week => {
-            window(limited)
-        }
+        LimitedBy::PaidLegs => Refusal::new(
+            503,
+            format!("limits.paid_legs: {scope} has {limit} legs to carriers already"),
+        )
+        .cause(34),
+        LimitedBy::Second
+        | LimitedBy::Minute
+        | LimitedBy::Hour
+        | LimitedBy::Day
+        | LimitedBy::Week => window(limited),
         // The balance of a tenant that forwards the call is not the caller's business.
         LimitedBy::Credit | LimitedBy::CapPerHour | LimitedBy::CapPerDay
             if plan.tenant.as_ref() != Some(scope) =>
         {
             Refusal::new(480, "the call can't be forwarded").cause(20)
         }
-        LimitedBy::Credit => {
-            Refusal::new(402, format!("tenant.credit: {scope} has no money left for this call")).cause(21)
-        }
-        LimitedBy::CapPerHour => {
-            Refusal::new(402, format!("tenant.cap_per_hour: {scope} has reached its spending cap")).cause(21)
-        }
-        LimitedBy::CapPerDay => {
-            Refusal::new(402, format!("tenant.cap_per_day: {scope} has reached its spending cap")).cause(21)
-        }
+        LimitedBy::Credit => Refusal::new(
+            402,
+            format!("tenant.credit: {scope} has no money left for this call"),
+        )
+        .cause(21),
+        LimitedBy::CapPerHour => Refusal::new(
+            402,
+            format!("tenant.cap_per_hour: {scope} has reached its spending cap"),
+        )
+        .cause(21),
+        LimitedBy::CapPerDay => Refusal::new(
+            402,
+            format!("tenant.cap_per_day: {scope} has reached its spending cap"),
+        )
+        .cause(21),
         LimitedBy::Unpriced => {
             let text = format!(
                 "tenant.credit: the tariff of {scope} has no rate for this number in the currency of the balance"
@@ -78,8 +104,13 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
 
 /// The owner of a limit. The plan shows whether the name is a trunk's or a gateway's.
 fn owner<'a>(limited: &Limited, side: Side, plan: &'a Plan) -> Option<&'a Scope> {
-    let mut slots = plan.slots.iter().chain(plan.targets.iter().flat_map(|target| &target.slots));
-    slots.find(|slot| slot.side == side && *slot.scope.name() == limited.scope).map(|slot| &slot.scope)
+    let mut slots = plan
+        .slots
+        .iter()
+        .chain(plan.targets.iter().flat_map(|target| &target.slots));
+    slots
+        .find(|slot| slot.side == side && *slot.scope.name() == limited.scope)
+        .map(|slot| &slot.scope)
 }
 
 /// A concurrency limit is reached. By default without Retry-After, which would stop the whole PBX.
@@ -89,14 +120,26 @@ pub fn full(text: String, side: Side, answers: &Answers) -> Refusal {
         Side::Ingress => (503, 34),
     };
     let refusal = Refusal::new(answers.concurrent.unwrap_or(status), text).cause(cause);
-    if answers.retry_after { refusal.retry_after(FULL_RETRY_AFTER_S) } else { refusal }
+    if answers.retry_after {
+        refusal.retry_after(FULL_RETRY_AFTER_S)
+    } else {
+        refusal
+    }
 }
 
 /// The Retry-After for a trunk that enables it for its limit: roughly the time until a busy trunk frees a slot.
 pub const FULL_RETRY_AFTER_S: u32 = 10;
 
 /// A rate window is full. That of a gateway is not the caller's fault, and must not stop its calls to other carriers.
-fn window(Limited { kind, scope, limit, egress, retry_after_s }: &Limited) -> Refusal {
+fn window(
+    Limited {
+        kind,
+        scope,
+        limit,
+        egress,
+        retry_after_s,
+    }: &Limited,
+) -> Refusal {
     let key = kind.word();
     let span = key.trim_start_matches("per_");
     let is_short = matches!(kind, LimitedBy::Second | LimitedBy::Minute);

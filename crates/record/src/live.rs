@@ -16,8 +16,8 @@ use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, Target};
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
-    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, PendingInvite,
-    Progress, QueueOutcome, QueueVisits, Side, Update,
+    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark,
+    PendingInvite, Progress, QueueOutcome, QueueVisits, Side, Update,
 };
 
 /// The phase of a call.
@@ -175,8 +175,14 @@ impl CallRecord {
             challenge: None,
             slots: Vec::new(),
             ringing_at: None,
-            phase: Phase::Ringing { early: Vec::new(), cancelled: false },
-            moments: Moments { attempt: at, ..Moments::default() },
+            phase: Phase::Ringing {
+                early: Vec::new(),
+                cancelled: false,
+            },
+            moments: Moments {
+                attempt: at,
+                ..Moments::default()
+            },
             marks: Vec::new(),
             ivr: None,
             transfers: None,
@@ -247,12 +253,21 @@ impl CallRecord {
             Change::Mark(mark) => mark.note(&mut self.marks),
             Change::Ivr(ivr) => self.take_ivr(ivr, at),
             Change::Services(services) => {
-                self.order.take_if(|order| services.orders.iter().any(|done| done.id == *order));
+                self.order
+                    .take_if(|order| services.orders.iter().any(|done| done.id == *order));
                 let began = self.services.as_ref().map_or(at, |it| it.began);
-                self.services = Some(Box::new(ServiceRecord { began, ..ServiceRecord::clone(services) }));
+                self.services = Some(Box::new(ServiceRecord {
+                    began,
+                    ..ServiceRecord::clone(services)
+                }));
             }
-            Change::Tagged(tag) => Arc::make_mut(&mut self.admit).facts.tag_answer = Some(tag.clone()),
-            Change::Warned(warning) => Arc::make_mut(&mut self.admit).facts.warnings.push(warning.clone()),
+            Change::Tagged(tag) => {
+                Arc::make_mut(&mut self.admit).facts.tag_answer = Some(tag.clone())
+            }
+            Change::Warned(warning) => Arc::make_mut(&mut self.admit)
+                .facts
+                .warnings
+                .push(warning.clone()),
             Change::Transfers(transfers) => self.transfers = Some(transfers.clone()),
             Change::Replace(replacement) => self.take_replacement(replacement, at),
             Change::Reinvite(pending) => self.reinvite.clone_from(pending),
@@ -260,12 +275,14 @@ impl CallRecord {
             Change::Event(event) => self.events.push(event.clone()),
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
-            Change::Moved(side, remote) => {
-                self.leg(*side).into_iter().for_each(|leg| leg.flow.remote = *remote)
-            }
-            Change::Latched(side, latched) => {
-                self.leg(*side).into_iter().for_each(|leg| leg.latched = *latched)
-            }
+            Change::Moved(side, remote) => self
+                .leg(*side)
+                .into_iter()
+                .for_each(|leg| leg.flow.remote = *remote),
+            Change::Latched(side, latched) => self
+                .leg(*side)
+                .into_iter()
+                .for_each(|leg| leg.latched = *latched),
             // The record goes away with the End; the CDR is made from it beforehand.
             Change::End(_) => {}
         }
@@ -278,10 +295,12 @@ impl CallRecord {
 
     /// The trunks that the call has been offered to, or that have forwarded it, in the order of its attempts.
     pub fn called_trunks(&self) -> impl Iterator<Item = &Name> {
-        self.attempts.iter().filter_map(|tried| match &tried.forwarded {
-            Some(forwarded) => Some(&forwarded.trunk),
-            None => tried.party.trunk(),
-        })
+        self.attempts
+            .iter()
+            .filter_map(|tried| match &tried.forwarded {
+                Some(forwarded) => Some(&forwarded.trunk),
+                None => tried.party.trunk(),
+            })
     }
 
     /// The caller's place, if it is in a queue.
@@ -291,22 +310,38 @@ impl CallRecord {
 
     /// Whether it holds slots for a target, beside the caller's.
     pub fn has_target_slots(&self) -> bool {
-        self.slots.iter().any(|slot| !self.admit.plan.slots.contains(slot))
+        self.slots
+            .iter()
+            .any(|slot| !self.admit.plan.slots.contains(slot))
     }
 
     /// The slots that become free with this state of the IVR: a caller that waits in a queue holds none for a target.
     pub fn slots_released_in(&self, ivr: &IvrState) -> Vec<Slot> {
         let waits = ivr.queue.is_some() && !ivr.connecting;
-        self.slots.iter().filter(|slot| waits && !self.admit.plan.slots.contains(slot)).cloned().collect()
+        self.slots
+            .iter()
+            .filter(|slot| waits && !self.admit.plan.slots.contains(slot))
+            .cloned()
+            .collect()
     }
 
     /// A caller keeps its place for as long as it stays in one step.
     fn take_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
         self.queues.follow(self.ivr.as_deref(), ivr, at);
-        let before =
-            self.ivr.as_ref().filter(|it| (&it.flow, it.flows, it.step) == (&ivr.flow, ivr.flows, ivr.step));
-        let joined = before.and_then(|it| it.queue.as_ref()).map_or(at, |it| it.since);
-        let (released, mut ivr) = (self.slots_released_in(ivr), IvrState { since: at, ..ivr.clone() });
+        let before = self
+            .ivr
+            .as_ref()
+            .filter(|it| (&it.flow, it.flows, it.step) == (&ivr.flow, ivr.flows, ivr.step));
+        let joined = before
+            .and_then(|it| it.queue.as_ref())
+            .map_or(at, |it| it.since);
+        let (released, mut ivr) = (
+            self.slots_released_in(ivr),
+            IvrState {
+                since: at,
+                ..ivr.clone()
+            },
+        );
         ivr.queue.iter_mut().for_each(|place| place.since = joined);
         self.slots.retain(|slot| !released.contains(slot));
         self.ivr = Some(Box::new(ivr));
@@ -315,29 +350,54 @@ impl CallRecord {
     /// Whether exactly one early dialog has SDP, and the caller cannot have received other SDP before it, either from
     /// an earlier attempt or from an owner between the first and that of `epoch`.
     pub fn is_described_once(&self, epoch: Epoch) -> bool {
-        let (Phase::Ringing { early, .. }, [before @ .., current]) = (&self.phase, &self.attempts[..]) else {
+        let (Phase::Ringing { early, .. }, [before @ .., current]) =
+            (&self.phase, &self.attempts[..])
+        else {
             return false;
         };
-        let rang_before = !before.is_empty() && self.ringing_at.is_some_and(|at| at <= current.started_at);
+        let rang_before =
+            !before.is_empty() && self.ringing_at.is_some_and(|at| at <= current.started_at);
         // An attempt that was lost with its home ends with 503.
-        let may_be_adopted = before.iter().any(|tried| tried.ended.is_some_and(|end| end.status == 503));
-        let described = early.iter().filter(|progress| progress.sdp.is_some()).count();
+        let may_be_adopted = before
+            .iter()
+            .any(|tried| tried.ended.is_some_and(|end| end.status == 503));
+        let described = early
+            .iter()
+            .filter(|progress| progress.sdp.is_some())
+            .count();
         described == 1 && !rang_before && !may_be_adopted && epoch.0 <= self.epoch.0 + 1
     }
 
     /// The number of times that the current target has refused an offer with 488.
     pub fn refusals(&self) -> u8 {
-        let Some((current, before)) = self.attempts.split_last() else { return 0 };
-        let before = before.iter().rev().take_while(|tried| tried.target == current.target);
-        u8::try_from(before.filter(|tried| tried.ended.is_some_and(|end| end.status == 488)).count())
-            .unwrap_or(u8::MAX)
+        let Some((current, before)) = self.attempts.split_last() else {
+            return 0;
+        };
+        let before = before
+            .iter()
+            .rev()
+            .take_while(|tried| tried.target == current.target);
+        u8::try_from(
+            before
+                .filter(|tried| tried.ended.is_some_and(|end| end.status == 488))
+                .count(),
+        )
+        .unwrap_or(u8::MAX)
     }
 
     /// The first of the attempts that went to the current one's target in a row: they are one call there.
     pub fn first_attempt(&self) -> u16 {
-        let Some(current) = self.attempts.last() else { return self.attempt };
-        let before = self.attempts.iter().rev().skip(1).take_while(|tried| tried.target == current.target);
-        self.attempt.saturating_sub(u16::try_from(before.count()).unwrap_or(u16::MAX))
+        let Some(current) = self.attempts.last() else {
+            return self.attempt;
+        };
+        let before = self
+            .attempts
+            .iter()
+            .rev()
+            .skip(1)
+            .take_while(|tried| tried.target == current.target);
+        self.attempt
+            .saturating_sub(u16::try_from(before.count()).unwrap_or(u16::MAX))
     }
 
     /// The target that the current attempt goes to; absent once answered.
@@ -349,9 +409,11 @@ impl CallRecord {
     /// The Call-ID of the callee's leg, once a response of the callee named it.
     pub fn egress_call_id(&self) -> Option<&str> {
         match &self.phase {
-            Phase::Answered { confirm, .. } => {
-                Some(self.replaced_call_id.as_ref().unwrap_or(&confirm.egress.dialog.call_id))
-            }
+            Phase::Answered { confirm, .. } => Some(
+                self.replaced_call_id
+                    .as_ref()
+                    .unwrap_or(&confirm.egress.dialog.call_id),
+            ),
             Phase::Ringing { early, .. } => early.last().map(|progress| &*progress.dialog.call_id),
         }
     }
@@ -367,7 +429,9 @@ impl CallRecord {
         fn number(forwarded: Option<&Forwarded>) -> Option<&str> {
             forwarded.map(|leg| leg.called.as_str())
         }
-        let Some(last) = self.attempts.last() else { return false };
+        let Some(last) = self.attempts.last() else {
+            return false;
+        };
         // Of the targets that a flow or a look-up has just added, each is a new call.
         let is_added = usize::from(at.saturating_sub(attempt.from_target)) < attempt.onward.len();
         last.party == target.party
@@ -389,10 +453,14 @@ impl CallRecord {
     pub fn party(&self, side: Side) -> Option<&Party> {
         match (self.transfers.as_ref().and_then(|it| it.added(side)), side) {
             (Some(added), _) => added.party.as_ref(),
-            (None, Side::Ingress) => Some(&self.admit.party).filter(|_| !self.admit.ingress.is_internal()),
-            (None, Side::Egress) => {
-                self.attempts.last().filter(|_| !self.is_in_flow()).map(|tried| &tried.party)
+            (None, Side::Ingress) => {
+                Some(&self.admit.party).filter(|_| !self.admit.ingress.is_internal())
             }
+            (None, Side::Egress) => self
+                .attempts
+                .last()
+                .filter(|_| !self.is_in_flow())
+                .map(|tried| &tried.party),
         }
     }
 
@@ -403,15 +471,20 @@ impl CallRecord {
             return Vec::new();
         }
         let remaining = self.party(side.other()).map(Party::name);
-        let is_of_side = |slot: &Slot| (slot.side == trunk::Side::Ingress) == (side == Side::Ingress);
+        let is_of_side =
+            |slot: &Slot| (slot.side == trunk::Side::Ingress) == (side == Side::Ingress);
         let is_shared = |slot: &Slot| {
             let is_channel = !matches!(slot.scope, Scope::PaidLegs(_));
             is_channel && Some(slot.scope.name()) == remaining && self.slots.iter().all(is_of_side)
         };
-        let leaves = transfers.added(side).is_some_and(|added| added.party.is_none());
+        let leaves = transfers
+            .added(side)
+            .is_some_and(|added| added.party.is_none());
         self.slots
             .iter()
-            .filter(|slot| leaves && (remaining.is_none() || (is_of_side(slot) && !is_shared(slot))))
+            .filter(|slot| {
+                leaves && (remaining.is_none() || (is_of_side(slot) && !is_shared(slot)))
+            })
             .cloned()
             .collect()
     }
@@ -437,26 +510,40 @@ impl CallRecord {
         }
         self.order = attempt.order.or(self.order);
         // No attempt follows: the CDR keeps this one's result, whatever response the caller gets.
-        let Some(target) = granted else { return self.queues.note_attempt(attempt.number, None) };
+        let Some(target) = granted else {
+            return self.queues.note_attempt(attempt.number, None);
+        };
         self.moments.attempt = at;
         self.attempt = attempt.number;
         self.session_expires = attempt.session_expires;
         self.challenge.clone_from(&attempt.challenge);
         self.admit = attempt.admit(&self.admit);
         self.start_attempt(target, attempt.ended.at);
-        self.queues.note_attempt(attempt.number, self.admit.plan.targets.get(usize::from(target)));
+        self.queues.note_attempt(
+            attempt.number,
+            self.admit.plan.targets.get(usize::from(target)),
+        );
         if let Phase::Ringing { early, .. } = &mut self.phase {
             early.clear();
         }
     }
 
     fn leg(&mut self, side: Side) -> Option<&mut LegState> {
-        let Phase::Answered { confirm, .. } = &mut self.phase else { return None };
-        Some(if side == Side::Ingress { &mut confirm.ingress } else { &mut confirm.egress })
+        let Phase::Answered { confirm, .. } = &mut self.phase else {
+            return None;
+        };
+        Some(if side == Side::Ingress {
+            &mut confirm.ingress
+        } else {
+            &mut confirm.egress
+        })
     }
 
     fn take_update(&mut self, update: &Update, at: ClusterTime) {
-        for (side, new) in [(update.side, Some(&update.leg)), (update.side.other(), update.far.as_ref())] {
+        for (side, new) in [
+            (update.side, Some(&update.leg)),
+            (update.side.other(), update.far.as_ref()),
+        ] {
             if let (Some(leg), Some(new)) = (self.leg(side), new) {
                 replace(leg, new);
                 *self.moments.leg(side) = at;
@@ -466,11 +553,21 @@ impl CallRecord {
 
     fn take_replacement(
         &mut self,
-        Replacement { side, leg, transfers, link }: &Replacement,
+        Replacement {
+            side,
+            leg,
+            transfers,
+            link,
+        }: &Replacement,
         at: ClusterTime,
     ) {
         let released = self.slots_released_by(*side, transfers);
-        let Some(old) = self.leg(*side).map(|old| std::mem::replace(old, leg.clone())) else { return };
+        let Some(old) = self
+            .leg(*side)
+            .map(|old| std::mem::replace(old, leg.clone()))
+        else {
+            return;
+        };
         if let (Phase::Answered { confirm, .. }, Side::Egress) = (&mut self.phase, side) {
             confirm.delayed_offer = false;
             self.replaced_call_id.get_or_insert(old.dialog.call_id);
@@ -494,7 +591,10 @@ impl CallRecord {
             self.ringing_at = Some(progress.at);
         }
         if let Phase::Ringing { early, .. } = &mut self.phase {
-            match early.iter_mut().find(|e| e.dialog.remote_tag == progress.dialog.remote_tag) {
+            match early
+                .iter_mut()
+                .find(|e| e.dialog.remote_tag == progress.dialog.remote_tag)
+            {
                 Some(known) => *known = progress.clone(),
                 None => early.push(progress.clone()),
             }
@@ -504,19 +604,31 @@ impl CallRecord {
     fn take_confirm(&mut self, confirm: &Confirm, at: ClusterTime) {
         let answered = match &self.phase {
             // The IVR has already answered the caller, and a callee answers now.
-            Phase::Answered { confirm, acked } => Some((confirm.answered_at, self.moments.answered, *acked)),
+            Phase::Answered { confirm, acked } => {
+                Some((confirm.answered_at, self.moments.answered, *acked))
+            }
             Phase::Ringing { .. } => None,
         };
-        (self.moments.answered, self.moments.ingress, self.moments.egress) = (at, at, at);
+        (
+            self.moments.answered,
+            self.moments.ingress,
+            self.moments.egress,
+        ) = (at, at, at);
         if let Some(last) = self.attempts.last_mut() {
-            last.ended = Some(AttemptEnd { status: confirm.status, at: confirm.answered_at });
+            last.ended = Some(AttemptEnd {
+                status: confirm.status,
+                at: confirm.answered_at,
+            });
         }
         self.queues.end(QueueOutcome::Answered, confirm.answered_at);
         let mut confirm = Box::new(confirm.clone());
         if let Phase::Ringing { early, .. } = &self.phase {
             // Numbers that were reserved while it rang stay reserved.
             let tag = &confirm.egress.dialog.remote_tag;
-            let known = early.iter().find(|e| e.dialog.remote_tag == *tag).map(|e| e.dialog.cseq);
+            let known = early
+                .iter()
+                .find(|e| e.dialog.remote_tag == *tag)
+                .map(|e| e.dialog.cseq);
             if let Some(known) = known {
                 confirm.egress.dialog.cseq.reserve(known.reserved_to());
             }
@@ -526,7 +638,10 @@ impl CallRecord {
             (confirm.answered_at, self.moments.answered, is_acked) = (wall, time, acked);
         }
         let is_of_application = confirm.egress.flow.is_of_application();
-        self.phase = Phase::Answered { confirm, acked: is_acked };
+        self.phase = Phase::Answered {
+            confirm,
+            acked: is_acked,
+        };
         if is_of_application {
             return; // A flow may still call others.
         }
@@ -576,10 +691,18 @@ fn replace(leg: &mut LegState, update: &LegState) {
 }
 
 /// As [`CallRecord::uncounted`], of a call with this plan and these attempts.
-pub fn uncounted<'a>(plan: &Plan, attempts: &[Tried], target: &'a Target) -> impl Iterator<Item = &'a Name> {
+pub fn uncounted<'a>(
+    plan: &Plan,
+    attempts: &[Tried],
+    target: &'a Target,
+) -> impl Iterator<Item = &'a Name> {
     let is_counted = move |name: &Name| {
         let mut before = attempts.iter().filter_map(|it| it.forwarded.as_ref());
         plan.windows.contains(name) || before.any(|forwarded| forwarded.windows.contains(name))
     };
-    target.forwarded.iter().flat_map(|by| &by.windows).filter(move |name| !is_counted(name))
+    target
+        .forwarded
+        .iter()
+        .flat_map(|by| &by.windows)
+        .filter(move |name| !is_counted(name))
 }

@@ -62,7 +62,10 @@ impl AdmittedOwners {
         let mut owners = AdmittedOwners::default();
         owners.add_tenant(tenant, resources);
         for trunk in trunks {
-            let owner = resources.trunks.get(trunk).and_then(|trunk| trunk.tenant.as_ref());
+            let owner = resources
+                .trunks
+                .get(trunk)
+                .and_then(|trunk| trunk.tenant.as_ref());
             if owner != tenant && owners.other_trunks.iter().all(|(known, _)| known != trunk) {
                 owners.other_trunks.push((trunk.clone(), owner.cloned()));
                 owners.add_tenant(owner, resources);

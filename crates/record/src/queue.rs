@@ -8,8 +8,9 @@ use trunk::{Name, Target, TenantId};
 use crate::IvrState;
 
 /// The upper bounds by which waits are counted. The threshold of a service level is one of them.
-pub const WAIT_BOUNDS_MS: [u64; 10] =
-    [5_000, 10_000, 15_000, 20_000, 30_000, 45_000, 60_000, 90_000, 120_000, 300_000];
+pub const WAIT_BOUNDS_MS: [u64; 10] = [
+    5_000, 10_000, 15_000, 20_000, 30_000, 45_000, 60_000, 90_000, 120_000, 300_000,
+];
 
 /// The most visits that a call records. A flow may lead back to its queue without end.
 const VISITS_MAX: usize = 32;
@@ -28,7 +29,11 @@ pub struct QueueId {
 impl QueueId {
     /// The queue at an IVR's current step.
     pub fn of(ivr: &IvrState) -> QueueId {
-        QueueId { trunk: ivr.owner.clone(), flow: ivr.flow.clone(), step: ivr.step }
+        QueueId {
+            trunk: ivr.owner.clone(),
+            flow: ivr.flow.clone(),
+            step: ivr.step,
+        }
     }
 
     /// The number of the step, counted from 1 as operators do.
@@ -52,8 +57,12 @@ pub enum QueueOutcome {
 
 impl QueueOutcome {
     /// All outcomes, in the order of their discriminants.
-    pub const ALL: [QueueOutcome; 4] =
-        [QueueOutcome::Answered, QueueOutcome::Abandoned, QueueOutcome::Overflowed, QueueOutcome::Ended];
+    pub const ALL: [QueueOutcome; 4] = [
+        QueueOutcome::Answered,
+        QueueOutcome::Abandoned,
+        QueueOutcome::Overflowed,
+        QueueOutcome::Ended,
+    ];
 
     /// Its name in records, events and metrics.
     pub const fn word(self) -> &'static str {
@@ -168,9 +177,14 @@ impl QueueVisits {
             if !is_taken {
                 visit.target = None;
             }
-            let waited =
-                before.and_then(|before| Some(now.since(before.queue.as_ref()?.since))).unwrap_or_default();
-            visit.outcome = Some(if is_taken { QueueOutcome::Answered } else { QueueOutcome::Overflowed });
+            let waited = before
+                .and_then(|before| Some(now.since(before.queue.as_ref()?.since)))
+                .unwrap_or_default();
+            visit.outcome = Some(if is_taken {
+                QueueOutcome::Answered
+            } else {
+                QueueOutcome::Overflowed
+            });
             visit.wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
         }
         if let Some(next) = next {
@@ -183,7 +197,10 @@ impl QueueVisits {
         if let Some(visit) = QueueVisit::of(ivr)
             && self.current().is_none()
         {
-            self.push(QueueVisit { outcome: Some(QueueOutcome::Overflowed), ..visit });
+            self.push(QueueVisit {
+                outcome: Some(QueueOutcome::Overflowed),
+                ..visit
+            });
         }
     }
 
@@ -199,8 +216,11 @@ impl QueueVisits {
             trunk: target.party.trunk().cloned(),
         });
         // An attempt with credentials, or at another host, is for the same target.
-        let is_same =
-            visit.target.as_ref().zip(next.as_ref()).is_some_and(|(old, new)| old.address == new.address);
+        let is_same = visit
+            .target
+            .as_ref()
+            .zip(next.as_ref())
+            .is_some_and(|(old, new)| old.address == new.address);
         if !is_same {
             visit.target = next;
         }

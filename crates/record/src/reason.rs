@@ -10,7 +10,9 @@ pub fn for_tenant(reason: &str, is_shared: bool, is_own: impl Fn(&str) -> bool) 
     let (rule, detail) = reason.split_once(": ").unwrap_or((reason, ""));
     match subject(rule, detail) {
         Some(name) if is_own(name) => reason.into(),
-        Some(_) if rule.contains("limits.") => format!("{rule}: the destination takes no more calls").into(),
+        Some(_) if rule.contains("limits.") => {
+            format!("{rule}: the destination takes no more calls").into()
+        }
         Some(_) if rule == "account" => "account: the destination asks for credentials".into(),
         Some(_) => UNDISCLOSED.into(),
         None if !is_shared || COMMON.contains(&rule) || COMMON.contains(&reason) => reason.into(),
@@ -23,7 +25,9 @@ fn subject<'a>(rule: &str, detail: &'a str) -> Option<&'a str> {
     let words: Vec<&str> = detail.split(' ').take(5).collect();
     match (rule, words.as_slice()) {
         (_, [name, "carries" | "has" | "had", ..]) if rule.contains("limits.") => Some(name),
-        (_, [name, "has", ..] | ["the", "tariff", "of", name, ..]) if rule.starts_with("tenant.") => {
+        (_, [name, "has", ..] | ["the", "tariff", "of", name, ..])
+            if rule.starts_with("tenant.") =>
+        {
             Some(name)
         }
         ("account", ["trunk" | "gateway", name, ..])
@@ -87,7 +91,10 @@ mod tests {
                 let own = reason.replace("NAME", "shop");
                 assert_eq!(shown(&own, is_shared), own);
                 let foreign = shown(&reason.replace("NAME", "yard"), is_shared);
-                assert!(!foreign.contains("yard") && !foreign.contains(char::is_numeric), "{foreign}");
+                assert!(
+                    !foreign.contains("yard") && !foreign.contains(char::is_numeric),
+                    "{foreign}"
+                );
             }
         }
         assert_eq!(
@@ -98,9 +105,16 @@ mod tests {
 
     #[test]
     fn a_call_with_another_tenant_has_only_listed_reasons() {
-        for reason in ["flow night", "redirect: sip:+31612345678@pbx.example", "suspended", "a later reason"]
-        {
-            assert_eq!([shown(reason, false), shown(reason, true)], [reason, "ended by the cluster"]);
+        for reason in [
+            "flow night",
+            "redirect: sip:+31612345678@pbx.example",
+            "suspended",
+            "a later reason",
+        ] {
+            assert_eq!(
+                [shown(reason, false), shown(reason, true)],
+                [reason, "ended by the cluster"]
+            );
         }
         for reason in [
             "no target answered",

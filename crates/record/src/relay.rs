@@ -21,7 +21,12 @@ impl Mark {
             SrtpCount::Heard(ssrc) => Count::Heard(ssrc),
             SrtpCount::Control => Count::Control,
         };
-        Mark { side, stream, count, value: mark.value }
+        Mark {
+            side,
+            stream,
+            count,
+            value: mark.value,
+        }
     }
 }
 
@@ -32,6 +37,9 @@ impl From<Mark> for SrtpMark {
             Count::Heard(ssrc) => SrtpCount::Heard(ssrc),
             Count::Control => SrtpCount::Control,
         };
-        SrtpMark { count, value: mark.value }
+        SrtpMark {
+            count,
+            value: mark.value,
+        }
     }
 }

@@ -79,18 +79,29 @@ impl ServiceRecord {
 
     /// The tenant whose recorders are those of this party.
     pub fn tenant_of(&self, party: &Name) -> Option<&Name> {
-        self.parties.iter().find(|(name, _)| name == party)?.1.as_ref()
+        self.parties
+            .iter()
+            .find(|(name, _)| name == party)?
+            .1
+            .as_ref()
     }
 
     /// The number and the tenant of each file and recorder.
     pub fn recordings(&self) -> impl Iterator<Item = (u16, Option<Name>)> {
         let files = self.files.iter().map(|file| (file.number, file.tenant()));
-        files.chain(self.recorders.iter().map(|leg| (leg.number, self.tenant_of(&leg.party).cloned())))
+        files.chain(
+            self.recorders
+                .iter()
+                .map(|leg| (leg.number, self.tenant_of(&leg.party).cloned())),
+        )
     }
 
     /// The number and the tenant of each file, recorder and listener.
     pub fn copies(&self) -> impl Iterator<Item = (u16, Option<Name>)> {
-        let listeners = self.listeners.iter().map(|listener| (listener.number, listener.tenant.clone()));
+        let listeners = self
+            .listeners
+            .iter()
+            .map(|listener| (listener.number, listener.tenant.clone()));
         self.recordings().chain(listeners)
     }
 }
@@ -115,7 +126,11 @@ pub struct RecordedFile {
 impl RecordedFile {
     /// The tenant that it is recorded for.
     pub fn tenant(&self) -> Option<Name> {
-        Some(TenantId::parse(self.name.split('/').nth(1)?)?.name().clone())
+        Some(
+            TenantId::parse(self.name.split('/').nth(1)?)?
+                .name()
+                .clone(),
+        )
     }
 }
 
@@ -242,5 +257,9 @@ pub fn recording_name(
     extension: &str,
 ) -> String {
     let time = started_at.to_rfc3339();
-    format!("{}/{}/{call}.{extension}", time.get(..10).unwrap_or_default(), tenant.unwrap_or("_provider"))
+    format!(
+        "{}/{}/{call}.{extension}",
+        time.get(..10).unwrap_or_default(),
+        tenant.unwrap_or("_provider")
+    )
 }

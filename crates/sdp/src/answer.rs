@@ -62,11 +62,16 @@ pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8
         }
     }
     let places = places(offered, answered);
-    let takes = |place: &Option<usize>| place.and_then(|at| answered.get(at)).is_some_and(Media::is_active);
+    let takes = |place: &Option<usize>| {
+        place
+            .and_then(|at| answered.get(at))
+            .is_some_and(Media::is_active)
+    };
     if answered.iter().any(Media::is_active) && !places.iter().any(takes) {
         let pairs = offered.iter().zip(answered).enumerate();
-        let first =
-            pairs.filter_map(|(index, (offered, answered))| check(index, offered, answered).err()).next();
+        let first = pairs
+            .filter_map(|(index, (offered, answered))| check(index, offered, answered).err())
+            .next();
         return Err(first.unwrap_or(AnswerError::Kind { index: 0 }));
     }
     Ok(Some(arranged(offer, answer, &places)))
@@ -75,8 +80,15 @@ pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8
 /// Adds the dialog's earlier streams that a new offer omits, as refused (RFC 3264 §8 forbids removing an `m=` line).
 /// `None` if none was omitted.
 pub fn continued(offer: &Session<'_>, before: &Session<'_>) -> Option<Vec<u8>> {
-    let gone = before.media().get(offer.media().len()..).filter(|gone| !gone.is_empty())?;
-    let mut out = if offer.odd { tidied(offer.body()) } else { offer.body().to_vec() };
+    let gone = before
+        .media()
+        .get(offer.media().len()..)
+        .filter(|gone| !gone.is_empty())?;
+    let mut out = if offer.odd {
+        tidied(offer.body())
+    } else {
+        offer.body().to_vec()
+    };
     end_line(&mut out);
     gone.iter().for_each(|media| refuse(media, &mut out));
     Some(out)
@@ -89,7 +101,8 @@ fn places(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usi
     for (is_exact, in_place) in [(true, true), (true, false), (false, true), (false, false)] {
         for (index, (place, offered)) in places.iter_mut().zip(offered).enumerate() {
             let suits = |at: &usize| {
-                let Some(answered) = answered.get(*at).filter(|_| used.get(*at) == Some(&false)) else {
+                let Some(answered) = answered.get(*at).filter(|_| used.get(*at) == Some(&false))
+                else {
                     return false;
                 };
                 let exact = offered.transport == answered.transport || !answered.is_active();
@@ -98,7 +111,11 @@ fn places(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usi
             if place.is_some() {
                 continue;
             }
-            *place = if in_place { Some(index).filter(suits) } else { (0..answered.len()).find(suits) };
+            *place = if in_place {
+                Some(index).filter(suits)
+            } else {
+                (0..answered.len()).find(suits)
+            };
             if let Some(used) = place.and_then(|at| used.get_mut(at)) {
                 *used = true;
             }
@@ -110,9 +127,15 @@ fn places(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usi
 /// The answer's streams in these places; the offer's lines, refused, where there is none.
 fn arranged(offer: &Session<'_>, answer: &Session<'_>, places: &[Option<usize>]) -> Vec<u8> {
     let body = answer.body();
-    let streams = answer.media().first().and_then(|first| crate::media::offset(body, first.line));
+    let streams = answer
+        .media()
+        .first()
+        .and_then(|first| crate::media::offset(body, first.line));
     let mut out = Vec::with_capacity(body.len() + 64);
-    out.extend_from_slice(body.get(..streams.unwrap_or(body.len())).unwrap_or_default());
+    out.extend_from_slice(
+        body.get(..streams.unwrap_or(body.len()))
+            .unwrap_or_default(),
+    );
     for (place, offered) in places.iter().zip(offer.media()) {
         end_line(&mut out);
         match place.and_then(|at| answer.media().get(at)) {
@@ -165,7 +188,9 @@ fn check(index: usize, offered: &Media<'_>, answered: &Media<'_>) -> Result<(), 
 fn names_a_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
     let chosen = answered.cryptos().next();
     chosen.is_some_and(|chosen| {
-        offered.cryptos().any(|ours| ours.tag == chosen.tag && ours.key.suite() == chosen.key.suite())
+        offered
+            .cryptos()
+            .any(|ours| ours.tag == chosen.tag && ours.key.suite() == chosen.key.suite())
     })
 }
 
@@ -205,9 +230,13 @@ mod tests {
     /// RFC 3264 §6.1.
     #[test]
     fn telephone_events_alone_are_no_common_codec() {
-        let with =
-            |codec: u8| format!("m=audio 9 RTP/AVP {codec} 13 101\na=rtpmap:101 telephone-event/8000\n");
-        assert_eq!(check(&with(0), &with(8)), Err(AnswerError::NoCommonCodec { index: 0 }));
+        let with = |codec: u8| {
+            format!("m=audio 9 RTP/AVP {codec} 13 101\na=rtpmap:101 telephone-event/8000\n")
+        };
+        assert_eq!(
+            check(&with(0), &with(8)),
+            Err(AnswerError::NoCommonCodec { index: 0 })
+        );
         assert!(check(&with(0), &with(0)).is_ok());
     }
 
@@ -217,27 +246,43 @@ mod tests {
         let both = format!("{AUDIO}{VIDEO}");
         let taken = |text: &str| Ok(Some(text.to_owned()));
         assert_eq!(check(&both, &both), Ok(None));
-        assert_eq!(check(&both, AUDIO), taken(&format!("{AUDIO}m=video 0 RTP/AVP 31\r\n")));
-        assert_eq!(check(&both, VIDEO), taken(&format!("m=audio 0 RTP/AVP 0 8\r\n{VIDEO}")));
+        assert_eq!(
+            check(&both, AUDIO),
+            taken(&format!("{AUDIO}m=video 0 RTP/AVP 31\r\n"))
+        );
+        assert_eq!(
+            check(&both, VIDEO),
+            taken(&format!("m=audio 0 RTP/AVP 0 8\r\n{VIDEO}"))
+        );
         assert_eq!(check(&both, &format!("{VIDEO}{AUDIO}")), taken(&both));
         assert_eq!(check(AUDIO, &both), taken(AUDIO));
-        assert_eq!(check(AUDIO, "m=audio 9 RTP/SAVP 0\n"), Err(AnswerError::Kind { index: 0 }));
+        assert_eq!(
+            check(AUDIO, "m=audio 9 RTP/SAVP 0\n"),
+            Err(AnswerError::Kind { index: 0 })
+        );
         assert_eq!(check(AUDIO, VIDEO), Err(AnswerError::Kind { index: 0 }));
     }
 
     #[test]
     fn of_two_ways_to_carry_speech_the_one_that_is_answered_is_meant() {
-        let key = "a=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR\n";
+        let key =
+            "a=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR\n";
         let offer = format!("m=audio 4000 RTP/SAVP 8\n{key}m=audio 4000 RTP/AVP 8\n");
         let answer = "m=audio 6000 RTP/AVP 8\n";
-        assert_eq!(check(&offer, answer), Ok(Some(format!("m=audio 0 RTP/SAVP 8\r\n{answer}"))));
+        assert_eq!(
+            check(&offer, answer),
+            Ok(Some(format!("m=audio 0 RTP/SAVP 8\r\n{answer}")))
+        );
     }
 
     #[test]
     fn a_stream_that_is_accepted_and_cant_be_had_is_refused_alone() {
         let offer = format!("{AUDIO}{VIDEO}");
         let answer = format!("{AUDIO}m=video 4002 RTP/AVP 34\n");
-        assert_eq!(check(&offer, &answer), Ok(Some(format!("{AUDIO}m=video 0 RTP/AVP 31\r\n"))));
+        assert_eq!(
+            check(&offer, &answer),
+            Ok(Some(format!("{AUDIO}m=video 0 RTP/AVP 31\r\n")))
+        );
     }
 
     #[test]
@@ -246,18 +291,36 @@ mod tests {
         let secured = |tag: u32, bits: u32| {
             format!("m=audio 9 RTP/SAVP 0\na=crypto:{tag} AES_CM_128_HMAC_SHA1_{bits} {key}\n")
         };
-        let offer = format!("{}a=crypto:2 AES_CM_128_HMAC_SHA1_32 {key}\n", secured(1, 80));
-        for good in [secured(1, 80), secured(2, 32), "m=audio 9 RTP/AVP 0\n".to_owned()] {
+        let offer = format!(
+            "{}a=crypto:2 AES_CM_128_HMAC_SHA1_32 {key}\n",
+            secured(1, 80)
+        );
+        for good in [
+            secured(1, 80),
+            secured(2, 32),
+            "m=audio 9 RTP/AVP 0\n".to_owned(),
+        ] {
             assert_eq!(check(&offer, &good), Ok(None), "{good}");
         }
-        for bad in [secured(1, 32), secured(3, 80), "m=audio 9 RTP/SAVP 0\n".to_owned()] {
-            assert_eq!(check(&offer, &bad), Err(AnswerError::Crypto { index: 0 }), "{bad}");
+        for bad in [
+            secured(1, 32),
+            secured(3, 80),
+            "m=audio 9 RTP/SAVP 0\n".to_owned(),
+        ] {
+            assert_eq!(
+                check(&offer, &bad),
+                Err(AnswerError::Crypto { index: 0 }),
+                "{bad}"
+            );
         }
     }
 
     #[test]
     fn a_refusal_fits_anything_and_a_refused_stream_cannot_be_accepted() {
-        assert_eq!(check("m=audio 4000 RTP/AVP 0\n", "m=audio 0 RTP/AVP 18\n"), Ok(None));
+        assert_eq!(
+            check("m=audio 4000 RTP/AVP 0\n", "m=audio 0 RTP/AVP 18\n"),
+            Ok(None)
+        );
         let refused = check("m=audio 0 RTP/AVP 0\n", "m=audio 4000 RTP/AVP 0\n");
         assert_eq!(refused, Err(AnswerError::Refused { index: 0 }));
     }
@@ -266,15 +329,24 @@ mod tests {
     fn an_accepted_stream_takes_an_offered_codec_under_any_number() {
         let offer = "m=audio 4000 RTP/AVP 0 97\na=rtpmap:97 iLBC/8000\n";
         assert_eq!(check(offer, "m=audio 9 RTP/AVP 0\n"), Ok(None));
-        assert_eq!(check(offer, "m=audio 9 RTP/AVP 99\na=rtpmap:99 ilbc/8000\n"), Ok(None));
-        assert_eq!(check(offer, "m=audio 9 RTP/AVP 8\n"), Err(AnswerError::NoCommonCodec { index: 0 }));
+        assert_eq!(
+            check(offer, "m=audio 9 RTP/AVP 99\na=rtpmap:99 ilbc/8000\n"),
+            Ok(None)
+        );
+        assert_eq!(
+            check(offer, "m=audio 9 RTP/AVP 8\n"),
+            Err(AnswerError::NoCommonCodec { index: 0 })
+        );
     }
 
     #[test]
     fn a_new_offer_lets_no_line_go() {
         // RFC 3264 §8: "the number of m= lines in the new SDP MUST either equal or exceed".
         let read = |body: String| Session::parse(body.leak().as_bytes()).expect("valid");
-        let (one, two) = (read(format!("{HEAD}{AUDIO}")), read(format!("{HEAD}{AUDIO}{VIDEO}")));
+        let (one, two) = (
+            read(format!("{HEAD}{AUDIO}")),
+            read(format!("{HEAD}{AUDIO}{VIDEO}")),
+        );
         let expected = format!("{HEAD}{AUDIO}m=video 0 RTP/AVP 31\r\n");
         assert_eq!(continued(&one, &two), Some(expected.into_bytes()));
         assert_eq!((continued(&two, &one), continued(&one, &one)), (None, None));

@@ -34,7 +34,11 @@ impl<'a> Codec<'a> {
 
     /// A payload type without `a=rtpmap`: what the RFC assigns, or a codec without a name.
     pub(crate) fn unnamed(payload: u8) -> Codec<'a> {
-        Codec::fixed(payload).unwrap_or(Codec { payload, name: "", clock_rate: 8000 })
+        Codec::fixed(payload).unwrap_or(Codec {
+            payload,
+            name: "",
+            clock_rate: 8000,
+        })
     }
 
     /// The static assignment of RFC 3551 §6 for a payload type without `a=rtpmap`.
@@ -65,7 +69,11 @@ impl<'a> Codec<'a> {
             34 => ("H263", 90000),
             _ => return None,
         };
-        Some(Codec { payload, name, clock_rate })
+        Some(Codec {
+            payload,
+            name,
+            clock_rate,
+        })
     }
 }
 
@@ -80,13 +88,19 @@ pub struct CodecList {
 impl CodecList {
     /// A list of encoding names.
     pub fn new<S: Into<String>>(names: impl IntoIterator<Item = S>) -> CodecList {
-        CodecList { names: names.into_iter().map(Into::into).collect(), eventless: false }
+        CodecList {
+            names: names.into_iter().map(Into::into).collect(),
+            eventless: false,
+        }
     }
 
     /// The same list where digits are tones in the audio, and not telephone-event.
     #[must_use]
     pub fn without_events(self) -> CodecList {
-        CodecList { eventless: true, ..self }
+        CodecList {
+            eventless: true,
+            ..self
+        }
     }
 
     /// The names, the preferred one first.
@@ -101,12 +115,15 @@ impl CodecList {
             return (!self.eventless).then_some(usize::MAX);
         }
         if codec.is_comfort_noise() {
-            return self.names().any(|name| codec.is(name)).then_some(usize::MAX - 1);
+            return self
+                .names()
+                .any(|name| codec.is(name))
+                .then_some(usize::MAX - 1);
         }
         // G.729 annexes share one name in SDP (RFC 3555 §4.1.9); people still write G729A and G729a.
-        self.names
-            .iter()
-            .position(|name| codec.is(name) || (codec.is("G729") && name.eq_ignore_ascii_case("G729A")))
+        self.names.iter().position(|name| {
+            codec.is(name) || (codec.is("G729") && name.eq_ignore_ascii_case("G729A"))
+        })
     }
 }
 
@@ -117,7 +134,11 @@ mod tests {
     #[test]
     fn names_compare_without_case_and_rank_in_order() {
         let list = CodecList::new(["PCMA", "PCMU", "G729a"]);
-        let codec = |name| Codec { payload: 96, name, clock_rate: 8000 };
+        let codec = |name| Codec {
+            payload: 96,
+            name,
+            clock_rate: 8000,
+        };
         assert_eq!(list.rank(&codec("pcma")), Some(0));
         assert_eq!(list.rank(&codec("PCMU")), Some(1));
         assert_eq!(list.rank(&codec("G729")), Some(2));
@@ -129,7 +150,14 @@ mod tests {
     #[test]
     fn fr26_the_static_payload_types_are_those_of_rfc_3551() {
         for (payload, name) in [(0, "PCMU"), (8, "PCMA"), (18, "G729")] {
-            assert_eq!(Codec::fixed(payload), Some(Codec { payload, name, clock_rate: 8000 }));
+            assert_eq!(
+                Codec::fixed(payload),
+                Some(Codec {
+                    payload,
+                    name,
+                    clock_rate: 8000
+                })
+            );
         }
         assert_eq!(Codec::fixed(96), None);
         assert_eq!(Codec::fixed(101), None);

@@ -35,7 +35,10 @@ impl Crypto {
     /// packets without encryption or authentication).
     pub(crate) fn read(value: &[u8]) -> Option<Crypto> {
         let mut words = words(value);
-        let tag = words.next().filter(|tag| tag.len() <= TAG_DIGITS_MAX).and_then(number::<u32>)?;
+        let tag = words
+            .next()
+            .filter(|tag| tag.len() <= TAG_DIGITS_MAX)
+            .and_then(number::<u32>)?;
         let suite = SrtpSuite::from_name(words.next()?)?;
         let key = words.next()?.strip_prefix(b"inline:")?;
         // A window size hint may be ignored; no other session parameter may (RFC 4568 §6.3.7, §7.1.1).
@@ -45,10 +48,17 @@ impl Crypto {
         let mut parts = key.split(|b| *b == b'|');
         let key = parts.next()?;
         // Only a lifetime may follow; a colon would make it an MKI.
-        if parts.next().is_some_and(|lifetime| lifetime.contains(&b':')) || parts.next().is_some() {
+        if parts
+            .next()
+            .is_some_and(|lifetime| lifetime.contains(&b':'))
+            || parts.next().is_some()
+        {
             return None;
         }
-        Some(Crypto { tag, key: decode_key(suite, key)? })
+        Some(Crypto {
+            tag,
+            key: decode_key(suite, key)?,
+        })
     }
 
     /// Appends the line.
@@ -76,7 +86,10 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// Decodes a master key and salt. Up to two `=` may follow, whether or not the length needs them.
 fn decode_key(suite: SrtpSuite, text: &[u8]) -> Option<SrtpKey> {
-    let digits = text.strip_suffix(b"==").or_else(|| text.strip_suffix(b"=")).unwrap_or(text);
+    let digits = text
+        .strip_suffix(b"==")
+        .or_else(|| text.strip_suffix(b"="))
+        .unwrap_or(text);
     let mut bytes = [0; SrtpKey::LENGTH_MAX];
     let length = BASE64.decode_slice(digits, &mut bytes).ok()?;
     SrtpKey::new(suite, bytes.get(..length)?)
@@ -94,20 +107,32 @@ mod tests {
     /// The examples of RFC 4568 §9.2 and §5.1, as far as their suites are ours.
     #[test]
     fn the_examples_of_rfc_4568_are_read() {
-        let crypto = read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR|2^20")
-            .expect("usable");
+        let crypto =
+            read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR|2^20")
+                .expect("usable");
         assert_eq!((crypto.tag, crypto.key.suite()), (1, SrtpSuite::AesCm80));
-        assert_eq!(crypto.key.key_and_salt(), b"=-n@%^x!Bjufr9)?,#5h\\`=&]{qiPQ");
-        assert!(read("2 AES_CM_128_HMAC_SHA1_32 inline:NzB4d1BINUAvLEw6UzF3WSJ+PSdFcGdUJShpX1Zj").is_some());
+        assert_eq!(
+            crypto.key.key_and_salt(),
+            b"=-n@%^x!Bjufr9)?,#5h\\`=&]{qiPQ"
+        );
+        assert!(
+            read("2 AES_CM_128_HMAC_SHA1_32 inline:NzB4d1BINUAvLEw6UzF3WSJ+PSdFcGdUJShpX1Zj")
+                .is_some()
+        );
         // The same example's MKI (`|1:4`), which we don't do.
         assert!(
-            read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR|2^20|1:4")
+            read(
+                "1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR|2^20|1:4"
+            )
+            .is_none()
+        );
+        assert!(
+            read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR|1:4")
                 .is_none()
         );
         assert!(
-            read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR|1:4").is_none()
+            read("1 F8_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR").is_none()
         );
-        assert!(read("1 F8_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR").is_none());
     }
 
     #[test]
@@ -135,7 +160,11 @@ mod tests {
         // 28 octets are 38 digits; the last one has four unused bits.
         let digits = "A".repeat(37);
         for end in ["A", "A=", "A==", "B=="] {
-            assert_eq!(key(format!("{digits}{end}")), SrtpKey::new(SrtpSuite::AesGcm128, &[0; 28]), "{end}");
+            assert_eq!(
+                key(format!("{digits}{end}")),
+                SrtpKey::new(SrtpSuite::AesGcm128, &[0; 28]),
+                "{end}"
+            );
         }
         for end in ["", "A===", "=A", "A ", &digits] {
             assert_eq!(key(format!("{digits}{end}")), None, "{end}");
@@ -144,8 +173,9 @@ mod tests {
 
     #[test]
     fn a_key_is_not_printed() {
-        let crypto = read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR")
-            .expect("usable");
+        let crypto =
+            read("1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR")
+                .expect("usable");
         assert_eq!(format!("{crypto:?}"), "Crypto { tag: 1, key: *** }");
     }
 

@@ -57,8 +57,14 @@ impl Direction {
 
     /// The direction that an attribute names.
     pub(crate) fn from_attribute(name: &[u8]) -> Option<Direction> {
-        let all = [Direction::SendRecv, Direction::SendOnly, Direction::RecvOnly, Direction::Inactive];
-        all.into_iter().find(|direction| direction.as_str().as_bytes().eq_ignore_ascii_case(name))
+        let all = [
+            Direction::SendRecv,
+            Direction::SendOnly,
+            Direction::RecvOnly,
+            Direction::Inactive,
+        ];
+        all.into_iter()
+            .find(|direction| direction.as_str().as_bytes().eq_ignore_ascii_case(name))
     }
 }
 
@@ -69,12 +75,18 @@ mod tests {
     #[test]
     fn a_direction_reversed_twice_is_itself() {
         use Direction::{Inactive, RecvOnly, SendOnly, SendRecv};
-        for (direction, reversed) in
-            [(SendRecv, SendRecv), (SendOnly, RecvOnly), (RecvOnly, SendOnly), (Inactive, Inactive)]
-        {
+        for (direction, reversed) in [
+            (SendRecv, SendRecv),
+            (SendOnly, RecvOnly),
+            (RecvOnly, SendOnly),
+            (Inactive, Inactive),
+        ] {
             assert_eq!(direction.reversed(), reversed);
             assert_eq!(reversed.reversed(), direction);
-            assert_eq!(Direction::from_attribute(direction.as_str().as_bytes()), Some(direction));
+            assert_eq!(
+                Direction::from_attribute(direction.as_str().as_bytes()),
+                Some(direction)
+            );
         }
     }
 }

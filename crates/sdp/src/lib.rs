@@ -45,4 +45,6 @@ pub use direction::Direction;
 pub use line::BODY_MAX;
 pub use media::{Endpoint, Media, MediaKind, Streams, Transport};
 pub use rewrite::{Anchor, Codecs, Origin, Rewrite, RewriteError};
-pub use session::{CODECS_MAX, MEDIA_MAX, ParseError, PeerOrigin, Session, Unsupported, first_codec};
+pub use session::{
+    CODECS_MAX, MEDIA_MAX, ParseError, PeerOrigin, Session, Unsupported, first_codec,
+};

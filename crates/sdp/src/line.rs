@@ -45,7 +45,10 @@ pub(crate) struct Lines<'a> {
 
 impl<'a> Lines<'a> {
     pub(crate) fn of(body: &'a [u8]) -> Lines<'a> {
-        Lines { rest: body, number: 0 }
+        Lines {
+            rest: body,
+            number: 0,
+        }
     }
 
     fn check(&mut self) -> Option<Result<Line<'a>, ParseError>> {
@@ -55,9 +58,10 @@ impl<'a> Lines<'a> {
             let (end, is_clean) = match self.rest.get(stop..) {
                 Some([b'\r', b'\n', ..]) => (stop + 2, true),
                 Some([b'\n', ..]) => (stop + 1, true),
-                Some([_, after @ ..]) => {
-                    (memchr::memchr(b'\n', after).map_or(self.rest.len(), |lf| stop + lf + 2), false)
-                }
+                Some([_, after @ ..]) => (
+                    memchr::memchr(b'\n', after).map_or(self.rest.len(), |lf| stop + lf + 2),
+                    false,
+                ),
                 _ => (self.rest.len(), true),
             };
             let (raw, rest) = self.rest.split_at(end);
@@ -84,7 +88,12 @@ fn shaped<'a>(text: &'a [u8], raw: &'a [u8], number: u16) -> Result<Line<'a>, Pa
     let [kind @ b'a'..=b'z', b'=', value @ ..] = text else {
         return Err(ParseError::NotALine { line: number });
     };
-    Ok(Line { kind: *kind, value, raw, number })
+    Ok(Line {
+        kind: *kind,
+        value,
+        raw,
+        number,
+    })
 }
 
 impl<'a> Iterator for Lines<'a> {
@@ -110,7 +119,10 @@ pub(crate) fn number<T: TryFrom<u64>>(digits: &[u8]) -> Option<T> {
         let digit = digit.is_ascii_digit().then(|| u64::from(digit - b'0'))?;
         sum.checked_mul(10)?.checked_add(digit)
     };
-    let sum = digits.iter().try_fold(0, add).filter(|_| !digits.is_empty())?;
+    let sum = digits
+        .iter()
+        .try_fold(0, add)
+        .filter(|_| !digits.is_empty())?;
     T::try_from(sum).ok()
 }
 
@@ -119,12 +131,17 @@ mod tests {
     use super::*;
 
     fn read(body: &[u8]) -> Result<Vec<(u8, &[u8])>, ParseError> {
-        Lines::of(body).map(|line| line.map(|line| (line.kind, line.value))).collect()
+        Lines::of(body)
+            .map(|line| line.map(|line| (line.kind, line.value)))
+            .collect()
     }
 
     #[test]
     fn lines_end_with_crlf_or_lf_or_the_body() {
-        assert_eq!(read(b"v=0\r\ns=a b\nt=0 0"), Ok(vec![(b'v', &b"0"[..]), (b's', b"a b"), (b't', b"0 0")]));
+        assert_eq!(
+            read(b"v=0\r\ns=a b\nt=0 0"),
+            Ok(vec![(b'v', &b"0"[..]), (b's', b"a b"), (b't', b"0 0")])
+        );
     }
 
     #[test]
@@ -132,12 +149,23 @@ mod tests {
         let lines = Ok(vec![(b'v', &b"0"[..]), (b's', b"-")]);
         assert_eq!(read(b"v=0\r\n\r\ns=-\r\n\r\n"), lines);
         assert_eq!(read(b"v=0\n \ns=-\r\n\0"), lines);
-        assert_eq!(read(b"v=0\r\n\r\nsilly"), Err(ParseError::NotALine { line: 3 }));
+        assert_eq!(
+            read(b"v=0\r\n\r\nsilly"),
+            Err(ParseError::NotALine { line: 3 })
+        );
     }
 
     #[test]
     fn what_is_no_line_is_refused() {
-        for bad in [&b"v"[..], b"v 0", b"=0", b"V=0", b"v= \0", b"v=0\rs=-\r\n", b" v=0"] {
+        for bad in [
+            &b"v"[..],
+            b"v 0",
+            b"=0",
+            b"V=0",
+            b"v= \0",
+            b"v=0\rs=-\r\n",
+            b" v=0",
+        ] {
             assert!(read(bad).is_err(), "{bad:?}");
         }
     }

@@ -33,7 +33,10 @@ impl Streams {
 
 /// More streams than there are bits are never read (`MEDIA_MAX`).
 fn bit(index: usize) -> u32 {
-    u32::try_from(index).ok().and_then(|index| 1u32.checked_shl(index)).unwrap_or(0)
+    u32::try_from(index)
+        .ok()
+        .and_then(|index| 1u32.checked_shl(index))
+        .unwrap_or(0)
 }
 
 /// The media type of a stream.
@@ -118,12 +121,18 @@ impl Connection {
 
 /// Whether these bytes are a `token` (RFC 4566 §9).
 fn is_token(word: &[u8]) -> bool {
-    !word.is_empty() && word.iter().all(|b| b.is_ascii_graphic() && !b"\"(),/:;<=>?@[\\]".contains(b))
+    !word.is_empty()
+        && word
+            .iter()
+            .all(|b| b.is_ascii_graphic() && !b"\"(),/:;<=>?@[\\]".contains(b))
 }
 
 /// Whether these bytes can be a host name.
 fn is_name(host: &[u8]) -> bool {
-    !host.is_empty() && host.iter().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
+    !host.is_empty()
+        && host
+            .iter()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
 }
 
 const RTPMAPS_KEPT: usize = 6;
@@ -203,8 +212,15 @@ impl<'a> Media<'a> {
 
     /// The codecs of all its `a=rtpmap` lines.
     fn mapped(&self) -> impl Iterator<Item = Codec<'a>> {
-        let section = if matches!(self.rtpmaps, [.., Some(_)]) { self.section } else { &[] };
-        self.rtpmaps.iter().map_while(|it| *it).chain(rtpmaps(section).skip(RTPMAPS_KEPT))
+        let section = if matches!(self.rtpmaps, [.., Some(_)]) {
+            self.section
+        } else {
+            &[]
+        };
+        self.rtpmaps
+            .iter()
+            .map_while(|it| *it)
+            .chain(rtpmaps(section).skip(RTPMAPS_KEPT))
     }
 
     /// The media type.
@@ -219,7 +235,8 @@ impl<'a> Media<'a> {
 
     /// Whether it is secured under keys in the description (RFC 4568): RTP/SAVP, and not DTLS.
     pub fn is_sdes(&self) -> bool {
-        self.protocol.eq_ignore_ascii_case(b"RTP/SAVP") || self.protocol.eq_ignore_ascii_case(b"RTP/SAVPF")
+        self.protocol.eq_ignore_ascii_case(b"RTP/SAVP")
+            || self.protocol.eq_ignore_ascii_case(b"RTP/SAVPF")
     }
 
     /// Whether it is RTP/AVP with a key that we can use: SRTP if the other side sends a key too, else RTP (RFC 8643).
@@ -236,10 +253,12 @@ impl<'a> Media<'a> {
     pub fn cryptos(&self) -> impl Iterator<Item = Crypto> + use<'a> {
         let applies = self.has_crypto && (self.is_sdes() || self.transport == Transport::Rtp);
         let section = if applies { self.section } else { &[] };
-        Lines::of(section).map_while(Result::ok).filter_map(|line| match line.attribute()? {
-            (b"crypto", Some(value)) => Crypto::read(value),
-            _ => None,
-        })
+        Lines::of(section)
+            .map_while(Result::ok)
+            .filter_map(|line| match line.attribute()? {
+                (b"crypto", Some(value)) => Crypto::read(value),
+                _ => None,
+            })
     }
 
     /// The port as written; 0 means that the stream is refused or over (RFC 3264 §5.1, §6).
@@ -261,7 +280,9 @@ impl<'a> Media<'a> {
     /// RFC 2543, which RFC 3264 §8.4 still requires us to understand.
     pub fn direction(&self) -> Direction {
         match self.connection {
-            Some(Connection::Ip(ip)) if ip.is_unspecified() => Direction::new(self.direction.sends(), false),
+            Some(Connection::Ip(ip)) if ip.is_unspecified() => {
+                Direction::new(self.direction.sends(), false)
+            }
             _ => self.direction,
         }
     }
@@ -269,7 +290,9 @@ impl<'a> Media<'a> {
     /// The author's media addresses; `None` if the stream is refused, held by an unspecified address, or has no IP
     /// address.
     pub fn endpoint(&self) -> Option<Endpoint> {
-        let Some(Connection::Ip(ip)) = self.connection else { return None };
+        let Some(Connection::Ip(ip)) = self.connection else {
+            return None;
+        };
         if !self.is_active() || ip.is_unspecified() {
             return None;
         }
@@ -282,9 +305,13 @@ impl<'a> Media<'a> {
 
     /// The author's media addresses if `c=` has a host name, with `address` in place of the name.
     pub fn named_endpoint(&self, address: std::net::IpAddr) -> Option<Endpoint> {
-        let rtcp = self.rtcp.map_or(self.port.wrapping_add(1), |(port, _)| port);
-        let endpoint =
-            Endpoint { rtp: SocketAddr::new(address, self.port), rtcp: SocketAddr::new(address, rtcp) };
+        let rtcp = self
+            .rtcp
+            .map_or(self.port.wrapping_add(1), |(port, _)| port);
+        let endpoint = Endpoint {
+            rtp: SocketAddr::new(address, self.port),
+            rtcp: SocketAddr::new(address, rtcp),
+        };
         (self.is_active() && matches!(self.connection, Some(Connection::Name))).then_some(endpoint)
     }
 
@@ -309,7 +336,11 @@ impl<'a> Media<'a> {
 
     /// The RTP payload types in the author's order of preference; none for other transports.
     pub fn payloads(&self) -> impl Iterator<Item = u8> + use<'a> {
-        let formats = if self.transport.is_rtp() { self.formats } else { &[] };
+        let formats = if self.transport.is_rtp() {
+            self.formats
+        } else {
+            &[]
+        };
         words(formats).filter_map(number::<u8>)
     }
 
@@ -318,19 +349,28 @@ impl<'a> Media<'a> {
     pub fn codecs(&self) -> impl Iterator<Item = Codec<'a>> + use<'a> {
         let mapped: SmallVec<[Codec<'a>; 8]> = self.mapped().collect();
         self.payloads().map(move |payload| {
-            let named = mapped.iter().find(|codec| codec.payload == payload).copied();
+            let named = mapped
+                .iter()
+                .find(|codec| codec.payload == payload)
+                .copied();
             named.unwrap_or_else(|| Codec::unnamed(payload))
         })
     }
 
     /// The parameters in a payload type's `a=fmtp` line (RFC 4566 §6).
     pub fn format_parameters(&self, payload: u8) -> Option<&'a str> {
-        Lines::of(self.section).map_while(Result::ok).find_map(|line| {
-            let (b"fmtp", Some(value)) = line.attribute()? else { return None };
-            let (format, parameters) =
-                std::str::from_utf8(value).ok()?.trim_start().split_once([' ', '\t'])?;
-            (format.parse() == Ok(payload)).then_some(parameters)
-        })
+        Lines::of(self.section)
+            .map_while(Result::ok)
+            .find_map(|line| {
+                let (b"fmtp", Some(value)) = line.attribute()? else {
+                    return None;
+                };
+                let (format, parameters) = std::str::from_utf8(value)
+                    .ok()?
+                    .trim_start()
+                    .split_once([' ', '\t'])?;
+                (format.parse() == Ok(payload)).then_some(parameters)
+            })
     }
 
     /// The payload type of digits as events (RFC 4733): at the rate of telephones, where it has several.
@@ -340,7 +380,12 @@ impl<'a> Media<'a> {
             events.filter(|codec| self.payloads().any(|payload| payload == codec.payload))
         };
         let first = all().next()?;
-        Some(all().find(|codec| codec.clock_rate == 8_000).unwrap_or(first).payload)
+        Some(
+            all()
+                .find(|codec| codec.clock_rate == 8_000)
+                .unwrap_or(first)
+                .payload,
+        )
     }
 
     /// The first codec that carries speech or pictures: the one in use, if this is an answer.
@@ -349,19 +394,25 @@ impl<'a> Media<'a> {
     }
 
     /// The same, where `named` finds the `a=rtpmap` of a payload type.
-    pub(crate) fn first_primary(&self, named: impl Fn(u8) -> Option<Codec<'a>>) -> Option<Codec<'a>> {
-        let mut codecs =
-            self.payloads().map(|payload| named(payload).unwrap_or_else(|| Codec::unnamed(payload)));
+    pub(crate) fn first_primary(
+        &self,
+        named: impl Fn(u8) -> Option<Codec<'a>>,
+    ) -> Option<Codec<'a>> {
+        let mut codecs = self
+            .payloads()
+            .map(|payload| named(payload).unwrap_or_else(|| Codec::unnamed(payload)));
         codecs.find(Codec::is_primary)
     }
 }
 
 /// The codecs of a stream's `a=rtpmap` lines.
 pub(crate) fn rtpmaps(section: &[u8]) -> impl Iterator<Item = Codec<'_>> {
-    Lines::of(section).map_while(Result::ok).filter_map(|line| match line.attribute()? {
-        (b"rtpmap", Some(value)) => read_rtpmap(value),
-        _ => None,
-    })
+    Lines::of(section)
+        .map_while(Result::ok)
+        .filter_map(|line| match line.attribute()? {
+            (b"rtpmap", Some(value)) => read_rtpmap(value),
+            _ => None,
+        })
 }
 
 /// The offset of the subslice `part` in `whole`.
@@ -375,7 +426,13 @@ pub(crate) fn read_rtpmap(value: &[u8]) -> Option<Codec<'_>> {
     let mut words = words(value);
     let payload = number::<u8>(words.next()?).filter(|payload| *payload <= 127)?;
     let mut encoding = words.next()?.split(|b| *b == b'/');
-    let name = std::str::from_utf8(encoding.next()?).ok().filter(|name| !name.is_empty())?;
+    let name = std::str::from_utf8(encoding.next()?)
+        .ok()
+        .filter(|name| !name.is_empty())?;
     let clock_rate = encoding.next().map_or(Some(8000), number::<u32>)?;
-    Some(Codec { payload, name, clock_rate })
+    Some(Codec {
+        payload,
+        name,
+        clock_rate,
+    })
 }

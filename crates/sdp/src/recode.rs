@@ -17,7 +17,9 @@ impl Session<'_> {
                 b'm' if streams == index + 1 => {
                     out.extend_from_slice(b"m=");
                     out.extend(words(line.value).take(3).collect::<Vec<_>>().join(&b' '));
-                    codecs.iter().for_each(|codec| _ = write!(out, " {}", codec.payload));
+                    codecs
+                        .iter()
+                        .for_each(|codec| _ = write!(out, " {}", codec.payload));
                     out.extend_from_slice(b"\r\n");
                 }
                 b'm' if streams == index + 2 => {
@@ -25,7 +27,8 @@ impl Session<'_> {
                     out.extend_from_slice(line.raw);
                 }
                 b'b' if streams == index + 1 => {}
-                b'a' if streams == index + 1 && name.is_some_and(|it| OF_FORMATS.contains(&it)) => {}
+                b'a' if streams == index + 1 && name.is_some_and(|it| OF_FORMATS.contains(&it)) => {
+                }
                 _ => out.extend_from_slice(line.raw),
             }
         }
@@ -40,7 +43,12 @@ fn describe(out: &mut Vec<u8>, codecs: &[Codec<'_>]) {
     if !out.ends_with(b"\n") {
         out.extend_from_slice(b"\r\n");
     }
-    for codec @ Codec { payload, name, clock_rate } in codecs {
+    for codec @ Codec {
+        payload,
+        name,
+        clock_rate,
+    } in codecs
+    {
         // RFC 7587 §7: Opus always names two channels.
         let _ = write!(
             out,
@@ -48,7 +56,10 @@ fn describe(out: &mut Vec<u8>, codecs: &[Codec<'_>]) {
             if codec.is("opus") { "/2" } else { "" }
         );
         if codec.is("opus") {
-            let _ = write!(out, "a=fmtp:{payload} maxplaybackrate=16000;useinbandfec=1\r\n");
+            let _ = write!(
+                out,
+                "a=fmtp:{payload} maxplaybackrate=16000;useinbandfec=1\r\n"
+            );
         } else if codec.is_telephone_event() {
             let _ = write!(out, "a=fmtp:{payload} 0-15\r\n");
         }

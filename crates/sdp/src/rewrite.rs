@@ -92,7 +92,11 @@ impl Session<'_> {
     /// # Errors
     /// A stream has no port in `anchor`.
     pub fn anchored(&self, anchor: &Anchor<'_>, origin: Origin) -> Result<Vec<u8>, RewriteError> {
-        self.rewritten(&Rewrite { origin: Some(origin), anchor: Some(*anchor), ..Rewrite::default() })
+        self.rewritten(&Rewrite {
+            origin: Some(origin),
+            anchor: Some(*anchor),
+            ..Rewrite::default()
+        })
     }
 
     /// The rewritten SDP, with its lines in the order of RFC 4566 §5. An audio stream with no allowed codec is refused.
@@ -111,13 +115,21 @@ impl Session<'_> {
             }
         }
         let out = Vec::with_capacity(self.body().len() + 64);
-        let mut writer = Writer { rewrite, out, media: None, speechless: false, carries: false };
+        let mut writer = Writer {
+            rewrite,
+            out,
+            media: None,
+            speechless: false,
+            carries: false,
+        };
         let mut streams = self.media().iter().enumerate();
         // The lines were checked when the session was read.
         for line in Lines::of(self.body()).map_while(Result::ok) {
             if line.kind == b'm' {
                 writer.close_stream();
-                writer.media = streams.next().map(|(index, media)| Stream::new(index, media));
+                writer.media = streams
+                    .next()
+                    .map(|(index, media)| Stream::new(index, media));
             }
             writer.line(line)?;
         }
@@ -148,7 +160,14 @@ struct Stream<'s, 'a> {
 
 impl<'s, 'a> Stream<'s, 'a> {
     fn new(index: usize, media: &'s Media<'a>) -> Stream<'s, 'a> {
-        Stream { index, media, kept: None, refused: false, fax_rate: SLOW_FAX, events: None }
+        Stream {
+            index,
+            media,
+            kept: None,
+            refused: false,
+            fax_rate: SLOW_FAX,
+            events: None,
+        }
     }
 }
 
@@ -187,14 +206,21 @@ impl Writer<'_, '_, '_> {
     fn security(&self) -> &Security {
         let stream = self.media.as_ref().filter(|stream| {
             let media = stream.media;
-            !stream.refused && media.is_active() && (media.is_sdes() || media.transport == Transport::Rtp)
+            !stream.refused
+                && media.is_active()
+                && (media.is_sdes() || media.transport == Transport::Rtp)
         });
-        stream.and_then(|stream| self.rewrite.security.get(stream.index)).unwrap_or(&Security::Keep)
+        stream
+            .and_then(|stream| self.rewrite.security.get(stream.index))
+            .unwrap_or(&Security::Keep)
     }
 
     /// The `m=` line's protocol for the stream's security.
     fn protocol<'m>(&self, media: &Media<'m>) -> &'m [u8] {
-        let has_feedback = media.protocol.last().is_some_and(|last| last.eq_ignore_ascii_case(&b'F'));
+        let has_feedback = media
+            .protocol
+            .last()
+            .is_some_and(|last| last.eq_ignore_ascii_case(&b'F'));
         match (self.security(), has_feedback) {
             (Security::Keep, _) => media.protocol,
             (Security::Plain | Security::Opportunistic(_), false) => b"RTP/AVP",
@@ -207,7 +233,10 @@ impl Writer<'_, '_, '_> {
     /// The direction to write, if it overrides the original. Anchoring replaces an unspecified address, so that kind of
     /// hold must become a direction attribute.
     fn direction(&self) -> Option<Direction> {
-        let stream = self.media.as_ref().filter(|stream| !stream.refused && stream.media.is_active())?;
+        let stream = self
+            .media
+            .as_ref()
+            .filter(|stream| !stream.refused && stream.media.is_active())?;
         let mut held = self.rewrite.anchor.is_some() && stream.media.is_unaddressed();
         if planted("zero-hold-unseen") {
             held = false;
@@ -218,7 +247,10 @@ impl Writer<'_, '_, '_> {
 
     /// The rate of the stream that is being written, if it is a fax that is to be limited.
     fn slow_fax(&self) -> Option<u32> {
-        let stream = self.media.as_ref().filter(|stream| !stream.refused && stream.media.is_active())?;
+        let stream = self
+            .media
+            .as_ref()
+            .filter(|stream| !stream.refused && stream.media.is_active())?;
         (self.rewrite.slow_fax && stream.media.kind == MediaKind::Image).then_some(stream.fax_rate)
     }
 
@@ -230,7 +262,10 @@ impl Writer<'_, '_, '_> {
         let says_more = direction.is_some()
             || fax_rate.is_some()
             || events.is_some()
-            || matches!(self.security(), Security::Sdes(_) | Security::Opportunistic(_));
+            || matches!(
+                self.security(),
+                Security::Sdes(_) | Security::Opportunistic(_)
+            );
         if says_more && !self.out.ends_with(b"\n") {
             self.out.extend_from_slice(b"\r\n");
         }
@@ -251,9 +286,12 @@ impl Writer<'_, '_, '_> {
         if let Some(rate) = fax_rate {
             self.out.extend_from_slice(b"a=T38MaxBitRate:");
             self.number(u64::from(rate));
-            self.out.extend_from_slice(b"\r\na=T38FaxUdpEC:t38UDPRedundancy\r\n");
+            self.out
+                .extend_from_slice(b"\r\na=T38FaxUdpEC:t38UDPRedundancy\r\n");
         }
-        let (Security::Sdes(keys) | Security::Opportunistic(keys)) = self.security() else { return };
+        let (Security::Sdes(keys) | Security::Opportunistic(keys)) = self.security() else {
+            return;
+        };
         let keys = keys.clone();
         keys.iter().for_each(|crypto| crypto.write(&mut self.out));
     }
@@ -269,11 +307,18 @@ impl Writer<'_, '_, '_> {
     }
 
     fn media(&mut self, line: Line<'_>) -> Result<(), RewriteError> {
-        let Some(Stream { index, media, .. }) = self.media else { return Ok(()) };
+        let Some(Stream { index, media, .. }) = self.media else {
+            return Ok(());
+        };
         if planted("refused-stream-left-out") && !media.is_active() {
             return Ok(());
         }
-        let kept = match (self.rewrite.codecs, media.kind, media.transport.is_rtp(), media.is_active()) {
+        let kept = match (
+            self.rewrite.codecs,
+            media.kind,
+            media.transport.is_rtp(),
+            media.is_active(),
+        ) {
             (Codecs::Keep, ..) => None,
             (codecs, MediaKind::Audio, true, true) => Some(choose(media, codecs)),
             _ => None,
@@ -289,16 +334,24 @@ impl Writer<'_, '_, '_> {
             }
             return Ok(());
         }
-        self.carries |= media.is_active() && matches!(media.kind, MediaKind::Audio | MediaKind::Image);
+        self.carries |=
+            media.is_active() && matches!(media.kind, MediaKind::Audio | MediaKind::Image);
         let port = match self.rewrite.anchor {
-            Some(anchor) if media.is_active() => {
-                Some(*anchor.ports.get(index).ok_or(RewriteError::NoPort { index })?)
-            }
+            Some(anchor) if media.is_active() => Some(
+                *anchor
+                    .ports
+                    .get(index)
+                    .ok_or(RewriteError::NoPort { index })?,
+            ),
             _ => None,
         };
         let protocol = self.protocol(media);
-        let is_speech = media.is_active() && media.kind == MediaKind::Audio && media.transport.is_rtp();
-        let events = self.rewrite.events.filter(|_| is_speech && media.events().is_none());
+        let is_speech =
+            media.is_active() && media.kind == MediaKind::Audio && media.transport.is_rtp();
+        let events = self
+            .rewrite
+            .events
+            .filter(|_| is_speech && media.events().is_none());
         if port.is_none() && kept.is_none() && events.is_none() && protocol == media.protocol {
             self.out.extend_from_slice(line.raw);
             return Ok(());
@@ -338,30 +391,44 @@ impl Writer<'_, '_, '_> {
     }
 
     fn attribute(&mut self, line: Line<'_>) {
-        let Some((name, value)) = line.attribute() else { return };
-        if let (Some(kept), b"rtpmap" | b"fmtp" | b"rtcp-fb", Some(value)) =
-            (self.media.as_ref().and_then(|stream| stream.kept.as_ref()), name, value)
-        {
+        let Some((name, value)) = line.attribute() else {
+            return;
+        };
+        if let (Some(kept), b"rtpmap" | b"fmtp" | b"rtcp-fb", Some(value)) = (
+            self.media.as_ref().and_then(|stream| stream.kept.as_ref()),
+            name,
+            value,
+        ) {
             // A line about a payload type that goes, goes too. `*` in rtcp-fb means all of them.
             let payload = words(value).next().unwrap_or_default();
-            if payload != b"*" && number::<u8>(payload).is_none_or(|payload| !kept.contains(&payload)) {
+            if payload != b"*"
+                && number::<u8>(payload).is_none_or(|payload| !kept.contains(&payload))
+            {
                 return;
             }
         }
-        let is_over = self.media.as_ref().is_some_and(|stream| !stream.media.is_active());
+        let is_over = self
+            .media
+            .as_ref()
+            .is_some_and(|stream| !stream.media.is_active());
         if name == b"crypto"
             && (*self.security() != Security::Keep || (is_over && self.rewrite.anchor.is_some()))
         {
             return;
         }
         if self.slow_fax().is_some() && is_limit_of_fax(name) {
-            let said = value.and_then(number::<u32>).filter(|_| name.eq_ignore_ascii_case(RATE));
+            let said = value
+                .and_then(number::<u32>)
+                .filter(|_| name.eq_ignore_ascii_case(RATE));
             if let (Some(said), Some(stream)) = (said, &mut self.media) {
                 stream.fax_rate = stream.fax_rate.min(said);
             }
             return;
         }
-        if value.is_none() && self.direction().is_some() && Direction::from_attribute(name).is_some() {
+        if value.is_none()
+            && self.direction().is_some()
+            && Direction::from_attribute(name).is_some()
+        {
             return;
         }
         match (self.rewrite.anchor, name) {
@@ -373,7 +440,10 @@ impl Writer<'_, '_, '_> {
 
     /// `a=rtcp` (RFC 3605) with our port, and our address where the peer gave one.
     fn rtcp(&mut self, line: Line<'_>, anchor: Anchor<'_>) {
-        let port = self.media.as_ref().and_then(|stream| anchor.ports.get(stream.index));
+        let port = self
+            .media
+            .as_ref()
+            .and_then(|stream| anchor.ports.get(stream.index));
         let Some(port) = port else { return };
         self.out.extend_from_slice(b"a=rtcp:");
         self.number(u64::from(port.wrapping_add(1)));
@@ -385,7 +455,11 @@ impl Writer<'_, '_, '_> {
     }
 
     fn address(&mut self, address: IpAddr) {
-        self.out.extend_from_slice(if address.is_ipv4() { b"IN IP4 " } else { b"IN IP6 " });
+        self.out.extend_from_slice(if address.is_ipv4() {
+            b"IN IP4 "
+        } else {
+            b"IN IP6 "
+        });
         match address {
             IpAddr::V4(v4) => {
                 for (i, octet) in v4.octets().into_iter().enumerate() {
@@ -424,8 +498,14 @@ fn is_limit_of_fax(name: &[u8]) -> bool {
 
 /// Writes the `m=` line that refuses a stream (RFC 3264 §6): as its author has it, with port 0.
 pub(crate) fn refuse(media: &Media<'_>, out: &mut Vec<u8>) {
-    let kind = words(media.line.get(2..).unwrap_or_default()).next().unwrap_or(b"audio");
-    let formats: &[u8] = if media.formats.is_empty() { b"0" } else { media.formats };
+    let kind = words(media.line.get(2..).unwrap_or_default())
+        .next()
+        .unwrap_or(b"audio");
+    let formats: &[u8] = if media.formats.is_empty() {
+        b"0"
+    } else {
+        media.formats
+    };
     for part in [b"m=", kind, b" 0 ", media.protocol, b" ", formats, b"\r\n"] {
         out.extend_from_slice(part);
     }
@@ -473,16 +553,29 @@ mod tests {
     use proptest::prelude::*;
 
     const OURS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(198, 51, 100, 7));
-    const ORIGIN: Origin = Origin { id: 77, version: 3, address: OURS };
+    const ORIGIN: Origin = Origin {
+        id: 77,
+        version: 3,
+        address: OURS,
+    };
 
     fn rewrite(body: &str, rewrite: &Rewrite<'_>) -> Result<String, RewriteError> {
         let session = Session::parse(body.as_bytes()).expect("valid");
-        session.rewritten(rewrite).map(|bytes| String::from_utf8(bytes).expect("text"))
+        session
+            .rewritten(rewrite)
+            .map(|bytes| String::from_utf8(bytes).expect("text"))
     }
 
     fn anchored(ports: &[u16]) -> Rewrite<'_> {
-        let anchor = Some(Anchor { address: OURS, ports });
-        Rewrite { origin: Some(ORIGIN), anchor, ..Rewrite::default() }
+        let anchor = Some(Anchor {
+            address: OURS,
+            ports,
+        });
+        Rewrite {
+            origin: Some(ORIGIN),
+            anchor,
+            ..Rewrite::default()
+        }
     }
 
     #[test]
@@ -500,12 +593,25 @@ mod tests {
             a=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:WVNfX19zZW1jdGwgKCkgewkyMjA7fQp9CnVubGVz\r\n\
             a=rtcp:10001 IN IP4 198.51.100.7\r\na=ptime:20\r\na=sendrecv\r\n\
             m=image 10002 udptl t38\r\nc=IN IP4 198.51.100.7\r\na=T38FaxVersion:0\r\na=T38FaxUdpEC:t38UDPRedundancy\r\n";
-        assert_eq!(rewrite(body, &anchored(&[10_000, 10_002])), Ok(expected.to_owned()));
-        assert_eq!(rewrite(body, &anchored(&[10_000])), Err(RewriteError::NoPort { index: 1 }));
+        assert_eq!(
+            rewrite(body, &anchored(&[10_000, 10_002])),
+            Ok(expected.to_owned())
+        );
+        assert_eq!(
+            rewrite(body, &anchored(&[10_000])),
+            Err(RewriteError::NoPort { index: 1 })
+        );
     }
 
     fn secured(body: &str, security: &[Security]) -> String {
-        rewrite(body, &Rewrite { security, ..anchored(&[10_000, 10_002]) }).expect("ports enough")
+        rewrite(
+            body,
+            &Rewrite {
+                security,
+                ..anchored(&[10_000, 10_002])
+            },
+        )
+        .expect("ports enough")
     }
 
     fn crypto(tag: u32) -> crate::crypto::Crypto {
@@ -522,12 +628,16 @@ mod tests {
         let sdes = Security::Sdes(SmallVec::from_elem(crypto(1), 1));
         let got = secured(body, &[Security::Plain, sdes.clone()]);
         assert!(
-            got.ends_with(&format!("m=audio 10000 RTP/AVP 8\r\nm=audio 10002 RTP/SAVPF 8\r\n{ours}")),
+            got.ends_with(&format!(
+                "m=audio 10000 RTP/AVP 8\r\nm=audio 10002 RTP/SAVPF 8\r\n{ours}"
+            )),
             "{got}"
         );
         let got = secured(body, &[sdes, Security::Plain]);
         assert!(
-            got.ends_with(&format!("m=audio 10000 RTP/SAVP 8\r\n{ours}m=audio 10002 RTP/AVPF 8")),
+            got.ends_with(&format!(
+                "m=audio 10000 RTP/SAVP 8\r\n{ours}m=audio 10002 RTP/AVPF 8"
+            )),
             "{got}"
         );
         // Control: a stream with no security setting is unchanged.
@@ -537,9 +647,14 @@ mod tests {
     #[test]
     fn what_is_no_rtp_or_secured_otherwise_is_left_alone() {
         let sdes = || Security::Sdes(SmallVec::from_elem(crypto(1), 1));
-        for stream in ["image 4000 udptl t38", "audio 0 RTP/AVP 8", "audio 4000 UDP/TLS/RTP/SAVP 8"] {
-            let body =
-                format!("v=0\r\no=- 1 1 IN IP4 h\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\nm={stream}\r\n");
+        for stream in [
+            "image 4000 udptl t38",
+            "audio 0 RTP/AVP 8",
+            "audio 4000 UDP/TLS/RTP/SAVP 8",
+        ] {
+            let body = format!(
+                "v=0\r\no=- 1 1 IN IP4 h\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\nm={stream}\r\n"
+            );
             for security in [sdes(), Security::Plain] {
                 let expected = stream.replace("4000", "10000");
                 assert!(secured(&body, &[security]).ends_with(&format!("m={expected}\r\n")));
@@ -551,13 +666,19 @@ mod tests {
     fn ipv4_becomes_ipv6_where_our_side_is_ipv6() {
         let body = "v=0\no=- 1 1 IN IP4 192.0.2.1\ns=-\nc=IN IP4 192.0.2.1\nt=0 0\nm=audio 4000 RTP/AVP 0\n";
         let address: IpAddr = "2001:db8::7".parse().expect("literal");
-        let anchor = Some(Anchor { address, ports: &[10_000] });
+        let anchor = Some(Anchor {
+            address,
+            ports: &[10_000],
+        });
         let got = rewrite(
             body,
-            &Rewrite { origin: Some(Origin { address, ..ORIGIN }), anchor, ..Rewrite::default() },
+            &Rewrite {
+                origin: Some(Origin { address, ..ORIGIN }),
+                anchor,
+                ..Rewrite::default()
+            },
         );
-        let expected =
-            "v=0\no=- 77 3 IN IP6 2001:db8::7\ns=-\nc=IN IP6 2001:db8::7\nt=0 0\nm=audio 10000 RTP/AVP 0\n";
+        let expected = "v=0\no=- 77 3 IN IP6 2001:db8::7\ns=-\nc=IN IP6 2001:db8::7\nt=0 0\nm=audio 10000 RTP/AVP 0\n";
         assert_eq!(got, Ok(expected.to_owned()));
     }
 
@@ -567,7 +688,9 @@ mod tests {
         let body = "v=0\r\no=- 1 2 IN IP4 h\r\ns=-\r\nt=0 0\r\nm=audio 4000 RTP/AVP 18\r\nc=IN IP4 192.0.2.1\r\n\
                     m=video 4002 RTP/AVP 31\r\n";
         let session = Session::parse(body.as_bytes()).expect("one stream has an address");
-        let written = session.rewritten(&Rewrite::default()).expect("nothing can fail");
+        let written = session
+            .rewritten(&Rewrite::default())
+            .expect("nothing can fail");
         assert!(String::from_utf8_lossy(&written).ends_with("m=video 0 RTP/AVP 31\r\n"));
     }
 
@@ -575,7 +698,10 @@ mod tests {
     fn a_refused_stream_stays_refused() {
         let body = "v=0\no=- 1 1 IN IP4 h\ns=-\nc=IN IP4 192.0.2.1\nt=0 0\nm=video 0 RTP/AVP 31\nm=audio 4000 RTP/AVP 0\n";
         let got = rewrite(body, &anchored(&[10_000, 10_002])).expect("ports enough");
-        assert!(got.contains("m=video 0 RTP/AVP 31\nm=audio 10002 RTP/AVP 0\n"), "{got}");
+        assert!(
+            got.contains("m=video 0 RTP/AVP 31\nm=audio 10002 RTP/AVP 0\n"),
+            "{got}"
+        );
     }
 
     #[test]
@@ -584,7 +710,11 @@ mod tests {
             m=audio 4000 RTP/AVP 8\r\na=rtcp-mux\r\na=candidate:1 1 UDP 1 10.0.0.5 4000 typ host\r\n";
         assert_eq!(rewrite(body, &Rewrite::default()), Ok(body.to_owned()));
         // Control: when anchored, the SDP has none of the peer's addresses.
-        assert!(!rewrite(body, &anchored(&[10_000])).expect("ports enough").contains("10.0.0.5"));
+        assert!(
+            !rewrite(body, &anchored(&[10_000]))
+                .expect("ports enough")
+                .contains("10.0.0.5")
+        );
     }
 
     fn codecs(rewriting: Codecs<'_>, formats: &str) -> Result<String, RewriteError> {
@@ -593,8 +723,18 @@ mod tests {
              a=rtpmap:8 PCMA/8000\na=rtpmap:96 opus/48000/2\na=fmtp:96 useinbandfec=1\n\
              a=rtpmap:101 telephone-event/8000\na=fmtp:101 0-16\na=rtcp-fb:* nack\na=maxptime:40\n"
         );
-        let got = rewrite(&body, &Rewrite { codecs: rewriting, ..Rewrite::default() })?;
-        Ok(got.split_once("m=audio 4000 RTP/AVP ").expect("stream").1.to_owned())
+        let got = rewrite(
+            &body,
+            &Rewrite {
+                codecs: rewriting,
+                ..Rewrite::default()
+            },
+        )?;
+        Ok(got
+            .split_once("m=audio 4000 RTP/AVP ")
+            .expect("stream")
+            .1
+            .to_owned())
     }
 
     #[test]
@@ -620,19 +760,34 @@ mod tests {
         let body = "v=0\r\no=- 1 1 IN IP4 h\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
                     m=audio 4000 RTP/AVP 8 0\r\na=ptime:20\r\nm=audio 4002 RTP/AVP 8 97\r\n\
                     a=rtpmap:97 telephone-event/8000\r\nm=audio 0 RTP/AVP 8\r\nm=video 4004 RTP/AVP 31\r\n";
-        let events = |events| rewrite(body, &Rewrite { events, ..Rewrite::default() }).expect("speech");
+        let events = |events| {
+            rewrite(
+                body,
+                &Rewrite {
+                    events,
+                    ..Rewrite::default()
+                },
+            )
+            .expect("speech")
+        };
         let expected = body.replace(
             "8 0\r\na=ptime:20\r\n",
             "8 0 101\r\na=ptime:20\r\n\
                     a=rtpmap:101 telephone-event/8000\r\na=fmtp:101 0-15\r\n",
         );
-        assert_eq!((events(Some((101, 8_000))), events(None)), (expected, body.to_owned()));
+        assert_eq!(
+            (events(Some((101, 8_000))), events(None)),
+            (expected, body.to_owned())
+        );
     }
 
     #[test]
     fn fl14_no_common_codec_is_an_error_even_if_dtmf_is_common() {
         let list = CodecList::new(["G729"]);
-        assert_eq!(codecs(Codecs::Prefer(&list), "96 0 101 8"), Err(RewriteError::NoCommonCodec));
+        assert_eq!(
+            codecs(Codecs::Prefer(&list), "96 0 101 8"),
+            Err(RewriteError::NoCommonCodec)
+        );
         assert!(codecs(Codecs::Prefer(&list), "96 18").is_ok());
     }
 

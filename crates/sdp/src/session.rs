@@ -138,12 +138,18 @@ impl<'a> Session<'a> {
 
     /// The first stream of speech that exists.
     pub fn audio(&self) -> Option<&Media<'a>> {
-        self.media.iter().find(|media| media.kind == MediaKind::Audio && media.is_active())
+        self.media
+            .iter()
+            .find(|media| media.kind == MediaKind::Audio && media.is_active())
     }
 
     /// Whether every stream that exists is on hold: the author wants nothing from the other side.
     pub fn holds(&self) -> bool {
-        let mut active = self.media.iter().filter(|media| media.is_active()).peekable();
+        let mut active = self
+            .media
+            .iter()
+            .filter(|media| media.is_active())
+            .peekable();
         active.peek().is_some() && active.all(|media| media.direction().holds())
     }
 
@@ -158,8 +164,13 @@ impl<'a> Session<'a> {
 
     /// The session section and the first `streams` media sections; the whole body if there are no more.
     pub fn first(&self, streams: usize) -> &'a [u8] {
-        let next = self.media.get(streams).and_then(|media| offset(self.body, media.line));
-        self.body.get(..next.unwrap_or(self.body.len())).unwrap_or_default()
+        let next = self
+            .media
+            .get(streams)
+            .and_then(|media| offset(self.body, media.line));
+        self.body
+            .get(..next.unwrap_or(self.body.len()))
+            .unwrap_or_default()
     }
 
     /// Whether a relay can carry any of the streams that exist, or none exists.
@@ -184,7 +195,9 @@ impl<'a> Session<'a> {
             return self.origin == earlier.origin;
         }
         let said = |body| {
-            let lines = Lines::of(body).map_while(Result::ok).filter(|line| line.kind != b'o');
+            let lines = Lines::of(body)
+                .map_while(Result::ok)
+                .filter(|line| line.kind != b'o');
             lines.map(|line| (line.kind, line.value))
         };
         said(self.body).eq(said(earlier.body))
@@ -194,17 +207,23 @@ impl<'a> Session<'a> {
 /// The codec that a description names first for its first stream: the one in use, if this is an answer. For
 /// CDRs, so a body that cannot be read is no error.
 pub fn first_codec(body: &[u8]) -> Option<String> {
-    let mut lines = Lines::of(body).map_while(Result::ok).filter(|line| line.kind == b'm');
-    let (line, media) =
-        lines.find_map(|line| Some((line, Media::read(line.value)?)).filter(|it| it.1.is_active()))?;
+    let mut lines = Lines::of(body)
+        .map_while(Result::ok)
+        .filter(|line| line.kind == b'm');
+    let (line, media) = lines
+        .find_map(|line| Some((line, Media::read(line.value)?)).filter(|it| it.1.is_active()))?;
     let start = offset(body, line.raw)? + line.raw.len();
-    let end = lines.next().and_then(|next| offset(body, next.raw)).unwrap_or(body.len());
+    let end = lines
+        .next()
+        .and_then(|next| offset(body, next.raw))
+        .unwrap_or(body.len());
     let section = body.get(start..end)?;
     match media.kind {
         MediaKind::Image => Some("T38".to_owned()),
         _ => {
             // Most often the first line has it.
-            let codec = media.first_primary(|payload| rtpmaps(section).find(|it| it.payload == payload))?;
+            let codec =
+                media.first_primary(|payload| rtpmaps(section).find(|it| it.payload == payload))?;
             Some(codec.name.to_owned()).filter(|name| !name.is_empty())
         }
     }
@@ -225,7 +244,10 @@ pub(crate) fn session_rank(kind: u8) -> Option<u8> {
 
 /// The place of a line in a media description.
 pub(crate) fn media_rank(kind: u8) -> Option<u8> {
-    b"icbka".iter().position(|k| *k == kind).and_then(|rank| u8::try_from(rank + 1).ok())
+    b"icbka"
+        .iter()
+        .position(|k| *k == kind)
+        .and_then(|rank| u8::try_from(rank + 1).ok())
 }
 
 /// Whether a line of this kind may follow another of its kind.
@@ -244,12 +266,20 @@ pub(crate) fn is_readable(line: &Line<'_>) -> bool {
         b'o' => read_origin(line.value).is_some(),
         b'c' => Connection::read(line.value).is_some(),
         b't' => {
-            let mut time = || words.next().is_some_and(|word| word.iter().all(u8::is_ascii_digit));
+            let mut time = || {
+                words
+                    .next()
+                    .is_some_and(|word| word.iter().all(u8::is_ascii_digit))
+            };
             time() && time() && words.next().is_none()
         }
         b'b' => {
             // `<type>:<bandwidth>`
-            let bandwidth = line.value.split(|b| *b == b':').nth(1).and_then(number::<u64>);
+            let bandwidth = line
+                .value
+                .split(|b| *b == b':')
+                .nth(1)
+                .and_then(number::<u64>);
             bandwidth.is_some() && !line.value.starts_with(b":")
         }
         // Repeat times take three words or more, time zones come in pairs.
@@ -289,7 +319,8 @@ impl<'a> Reader<'a> {
             self.section = start + line.raw.len();
             return self.open_media(line);
         }
-        self.place(line.kind).ok_or(ParseError::UnknownType { line: line.number })?;
+        self.place(line.kind)
+            .ok_or(ParseError::UnknownType { line: line.number })?;
         let malformed = ParseError::Malformed { line: line.number };
         match line.kind {
             b'v' if line.value.trim_ascii() != b"0" => return Err(malformed),
@@ -336,7 +367,8 @@ impl<'a> Reader<'a> {
         if self.media.len() == MEDIA_MAX {
             return Err(ParseError::TooManyMedia { line: line.number });
         }
-        let mut media = Media::read(line.value).ok_or(ParseError::Malformed { line: line.number })?;
+        let mut media =
+            Media::read(line.value).ok_or(ParseError::Malformed { line: line.number })?;
         self.formats += words(media.formats).count();
         if self.formats > CODECS_MAX {
             return Err(ParseError::TooManyFormats { line: line.number });
@@ -371,7 +403,9 @@ impl<'a> Reader<'a> {
                     codec => media.add_rtpmap(codec),
                 }
             }
-            (b"rtcp", value, Some(media)) if media.is_active() => media.rtcp = Some(read_rtcp(value?)?),
+            (b"rtcp", value, Some(media)) if media.is_active() => {
+                media.rtcp = Some(read_rtcp(value?)?)
+            }
             // A strange ptime is advice that we do without.
             (b"ptime", Some(value), Some(media)) => media.ptime_ms = number::<u16>(value),
             (b"crypto", Some(_), Some(media)) => media.has_crypto = true,
@@ -396,12 +430,21 @@ impl<'a> Reader<'a> {
             return Err(ParseError::Missing { kind: 'v' });
         }
         // A stream that exists has an address, its own or the session's (RFC 4566 §5.7).
-        let mut active = self.media.iter().filter(|media| media.is_active()).peekable();
+        let mut active = self
+            .media
+            .iter()
+            .filter(|media| media.is_active())
+            .peekable();
         if active.peek().is_some() && active.all(|media| media.connection.is_none()) {
             return Err(ParseError::Missing { kind: 'c' });
         }
         let odd = self.odd || self.seen != [true; 4];
-        Ok(Session { body, origin: self.origin, media: self.media, odd })
+        Ok(Session {
+            body,
+            origin: self.origin,
+            media: self.media,
+            odd,
+        })
     }
 }
 
@@ -413,14 +456,20 @@ fn read_origin(value: &[u8]) -> Option<PeerOrigin<'_>> {
     let id = words.next().filter(digits)?;
     let version = words.next().filter(digits)?;
     Connection::address(words.next()?, words.next()?, words.next()?)?;
-    if words.next().is_some() { None } else { Some(PeerOrigin { id, version }) }
+    if words.next().is_some() {
+        None
+    } else {
+        Some(PeerOrigin { id, version })
+    }
 }
 
 /// Reads the value of `a=rtcp` (RFC 3605 §2.1): `<port> [<nettype> <addrtype> <address>]`.
 fn read_rtcp(value: &[u8]) -> Option<(u16, Option<std::net::IpAddr>)> {
     let mut words = words(value);
     let port = number::<u16>(words.next()?)?;
-    let Some(network) = words.next() else { return Some((port, None)) };
+    let Some(network) = words.next() else {
+        return Some((port, None));
+    };
     match Connection::address(network, words.next()?, words.next()?)? {
         Connection::Ip(ip) => Some((port, Some(ip))),
         Connection::Name => Some((port, None)),
@@ -434,7 +483,8 @@ mod tests {
     use proptest::prelude::*;
 
     /// The caller of RFC 4317 §2.1, F1 (two streams).
-    const OFFER: &[u8] = b"v=0\r\no=alice 2890844526 2890844526 IN IP4 host.atlanta.example.com\r\ns=\r\n\
+    const OFFER: &[u8] =
+        b"v=0\r\no=alice 2890844526 2890844526 IN IP4 host.atlanta.example.com\r\ns=\r\n\
         c=IN IP4 192.0.2.3\r\nt=0 0\r\nm=audio 49170 RTP/AVP 0 8 97\r\na=rtpmap:0 PCMU/8000\r\n\
         a=rtpmap:8 PCMA/8000\r\na=rtpmap:97 iLBC/8000\r\nm=video 51372 RTP/AVP 31 32\r\n\
         a=rtpmap:31 H261/90000\r\na=rtpmap:32 MPV/90000\r\n";
@@ -451,28 +501,48 @@ mod tests {
     #[test]
     fn a_real_offer_is_read_stream_by_stream() {
         let offer = Session::parse(OFFER).expect("RFC 4317");
-        assert_eq!(offer.origin(), PeerOrigin { id: b"2890844526", version: b"2890844526" });
-        let [audio, video] = offer.media() else { panic!("two streams") };
+        assert_eq!(
+            offer.origin(),
+            PeerOrigin {
+                id: b"2890844526",
+                version: b"2890844526"
+            }
+        );
+        let [audio, video] = offer.media() else {
+            panic!("two streams")
+        };
         assert_eq!(
             (audio.kind(), audio.transport(), audio.port()),
             (MediaKind::Audio, Transport::Rtp, 49170)
         );
-        let names: Vec<_> = audio.codecs().map(|codec| (codec.payload, codec.name)).collect();
+        let names: Vec<_> = audio
+            .codecs()
+            .map(|codec| (codec.payload, codec.name))
+            .collect();
         assert_eq!(names, [(0, "PCMU"), (8, "PCMA"), (97, "iLBC")]);
         assert_eq!(video.kind(), MediaKind::Video);
         let at = |text: &str| text.parse().expect("address");
-        let expected = Endpoint { rtp: at("192.0.2.3:51372"), rtcp: at("192.0.2.3:51373") };
+        let expected = Endpoint {
+            rtp: at("192.0.2.3:51372"),
+            rtcp: at("192.0.2.3:51373"),
+        };
         assert_eq!(video.endpoint(), Some(expected));
     }
 
     #[test]
     fn a_streams_own_address_and_rtcp_port_win() {
-        let body = audio("c=IN IP4 192.0.2.1\r\n", "c=IN IP4 192.0.2.9\r\na=rtcp:53020 IN IP4 192.0.2.8\r\n");
+        let body = audio(
+            "c=IN IP4 192.0.2.1\r\n",
+            "c=IN IP4 192.0.2.9\r\na=rtcp:53020 IN IP4 192.0.2.8\r\n",
+        );
         let session = Session::parse(&body).expect("valid");
         let endpoint = session.media()[0].endpoint().expect("address");
         assert_eq!(endpoint.rtp.to_string(), "192.0.2.9:4000");
         assert_eq!(endpoint.rtcp.to_string(), "192.0.2.8:53020");
-        let small = Session::parse(&body.to_ascii_lowercase()).expect("valid").media()[0].endpoint();
+        let small = Session::parse(&body.to_ascii_lowercase())
+            .expect("valid")
+            .media()[0]
+            .endpoint();
         assert_eq!(small, Some(endpoint));
         let body = audio("", "c=IN IP6 2001:db8::1\r\na=rtcp:53020\r\n");
         let session = Session::parse(&body).expect("valid");
@@ -490,8 +560,9 @@ mod tests {
             ("a=inactive\r\n", "", Direction::Inactive),
             ("a=inactive\r\n", "a=recvonly\r\n", Direction::RecvOnly),
         ] {
-            let body =
-                format!("v=0\no=- 1 2 IN IP4 h\ns=-\n{c}t=0 0\n{session}m=audio 4000 RTP/AVP 0\n{media}");
+            let body = format!(
+                "v=0\no=- 1 2 IN IP4 h\ns=-\n{c}t=0 0\n{session}m=audio 4000 RTP/AVP 0\n{media}"
+            );
             let read = Session::parse(body.as_bytes()).expect("valid");
             assert_eq!(read.media()[0].direction(), expected);
             assert_eq!(read.holds(), !expected.receives());
@@ -512,18 +583,35 @@ mod tests {
     #[test]
     fn what_a_relay_cannot_carry_is_said() {
         for (session, media, expected) in [
-            ("c=IN IP4 224.2.1.1/127\r\n", "m=audio 4000 RTP/AVP 0\r\n", Unsupported::Multicast),
-            ("c=IN IP4 192.0.2.1\r\n", "m=message 4000 TCP/MSRP *\r\n", Unsupported::Transport),
+            (
+                "c=IN IP4 224.2.1.1/127\r\n",
+                "m=audio 4000 RTP/AVP 0\r\n",
+                Unsupported::Multicast,
+            ),
+            (
+                "c=IN IP4 192.0.2.1\r\n",
+                "m=message 4000 TCP/MSRP *\r\n",
+                Unsupported::Transport,
+            ),
         ] {
             let body = with(session, media);
-            assert_eq!(Session::parse(&body).expect("valid").check_relayable(), Err(expected));
+            assert_eq!(
+                Session::parse(&body).expect("valid").check_relayable(),
+                Err(expected)
+            );
             // Beside one that it can carry, the stream is refused alone.
             let beside = "m=audio 4002 RTP/AVP 0\r\nc=IN IP4 192.0.2.1\r\n";
             let body = with(session, &format!("{media}{beside}"));
-            assert_eq!(Session::parse(&body).expect("valid").check_relayable(), Ok(()));
+            assert_eq!(
+                Session::parse(&body).expect("valid").check_relayable(),
+                Ok(())
+            );
             // A refused stream needs no path.
             let body = with(session, &media.replace("4000", "0"));
-            assert_eq!(Session::parse(&body).expect("valid").check_relayable(), Ok(()));
+            assert_eq!(
+                Session::parse(&body).expect("valid").check_relayable(),
+                Ok(())
+            );
         }
     }
 
@@ -536,7 +624,10 @@ mod tests {
             (String::new(), Missing { kind: 'v' }),
             (head.replace("v=0", "v=1"), Malformed { line: 1 }),
             (
-                format!("{}m=audio 4000 RTP/AVP 0\r\n", head.replace("c=IN IP4 192.0.2.1\r\n", "")),
+                format!(
+                    "{}m=audio 4000 RTP/AVP 0\r\n",
+                    head.replace("c=IN IP4 192.0.2.1\r\n", "")
+                ),
                 Missing { kind: 'c' },
             ),
             (with("g=x"), UnknownType { line: 6 }),
@@ -546,46 +637,85 @@ mod tests {
             (with("m=audio 65536 RTP/AVP 0"), Malformed { line: 6 }),
             (with("m=audio 4000 RTP/AVP"), Malformed { line: 6 }),
             (with("m=audio 4000 RTP/AVP 128"), PayloadType { line: 6 }),
-            (with("m=audio 4000 RTP/AVP 4294967296"), PayloadType { line: 6 }),
-            (with("m=audio 4000 RTP/AVP 0\r\na=rtpmap:0"), Malformed { line: 7 }),
-            (with("m=audio 4000 RTP/AVP 0\r\na=rtcp:nine"), Malformed { line: 7 }),
+            (
+                with("m=audio 4000 RTP/AVP 4294967296"),
+                PayloadType { line: 6 },
+            ),
+            (
+                with("m=audio 4000 RTP/AVP 0\r\na=rtpmap:0"),
+                Malformed { line: 7 },
+            ),
+            (
+                with("m=audio 4000 RTP/AVP 0\r\na=rtcp:nine"),
+                Malformed { line: 7 },
+            ),
             (head.replace("IP4 192.0.2.1", "IP4"), Malformed { line: 4 }),
-            (head.replace("192.0.2.1", "2001:db8::1"), Malformed { line: 4 }),
+            (
+                head.replace("192.0.2.1", "2001:db8::1"),
+                Malformed { line: 4 },
+            ),
             (head.replace("IP4 192", "IP6 192"), Malformed { line: 4 }),
         ] {
-            assert_eq!(Session::parse(body.as_bytes()).map(drop), Err(expected), "{body}");
+            assert_eq!(
+                Session::parse(body.as_bytes()).map(drop),
+                Err(expected),
+                "{body}"
+            );
         }
         // The same with its mistake undone is read.
-        assert!(Session::parse(with("m=audio 4000 RTP/AVP 0").as_bytes()).is_ok_and(|session| !session.odd));
+        assert!(
+            Session::parse(with("m=audio 4000 RTP/AVP 0").as_bytes())
+                .is_ok_and(|session| !session.odd)
+        );
     }
 
     #[test]
     fn what_is_clear_is_taken_though_its_form_is_not_that_of_the_rfc() {
         let (c, m) = ("c=IN IP4 192.0.2.1\r\n", "m=audio 4000 RTP/AVP 8 101\r\n");
         for body in [
-            format!("v=0\r\no=- 1 1 IN IP4 h\r\ns=-\r\nt=0 0\r\n{c}{m}a=rtpmap:101 telephone-event/8000\r\n"),
+            format!(
+                "v=0\r\no=- 1 1 IN IP4 h\r\ns=-\r\nt=0 0\r\n{c}{m}a=rtpmap:101 telephone-event/8000\r\n"
+            ),
             format!(
                 "o=- 1 1 IN IP4 h\r\nv=0\r\ns=-\r\n{c}t=0 0\r\n{m}b=AS:64\r\na=rtpmap:101 telephone-event\r\n"
             ),
-            format!("v=0\r\no=Some Gateway 1 1 IN IP4 h\r\n{m}a=rtpmap:101 telephone-event/8000\r\n{c}"),
-            format!("v=0\r\n\r\no=\r\ns=-\r\n{c}t=0 0\r\nm=AUDIO 0 RTP/AVP\r\nc=?\r\na=rtpmap:?\r\n{}", {
-                "m=audio 4000 rtp/avp 8 101\r\na=rtpmap:101 telephone-event/8000\r\n"
-            }),
+            format!(
+                "v=0\r\no=Some Gateway 1 1 IN IP4 h\r\n{m}a=rtpmap:101 telephone-event/8000\r\n{c}"
+            ),
+            format!(
+                "v=0\r\n\r\no=\r\ns=-\r\n{c}t=0 0\r\nm=AUDIO 0 RTP/AVP\r\nc=?\r\na=rtpmap:?\r\n{}",
+                { "m=audio 4000 rtp/avp 8 101\r\na=rtpmap:101 telephone-event/8000\r\n" }
+            ),
         ] {
-            let session = Session::parse(body.as_bytes()).unwrap_or_else(|e| unreachable!("{e}: {body}"));
+            let session =
+                Session::parse(body.as_bytes()).unwrap_or_else(|e| unreachable!("{e}: {body}"));
             let audio = session.audio().expect("speech");
-            let names: Vec<_> = audio.codecs().map(|codec| (codec.name, codec.clock_rate)).collect();
+            let names: Vec<_> = audio
+                .codecs()
+                .map(|codec| (codec.name, codec.clock_rate))
+                .collect();
             assert_eq!(names, [("PCMA", 8000), ("telephone-event", 8000)], "{body}");
-            assert_eq!(audio.endpoint().map(|at| at.rtp.to_string()), Some("192.0.2.1:4000".to_owned()));
+            assert_eq!(
+                audio.endpoint().map(|at| at.rtp.to_string()),
+                Some("192.0.2.1:4000".to_owned())
+            );
             assert!(session.odd, "{body}");
         }
     }
 
     #[test]
     fn sizes_are_bounded() {
-        let streams = |n: usize| with("c=IN IP4 192.0.2.1\r\n", &"m=audio 4000 RTP/AVP 0\r\n".repeat(n));
+        let streams = |n: usize| {
+            with(
+                "c=IN IP4 192.0.2.1\r\n",
+                &"m=audio 4000 RTP/AVP 0\r\n".repeat(n),
+            )
+        };
         assert!(Session::parse(&streams(32)).is_ok());
-        assert_eq!(Session::parse(&streams(33)), Err(ParseError::TooManyMedia { line: 38 }));
+        assert_eq!(
+            Session::parse(&streams(33)),
+            Err(ParseError::TooManyMedia { line: 38 })
+        );
         let formats = |n: usize| {
             let audio = format!("m=audio 4000 RTP/AVP{}\r\n", " 0".repeat(n / 2));
             with(
@@ -594,7 +724,10 @@ mod tests {
             )
         };
         assert!(Session::parse(&formats(200)).is_ok());
-        assert_eq!(Session::parse(&formats(201)), Err(ParseError::TooManyFormats { line: 7 }));
+        assert_eq!(
+            Session::parse(&formats(201)),
+            Err(ParseError::TooManyFormats { line: 7 })
+        );
         let mut large = audio("c=IN IP4 192.0.2.1\r\n", "");
         large.resize(64 * 1024, b'\n');
         assert!(Session::parse(&large).is_ok());
@@ -606,7 +739,9 @@ mod tests {
     fn a_repeated_description_is_known_by_what_it_says() {
         let one = audio("c=IN IP4 192.0.2.1\r\n", "a=sendrecv\r\n");
         let repeats = |from: &str, to: &str| {
-            let later = String::from_utf8(one.clone()).expect("text").replace(from, to);
+            let later = String::from_utf8(one.clone())
+                .expect("text")
+                .replace(from, to);
             let (later, one) = (Session::parse(later.as_bytes()), Session::parse(&one));
             later.expect("valid").repeats(&one.expect("valid"))
         };
@@ -624,7 +759,10 @@ mod tests {
             "m=audio 4000 RTP/AVP 101 8\r\na=rtpmap:101 telephone-event/8000\r\n",
         );
         assert_eq!(first_codec(&body), Some("PCMA".to_owned()));
-        let body = with("c=IN IP4 192.0.2.1\r\n", "m=audio 0 RTP/AVP 8\r\nm=image 4000 udptl t38\r\n");
+        let body = with(
+            "c=IN IP4 192.0.2.1\r\n",
+            "m=audio 0 RTP/AVP 8\r\nm=image 4000 udptl t38\r\n",
+        );
         assert_eq!(first_codec(&body), Some("T38".to_owned()));
         assert_eq!(first_codec(b"rubbish"), None);
     }

@@ -11,8 +11,10 @@ pub(crate) fn tidied(body: &[u8]) -> Vec<u8> {
     for line in Lines::of(body).map_while(Result::ok).filter(is_readable) {
         stream += u8::from(line.kind == b'm');
         let place = Place::of(line.kind, stream);
-        let again = |(known, before): &(Place, Line<'_>)| *known == place && before.kind == line.kind;
-        if may_repeat(line.kind, place.stream > 0) || line.kind == b'm' || !lines.iter().any(again) {
+        let again =
+            |(known, before): &(Place, Line<'_>)| *known == place && before.kind == line.kind;
+        if may_repeat(line.kind, place.stream > 0) || line.kind == b'm' || !lines.iter().any(again)
+        {
             lines.push((place, line));
         }
     }
@@ -24,7 +26,15 @@ pub(crate) fn tidied(body: &[u8]) -> Vec<u8> {
                 b's' => b"-",
                 _ => b"0 0",
             };
-            lines.push((Place::of(kind, 0), Line { kind, value, raw: b"", number: 0 }));
+            lines.push((
+                Place::of(kind, 0),
+                Line {
+                    kind,
+                    value,
+                    raw: b"",
+                    number: 0,
+                },
+            ));
         }
     }
     // Stable: lines of one kind keep their order.
@@ -32,7 +42,9 @@ pub(crate) fn tidied(body: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(body.len() + 64);
     for (_, line) in lines {
         out.extend_from_slice(&[line.kind, b'=']);
-        if line.kind == b'm' && Media::read(line.value).is_some_and(|media| media.formats.is_empty()) {
+        if line.kind == b'm'
+            && Media::read(line.value).is_some_and(|media| media.formats.is_empty())
+        {
             out.extend_from_slice(line.value.trim_ascii_end());
             out.extend_from_slice(b" 0");
         } else {
@@ -55,7 +67,10 @@ impl Place {
         match media_rank(kind).filter(|_| stream > 0) {
             Some(rank) => Place { stream, rank },
             None if kind == b'm' => Place { stream, rank: 0 },
-            None => Place { stream: 0, rank: session_rank(kind).unwrap_or(u8::MAX) },
+            None => Place {
+                stream: 0,
+                rank: session_rank(kind).unwrap_or(u8::MAX),
+            },
         }
     }
 }
@@ -66,11 +81,15 @@ mod tests {
     use crate::Session;
 
     fn check(body: &str, expected: &str) {
-        let session = Session::parse(body.as_bytes()).unwrap_or_else(|e| unreachable!("{e}: {body}"));
+        let session =
+            Session::parse(body.as_bytes()).unwrap_or_else(|e| unreachable!("{e}: {body}"));
         assert!(session.odd, "{body}");
         assert_eq!(String::from_utf8_lossy(&tidied(body.as_bytes())), expected);
         assert!(!Session::parse(expected.as_bytes()).expect("tidy").odd);
-        assert!(sdp_types::Session::parse(expected.as_bytes()).is_ok(), "a strict reader takes it");
+        assert!(
+            sdp_types::Session::parse(expected.as_bytes()).is_ok(),
+            "a strict reader takes it"
+        );
     }
 
     const HEAD: &str = "v=0\r\no=- 1 2 IN IP4 h\r\ns=-\r\n";
@@ -81,28 +100,41 @@ mod tests {
     #[test]
     fn lines_go_where_they_belong() {
         let tidy = format!("{HEAD}{C}t=0 0\r\na=tool:x\r\n{M}{C}b=AS:64\r\na=ptime:20\r\n");
-        check(&format!("{HEAD}t=0 0\r\n{C}a=tool:x\r\n{M}a=ptime:20\r\nb=AS:64\r\n{C}"), &tidy);
-        check(&format!("{HEAD}{C}a=tool:x\r\nt=0 0\r\n{M}b=AS:64\r\n{C}a=ptime:20\r\n"), &tidy);
+        check(
+            &format!("{HEAD}t=0 0\r\n{C}a=tool:x\r\n{M}a=ptime:20\r\nb=AS:64\r\n{C}"),
+            &tidy,
+        );
+        check(
+            &format!("{HEAD}{C}a=tool:x\r\nt=0 0\r\n{M}b=AS:64\r\n{C}a=ptime:20\r\n"),
+            &tidy,
+        );
         // Session-only lines after a media section.
-        check(&format!("v=0\r\n{C}{M}{C}b=AS:64\r\na=ptime:20\r\ns=-\r\nt=0 0\r\no=- 1 2 IN IP4 h\r\n"), &{
-            tidy.replace("a=tool:x\r\n", "")
-        });
+        check(
+            &format!(
+                "v=0\r\n{C}{M}{C}b=AS:64\r\na=ptime:20\r\ns=-\r\nt=0 0\r\no=- 1 2 IN IP4 h\r\n"
+            ),
+            &{ tidy.replace("a=tool:x\r\n", "") },
+        );
     }
 
     #[test]
     fn what_must_be_there_is_added_and_what_says_nothing_goes() {
         let tidy = format!("v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\n{C}t=0 0\r\n{M}");
         check(&format!("{C}{M}"), &tidy);
-        check(&format!("v=0\r\no=me\r\ns=-\r\n{C}t=now\r\nb=much\r\n{M}b=64\r\n"), &tidy);
+        check(
+            &format!("v=0\r\no=me\r\ns=-\r\n{C}t=now\r\nb=much\r\n{M}b=64\r\n"),
+            &tidy,
+        );
         // A refused stream without a format.
         check(&format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP\r\n"), &{
             format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP 0\r\n")
         });
         // A malformed address in a refused stream.
         for nowhere in ["c=", "c=?", "c=IN IP4", "c=A:B IP4 h"] {
-            check(&format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP 31\r\n{nowhere}\r\n"), &{
-                format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP 31\r\n")
-            });
+            check(
+                &format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP 31\r\n{nowhere}\r\n"),
+                &{ format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP 31\r\n") },
+            );
         }
     }
 }

@@ -16,7 +16,11 @@ const SEEDS: [&[u8]; 4] = [
 #[test]
 fn every_seed_is_a_description() {
     for seed in SEEDS {
-        assert!(Session::parse(seed).is_ok(), "{}", String::from_utf8_lossy(seed));
+        assert!(
+            Session::parse(seed).is_ok(),
+            "{}",
+            String::from_utf8_lossy(seed)
+        );
         probe::session(seed);
     }
 }
@@ -65,7 +69,11 @@ fn every_rtpmap_counts_however_many_there_are() {
                 .to_owned();
         body.extend(payloads.iter().map(|it| format!(" {it}")));
         body += " 120\r\n";
-        body.extend(payloads.iter().map(|it| format!("a=rtpmap:{it} c{it}/8000\r\n")));
+        body.extend(
+            payloads
+                .iter()
+                .map(|it| format!("a=rtpmap:{it} c{it}/8000\r\n")),
+        );
         body += "a=rtpmap:120 telephone-event/8000\r\n";
         let session = sdp::Session::parse(body.as_bytes()).unwrap();
         let audio = session.audio().unwrap();

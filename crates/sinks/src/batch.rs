@@ -26,7 +26,9 @@ pub(crate) struct Record<'a> {
 impl Batch {
     /// Takes lines as the cluster gives them; `None` where there are none.
     pub(crate) fn new(lines: Vec<u8>) -> Option<Batch> {
-        let mut numbers = lines.split_inclusive(|byte| *byte == b'\n').filter_map(number_of);
+        let mut numbers = lines
+            .split_inclusive(|byte| *byte == b'\n')
+            .filter_map(number_of);
         let first = numbers.next()?;
         let last = numbers.next_back().unwrap_or(first);
         Some(Batch { lines, first, last })
@@ -48,25 +50,43 @@ impl Batch {
         let mut array = Vec::with_capacity(objects.len() + 2);
         array.push(b'[');
         // A text in JSON has no line end of its own.
-        array.extend(objects.iter().map(|byte| if *byte == b'\n' { b',' } else { *byte }));
+        array.extend(
+            objects
+                .iter()
+                .map(|byte| if *byte == b'\n' { b',' } else { *byte }),
+        );
         array.push(b']');
         array
     }
 
     /// Each record.
     pub(crate) fn records(&self) -> impl Iterator<Item = Record<'_>> {
-        self.lines.split_inclusive(|byte| *byte == b'\n').filter_map(|line| {
-            let value: Value = serde_json::from_slice(line).ok()?;
-            let hour = value.get("ended_at")?.as_str()?.get(..HOUR)?.to_owned();
-            let id = value.get("id").and_then(Value::as_str).unwrap_or_default().to_owned();
-            Some(Record { line, number: value.get("seq")?.as_u64()?, id, hour })
-        })
+        self.lines
+            .split_inclusive(|byte| *byte == b'\n')
+            .filter_map(|line| {
+                let value: Value = serde_json::from_slice(line).ok()?;
+                let hour = value.get("ended_at")?.as_str()?.get(..HOUR)?.to_owned();
+                let id = value
+                    .get("id")
+                    .and_then(Value::as_str)
+                    .unwrap_or_default()
+                    .to_owned();
+                Some(Record {
+                    line,
+                    number: value.get("seq")?.as_u64()?,
+                    id,
+                    hour,
+                })
+            })
     }
 }
 
 /// The number of a line, which begins with it.
 pub(crate) fn number_of(line: &[u8]) -> Option<u64> {
-    let digits = line.strip_prefix(b"{\"seq\":")?.split(|byte| *byte == b',').next()?;
+    let digits = line
+        .strip_prefix(b"{\"seq\":")?
+        .split(|byte| *byte == b',')
+        .next()?;
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
@@ -80,9 +100,12 @@ pub(crate) mod tests {
     /// Records with these numbers, of calls that ended then.
     pub(crate) fn batch(records: &[(u64, &str)]) -> Batch {
         let line = |(number, time): &(u64, &str)| {
-            format!("{{\"seq\":{number},\"id\":\"call-{number}\",\"ended_at\":\"2026-12-20T{time}.000Z\"}}\n")
+            format!(
+                "{{\"seq\":{number},\"id\":\"call-{number}\",\"ended_at\":\"2026-12-20T{time}.000Z\"}}\n"
+            )
         };
-        Batch::new(records.iter().map(line).collect::<String>().into_bytes()).expect("there are some")
+        Batch::new(records.iter().map(line).collect::<String>().into_bytes())
+            .expect("there are some")
     }
 
     #[test]
@@ -90,7 +113,13 @@ pub(crate) mod tests {
         let batch = batch(&[(7, "02:59:59"), (9, "03:00:00")]);
         assert_eq!((batch.first, batch.last, batch.len()), (7, 9, 2));
         let seen: Vec<_> = batch.records().map(|it| (it.number, it.hour)).collect();
-        assert_eq!(seen, [(7, "2026-12-20T02".to_owned()), (9, "2026-12-20T03".to_owned())]);
+        assert_eq!(
+            seen,
+            [
+                (7, "2026-12-20T02".to_owned()),
+                (9, "2026-12-20T03".to_owned())
+            ]
+        );
         let array: Value = serde_json::from_slice(&batch.to_array()).expect("JSON");
         assert_eq!(array.as_array().map(Vec::len), Some(2));
         assert_eq!(array[1]["seq"], 9);

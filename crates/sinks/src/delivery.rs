@@ -97,7 +97,8 @@ impl Delivery {
     fn recover(&mut self, now: Instant) {
         if std::mem::take(&mut self.failures) > 0 {
             (self.told, self.told_at) = (self.delivered, now);
-            self.outputs.push_back(Output::TellDelivered(self.delivered));
+            self.outputs
+                .push_back(Output::TellDelivered(self.delivered));
         }
     }
 
@@ -113,7 +114,8 @@ impl Delivery {
     fn tell(&mut self, now: Instant) {
         if self.told < self.delivered {
             (self.told, self.told_at) = (self.delivered, now);
-            self.outputs.push_back(Output::TellDelivered(self.delivered));
+            self.outputs
+                .push_back(Output::TellDelivered(self.delivered));
         }
     }
 }
@@ -145,8 +147,10 @@ impl Machine for Delivery {
                 self.delivered = self.delivered.max(up_to);
                 self.reached_at = Some(now);
                 self.recover(now);
-                let ceiling =
-                    self.ceiling.filter(|(_, until)| now < *until).map_or(SIZE_MAX, |(size, _)| size);
+                let ceiling = self
+                    .ceiling
+                    .filter(|(_, until)| now < *until)
+                    .map_or(SIZE_MAX, |(size, _)| size);
                 self.size = (self.size * 2).min(ceiling);
                 self.due = now;
             }
@@ -176,7 +180,10 @@ impl Machine for Delivery {
         }
         if !self.is_busy && now >= self.due {
             self.is_busy = true;
-            self.outputs.push_back(Output::Deliver { after: self.delivered, max_bytes: self.size });
+            self.outputs.push_back(Output::Deliver {
+                after: self.delivered,
+                max_bytes: self.size,
+            });
         }
     }
 
@@ -228,7 +235,10 @@ mod tests {
     }
 
     fn deliver(after: u64, kib: usize) -> Output {
-        Output::Deliver { after, max_bytes: kib << 10 }
+        Output::Deliver {
+            after,
+            max_bytes: kib << 10,
+        }
     }
 
     #[test]
@@ -236,14 +246,26 @@ mod tests {
         let mut it = Delivery::start(at(0), 7);
         assert_eq!(due(&mut it, at(0)), [deliver(7, 64)]);
         assert_eq!(due(&mut it, at(500)), [], "one at a time");
-        assert_eq!(after(&mut it, at(600), Input::Delivered(20)), [deliver(20, 128)]);
-        assert_eq!(after(&mut it, at(900), Input::Delivered(50)), [deliver(50, 256)]);
+        assert_eq!(
+            after(&mut it, at(600), Input::Delivered(20)),
+            [deliver(20, 128)]
+        );
+        assert_eq!(
+            after(&mut it, at(900), Input::Delivered(50)),
+            [deliver(50, 256)]
+        );
         assert_eq!(
             after(&mut it, at(1_000), Input::Delivered(90)),
             [Output::TellDelivered(90), deliver(90, 512)]
         );
-        assert_eq!(after(&mut it, at(1_100), Input::Delivered(91)), [deliver(91, 1_024)]);
-        assert_eq!(after(&mut it, at(1_200), Input::Delivered(92)), [deliver(92, 1_024)]);
+        assert_eq!(
+            after(&mut it, at(1_100), Input::Delivered(91)),
+            [deliver(91, 1_024)]
+        );
+        assert_eq!(
+            after(&mut it, at(1_200), Input::Delivered(92)),
+            [deliver(92, 1_024)]
+        );
         // No more records: it polls again after 250 ms, and reports pending progress when that is due.
         assert_eq!(after(&mut it, at(1_300), Input::Nothing), []);
         assert_eq!(it.poll_timeout(), Some(at(1_550)));
@@ -261,17 +283,35 @@ mod tests {
         assert_eq!(due(&mut it, now), [deliver(0, 64)]);
         for pause_s in [1, 2, 4, 8, 16, 32, 60, 60, 60] {
             let why = "refused".to_owned();
-            assert_eq!(after(&mut it, now, Input::Failed(why.clone())), [Output::TellFailed(why)]);
+            assert_eq!(
+                after(&mut it, now, Input::Failed(why.clone())),
+                [Output::TellFailed(why)]
+            );
             assert_eq!(it.poll_timeout(), Some(now + Duration::from_secs(pause_s)));
-            assert_eq!(due(&mut it, now + Duration::from_millis(pause_s * 1_000 - 1)), []);
+            assert_eq!(
+                due(&mut it, now + Duration::from_millis(pause_s * 1_000 - 1)),
+                []
+            );
             now += Duration::from_secs(pause_s);
             size /= 2;
-            assert_eq!(due(&mut it, now), [Output::Deliver { after: 0, max_bytes: size }]);
+            assert_eq!(
+                due(&mut it, now),
+                [Output::Deliver {
+                    after: 0,
+                    max_bytes: size
+                }]
+            );
         }
         // The sink recovers: that is reported at once, and the back-off is reset.
         assert_eq!(
             after(&mut it, now, Input::Delivered(3)),
-            [Output::TellDelivered(3), Output::Deliver { after: 3, max_bytes: size * 2 }]
+            [
+                Output::TellDelivered(3),
+                Output::Deliver {
+                    after: 3,
+                    max_bytes: size * 2
+                }
+            ]
         );
         after(&mut it, now, Input::Failed(String::new()));
         assert_eq!(it.poll_timeout(), Some(now + PAUSE_MIN));
@@ -284,7 +324,10 @@ mod tests {
         after(&mut it, at(0), Input::Failed(String::new()));
         assert_eq!(due(&mut it, at(1_000)), [deliver(4, 32)]);
         assert_eq!(after(&mut it, at(1_001), Input::Nothing), [Output::Reach]);
-        assert_eq!(after(&mut it, at(1_001), Input::Reached), [Output::TellDelivered(4)]);
+        assert_eq!(
+            after(&mut it, at(1_001), Input::Reached),
+            [Output::TellDelivered(4)]
+        );
         assert_eq!(due(&mut it, at(1_251)), [deliver(4, 32)]);
         assert_eq!(after(&mut it, at(1_252), Input::Nothing), []);
     }
@@ -301,7 +344,10 @@ mod tests {
         due(&mut it, at(36_249));
         assert_eq!(after(&mut it, at(36_249), Input::Nothing), [Output::Reach]);
         let why = "gone".to_owned();
-        assert_eq!(after(&mut it, at(36_250), Input::Failed(why.clone())), [Output::TellFailed(why)]);
+        assert_eq!(
+            after(&mut it, at(36_250), Input::Failed(why.clone())),
+            [Output::TellFailed(why)]
+        );
         // A successful delivery counts as a probe.
         due(&mut it, at(37_250));
         after(&mut it, at(37_250), Input::Delivered(5));
@@ -323,7 +369,10 @@ mod tests {
         due(&mut it, at(1_002));
         after(&mut it, at(1_003), Input::Delivered(6));
         // The recovery was reported; further progress is reported after a second, or at the end.
-        assert_eq!(after(&mut it, at(1_004), Input::Delivered(9)), [deliver(9, 256)]);
+        assert_eq!(
+            after(&mut it, at(1_004), Input::Delivered(9)),
+            [deliver(9, 256)]
+        );
         it.end(at(1_005));
         assert_eq!(it.poll_output(), Some(Output::TellDelivered(9)));
         it.end(at(1_006));
@@ -333,9 +382,13 @@ mod tests {
     #[test]
     fn a_pause_that_the_sink_asks_for_is_kept_and_is_never_shorter_than_the_back_off() {
         let mut it = Delivery::start(at(0), 0);
-        let busy = |seconds| Input::Limited("429".to_owned(), Limit::Pause(Duration::from_secs(seconds)));
+        let busy =
+            |seconds| Input::Limited("429".to_owned(), Limit::Pause(Duration::from_secs(seconds)));
         due(&mut it, at(0));
-        assert_eq!(after(&mut it, at(0), busy(120)), [Output::TellFailed("429".to_owned())]);
+        assert_eq!(
+            after(&mut it, at(0), busy(120)),
+            [Output::TellFailed("429".to_owned())]
+        );
         assert_eq!(due(&mut it, at(119_999)), []);
         assert_eq!(due(&mut it, at(120_000)), [deliver(0, 64)]);
         after(&mut it, at(120_000), busy(0));
@@ -346,7 +399,10 @@ mod tests {
     fn a_batch_that_is_too_large_is_halved_at_once_and_stays_so_for_an_hour() {
         let mut it = Delivery::start(at(0), 0);
         due(&mut it, at(0));
-        assert_eq!(after(&mut it, at(1), Input::Delivered(1)), [deliver(1, 128)]);
+        assert_eq!(
+            after(&mut it, at(1), Input::Delivered(1)),
+            [deliver(1, 128)]
+        );
         let too_large = Input::Limited("413".to_owned(), Limit::Size(120 << 10));
         assert_eq!(after(&mut it, at(2), too_large), [deliver(1, 60)]);
         assert_eq!(after(&mut it, at(3), Input::Delivered(2)), [deliver(2, 60)]);

@@ -47,10 +47,17 @@ impl PartName {
     /// Reads `SINK-HOURZ-FIRST.NODE.part`.
     fn parse(sink: &str, name: &str) -> Option<PartName> {
         let (stem, node) = name.strip_suffix(".part")?.rsplit_once('.')?;
-        let (hour, first) = stem.strip_prefix(sink)?.strip_prefix('-')?.rsplit_once("Z-")?;
+        let (hour, first) = stem
+            .strip_prefix(sink)?
+            .strip_prefix('-')?
+            .rsplit_once("Z-")?;
         // Another sink's name may begin like this one's.
         let hour = Some(hour).filter(|hour| hour.len() == HOUR)?.to_owned();
-        Some(PartName { hour, first: first.parse().ok()?, node: node.parse().ok()? })
+        Some(PartName {
+            hour,
+            first: first.parse().ok()?,
+            node: node.parse().ok()?,
+        })
     }
 
     fn part(&self, sink: &str) -> String {
@@ -70,14 +77,21 @@ impl Files {
     /// Nothing is opened yet.
     pub(crate) fn new(directory: &str, sink: &str, node: u64) -> Files {
         let (directory, sink) = (PathBuf::from(directory), sink.to_owned());
-        Files { directory, sink, node, is_open: false, part: None }
+        Files {
+            directory,
+            sink,
+            node,
+            is_open: false,
+            part: None,
+        }
     }
 
     /// Finishes this node's parts, because another node delivers now.
     pub(crate) fn leave(mut self) -> Result<(), String> {
         let own = self.parts().map_err(|error| self.words(&error))?;
         let mut own = own.into_iter().filter(|name| name.node == self.node);
-        own.try_for_each(|name| self.finish(&name)).map_err(|error| self.words(&error))
+        own.try_for_each(|name| self.finish(&name))
+            .map_err(|error| self.words(&error))
     }
 
     /// Every part of this sink in the directory, oldest first.
@@ -88,7 +102,12 @@ impl Files {
             entries => entries?,
         };
         for entry in entries {
-            found.extend(entry?.file_name().to_str().and_then(|name| PartName::parse(&self.sink, name)));
+            found.extend(
+                entry?
+                    .file_name()
+                    .to_str()
+                    .and_then(|name| PartName::parse(&self.sink, name)),
+            );
         }
         found.sort_by_key(|name| name.first);
         Ok(found)
@@ -106,13 +125,23 @@ impl Files {
             _ => {}
         }
         let mut parts = self.parts()?;
-        let own = parts.iter().rposition(|name| name.node == self.node).map(|at| parts.remove(at));
+        let own = parts
+            .iter()
+            .rposition(|name| name.node == self.node)
+            .map(|at| parts.remove(at));
         parts.iter().try_for_each(|name| self.finish(name))?;
         if let Some(name) = own {
-            let mut file =
-                File::options().read(true).write(true).open(self.directory.join(name.part(&self.sink)))?;
+            let mut file = File::options()
+                .read(true)
+                .write(true)
+                .open(self.directory.join(name.part(&self.sink)))?;
             let last = cut(&mut file)?.unwrap_or(0);
-            self.part = Some(Part { name, file, last, is_ours: false });
+            self.part = Some(Part {
+                name,
+                file,
+                last,
+                is_ours: false,
+            });
         }
         self.is_open = true;
         Ok(())
@@ -120,10 +149,17 @@ impl Files {
 
     /// Whether the open part is still at its path: records written to a removed or moved file would be lost.
     fn is_in_place(&self) -> bool {
-        let Some(part) = &self.part else { return self.directory.is_dir() };
+        let Some(part) = &self.part else {
+            return self.directory.is_dir();
+        };
         let there = fs::metadata(self.directory.join(part.name.part(&self.sink)));
         let identity = |it: fs::Metadata| (it.dev(), it.ino());
-        there.map(identity).is_ok_and(|there| part.file.metadata().map(identity).is_ok_and(|it| it == there))
+        there.map(identity).is_ok_and(|there| {
+            part.file
+                .metadata()
+                .map(identity)
+                .is_ok_and(|it| it == there)
+        })
     }
 
     /// Renames a part to its final name; an empty one is removed.
@@ -160,7 +196,11 @@ impl Files {
                 continue;
             }
             // End times are not strictly in `seq` order: a record of an earlier hour goes into the current part.
-            if self.part.as_ref().is_none_or(|part| record.hour > part.name.hour) {
+            if self
+                .part
+                .as_ref()
+                .is_none_or(|part| record.hour > part.name.hour)
+            {
                 self.append(&mut lines)?;
                 self.turn(record.hour, record.number)?;
             }
@@ -177,12 +217,25 @@ impl Files {
         if let Some(part) = self.part.take() {
             self.finish(&part.name)?;
         }
-        let name = PartName { hour, first, node: self.node };
+        let name = PartName {
+            hour,
+            first,
+            node: self.node,
+        };
         let path = self.directory.join(name.part(&self.sink));
         // Callers' numbers are private, so the file is not world-readable.
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o640).open(path)?;
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o640)
+            .open(path)?;
         sync_names(&self.directory)?;
-        self.part = Some(Part { name, file, last: first - 1, is_ours: true });
+        self.part = Some(Part {
+            name,
+            file,
+            last: first - 1,
+            is_ours: true,
+        });
         Ok(())
     }
 
@@ -199,13 +252,22 @@ impl Files {
         let directory = self.directory.display();
         match error.kind() {
             io::ErrorKind::NotFound => {
-                format!("{directory}: {error}; make the directory above it on node {}", self.node)
+                format!(
+                    "{directory}: {error}; make the directory above it on node {}",
+                    self.node
+                )
             }
             io::ErrorKind::PermissionDenied => {
-                format!("{directory}: {error}; let the node's user write there, on node {}", self.node)
+                format!(
+                    "{directory}: {error}; let the node's user write there, on node {}",
+                    self.node
+                )
             }
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                format!("{directory}: {error}; make room on node {}: records wait until then", self.node)
+                format!(
+                    "{directory}: {error}; make room on node {}: records wait until then",
+                    self.node
+                )
             }
             _ => format!("{directory} on node {}: {error}", self.node),
         }
@@ -224,7 +286,11 @@ impl Door for Files {
     fn rest(&mut self, now: WallTime) -> Result<(), String> {
         self.open().map_err(|error| self.words(&error))?;
         let before = WallTime(now.0 - LATE.as_millis() as i64).to_rfc3339();
-        let is_over = |part: &mut Part| before.get(..HOUR).is_some_and(|hour| hour > part.name.hour.as_str());
+        let is_over = |part: &mut Part| {
+            before
+                .get(..HOUR)
+                .is_some_and(|hour| hour > part.name.hour.as_str())
+        };
         match self.part.take_if(is_over) {
             Some(part) => self.finish(&part.name).map_err(|error| {
                 self.is_open = false;
@@ -249,9 +315,15 @@ fn cut(file: &mut File) -> io::Result<Option<u64>> {
         file.seek(SeekFrom::Start(at))?;
         let mut tail = Vec::new();
         file.read_to_end(&mut tail)?;
-        let whole = tail.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        let whole = tail
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |end| end + 1);
         let lines = tail.get(..whole).unwrap_or_default();
-        let last = lines.split_inclusive(|byte| *byte == b'\n').next_back().and_then(number_of);
+        let last = lines
+            .split_inclusive(|byte| *byte == b'\n')
+            .next_back()
+            .and_then(number_of);
         // The last line may begin before what was read.
         if last.is_some() || at == 0 {
             let end = if last.is_some() { at + whole as u64 } else { 0 };
@@ -276,7 +348,9 @@ fn holds(path: &Path, number: u64, record: &[u8]) -> io::Result<bool> {
 }
 
 fn foreign() -> io::Error {
-    io::Error::other("it has other records with the same numbers, of another cluster: name another directory")
+    io::Error::other(
+        "it has other records with the same numbers, of another cluster: name another directory",
+    )
 }
 
 /// Makes names durable.
@@ -297,7 +371,13 @@ mod tests {
     fn names(directory: &Path) -> Vec<String> {
         let entries = fs::read_dir(directory).expect("the directory is there");
         let mut names: Vec<String> = entries
-            .map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned())
+            .map(|entry| {
+                entry
+                    .expect("an entry")
+                    .file_name()
+                    .to_string_lossy()
+                    .into_owned()
+            })
             .collect();
         names.sort();
         names
@@ -305,11 +385,18 @@ mod tests {
 
     fn numbers(directory: &Path, name: &str) -> Vec<u64> {
         let bytes = fs::read(directory.join(name)).expect("the file is there");
-        bytes.split_inclusive(|byte| *byte == b'\n').map(|line| number_of(line).expect("a record")).collect()
+        bytes
+            .split_inclusive(|byte| *byte == b'\n')
+            .map(|line| number_of(line).expect("a record"))
+            .collect()
     }
 
     fn files(directory: &Path, node: u64) -> Files {
-        Files::new(directory.to_str().expect("a path in UTF-8"), "billing", node)
+        Files::new(
+            directory.to_str().expect("a path in UTF-8"),
+            "billing",
+            node,
+        )
     }
 
     /// Seconds of 20 December 2026, which is day 20,807 since 1970.
@@ -322,24 +409,43 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let directory = place.path().join("records");
         let mut sink = files(&directory, 1);
-        sink.deliver(&batch(&[(1, "02:10:00"), (2, "02:59:59")]), wall(2, 0, 0)).expect("delivered");
-        assert_eq!(names(&directory), ["billing-2026-12-20T02Z-000000000001.1.part"]);
-        // The third is late by less than its predecessor: it stays with that.
-        sink.deliver(&batch(&[(3, "03:00:00"), (4, "02:59:59"), (5, "03:30:00")]), wall(2, 0, 0))
+        sink.deliver(&batch(&[(1, "02:10:00"), (2, "02:59:59")]), wall(2, 0, 0))
             .expect("delivered");
-        let [first, second] =
-            ["billing-2026-12-20T02Z-000000000001.jsonl", "billing-2026-12-20T03Z-000000000003.1.part"];
+        assert_eq!(
+            names(&directory),
+            ["billing-2026-12-20T02Z-000000000001.1.part"]
+        );
+        // The third is late by less than its predecessor: it stays with that.
+        sink.deliver(
+            &batch(&[(3, "03:00:00"), (4, "02:59:59"), (5, "03:30:00")]),
+            wall(2, 0, 0),
+        )
+        .expect("delivered");
+        let [first, second] = [
+            "billing-2026-12-20T02Z-000000000001.jsonl",
+            "billing-2026-12-20T03Z-000000000003.1.part",
+        ];
         assert_eq!(names(&directory), [first, second]);
-        assert_eq!((numbers(&directory, first), numbers(&directory, second)), (vec![1, 2], vec![3, 4, 5]));
+        assert_eq!(
+            (numbers(&directory, first), numbers(&directory, second)),
+            (vec![1, 2], vec![3, 4, 5])
+        );
         // Nothing more comes: it is whole a minute after its hour.
         sink.rest(wall(4, 0, 59)).expect("nothing to do");
         assert_eq!(names(&directory).len(), 2);
         assert!(names(&directory).contains(&second.to_owned()));
         sink.rest(wall(4, 1, 0)).expect("finished");
-        assert_eq!(names(&directory), [first, "billing-2026-12-20T03Z-000000000003.jsonl"]);
+        assert_eq!(
+            names(&directory),
+            [first, "billing-2026-12-20T03Z-000000000003.jsonl"]
+        );
         // A record that arrives even later gets a new file: finished files never change.
-        sink.deliver(&batch(&[(6, "03:59:59")]), wall(2, 0, 0)).expect("delivered");
-        assert_eq!(numbers(&directory, "billing-2026-12-20T03Z-000000000006.1.part"), [6]);
+        sink.deliver(&batch(&[(6, "03:59:59")]), wall(2, 0, 0))
+            .expect("delivered");
+        assert_eq!(
+            numbers(&directory, "billing-2026-12-20T03Z-000000000006.1.part"),
+            [6]
+        );
     }
 
     #[test]
@@ -350,7 +456,10 @@ mod tests {
             .deliver(&batch(&[(1, "02:10:00"), (2, "02:11:00")]), wall(2, 0, 0))
             .expect("delivered");
         let part = "billing-2026-12-20T02Z-000000000001.1.part";
-        let mut file = OpenOptions::new().append(true).open(directory.join(part)).expect("the part");
+        let mut file = OpenOptions::new()
+            .append(true)
+            .open(directory.join(part))
+            .expect("the part");
         file.write_all(b"{\"seq\":3,\"ended").expect("written");
         // The second record was not reported to the cluster.
         files(directory, 1)
@@ -364,57 +473,101 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let directory = place.path().join("records");
         let mut sink = files(&directory, 1);
-        sink.deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0)).expect("delivered");
+        sink.deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
+            .expect("delivered");
         let part = |first| format!("billing-2026-12-20T02Z-{first:012}.1.part");
         fs::rename(directory.join(part(1)), directory.join("mine.jsonl")).expect("moved");
-        sink.deliver(&batch(&[(2, "02:11:00")]), wall(2, 0, 0)).expect("delivered");
-        assert_eq!((numbers(&directory, "mine.jsonl"), numbers(&directory, &part(2))), (vec![1], vec![2]));
+        sink.deliver(&batch(&[(2, "02:11:00")]), wall(2, 0, 0))
+            .expect("delivered");
+        assert_eq!(
+            (
+                numbers(&directory, "mine.jsonl"),
+                numbers(&directory, &part(2))
+            ),
+            (vec![1], vec![2])
+        );
         fs::remove_dir_all(&directory).expect("removed");
         sink.reach().expect("made again");
-        sink.deliver(&batch(&[(3, "02:12:00")]), wall(2, 0, 0)).expect("delivered");
-        assert_eq!((names(&directory), numbers(&directory, &part(3))), (vec![part(3)], vec![3]));
+        sink.deliver(&batch(&[(3, "02:12:00")]), wall(2, 0, 0))
+            .expect("delivered");
+        assert_eq!(
+            (names(&directory), numbers(&directory, &part(3))),
+            (vec![part(3)], vec![3])
+        );
     }
 
     #[test]
     fn records_of_another_cluster_are_neither_taken_for_ours_nor_replaced() {
         let place = tempfile::tempdir().expect("a directory");
         let directory = place.path();
-        let [old, new] = [batch(&[(1, "02:10:00"), (2, "02:11:00")]), batch(&[(1, "02:30:00")])];
-        files(directory, 1).deliver(&old, wall(2, 0, 0)).expect("delivered");
-        let why = files(directory, 1).deliver(&new, wall(2, 0, 0)).expect_err("it is another record");
-        assert!(why.ends_with("of another cluster: name another directory"), "{why}");
+        let [old, new] = [
+            batch(&[(1, "02:10:00"), (2, "02:11:00")]),
+            batch(&[(1, "02:30:00")]),
+        ];
+        files(directory, 1)
+            .deliver(&old, wall(2, 0, 0))
+            .expect("delivered");
+        let why = files(directory, 1)
+            .deliver(&new, wall(2, 0, 0))
+            .expect_err("it is another record");
+        assert!(
+            why.ends_with("of another cluster: name another directory"),
+            "{why}"
+        );
         files(directory, 1).leave().expect("finished");
         let mut sink = files(directory, 1);
-        sink.deliver(&new, wall(2, 0, 0)).expect("in a part of its own");
-        sink.rest(wall(4, 0, 0)).expect_err("its last name is taken");
-        assert_eq!(numbers(directory, "billing-2026-12-20T02Z-000000000001.jsonl"), [1, 2]);
+        sink.deliver(&new, wall(2, 0, 0))
+            .expect("in a part of its own");
+        sink.rest(wall(4, 0, 0))
+            .expect_err("its last name is taken");
+        assert_eq!(
+            numbers(directory, "billing-2026-12-20T02Z-000000000001.jsonl"),
+            [1, 2]
+        );
     }
 
     #[test]
     fn who_delivers_finishes_what_others_have_begun_and_who_does_not_its_own() {
         let place = tempfile::tempdir().expect("a directory");
         let directory = place.path();
-        files(directory, 1).deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0)).expect("delivered");
+        files(directory, 1)
+            .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
+            .expect("delivered");
         // Another sink in the same place is not this one's.
         Files::new(directory.to_str().expect("a path"), "billing-2", 1)
             .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
             .expect("delivered");
         let mut second = files(directory, 2);
-        second.deliver(&batch(&[(2, "02:20:00")]), wall(2, 0, 0)).expect("delivered");
+        second
+            .deliver(&batch(&[(2, "02:20:00")]), wall(2, 0, 0))
+            .expect("delivered");
         let other = "billing-2-2026-12-20T02Z-000000000001.1.part";
         let whole = "billing-2026-12-20T02Z-000000000001.jsonl";
-        assert_eq!(names(directory), [other, whole, "billing-2026-12-20T02Z-000000000002.2.part"]);
-        files(directory, 1).leave().expect("there is nothing of its own");
+        assert_eq!(
+            names(directory),
+            [other, whole, "billing-2026-12-20T02Z-000000000002.2.part"]
+        );
+        files(directory, 1)
+            .leave()
+            .expect("there is nothing of its own");
         assert_eq!(names(directory).len(), 3);
         files(directory, 2).leave().expect("finished");
-        assert_eq!(names(directory), [other, whole, "billing-2026-12-20T02Z-000000000002.jsonl"]);
+        assert_eq!(
+            names(directory),
+            [other, whole, "billing-2026-12-20T02Z-000000000002.jsonl"]
+        );
     }
 
     #[test]
     fn a_directory_that_can_not_be_made_is_named_with_what_to_do() {
         let place = tempfile::tempdir().expect("a directory");
         let mut sink = files(&place.path().join("a/b"), 3);
-        let why = sink.deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0)).expect_err("there is no a");
-        assert!(why.contains("/a/b: ") && why.ends_with("make the directory above it on node 3"), "{why}");
+        let why = sink
+            .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
+            .expect_err("there is no a");
+        assert!(
+            why.contains("/a/b: ") && why.ends_with("make the directory above it on node 3"),
+            "{why}"
+        );
     }
 }

@@ -43,7 +43,11 @@ pub trait Worker: Send + Sync {
 /// The client of one sink. An error is a message for the operator.
 pub trait Client: Send {
     /// Writes records. After `Ok` all are durable in the sink; after an error it may have any of them.
-    fn deliver<'a>(&'a mut self, batch: &'a Batch, now: WallTime) -> BoxFuture<'a, Result<(), String>>;
+    fn deliver<'a>(
+        &'a mut self,
+        batch: &'a Batch,
+        now: WallTime,
+    ) -> BoxFuture<'a, Result<(), String>>;
 
     /// Probes the sink.
     fn reach(&mut self) -> BoxFuture<'_, Result<(), String>>;

@@ -39,9 +39,20 @@ impl Webhook {
     ) -> Webhook {
         let (url, user) = without_user(url);
         let authorization = user.map(|user| {
-            format!("Basic {}", BASE64.encode(format!("{user}:{}", password.unwrap_or_default())))
+            format!(
+                "Basic {}",
+                BASE64.encode(format!("{user}:{}", password.unwrap_or_default()))
+            )
         });
-        Webhook { trust, agent: None, limit: None, url, format, authorization, key: secret }
+        Webhook {
+            trust,
+            agent: None,
+            limit: None,
+            url,
+            format,
+            authorization,
+            key: secret,
+        }
     }
 
     fn take_agent(&mut self) -> Result<ureq::Agent, String> {
@@ -98,11 +109,16 @@ impl Door for Webhook {
     fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), String> {
         let agent = self.take_agent()?;
         let host = self.host().to_owned();
-        let mut answer = self.post(&agent, batch, now).map_err(|error| format!("{host}: {error}"))?;
+        let mut answer = self
+            .post(&agent, batch, now)
+            .map_err(|error| format!("{host}: {error}"))?;
         let status = answer.status();
         if status.is_success() {
             // The connection is used again only if its body was read to the end.
-            let _ = io::copy(&mut answer.body_mut().as_reader().take(BODY_MAX), &mut io::sink());
+            let _ = io::copy(
+                &mut answer.body_mut().as_reader().take(BODY_MAX),
+                &mut io::sink(),
+            );
             self.agent = Some(agent);
             return Ok(());
         }
@@ -110,14 +126,26 @@ impl Door for Webhook {
             Some(pause) => Some(Limit::Pause(pause)),
             None => (status == 413 && batch.len() > 1).then(|| Limit::Size(batch.as_lines().len())),
         };
-        let location = answer.headers().get("location").and_then(|value| value.to_str().ok());
+        let location = answer
+            .headers()
+            .get("location")
+            .and_then(|value| value.to_str().ok());
         if let Some(location) = location.filter(|_| status.is_redirection()) {
-            return Err(format!("{host} answered {status}: write {location} into `http`"));
+            return Err(format!(
+                "{host} answered {status}: write {location} into `http`"
+            ));
         }
         let mut said = Vec::new();
         // The body is only diagnostic; if it can't be read, the status is enough.
-        let _ = answer.body_mut().as_reader().take(SAID_MAX).read_to_end(&mut said);
-        Err(format!("{host} answered {status} {}", String::from_utf8_lossy(&said)))
+        let _ = answer
+            .body_mut()
+            .as_reader()
+            .take(SAID_MAX)
+            .read_to_end(&mut said);
+        Err(format!(
+            "{host} answered {status} {}",
+            String::from_utf8_lossy(&said)
+        ))
     }
 
     fn take_limit(&mut self) -> Option<Limit> {
@@ -135,13 +163,19 @@ impl Door for Webhook {
         let status = answer.map_err(|error| format!("{host}: {error}"))?.status();
         // Rejecting OPTIONS still proves reachability. These statuses come from a proxy whose backend is down.
         let is_away = [502, 503, 504].contains(&status.as_u16());
-        if is_away { Err(format!("{host} answered {status}")) } else { Ok(()) }
+        if is_away {
+            Err(format!("{host} answered {status}"))
+        } else {
+            Ok(())
+        }
     }
 }
 
 /// The address without the user that it names.
 fn without_user(url: &str) -> (String, Option<String>) {
-    let Some((scheme, rest)) = url.split_once("://") else { return (url.to_owned(), None) };
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return (url.to_owned(), None);
+    };
     let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     match authority.rsplit_once('@') {
         Some((user, host)) => (
@@ -171,8 +205,12 @@ mod tests {
     /// `printf '1700000000.{}' | openssl dgst -sha256 -hmac key`
     #[test]
     fn a_signature_is_what_openssl_says() {
-        let expected = "t=1700000000,v1=9d713ed406bb7076d4123f0dc2c39d2df5c654ed4b0cd56b52c8b4c940bd63ae";
-        assert_eq!(auth::webhook_signature(b"key", 1_700_000_000, b"{}"), expected);
+        let expected =
+            "t=1700000000,v1=9d713ed406bb7076d4123f0dc2c39d2df5c654ed4b0cd56b52c8b4c940bd63ae";
+        assert_eq!(
+            auth::webhook_signature(b"key", 1_700_000_000, b"{}"),
+            expected
+        );
     }
 
     /// Whether a server that answers an OPTIONS so is there.
@@ -183,37 +221,66 @@ mod tests {
         let server = thread::spawn(move || {
             let (mut stream, _) = listener.accept().expect("a client");
             let mut line = String::new();
-            BufReader::new(&stream).read_line(&mut line).expect("a request");
+            BufReader::new(&stream)
+                .read_line(&mut line)
+                .expect("a request");
             stream.write_all(head.as_bytes()).expect("the client waits");
             line
         });
-        let mut hook =
-            Webhook::new(&format!("http://{at}/calls"), BodyFormat::Lines, None, None, Trust::default());
-        let reached = hook.reach().map_err(|why| why.replace(&at.to_string(), "HOST"));
-        assert_eq!(server.join().expect("it has answered"), "OPTIONS /calls HTTP/1.1\r\n");
-        assert!(hook.reach().is_err_and(|why| why.contains("refused")), "it is gone");
+        let mut hook = Webhook::new(
+            &format!("http://{at}/calls"),
+            BodyFormat::Lines,
+            None,
+            None,
+            Trust::default(),
+        );
+        let reached = hook
+            .reach()
+            .map_err(|why| why.replace(&at.to_string(), "HOST"));
+        assert_eq!(
+            server.join().expect("it has answered"),
+            "OPTIONS /calls HTTP/1.1\r\n"
+        );
+        assert!(
+            hook.reach().is_err_and(|why| why.contains("refused")),
+            "it is gone"
+        );
         reached
     }
 
     #[test]
     fn whoever_answers_is_there_but_for_one_that_stands_before_nobody() {
-        for answer in
-            ["204 No Content", "405 Method Not Allowed", "401 Unauthorized", "500 Oops", "301 Moved"]
-        {
+        for answer in [
+            "204 No Content",
+            "405 Method Not Allowed",
+            "401 Unauthorized",
+            "500 Oops",
+            "301 Moved",
+        ] {
             assert_eq!(reach(answer), Ok(()), "{answer}");
         }
-        assert_eq!(reach("502 Bad Gateway"), Err("HOST answered 502 Bad Gateway".to_owned()));
+        assert_eq!(
+            reach("502 Bad Gateway"),
+            Err("HOST answered 502 Bad Gateway".to_owned())
+        );
         assert!(reach("503 Service Unavailable").is_err());
     }
 
     #[test]
     fn a_user_is_no_part_of_the_host() {
         let check = |url: &str, expected: &str, user: Option<&str>| {
-            assert_eq!(without_user(url), (expected.to_owned(), user.map(str::to_owned)));
+            assert_eq!(
+                without_user(url),
+                (expected.to_owned(), user.map(str::to_owned))
+            );
         };
         check("https://u@h:1/a@b", "https://h:1/a@b", Some("u"));
         check("http://h/a@b", "http://h/a@b", None);
-        check("https://u%40example.net@h/", "https://h/", Some("u@example.net"));
+        check(
+            "https://u%40example.net@h/",
+            "https://h/",
+            Some("u@example.net"),
+        );
     }
 
     /// A server that takes one connection, and answers its requests with these statuses and fields, each with a body.
@@ -227,7 +294,9 @@ mod tests {
             for answer in answers {
                 request.skip_until(b']').expect("the array of records");
                 stream
-                    .write_all(format!("HTTP/1.1 {answer}\r\nContent-Length: 2\r\n\r\n{{}}").as_bytes())
+                    .write_all(
+                        format!("HTTP/1.1 {answer}\r\nContent-Length: 2\r\n\r\n{{}}").as_bytes(),
+                    )
                     .expect("it reads");
             }
         });
@@ -238,7 +307,10 @@ mod tests {
     fn a_connection_is_used_again_after_a_2xx_with_a_body() {
         let mut hook = webhook(&["200 OK", "201 Created", "200 OK"]);
         for number in 1..=3 {
-            assert_eq!(hook.deliver(&batch(&[(number, "02:00:00")]), WallTime(0)), Ok(()));
+            assert_eq!(
+                hook.deliver(&batch(&[(number, "02:00:00")]), WallTime(0)),
+                Ok(())
+            );
         }
     }
 
@@ -246,13 +318,21 @@ mod tests {
     fn a_refusal_may_name_a_pause_or_a_size() {
         let limit = |answers, count: usize| {
             let mut hook = webhook(answers);
-            hook.deliver(&batch(&vec![(1, "02:00:00"); count]), WallTime(0)).expect_err("it is refused");
+            hook.deliver(&batch(&vec![(1, "02:00:00"); count]), WallTime(0))
+                .expect_err("it is refused");
             hook.take_limit()
         };
-        assert_eq!(limit(&["429 Slow\r\nRetry-After: 120"], 1), Some(Limit::Pause(Duration::from_secs(120))));
+        assert_eq!(
+            limit(&["429 Slow\r\nRetry-After: 120"], 1),
+            Some(Limit::Pause(Duration::from_secs(120)))
+        );
         // A record has 61 bytes and its line end.
         assert_eq!(limit(&["413 Too Large"], 2), Some(Limit::Size(124)));
-        assert_eq!(limit(&["413 Too Large"], 1), None, "one record can't be split");
+        assert_eq!(
+            limit(&["413 Too Large"], 1),
+            None,
+            "one record can't be split"
+        );
         assert_eq!(limit(&["503 Down"], 2), None);
     }
 }

@@ -107,7 +107,13 @@ impl Topic {
         let was_known = known.is_some();
         let (partitions, runtime) = match known {
             Some((partitions, runtime)) => (Some(partitions), runtime),
-            None => (None, Builder::new_current_thread().enable_all().build().map_err(Fault::System)?),
+            None => (
+                None,
+                Builder::new_current_thread()
+                    .enable_all()
+                    .build()
+                    .map_err(Fault::System)?,
+            ),
         };
         let work = async {
             let partitions = match partitions {
@@ -146,7 +152,10 @@ impl Topic {
             .transpose()
             .map_err(Fault::File)?;
         for broker in &self.brokers {
-            let builder = tls.iter().cloned().fold(self.client(broker), ClientBuilder::tls_config);
+            let builder = tls
+                .iter()
+                .cloned()
+                .fold(self.client(broker), ClientBuilder::tls_config);
             match timeout(each, builder.build()).await {
                 Ok(Ok(client)) => return self.partitions(client).await,
                 Ok(Err(error)) => fault = Fault::Client(error),
@@ -179,21 +188,30 @@ impl Topic {
     async fn look_again(&self, known: Partitions) -> Result<Partitions, Fault> {
         let numbers = partition_numbers(&known.client, &self.name).await?;
         let is_same = known.all.iter().map(|(number, _)| number).eq(&numbers);
-        if is_same { Ok(known) } else { self.partitions(known.client).await }
+        if is_same {
+            Ok(known)
+        } else {
+            self.partitions(known.client).await
+        }
     }
 
     async fn partitions(&self, client: Client) -> Result<Partitions, Fault> {
         let mut numbers = partition_numbers(&client, &self.name).await?;
         if numbers.is_empty() {
             // Some brokers create a topic when it is requested by name; others return the reason why it is missing.
-            client.partition_client(&self.name, 0, UnknownTopicHandling::Error).await?;
+            client
+                .partition_client(&self.name, 0, UnknownTopicHandling::Error)
+                .await?;
             numbers = partition_numbers(&client, &self.name).await?;
         }
         // The metadata of brokers is not consistent at once: a new topic may be known by name and not be listed.
         if numbers.is_empty() {
             return Err(Fault::NoPartitions);
         }
-        let all = numbers.into_iter().map(|number| (number, OnceCell::new())).collect();
+        let all = numbers
+            .into_iter()
+            .map(|number| (number, OnceCell::new()))
+            .collect();
         Ok(Partitions { client, all })
     }
 
@@ -214,15 +232,21 @@ impl Topic {
                 );
             }
             Fault::NoPartitions => {
-                return format!("the brokers list no partition of {name}: if the topic is new, that passes");
+                return format!(
+                    "the brokers list no partition of {name}: if the topic is new, that passes"
+                );
             }
             Fault::System(error) => return error.to_string(),
             Fault::File(why) => return why.clone(),
             Fault::Client(error) => cause(error),
         };
-        let Error::ServerError { protocol_error, .. } = error else { return explain_connection(error) };
+        let Error::ServerError { protocol_error, .. } = error else {
+            return explain_connection(error);
+        };
         let advice = match protocol_error {
-            ProtocolError::UnknownTopicOrPartition => "make the topic, or write the name of one into `topic`",
+            ProtocolError::UnknownTopicOrPartition => {
+                "make the topic, or write the name of one into `topic`"
+            }
             ProtocolError::TopicAuthorizationFailed | ProtocolError::ClusterAuthorizationFailed => {
                 "grant the user Describe and Write on the topic"
             }
@@ -256,7 +280,8 @@ impl Door for Topic {
         if relists {
             self.listed_at = now;
         }
-        self.put(&messages, relists).map_err(|fault| self.explain(fault))
+        self.put(&messages, relists)
+            .map_err(|fault| self.explain(fault))
     }
 
     fn reach(&mut self) -> Result<(), String> {
@@ -271,11 +296,17 @@ impl Partitions {
         let mut parts: BTreeMap<usize, Vec<Message>> = BTreeMap::new();
         for message in messages {
             let key = message.record.key.as_deref().unwrap_or_default();
-            parts.entry(place(key, self.all.len())).or_default().push(message.clone());
+            parts
+                .entry(place(key, self.all.len()))
+                .or_default()
+                .push(message.clone());
         }
         let puts = parts.iter().map(|(at, messages)| async move {
             let (number, connection) = self.all.get(*at).ok_or(Fault::NoPartitions)?;
-            let connect = || self.client.partition_client(topic, *number, UnknownTopicHandling::Error);
+            let connect = || {
+                self.client
+                    .partition_client(topic, *number, UnknownTopicHandling::Error)
+            };
             put(connection.get_or_try_init(connect).await?, messages).await
         });
         // One failure must not cancel the other partitions: messages that they accepted would be sent again.
@@ -288,9 +319,13 @@ async fn put(partition: &PartitionClient, messages: &[Message]) -> Result<(), Fa
     let mut waiting: Vec<&[Message]> = messages.rchunks(MESSAGES_MAX).collect();
     while let Some(next) = waiting.pop() {
         let records = next.iter().map(|message| message.record.clone()).collect();
-        let Err(error) = partition.produce(records, Compression::NoCompression).await else { continue };
+        let Err(error) = partition.produce(records, Compression::NoCompression).await else {
+            continue;
+        };
         match (cause(&error), next) {
-            (Error::ServerError { protocol_error, .. }, _) if !TOO_LARGE.contains(protocol_error) => {
+            (Error::ServerError { protocol_error, .. }, _)
+                if !TOO_LARGE.contains(protocol_error) =>
+            {
                 return Err(error.into());
             }
             (Error::ServerError { .. }, [message]) => {
@@ -309,8 +344,14 @@ async fn put(partition: &PartitionClient, messages: &[Message]) -> Result<(), Fa
 
 /// The numbers of a topic's partitions; none if the brokers show no such topic.
 async fn partition_numbers(client: &Client, topic: &str) -> Result<Vec<i32>, Error> {
-    let found = client.list_topics().await?.into_iter().find(|it| it.name == topic);
-    Ok(found.map(|it| it.partitions.into_iter().collect()).unwrap_or_default())
+    let found = client
+        .list_topics()
+        .await?
+        .into_iter()
+        .find(|it| it.name == topic);
+    Ok(found
+        .map(|it| it.partitions.into_iter().collect())
+        .unwrap_or_default())
 }
 
 /// Why no broker was reached. The client keeps the reason in its text alone.
@@ -359,21 +400,45 @@ fn murmur2(key: &[u8]) -> u32 {
 
 /// Substrings of the client's connection errors, each with advice. The first match is used.
 const ADVICE: [(&str, &str); 9] = [
-    ("CertificateRequired", "the broker wants a client certificate: add `certificate` and `key`"),
-    ("received fatal alert", "look whether the broker wants a `certificate`, and trusts its CA"),
-    ("SaslAuthenticationFailed", "the broker does not accept `user` and `password`"),
-    ("UnsupportedSaslMechanism", "the broker does not know this `sasl`; write another"),
-    ("unsupported sasl mechanism", "the broker does not know this `sasl`; write another"),
+    (
+        "CertificateRequired",
+        "the broker wants a client certificate: add `certificate` and `key`",
+    ),
+    (
+        "received fatal alert",
+        "look whether the broker wants a `certificate`, and trusts its CA",
+    ),
+    (
+        "SaslAuthenticationFailed",
+        "the broker does not accept `user` and `password`",
+    ),
+    (
+        "UnsupportedSaslMechanism",
+        "the broker does not know this `sasl`; write another",
+    ),
+    (
+        "unsupported sasl mechanism",
+        "the broker does not know this `sasl`; write another",
+    ),
     ("eof", "look whether its port wants `tls`, and a `user`"),
-    ("reset by peer", "look whether its port wants `tls`, and a `user`"),
+    (
+        "reset by peer",
+        "look whether its port wants `tls`, and a `user`",
+    ),
     (
         "invalid peer certificate",
         "it must have the broker's name, and be signed by a CA in `ca` or, without that, of the node's system",
     ),
-    ("error connecting", "look whether it is up, and whether this node reaches it there"),
+    (
+        "error connecting",
+        "look whether it is up, and whether this node reaches it there",
+    ),
 ];
 /// The errors with which brokers reject an oversized request.
-const TOO_LARGE: [ProtocolError; 2] = [ProtocolError::MessageTooLarge, ProtocolError::RecordListTooLarge];
+const TOO_LARGE: [ProtocolError; 2] = [
+    ProtocolError::MessageTooLarge,
+    ProtocolError::RecordListTooLarge,
+];
 /// The most messages per request: far below a topic's default limit of one megabyte.
 const MESSAGES_MAX: usize = 200;
 /// The interval at which partitions are listed while records are delivered.

@@ -42,7 +42,12 @@ struct Duty {
 impl Keeper {
     /// Protects the records that sinks lack. Call it before old records are removed.
     pub fn new(node: NodeHandle, host: Arc<dyn Host>) -> Keeper {
-        let keeper = Keeper { node, host, tasks: BTreeMap::new(), left: BTreeSet::new() };
+        let keeper = Keeper {
+            node,
+            host,
+            tasks: BTreeMap::new(),
+            left: BTreeSet::new(),
+        };
         keeper.spare();
         keeper
     }
@@ -56,7 +61,9 @@ impl Keeper {
         }
         self.tasks.values().for_each(Task::end);
         let end = self.host.clock().now() + GOODBYE;
-        while self.tasks.values().any(|task| !task.worker.is_finished()) && self.host.clock().now() < end {
+        while self.tasks.values().any(|task| !task.worker.is_finished())
+            && self.host.clock().now() < end
+        {
             self.host.pause(STEP).await;
         }
     }
@@ -65,7 +72,11 @@ impl Keeper {
     fn spare(&self) {
         let cluster = self.node.cluster();
         let arrived = cluster.read(|state| {
-            let sinks = state.resources().sinks.values().filter(|it| !it.is_for_alerts());
+            let sinks = state
+                .resources()
+                .sinks
+                .values()
+                .filter(|it| !it.is_for_alerts());
             let sinks = sinks.filter_map(|it| state.sink(&it.name));
             sinks.map(|it| it.delivered).min()
         });
@@ -83,7 +94,10 @@ impl Keeper {
                     (Some(node), Some(progress)) if node == own => {
                         duties.insert(
                             name.clone(),
-                            Duty { sink: state.version().sink_in_effect(sink), born: progress.born },
+                            Duty {
+                                sink: state.version().sink_in_effect(sink),
+                                born: progress.born,
+                            },
                         );
                     }
                     _ => others.push(sink.clone()),
@@ -118,7 +132,10 @@ impl Keeper {
             client: None,
             failure: None,
         };
-        match self.host.spawn(format!("sink {name}"), Box::pin(work.run())) {
+        match self
+            .host
+            .spawn(format!("sink {name}"), Box::pin(work.run()))
+        {
             Ok(worker) => drop(self.tasks.insert(name, Task { duty, stop, worker })),
             Err(error) => tracing::warn!(sink = %name, %error, "nothing is delivered: no thread"),
         }
@@ -158,12 +175,19 @@ struct Work {
 impl Work {
     async fn run(mut self) {
         let name = &self.duty.sink.name;
-        let Some(known) = self.node.cluster().read(|state| state.sink(name).map(|it| it.delivered)) else {
+        let Some(known) = self
+            .node
+            .cluster()
+            .read(|state| state.sink(name).map(|it| it.delivered))
+        else {
             return;
         };
         let mut delivery = Delivery::start(self.now(), known);
         if planted("sink-backlog-skipped") {
-            delivery = Delivery::start(self.now(), self.node.cluster().read(cluster::State::cdrs_made));
+            delivery = Delivery::start(
+                self.now(),
+                self.node.cluster().read(cluster::State::cdrs_made),
+            );
         }
         while !self.stop.load(Ordering::Relaxed) {
             delivery.handle_timeout(self.now());
@@ -203,7 +227,11 @@ impl Work {
         if self.stop.load(Ordering::Relaxed) {
             return None;
         }
-        Some(self.put(after, max_bytes).await.unwrap_or_else(|why| self.failed(&why)))
+        Some(
+            self.put(after, max_bytes)
+                .await
+                .unwrap_or_else(|why| self.failed(&why)),
+        )
     }
 
     fn failed(&mut self, why: &str) -> Input {
@@ -215,14 +243,20 @@ impl Work {
 
     /// Whether a new connection has shown that the sink lacks records which it had taken.
     fn lost(&mut self, delivered: u64) -> Option<Input> {
-        let newest = self.client.as_mut()?.take_newest().filter(|newest| *newest < delivered)?;
+        let newest = self
+            .client
+            .as_mut()?
+            .take_newest()
+            .filter(|newest| *newest < delivered)?;
         tracing::warn!(sink = %self.duty.sink.name, newest, delivered, "the sink has lost records: they are delivered again");
         Some(Input::Lost(newest))
     }
 
     async fn reach(&mut self) -> Input {
         // The sink was opened by the preceding empty delivery.
-        let Some(client) = &mut self.client else { return Input::Reached };
+        let Some(client) = &mut self.client else {
+            return Input::Reached;
+        };
         let reached = client.reach().await;
         reached.map_or_else(|why| Input::Failed(clean(&why)), |()| Input::Reached)
     }
@@ -240,7 +274,9 @@ impl Work {
         let lines = if self.duty.sink.is_for_alerts() {
             cluster.read(|state| state.alerts_after(after, max_bytes))
         } else if cluster.read(cluster::State::cdrs_made) > after {
-            cluster.cdrs_after(after, max_bytes).map_err(|error| error.to_string())?
+            cluster
+                .cdrs_after(after, max_bytes)
+                .map_err(|error| error.to_string())?
         } else {
             Vec::new()
         };
@@ -272,22 +308,31 @@ impl Work {
                     tracing::warn!(%sink, why, "the sink takes no call detail records; they are kept");
                     self.failure = Some(why.clone());
                 }
-                SinkStep::Failed { why, at: self.host.clock().wall() }
+                SinkStep::Failed {
+                    why,
+                    at: self.host.clock().wall(),
+                }
             }
         };
-        self.node.cluster().note_sink(SinkReport { sink, born: self.duty.born, step });
+        self.node.cluster().note_sink(SinkReport {
+            sink,
+            born: self.duty.born,
+            step,
+        });
     }
 }
 
 /// A sink's words in one short line.
 pub(crate) fn clean(why: &str) -> String {
     let words = why.split(|letter: char| letter.is_whitespace() || letter.is_control());
-    let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    let line = words
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join(" ");
     line.chars().take(WHY_MAX).collect()
 }
 
-const SEALED: &str =
-    "its password was encrypted under another cluster's secret: apply the sink again, with its password";
+const SEALED: &str = "its password was encrypted under another cluster's secret: apply the sink again, with its password";
 const LOOK: Duration = Duration::from_millis(250);
 const STEP: Duration = Duration::from_millis(50);
 /// The time allowed for running deliveries to finish.

@@ -64,20 +64,53 @@ trait Door: Send {
 
 /// Opens a sink whose passwords are decrypted.
 fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn Door>, String> {
-    let clear = |secret: &Option<Secret>| secret.as_ref().and_then(Secret::reveal).map(str::to_owned);
+    let clear =
+        |secret: &Option<Secret>| secret.as_ref().and_then(Secret::reveal).map(str::to_owned);
     let trust = Trust::new(sink.tls_files.clone().unwrap_or_default(), authorities);
     Ok(match &sink.to {
-        Destination::Http { url, format, password, secret } => {
-            Box::new(http::Webhook::new(url, *format, clear(password), clear(secret), trust))
+        Destination::Http {
+            url,
+            format,
+            password,
+            secret,
+        } => Box::new(http::Webhook::new(
+            url,
+            *format,
+            clear(password),
+            clear(secret),
+            trust,
+        )),
+        Destination::Postgres {
+            connection,
+            table,
+            password,
+        } => Box::new(postgres::Table::new(
+            connection,
+            table,
+            clear(password),
+            authorities,
+        )?),
+        Destination::Kafka {
+            brokers,
+            topic,
+            tls,
+            user,
+            sasl,
+            password,
+        } => {
+            let login = user
+                .as_ref()
+                .map(|user| (*sasl, user.clone(), clear(password).unwrap_or_default()));
+            Box::new(kafka::Topic::new(
+                brokers,
+                topic,
+                login,
+                tls.then_some(trust),
+            ))
         }
-        Destination::Postgres { connection, table, password } => {
-            Box::new(postgres::Table::new(connection, table, clear(password), authorities)?)
+        Destination::Files { directory } => {
+            Box::new(files::Files::new(directory, &sink.name, node))
         }
-        Destination::Kafka { brokers, topic, tls, user, sasl, password } => {
-            let login = user.as_ref().map(|user| (*sasl, user.clone(), clear(password).unwrap_or_default()));
-            Box::new(kafka::Topic::new(brokers, topic, login, tls.then_some(trust)))
-        }
-        Destination::Files { directory } => Box::new(files::Files::new(directory, &sink.name, node)),
     })
 }
 

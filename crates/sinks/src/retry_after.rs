@@ -9,7 +9,12 @@ use ureq::http::HeaderMap;
 /// clocks need not agree.
 pub(crate) fn retry_after(headers: &HeaderMap, now: WallTime) -> Option<Duration> {
     let field = |name: &str| Some(headers.get(name)?.to_str().ok()?.trim());
-    let date = |text: &str| httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok();
+    let date = |text: &str| {
+        httpdate::parse_http_date(text)
+            .ok()?
+            .duration_since(UNIX_EPOCH)
+            .ok()
+    };
     let value = field("retry-after").filter(|value| !value.is_empty())?;
     let pause = if value.bytes().all(|digit| digit.is_ascii_digit()) {
         value.parse().map_or(PAUSE_MAX, Duration::from_secs)

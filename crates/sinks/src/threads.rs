@@ -40,8 +40,13 @@ impl Deliveries {
     pub fn start(node: NodeHandle, options: Options) -> io::Result<Deliveries> {
         let stop: Arc<AtomicBool> = Arc::default();
         let work = Keeper::new(node, Arc::new(Threads(options))).run(stop.clone());
-        let keeper = thread::Builder::new().name("banyan-sinks".to_owned()).spawn(move || complete(work))?;
-        Ok(Deliveries { stop, keeper: Some(keeper) })
+        let keeper = thread::Builder::new()
+            .name("banyan-sinks".to_owned())
+            .spawn(move || complete(work))?;
+        Ok(Deliveries {
+            stop,
+            keeper: Some(keeper),
+        })
     }
 }
 
@@ -76,7 +81,11 @@ impl Host for Threads {
     }
 
     fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String> {
-        Ok(Box::new(BlockingClient(crate::open(sink, node, &self.0.authorities)?)))
+        Ok(Box::new(BlockingClient(crate::open(
+            sink,
+            node,
+            &self.0.authorities,
+        )?)))
     }
 }
 
@@ -93,7 +102,11 @@ impl Worker for JoinHandle<()> {
 struct BlockingClient(Box<dyn Door>);
 
 impl Client for BlockingClient {
-    fn deliver<'a>(&'a mut self, batch: &'a Batch, now: WallTime) -> BoxFuture<'a, Result<(), String>> {
+    fn deliver<'a>(
+        &'a mut self,
+        batch: &'a Batch,
+        now: WallTime,
+    ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move { self.0.deliver(batch, now) })
     }
 
@@ -116,5 +129,6 @@ impl Client for BlockingClient {
 
 /// Runs work without an executor, since the clients of PostgreSQL and Kafka enter their own.
 fn complete(work: impl Future<Output = ()>) {
-    work.now_or_never().expect("the futures of this host are never pending");
+    work.now_or_never()
+        .expect("the futures of this host are never pending");
 }

@@ -8,10 +8,14 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::pki_types::{
+    CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
+};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 use trunk::SinkTls;
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 use x509_parser::parse_x509_certificate;
@@ -43,24 +47,42 @@ struct Identity {
 impl Trust {
     /// `system` is PEM.
     pub(crate) fn new(files: SinkTls, system: &[u8]) -> Trust {
-        Trust { files, system: system.into() }
+        Trust {
+            files,
+            system: system.into(),
+        }
     }
 
     /// The configuration for a database or a broker.
     pub(crate) fn rustls(&self, check: Check) -> Result<ClientConfig, String> {
         let provider = Arc::new(ring::default_provider());
-        let authorities = if check == Check::Nothing { Vec::new() } else { self.authorities()? };
+        let authorities = if check == Check::Nothing {
+            Vec::new()
+        } else {
+            self.authorities()?
+        };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities.iter().cloned());
-        let own = if self.files.ca.is_some() { authorities } else { Vec::new() };
-        let verifier = Verifier { check, roots, own, algorithms: provider.signature_verification_algorithms };
+        let own = if self.files.ca.is_some() {
+            authorities
+        } else {
+            Vec::new()
+        };
+        let verifier = Verifier {
+            check,
+            roots,
+            own,
+            algorithms: provider.signature_verification_algorithms,
+        };
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match self.identity()? {
-            Some(it) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(it.certified))),
+            Some(it) => {
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(it.certified)))
+            }
             None => builder.with_no_client_auth(),
         })
     }
@@ -68,39 +90,55 @@ impl Trust {
     /// The configuration for a webhook.
     pub(crate) fn ureq(&self) -> Result<TlsConfig, String> {
         let owned = |all: &[CertificateDer<'_>]| -> Vec<Certificate<'static>> {
-            all.iter().map(|it| Certificate::from_der(it).to_owned()).collect()
+            all.iter()
+                .map(|it| Certificate::from_der(it).to_owned())
+                .collect()
         };
         let client = self.identity()?.map(|Identity { certified, key_pem }| {
-            let unusable = |error: &dyn std::fmt::Display| format!("`certificate` can't be used: {error}");
+            let unusable =
+                |error: &dyn std::fmt::Display| format!("`certificate` can't be used: {error}");
             // ureq panics on a certificate that fails this check.
             certified.keys_match().map_err(|error| unusable(&error))?;
             let key = PrivateKey::from_pem(&key_pem).map_err(|error| unusable(&error))?;
             Ok::<_, String>(ClientCert::new_with_certs(&owned(&certified.cert), key))
         });
         let roots = RootCerts::Specific(Arc::new(owned(&self.authorities()?)));
-        Ok(TlsConfig::builder().root_certs(roots).client_cert(client.transpose()?).build())
+        Ok(TlsConfig::builder()
+            .root_certs(roots)
+            .client_cert(client.transpose()?)
+            .build())
     }
 
     fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         match &self.files.ca {
             Some(path) => certificates(path),
-            None => Ok(CertificateDer::pem_slice_iter(&self.system).filter_map(Result::ok).collect()),
+            None => Ok(CertificateDer::pem_slice_iter(&self.system)
+                .filter_map(Result::ok)
+                .collect()),
         }
     }
 
     fn identity(&self) -> Result<Option<Identity>, String> {
-        let Some(path) = &self.files.certificate else { return Ok(None) };
+        let Some(path) = &self.files.certificate else {
+            return Ok(None);
+        };
         let (chain, key_path) = (certificates(path)?, self.files.key.as_ref().unwrap_or(path));
         let key_pem = read(key_path)?;
         let key = PrivateKeyDer::from_pem_slice(&key_pem)
             .ok()
             .and_then(|it| ring::sign::any_supported_type(&it).ok());
-        let key = key
-            .ok_or_else(|| format!("{key_path} has no unencrypted RSA, ECDSA or Ed25519 key in PEM form"))?;
+        let key = key.ok_or_else(|| {
+            format!("{key_path} has no unencrypted RSA, ECDSA or Ed25519 key in PEM form")
+        })?;
         if chain.first().and_then(|it| public_key(it).ok()) != key.public_key() {
-            return Err(format!("the key in {key_path} does not belong to the first certificate in {path}"));
+            return Err(format!(
+                "the key in {key_path} does not belong to the first certificate in {path}"
+            ));
         }
-        Ok(Some(Identity { certified: CertifiedKey::new(chain, key), key_pem }))
+        Ok(Some(Identity {
+            certified: CertifiedKey::new(chain, key),
+            key_pem,
+        }))
     }
 }
 
@@ -109,13 +147,22 @@ fn read(path: &str) -> Result<Vec<u8>, String> {
 }
 
 fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Vec<_> = CertificateDer::pem_slice_iter(&read(path)?).filter_map(Result::ok).collect();
-    if all.is_empty() { Err(format!("{path} has no certificate in PEM form")) } else { Ok(all) }
+    let all: Vec<_> = CertificateDer::pem_slice_iter(&read(path)?)
+        .filter_map(Result::ok)
+        .collect();
+    if all.is_empty() {
+        Err(format!("{path} has no certificate in PEM form"))
+    } else {
+        Ok(all)
+    }
 }
 
 /// Also of an X.509 version 1 certificate, which webpki does not parse and `openssl x509 -req` issues.
-fn public_key<'a>(certificate: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
-    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
+fn public_key<'a>(
+    certificate: &'a CertificateDer<'_>,
+) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
+    let (_, parsed) =
+        parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
     Ok(parsed.tbs_certificate.subject_pki.raw.into())
 }
 
@@ -149,7 +196,8 @@ impl ServerCertVerifier for Verifier {
             self.algorithms.all,
         ) {
             // `openssl req -x509` marks a self-signed certificate as a CA. webpki has checked its dates by then.
-            Err(error) if is_ca_as_end_entity(&error) && self.own.iter().any(|it| it == certificate) => {}
+            Err(error)
+                if is_ca_as_end_entity(&error) && self.own.iter().any(|it| it == certificate) => {}
             result => result?,
         }
         // libpq and Kafka's own client accept the common name, and private CAs rely on that.
@@ -167,11 +215,19 @@ impl ServerCertVerifier for Verifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let key = public_key(certificate)?;
-        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+        let key = webpki::RawPublicKeyEntity::try_from(&key)
+            .map_err(|_| CertificateError::BadEncoding)?;
         // In TLS 1.2 an ECDSA scheme does not name its curve, so it has several algorithms.
-        let offered = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signature.scheme);
+        let offered = self
+            .algorithms
+            .mapping
+            .iter()
+            .filter(|(scheme, _)| *scheme == signature.scheme);
         let mut algorithms = offered.flat_map(|(_, algorithms)| *algorithms);
-        if algorithms.any(|it| key.verify_signature(*it, message, signature.signature()).is_ok()) {
+        if algorithms.any(|it| {
+            key.verify_signature(*it, message, signature.signature())
+                .is_ok()
+        }) {
             Ok(HandshakeSignatureValid::assertion())
         } else {
             Err(CertificateError::BadSignature.into())
@@ -184,7 +240,12 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature_with_raw_key(message, &public_key(certificate)?, signature, &self.algorithms)
+        verify_tls13_signature_with_raw_key(
+            message,
+            &public_key(certificate)?,
+            signature,
+            &self.algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -193,14 +254,23 @@ impl ServerCertVerifier for Verifier {
 }
 
 fn is_ca_as_end_entity(error: &Error) -> bool {
-    let Error::InvalidCertificate(CertificateError::Other(other)) = error else { return false };
-    matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))
+    let Error::InvalidCertificate(CertificateError::Other(other)) = error else {
+        return false;
+    };
+    matches!(
+        other.0.downcast_ref(),
+        Some(webpki::Error::CaUsedAsEndEntity)
+    )
 }
 
 /// Whether a certificate has no subjectAltName, and this common name.
 fn is_only_name(certificate: &[u8], name: &str) -> bool {
     parse_x509_certificate(certificate).is_ok_and(|(_, it)| {
-        let common = it.subject().iter_common_name().next().and_then(|it| it.as_str().ok());
+        let common = it
+            .subject()
+            .iter_common_name()
+            .next()
+            .and_then(|it| it.as_str().ok());
         matches!(it.subject_alternative_name(), Ok(None))
             && common.is_some_and(|it| it.eq_ignore_ascii_case(name))
     })

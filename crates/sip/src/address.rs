@@ -47,7 +47,12 @@ impl<'a> NameAddr<'a> {
             return None;
         }
         let params = Params::parse(rest(value, close + 1))?;
-        Some(NameAddr { display: trim(cut(value, 0, open)), uri, params, bracketed: true })
+        Some(NameAddr {
+            display: trim(cut(value, 0, open)),
+            uri,
+            params,
+            bracketed: true,
+        })
     }
 
     /// The tag (RFC 3261 §19.3).
@@ -68,7 +73,9 @@ impl<'a> NameAddr<'a> {
 
 /// `*(token LWS)`. Bytes above ASCII are let through: many devices forget the quotes around UTF-8.
 fn is_display(bytes: &[u8]) -> bool {
-    bytes.iter().all(|b| is_token_byte(*b) || is_space(*b) || *b >= 0x80)
+    bytes
+        .iter()
+        .all(|b| is_token_byte(*b) || is_space(*b) || *b >= 0x80)
 }
 
 /// `addr-spec *(SEMI param)`: every parameter belongs to the header (§20.10).
@@ -82,7 +89,12 @@ fn parse_bare(value: &[u8]) -> Option<NameAddr<'_>> {
         return None;
     }
     let params = Params::parse(rest(value, end))?;
-    Some(NameAddr { display: b"", uri, params, bracketed: false })
+    Some(NameAddr {
+        display: b"",
+        uri,
+        params,
+        bracketed: false,
+    })
 }
 
 #[cfg(test)]
@@ -102,12 +114,32 @@ mod tests {
     fn addresses_are_read_in_each_of_their_forms() {
         check("sip:a@b;tag=1", "", "sip:a@b", Some("1"));
         check("<sip:a@b;tag=no>;x;tag=1", "", "sip:a@b;tag=no", Some("1"));
-        check("\"A. G. Bell\" <sip:a@b> ;tag=a48s", "\"A. G. Bell\"", "sip:a@b", Some("a48s"));
+        check(
+            "\"A. G. Bell\" <sip:a@b> ;tag=a48s",
+            "\"A. G. Bell\"",
+            "sip:a@b",
+            Some("a48s"),
+        );
         check("caller<sip:c@d>;tag=323", "caller", "sip:c@d", Some("323"));
-        check("t1~` t2'+_ t3*%!.- <sip:m@e>", "t1~` t2'+_ t3*%!.-", "sip:m@e", None);
-        check("\"<not> \\\" it\" <sip:a@b>", "\"<not> \\\" it\"", "sip:a@b", None);
+        check(
+            "t1~` t2'+_ t3*%!.- <sip:m@e>",
+            "t1~` t2'+_ t3*%!.-",
+            "sip:m@e",
+            None,
+        );
+        check(
+            "\"<not> \\\" it\" <sip:a@b>",
+            "\"<not> \\\" it\"",
+            "sip:a@b",
+            None,
+        );
         check("\r\n sip:v@c ;   tag    = 19n", "", "sip:v@c", Some("19n"));
-        check("Jürgen <tel:+31201234567>", "Jürgen", "tel:+31201234567", None);
+        check(
+            "Jürgen <tel:+31201234567>",
+            "Jürgen",
+            "tel:+31201234567",
+            None,
+        );
         check("<sip:a,b?c=d@e>", "", "sip:a,b?c=d@e", None);
     }
 

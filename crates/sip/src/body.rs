@@ -70,11 +70,19 @@ impl<'a> Parts<'a> {
         }
         // Skip the preamble before the first boundary.
         let left = delimiter(body, boundary).and_then(|(_, after)| after);
-        Parts { boundary, left, count: 0 }
+        Parts {
+            boundary,
+            left,
+            count: 0,
+        }
     }
 
     fn none() -> Parts<'a> {
-        Parts { boundary: b"", left: None, count: 0 }
+        Parts {
+            boundary: b"",
+            left: None,
+            count: 0,
+        }
     }
 }
 
@@ -96,7 +104,11 @@ impl<'a> Iterator for Parts<'a> {
 /// Header lines, an empty line, the body. A part without headers begins with the empty line.
 fn part(bytes: &[u8]) -> Part<'_> {
     if let Some(body) = bytes.strip_prefix(b"\r\n") {
-        return Part { head: b"", content_type: None, body };
+        return Part {
+            head: b"",
+            content_type: None,
+            body,
+        };
     }
     let end = memmem::find(bytes, b"\r\n\r\n").unwrap_or(bytes.len());
     let head = cut(bytes, 0, end);
@@ -105,8 +117,17 @@ fn part(bytes: &[u8]) -> Part<'_> {
         Name::from_bytes(name.trim_ascii_end()) == Name::ContentType
     };
     let line = head.split(|b| *b == b'\n').find(is_type);
-    let value = line.map(|line| trim(rest(line, memchr::memchr(b':', line).map_or(0, |colon| colon + 1))));
-    Part { head, content_type: value.and_then(MediaType::parse), body: rest(bytes, end + 4) }
+    let value = line.map(|line| {
+        trim(rest(
+            line,
+            memchr::memchr(b':', line).map_or(0, |colon| colon + 1),
+        ))
+    });
+    Part {
+        head,
+        content_type: value.and_then(MediaType::parse),
+        body: rest(bytes, end + 4),
+    }
 }
 
 /// The next `CRLF "--" boundary` line: where what precedes it ends, and what follows it, if it is not the
@@ -116,7 +137,9 @@ fn delimiter<'a>(bytes: &'a [u8], boundary: &[u8]) -> Option<(usize, Option<&'a 
     loop {
         let found = from + memmem::find(rest(bytes, from), boundary)?;
         from = found + 1;
-        let Some(line) = found.checked_sub(2) else { continue };
+        let Some(line) = found.checked_sub(2) else {
+            continue;
+        };
         let starts = line == 0 || (line >= 2 && cut(bytes, line - 2, line) == b"\r\n");
         if cut(bytes, line, found) != b"--" || !starts {
             continue;
@@ -150,8 +173,11 @@ mod tests {
     use crate::Framing;
 
     fn message(content_type: &str, body: &str) -> Vec<u8> {
-        format!("INVITE sip:a@b SIP/2.0\r\n{content_type}Content-Length: {}\r\n\r\n{body}", body.len())
-            .into_bytes()
+        format!(
+            "INVITE sip:a@b SIP/2.0\r\n{content_type}Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .into_bytes()
     }
 
     #[track_caller]
@@ -177,16 +203,25 @@ mod tests {
         );
         check(mixed, "--e d\r\n\r\nv=0\r\n--e d--", None);
         check(mixed, "--e d\r\nc: application/sdp\r\n\r\nv=0", None);
-        check("c: multipart/mixed\r\n", "--e d\r\nc: application/sdp\r\n\r\nv=0\r\n--e d--", None);
+        check(
+            "c: multipart/mixed\r\n",
+            "--e d\r\nc: application/sdp\r\n\r\nv=0\r\n--e d--",
+            None,
+        );
     }
 
     #[test]
     fn parts_of_parts_are_followed_only_so_far() {
         let nest = |levels: usize| {
-            (0..levels).fold(("application/sdp".to_owned(), "v=0\r\n".to_owned()), |(kind, body), level| {
-                let body = format!("--b{level}\r\nContent-Type: {kind}\r\n\r\n{body}\r\n--b{level}--\r\n");
-                (format!("multipart/mixed;boundary=b{level}"), body)
-            })
+            (0..levels).fold(
+                ("application/sdp".to_owned(), "v=0\r\n".to_owned()),
+                |(kind, body), level| {
+                    let body = format!(
+                        "--b{level}\r\nContent-Type: {kind}\r\n\r\n{body}\r\n--b{level}--\r\n"
+                    );
+                    (format!("multipart/mixed;boundary=b{level}"), body)
+                },
+            )
         };
         let (kind, body) = nest(PARTS_NESTED_MAX);
         check(&format!("c: {kind}\r\n"), &body, Some("v=0\r\n"));

@@ -21,8 +21,15 @@ impl Challenge<'_> {
     pub fn write(&self, writer: &mut Writer<'_>, name: Name) {
         let (realm, nonce) = (quoted(self.realm), quoted(self.nonce));
         let stale: &[u8] = if self.stale { b", stale=true" } else { b"" };
-        let parts: [&[u8]; 7] =
-            [b"Digest realm=", &realm, b", nonce=", &nonce, b", algorithm=", self.algorithm, stale];
+        let parts: [&[u8]; 7] = [
+            b"Digest realm=",
+            &realm,
+            b", nonce=",
+            &nonce,
+            b", algorithm=",
+            self.algorithm,
+            stale,
+        ];
         let mut parts = parts.to_vec();
         parts.push(b", qop=\"auth\"");
         writer.header(name, &parts);
@@ -55,9 +62,11 @@ impl Authorization<'_> {
     pub fn write(&self, writer: &mut Writer<'_>, name: Name) {
         let mut value = b"Digest username=".to_vec();
         value.extend(quoted(self.username));
-        for (field, text) in
-            [(&b", realm="[..], self.realm), (b", nonce=", self.nonce), (b", uri=", self.uri)]
-        {
+        for (field, text) in [
+            (&b", realm="[..], self.realm),
+            (b", nonce=", self.nonce),
+            (b", uri=", self.uri),
+        ] {
             value.extend_from_slice(field);
             value.extend(quoted(text));
         }
@@ -110,14 +119,22 @@ mod tests {
 
     #[test]
     fn a_challenge_is_read_as_it_was_written() {
-        let challenge = Challenge { realm: b"a \"b\" \\c", nonce: b"n1", algorithm: b"SHA-256", stale: true };
+        let challenge = Challenge {
+            realm: b"a \"b\" \\c",
+            nonce: b"n1",
+            algorithm: b"SHA-256",
+            stale: true,
+        };
         let bytes = written(|writer| challenge.write(writer, Name::ProxyAuthenticate));
         let text = String::from_utf8_lossy(&bytes);
         let line = "Proxy-Authenticate: Digest realm=\"a \\\"b\\\" \\\\c\", nonce=\"n1\", algorithm=SHA-256, \
                     stale=true, qop=\"auth\"\r\n";
         assert!(text.contains(line), "{text}");
         let message = Message::parse(&bytes, Framing::Datagram).expect("well formed");
-        let read = message.credentials(Name::ProxyAuthenticate).next().expect("a challenge");
+        let read = message
+            .credentials(Name::ProxyAuthenticate)
+            .next()
+            .expect("a challenge");
         assert!(read.is_digest());
         assert_eq!(read.realm().as_deref(), Some(challenge.realm));
         assert_eq!(read.get(b"qop").as_deref(), Some(&b"auth"[..]));
@@ -137,7 +154,10 @@ mod tests {
         };
         let bytes = written(|writer| answer.write(writer, Name::Authorization));
         let message = Message::parse(&bytes, Framing::Datagram).expect("well formed");
-        let read = message.credentials(Name::Authorization).next().expect("credentials");
+        let read = message
+            .credentials(Name::Authorization)
+            .next()
+            .expect("credentials");
         for (field, expected) in [
             (&b"username"[..], &b"al\"ice"[..]),
             (b"uri", b"sip:bob@example.net"),
@@ -153,7 +173,12 @@ mod tests {
     /// A value echoed from a peer can't inject a header line.
     #[test]
     fn a_line_break_in_a_field_stays_in_its_line() {
-        let challenge = Challenge { realm: b"r\r\nX: y", nonce: b"n", algorithm: b"MD5", stale: false };
+        let challenge = Challenge {
+            realm: b"r\r\nX: y",
+            nonce: b"n",
+            algorithm: b"MD5",
+            stale: false,
+        };
         let bytes = written(|writer| challenge.write(writer, Name::WwwAuthenticate));
         let message = Message::parse(&bytes, Framing::Datagram).expect("well formed");
         assert_eq!(message.find(b"X"), None);

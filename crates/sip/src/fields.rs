@@ -73,18 +73,30 @@ pub(crate) fn session_expires(value: &[u8]) -> Option<SessionExpires> {
         Some(side) if side.eq_ignore_ascii_case(b"uas") => Some(Refresher::Uas),
         Some(_) => return None,
     };
-    Some(SessionExpires { interval, refresher })
+    Some(SessionExpires {
+        interval,
+        refresher,
+    })
 }
 
 /// A number of seconds with parameters after it.
 pub(crate) fn delta(value: &[u8]) -> Option<(u32, Params<'_>)> {
-    let end = value.iter().position(|b| !b.is_ascii_digit()).unwrap_or(value.len());
-    Some((seconds(cut(value, 0, end))?, Params::parse(rest(value, end))?))
+    let end = value
+        .iter()
+        .position(|b| !b.is_ascii_digit())
+        .unwrap_or(value.len());
+    Some((
+        seconds(cut(value, 0, end))?,
+        Params::parse(rest(value, end))?,
+    ))
 }
 
 /// `delta-seconds [ comment ] *( SEMI retry-param )`.
 pub(crate) fn retry_after(value: &[u8]) -> Option<u32> {
-    let end = value.iter().position(|b| !b.is_ascii_digit()).unwrap_or(value.len());
+    let end = value
+        .iter()
+        .position(|b| !b.is_ascii_digit())
+        .unwrap_or(value.len());
     let follows = at(value, skip_space(value, end));
     if !matches!(follows, 0 | b'(' | b';') {
         return None;
@@ -142,7 +154,11 @@ impl<'a> MediaType<'a> {
         if at(value, slash) != b'/' || !is_token(kind) || !is_token(subtype) {
             return None;
         }
-        Some(MediaType { kind, subtype, params: Params::parse(rest(value, to))? })
+        Some(MediaType {
+            kind,
+            subtype,
+            params: Params::parse(rest(value, to))?,
+        })
     }
 
     /// Whether this is that type, in any case.
@@ -159,7 +175,10 @@ impl<'a> Credentials<'a> {
         let end = skip_token(value, 0);
         let scheme = cut(value, 0, end);
         let spaced = end == value.len() || is_space(at(value, end));
-        (is_token(scheme) && spaced).then(|| Credentials { scheme, fields: trim(rest(value, end)) })
+        (is_token(scheme) && spaced).then(|| Credentials {
+            scheme,
+            fields: trim(rest(value, end)),
+        })
     }
 
     /// Whether this is the Digest scheme (RFC 7616).
@@ -211,9 +230,16 @@ mod tests {
     fn cseq_is_a_number_below_two_to_the_31_and_a_method() {
         assert_eq!(cseq(b"0009\r\n  INVITE"), Some((9, Method::Invite)));
         assert_eq!(cseq(b"2147483647 BYE"), Some((2_147_483_647, Method::Bye)));
-        for bad in
-            ["2147483648 BYE", "36893488147419103232 REGISTER", "-1 BYE", "1", "1 ", "BYE", "1 B YE", ""]
-        {
+        for bad in [
+            "2147483648 BYE",
+            "36893488147419103232 REGISTER",
+            "-1 BYE",
+            "1",
+            "1 ",
+            "BYE",
+            "1 B YE",
+            "",
+        ] {
             assert_eq!(cseq(bad.as_bytes()), None, "{bad}");
         }
     }
@@ -221,9 +247,18 @@ mod tests {
     /// RFC 4028 §4.
     #[test]
     fn session_expires_has_an_interval_and_perhaps_a_refresher() {
-        let uas = Some(SessionExpires { interval: 1800, refresher: Some(Refresher::Uas) });
+        let uas = Some(SessionExpires {
+            interval: 1800,
+            refresher: Some(Refresher::Uas),
+        });
         assert_eq!(session_expires(b"1800 ; refresher=UAS"), uas);
-        assert_eq!(session_expires(b"90"), Some(SessionExpires { interval: 90, refresher: None }));
+        assert_eq!(
+            session_expires(b"90"),
+            Some(SessionExpires {
+                interval: 90,
+                refresher: None
+            })
+        );
         assert_eq!(session_expires(b"90;refresher=me"), None);
         assert_eq!(session_expires(b"soon"), None);
     }
@@ -231,7 +266,14 @@ mod tests {
     /// RFC 3262 §7.2; RFC 3261 §20.33.
     #[test]
     fn rack_and_retry_after_are_read() {
-        assert_eq!(rack(b"776656 1 INVITE"), Some(RAck { rseq: 776_656, cseq: 1, method: Method::Invite }));
+        assert_eq!(
+            rack(b"776656 1 INVITE"),
+            Some(RAck {
+                rseq: 776_656,
+                cseq: 1,
+                method: Method::Invite
+            })
+        );
         assert_eq!(rack(b"776656 INVITE"), None);
         assert_eq!(retry_after(b"18000;duration=3600"), Some(18_000));
         assert_eq!(retry_after(b"120 (I'm in a meeting)"), Some(120));
@@ -249,9 +291,13 @@ mod tests {
         assert_eq!(read.realm().as_deref(), Some(&b"atlanta.com"[..]));
         assert_eq!(read.raw(b"NC"), Some(&b"00000001"[..]));
         assert_eq!(read.get(b"nonce"), None);
-        let strange = Credentials::parse(b"NoOneKnowsThisScheme opaque-data=here").expect("well formed");
+        let strange =
+            Credentials::parse(b"NoOneKnowsThisScheme opaque-data=here").expect("well formed");
         assert!(!strange.is_digest() && strange.username().is_none());
-        assert_eq!(Credentials::parse(b"Digest username=\"open").and_then(|c| c.username()), None);
+        assert_eq!(
+            Credentials::parse(b"Digest username=\"open").and_then(|c| c.username()),
+            None
+        );
     }
 
     /// RFC 3261 §20.15.

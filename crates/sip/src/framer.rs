@@ -55,7 +55,10 @@ impl Framer {
     /// The number of buffered bytes of an incomplete message. A lone line ending does not count: some peers send one
     /// after each message, or as a keep-alive.
     pub fn pending(&self) -> usize {
-        if matches!(self.buffer.as_ref(), [b'\r'] | [b'\r', b'\n'] | [b'\r', b'\n', b'\r']) {
+        if matches!(
+            self.buffer.as_ref(),
+            [b'\r'] | [b'\r', b'\n'] | [b'\r', b'\n', b'\r']
+        ) {
             0
         } else {
             self.buffer.len()
@@ -108,7 +111,10 @@ impl Framer {
 
     /// The length of the message at the front; `None` while its header section is unfinished.
     fn measure(&mut self) -> Option<Result<usize, ParseError>> {
-        if matches!(self.buffer.as_ref(), [] | [b'\r'] | [b'\r', b'\n'] | [b'\r', b'\n', b'\r']) {
+        if matches!(
+            self.buffer.as_ref(),
+            [] | [b'\r'] | [b'\r', b'\n'] | [b'\r', b'\n', b'\r']
+        ) {
             return None;
         }
         let unseen = self.buffer.get(self.searched..).unwrap_or_default();
@@ -124,7 +130,10 @@ impl Framer {
         self.failed = true;
         let buffer = std::mem::take(&mut self.buffer).freeze();
         let end = memmem::find(&buffer, b"\r\n\r\n").map_or(buffer.len(), |at| at + 4);
-        FrameError { error, head: buffer.slice(..end) }
+        FrameError {
+            error,
+            head: buffer.slice(..end),
+        }
     }
 }
 
@@ -178,18 +187,28 @@ mod tests {
     fn an_unclear_length_fails_the_stream_for_good() {
         for (head, error) in [
             ("X: y\r\n", ParseError::ContentLengthMissing),
-            ("l: 3\r\nContent-Length: 3\r\n", ParseError::ContentLengthRepeated),
+            (
+                "l: 3\r\nContent-Length: 3\r\n",
+                ParseError::ContentLengthRepeated,
+            ),
             ("l: -1\r\n", ParseError::ContentLength),
             ("l: 99999999999999999999\r\n", ParseError::TooLarge),
             ("l: 70000\r\n", ParseError::TooLarge),
             ("l: 3\nX: y\r\n", ParseError::LineEnd),
         ] {
             let mut framer = Framer::new();
-            framer.push(format!("BYE sip:a@b SIP/2.0\r\nVia: SIP/2.0/TCP h\r\n{head}\r\nabc").as_bytes());
-            let Some(Err(failed)) = framer.next() else { panic!("{head:?} was taken") };
+            framer.push(
+                format!("BYE sip:a@b SIP/2.0\r\nVia: SIP/2.0/TCP h\r\n{head}\r\nabc").as_bytes(),
+            );
+            let Some(Err(failed)) = framer.next() else {
+                panic!("{head:?} was taken")
+            };
             assert_eq!(failed.error, error, "{head:?}");
             // The remainder is enough to build a 400.
-            assert_eq!(Message::salvage(&failed.head).and_then(|m| m.method()), Some(Method::Bye));
+            assert_eq!(
+                Message::salvage(&failed.head).and_then(|m| m.method()),
+                Some(Method::Bye)
+            );
             framer.push(ONE);
             assert_eq!((framer.next(), framer.pending()), (None, 0));
         }
@@ -225,6 +244,12 @@ mod tests {
         assert_eq!(all(&mut framer), [Ok(Frame::Message(Bytes::from(bytes)))]);
         let mut framer = Framer::new();
         framer.push(&head(body + 1));
-        assert!(matches!(framer.next(), Some(Err(FrameError { error: ParseError::TooLarge, .. }))));
+        assert!(matches!(
+            framer.next(),
+            Some(Err(FrameError {
+                error: ParseError::TooLarge,
+                ..
+            }))
+        ));
     }
 }

@@ -11,17 +11,23 @@ impl<'a> Message<'a> {
     /// The Via that the last hop added (RFC 3261 §20.42).
     pub fn top_via(&self) -> Result<Via<'a>, ParseError> {
         let (memo, bytes) = self.memo();
-        memo.via(bytes, || self.vias().next().unwrap_or(Err(ParseError::Missing(Name::Via))))
+        memo.via(bytes, || {
+            self.vias()
+                .next()
+                .unwrap_or(Err(ParseError::Missing(Name::Via)))
+        })
     }
 
     /// All Vias, the last hop's first.
     pub fn vias(&self) -> impl Iterator<Item = Result<Via<'a>, ParseError>> {
-        self.values(Name::Via).map(|v| Via::parse(v).ok_or(ParseError::Malformed(Name::Via)))
+        self.values(Name::Via)
+            .map(|v| Via::parse(v).ok_or(ParseError::Malformed(Name::Via)))
     }
 
     /// The From header (§20.20).
     pub fn from(&self) -> Result<NameAddr<'a>, ParseError> {
-        self.address(Name::From)?.ok_or(ParseError::Missing(Name::From))
+        self.address(Name::From)?
+            .ok_or(ParseError::Missing(Name::From))
     }
 
     /// The To header (§20.39).
@@ -41,13 +47,21 @@ impl<'a> Message<'a> {
 
     /// Call-ID (§20.8).
     pub fn call_id(&self) -> Result<&'a [u8], ParseError> {
-        let value = self.get(Name::CallId).ok_or(ParseError::Missing(Name::CallId))?;
-        if fields::is_call_id(value) { Ok(value) } else { Err(ParseError::Malformed(Name::CallId)) }
+        let value = self
+            .get(Name::CallId)
+            .ok_or(ParseError::Missing(Name::CallId))?;
+        if fields::is_call_id(value) {
+            Ok(value)
+        } else {
+            Err(ParseError::Malformed(Name::CallId))
+        }
     }
 
     /// CSeq (§20.16).
     pub fn cseq(&self) -> Result<(u32, Method<'a>), ParseError> {
-        let value = self.get(Name::CSeq).ok_or(ParseError::Missing(Name::CSeq))?;
+        let value = self
+            .get(Name::CSeq)
+            .ok_or(ParseError::Missing(Name::CSeq))?;
         fields::cseq(value).ok_or(ParseError::Malformed(Name::CSeq))
     }
 
@@ -59,7 +73,8 @@ impl<'a> Message<'a> {
 
     /// The Contacts (§20.10).
     pub fn contacts(&self) -> impl Iterator<Item = Result<Contact<'a>, ParseError>> {
-        self.values(Name::Contact).map(|v| fields::contact(v).ok_or(ParseError::Malformed(Name::Contact)))
+        self.values(Name::Contact)
+            .map(|v| fields::contact(v).ok_or(ParseError::Malformed(Name::Contact)))
     }
 
     /// The first Contact that is an address: the remote target of a dialog (§12.1).
@@ -82,7 +97,8 @@ impl<'a> Message<'a> {
 
     /// All values of a header whose values are addresses: P-Asserted-Identity, Remote-Party-ID, Diversion…
     pub fn addresses(&self, name: Name) -> impl Iterator<Item = Result<NameAddr<'a>, ParseError>> {
-        self.values(name).map(move |v| NameAddr::parse(v).ok_or(ParseError::Malformed(name)))
+        self.values(name)
+            .map(move |v| NameAddr::parse(v).ok_or(ParseError::Malformed(name)))
     }
 
     /// A header whose single value is an address.
@@ -118,7 +134,9 @@ impl<'a> Message<'a> {
 
     /// Min-SE in seconds (RFC 4028 §5).
     pub fn min_se(&self) -> Result<Option<u32>, ParseError> {
-        self.read(Name::MinSe, |v| fields::delta(v).map(|(seconds, _)| seconds))
+        self.read(Name::MinSe, |v| {
+            fields::delta(v).map(|(seconds, _)| seconds)
+        })
     }
 
     /// RSeq (RFC 3262 §7.1).
@@ -138,7 +156,9 @@ impl<'a> Message<'a> {
 
     /// The values of Privacy, which semicolons separate (RFC 3323 §4.2).
     pub fn privacy(&self) -> impl Iterator<Item = &'a [u8]> {
-        self.all(Name::Privacy).flat_map(|v| v.split(|b| matches!(b, b';' | b','))).map(trim)
+        self.all(Name::Privacy)
+            .flat_map(|v| v.split(|b| matches!(b, b';' | b',')))
+            .map(trim)
     }
 
     /// The lines of Authorization or Proxy-Authorization, or of the challenges, that can be read (§20.7, §20.28).
@@ -147,7 +167,11 @@ impl<'a> Message<'a> {
     }
 
     /// The first line of a header through its reader.
-    fn read<T>(&self, name: Name, reader: impl Fn(&'a [u8]) -> Option<T>) -> Result<Option<T>, ParseError> {
+    fn read<T>(
+        &self,
+        name: Name,
+        reader: impl Fn(&'a [u8]) -> Option<T>,
+    ) -> Result<Option<T>, ParseError> {
         match self.get(name) {
             None => Ok(None),
             Some(value) => reader(value).map(Some).ok_or(ParseError::Malformed(name)),

@@ -20,7 +20,10 @@ static CLASS: [u8; 256] = {
     while i < 256 {
         let c = i as u8;
         if c.is_ascii_alphanumeric()
-            || matches!(c, b'-' | b'.' | b'!' | b'%' | b'*' | b'_' | b'+' | b'`' | b'\'' | b'~')
+            || matches!(
+                c,
+                b'-' | b'.' | b'!' | b'%' | b'*' | b'_' | b'+' | b'`' | b'\'' | b'~'
+            )
         {
             table[i] |= TOKEN;
         }
@@ -28,7 +31,10 @@ static CLASS: [u8; 256] = {
             table[i] |= SPACE;
         }
         if c.is_ascii_alphanumeric()
-            || matches!(c, b'-' | b'_' | b'.' | b'!' | b'~' | b'*' | b'\'' | b'(' | b')')
+            || matches!(
+                c,
+                b'-' | b'_' | b'.' | b'!' | b'~' | b'*' | b'\'' | b'(' | b')'
+            )
         {
             table[i] |= USER | PASSWORD;
         }

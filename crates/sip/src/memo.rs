@@ -31,7 +31,9 @@ impl Memo {
         bytes: &'a [u8],
         parse: impl FnOnce() -> Result<Via<'a>, ParseError>,
     ) -> Result<Via<'a>, ParseError> {
-        let spans = self.via.get_or_init(|| parse().map(|via| ViaSpans::of(bytes, &via)));
+        let spans = self
+            .via
+            .get_or_init(|| parse().map(|via| ViaSpans::of(bytes, &via)));
         spans.map(|it| it.read(bytes))
     }
 
@@ -47,7 +49,8 @@ impl Memo {
             Name::To => &self.to,
             _ => return parse(),
         };
-        let spans = cell.get_or_init(|| Ok(parse()?.map(|address| AddressSpans::of(bytes, &address))));
+        let spans =
+            cell.get_or_init(|| Ok(parse()?.map(|address| AddressSpans::of(bytes, &address))));
         Ok((*spans)?.map(|it| it.read(bytes)))
     }
 }
@@ -60,7 +63,10 @@ impl Span {
     /// An empty `part` may be from anywhere.
     fn of(bytes: &[u8], part: &[u8]) -> Span {
         let from = part.as_ptr().addr().wrapping_sub(bytes.as_ptr().addr());
-        match (u16::try_from(from), u16::try_from(from.wrapping_add(part.len()))) {
+        match (
+            u16::try_from(from),
+            u16::try_from(from.wrapping_add(part.len())),
+        ) {
             (Ok(from), Ok(to)) => Span(from, to),
             _ => Span::default(),
         }
@@ -124,7 +130,12 @@ impl AddressSpans {
     fn of(bytes: &[u8], address: &NameAddr<'_>) -> AddressSpans {
         let [display, uri, params] =
             [address.display, address.uri, address.params.as_bytes()].map(|it| Span::of(bytes, it));
-        AddressSpans { display, uri, params, bracketed: address.bracketed }
+        AddressSpans {
+            display,
+            uri,
+            params,
+            bracketed: address.bracketed,
+        }
     }
 
     fn read(self, bytes: &[u8]) -> NameAddr<'_> {
@@ -146,12 +157,16 @@ mod tests {
     fn a_header_is_the_same_when_read_again_and_in_a_copy_of_its_message() {
         let via = "SIP/2.0/TCP [::1]:5070;received=192.0.2.1;rport=9;branch=z9hG4bK1";
         let (from, to) = ("\"A, B\" <sip:a@h>;tag=1", "sip:b@h");
-        let text =
-            format!("\r\nBYE sip:b@h SIP/2.0\r\nv: {via}, SIP/2.0/UDP h\r\nt: {to}\r\nf: {from}\r\n\r\n");
+        let text = format!(
+            "\r\nBYE sip:b@h SIP/2.0\r\nv: {via}, SIP/2.0/UDP h\r\nt: {to}\r\nf: {from}\r\n\r\n"
+        );
         let message = Message::parse(text.as_bytes(), Framing::Datagram).unwrap();
         let check = |it: &Message<'_>| {
             assert_eq!(it.top_via().ok(), Via::parse(via.as_bytes()));
-            assert_eq!([it.from().ok(), it.to().ok()], [from, to].map(|it| NameAddr::parse(it.as_bytes())));
+            assert_eq!(
+                [it.from().ok(), it.to().ok()],
+                [from, to].map(|it| NameAddr::parse(it.as_bytes()))
+            );
         };
         let unread = message.to_owned();
         check(&message);
@@ -162,8 +177,11 @@ mod tests {
 
     #[test]
     fn so_is_an_error() {
-        let message =
-            Message::parse(b"BYE sip:b@h SIP/2.0\r\nTo: <sip:b\r\n\r\n", Framing::Datagram).unwrap();
+        let message = Message::parse(
+            b"BYE sip:b@h SIP/2.0\r\nTo: <sip:b\r\n\r\n",
+            Framing::Datagram,
+        )
+        .unwrap();
         for _ in 0..2 {
             assert_eq!(message.to(), Err(ParseError::Malformed(Name::To)));
             assert_eq!(message.from(), Err(ParseError::Missing(Name::From)));

@@ -51,7 +51,10 @@ pub struct Message<'a> {
 
 /// An index of our own, or one that an [`OwnedMessage`] keeps.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "an index on the heap would cost an allocation per message")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "an index on the heap would cost an allocation per message"
+)]
 enum Held<'a> {
     Own(Index),
     Lent(&'a Index),
@@ -65,13 +68,19 @@ impl<'a> Message<'a> {
         if scanned.length > bytes.len() {
             return Err(ParseError::Unfinished);
         }
-        Ok(Message { bytes, index: Held::Own(scanned.index) })
+        Ok(Message {
+            bytes,
+            index: Held::Own(scanned.index),
+        })
     }
 
     /// Recovers enough of a request that [`Message::parse`] rejected to respond with a 400. Broken lines are omitted
     /// and the body is empty. `None` if there is no request line.
     pub fn salvage(bytes: &'a [u8]) -> Option<Message<'a>> {
-        Some(Message { bytes, index: Held::Own(salvage(bytes)?) })
+        Some(Message {
+            bytes,
+            index: Held::Own(salvage(bytes)?),
+        })
     }
 
     #[inline]
@@ -96,8 +105,14 @@ impl<'a> Message<'a> {
     /// The first line.
     pub fn start(&self) -> StartLine<'a> {
         match self.status() {
-            Some(status) => StartLine::Response { status, reason: self.reason_phrase() },
-            None => StartLine::Request { method: self.line_method(), uri: self.line_uri() },
+            Some(status) => StartLine::Response {
+                status,
+                reason: self.reason_phrase(),
+            },
+            None => StartLine::Request {
+                method: self.line_method(),
+                uri: self.line_uri(),
+            },
         }
     }
 
@@ -133,7 +148,11 @@ impl<'a> Message<'a> {
 
     /// The reason phrase of a response, empty in a request.
     pub fn reason_phrase(&self) -> &'a [u8] {
-        if self.is_request() { b"" } else { self.slice(self.index().split, self.index().line_end) }
+        if self.is_request() {
+            b""
+        } else {
+            self.slice(self.index().split, self.index().line_end)
+        }
     }
 
     /// The bytes of this message, from its start line to the end of its body.
@@ -153,7 +172,10 @@ impl<'a> Message<'a> {
 
     /// All header lines, in order.
     pub fn headers(&self) -> Headers<'_, 'a> {
-        Headers { bytes: self.bytes, entries: self.index().headers.iter() }
+        Headers {
+            bytes: self.bytes,
+            entries: self.index().headers.iter(),
+        }
     }
 
     /// The first value line of a header, without white space at its ends.
@@ -165,12 +187,19 @@ impl<'a> Message<'a> {
 
     /// The value lines of a header, in order, each as it stands.
     pub fn all(&self, name: Name) -> All<'_, 'a> {
-        All { name, headers: self.headers() }
+        All {
+            name,
+            headers: self.headers(),
+        }
     }
 
     /// The lines of a header as they stand, without their CRLF.
     pub(crate) fn lines(&self, name: Name) -> impl Iterator<Item = &'a [u8]> {
-        self.index().headers.iter().filter(move |e| e.id == name).map(|e| self.slice(e.line, e.end))
+        self.index()
+            .headers
+            .iter()
+            .filter(move |e| e.id == name)
+            .map(|e| self.slice(e.line, e.end))
     }
 
     /// The number of lines of a header.
@@ -181,7 +210,10 @@ impl<'a> Message<'a> {
     /// The values of a list header over all its lines, split at commas (RFC 3261 §7.3.1).
     /// Not for headers whose single value may hold a comma; see [`Name::is_list`].
     pub fn values(&self, name: Name) -> Values<'_, 'a> {
-        Values { lines: self.all(name), left: None }
+        Values {
+            lines: self.all(name),
+            left: None,
+        }
     }
 
     /// The first value line of a header by any name, in any case or form.
@@ -199,12 +231,16 @@ impl<'a> Message<'a> {
 
     /// Whether a list of tokens names this one, in any case (Require, Supported, Allow, Privacy…).
     pub fn has_token(&self, name: Name, token: &[u8]) -> bool {
-        self.values(name).any(|value| value.eq_ignore_ascii_case(token))
+        self.values(name)
+            .any(|value| value.eq_ignore_ascii_case(token))
     }
 
     /// A copy of this message that owns its bytes.
     pub fn to_owned(&self) -> OwnedMessage {
-        OwnedMessage { bytes: Bytes::copy_from_slice(self.bytes), index: self.index().clone() }
+        OwnedMessage {
+            bytes: Bytes::copy_from_slice(self.bytes),
+            index: self.index().clone(),
+        }
     }
 }
 
@@ -222,13 +258,19 @@ impl OwnedMessage {
         if scanned.length > bytes.len() {
             return Err(ParseError::Unfinished);
         }
-        Ok(OwnedMessage { bytes, index: scanned.index })
+        Ok(OwnedMessage {
+            bytes,
+            index: scanned.index,
+        })
     }
 
     /// The view through which everything is read.
     #[inline]
     pub fn view(&self) -> Message<'_> {
-        Message { bytes: &self.bytes, index: Held::Lent(&self.index) }
+        Message {
+            bytes: &self.bytes,
+            index: Held::Lent(&self.index),
+        }
     }
 
     /// The bytes that were parsed.
@@ -255,7 +297,12 @@ impl<'a> Iterator for Headers<'_, 'a> {
 fn header<'a>(bytes: &'a [u8], entry: &Entry) -> Header<'a> {
     let line = cut(bytes, entry.line.into(), entry.end.into());
     let value = cut(bytes, entry.value.into(), entry.end.into());
-    Header { id: entry.id, name: cut(line, 0, entry.name_len.into()), value: trim_end(value), line }
+    Header {
+        id: entry.id,
+        name: cut(line, 0, entry.name_len.into()),
+        value: trim_end(value),
+        line,
+    }
 }
 
 /// The value lines of one header.
@@ -326,8 +373,18 @@ mod tests {
     fn values_of_a_list_are_found_over_all_its_lines() {
         let message = spread();
         let vias: Vec<_> = message.values(Name::Via).collect();
-        assert_eq!(vias, [&b"SIP/2.0/UDP a;branch=1"[..], b"SIP/2.0/TCP b", b"SIP/2.0/TLS c"]);
-        assert_eq!(message.get(Name::Via), Some(&b"SIP/2.0/UDP a;branch=1 , SIP/2.0/TCP b"[..]));
+        assert_eq!(
+            vias,
+            [
+                &b"SIP/2.0/UDP a;branch=1"[..],
+                b"SIP/2.0/TCP b",
+                b"SIP/2.0/TLS c"
+            ]
+        );
+        assert_eq!(
+            message.get(Name::Via),
+            Some(&b"SIP/2.0/UDP a;branch=1 , SIP/2.0/TCP b"[..])
+        );
         assert_eq!(message.count(Name::Via), 2);
         assert!(message.has_token(Name::Supported, b"100rel"));
         assert!(!message.has_token(Name::Supported, b"100"));
@@ -340,36 +397,65 @@ mod tests {
     fn unknown_headers_are_found_in_any_case_and_kept_as_they_stand() {
         let message = spread();
         assert_eq!(message.find(b"X-Tag"), Some(&b"first"[..]));
-        assert_eq!(message.find_all(b"x-tag").collect::<Vec<_>>(), [&b"first"[..], b"second"]);
+        assert_eq!(
+            message.find_all(b"x-tag").collect::<Vec<_>>(),
+            [&b"first"[..], b"second"]
+        );
         assert_eq!(message.find(b"VIA"), message.get(Name::Via));
         assert_eq!(message.find(b"X-Tags"), None);
         let lines: Vec<_> = message.headers().map(|h| h.line).collect();
         assert_eq!(lines.get(1), Some(&&b"X-Tag\t:  first "[..]));
         assert_eq!(lines.get(2), Some(&&b"via:\r\n SIP/2.0/TLS c"[..]));
-        assert_eq!(message.headers().map(|h| h.name).nth(5), Some(&b"x-TAG"[..]));
+        assert_eq!(
+            message.headers().map(|h| h.name).nth(5),
+            Some(&b"x-TAG"[..])
+        );
     }
 
     #[test]
     fn start_line_body_and_length_are_those_of_the_bytes() {
         let message = spread();
         let uri = &b"sip:bob@example.net"[..];
-        assert_eq!(message.start(), StartLine::Request { method: Method::Invite, uri });
+        assert_eq!(
+            message.start(),
+            StartLine::Request {
+                method: Method::Invite,
+                uri
+            }
+        );
         assert_eq!(message.body(), b"hi");
         assert_eq!(message.length(), SPREAD.len() - ", and more".len());
         assert_eq!(message.bytes(), &SPREAD[2..message.length()]);
 
         let bytes = b"SIP/2.0 404 Not  here \r\nl:0\r\n\r\n";
         let message = Message::parse(bytes, Framing::Stream).expect("well formed");
-        assert_eq!(message.start(), StartLine::Response { status: 404, reason: b"Not  here " });
-        assert_eq!((message.method(), message.uri(), message.is_request()), (None, None, false));
+        assert_eq!(
+            message.start(),
+            StartLine::Response {
+                status: 404,
+                reason: b"Not  here "
+            }
+        );
+        assert_eq!(
+            (message.method(), message.uri(), message.is_request()),
+            (None, None, false)
+        );
     }
 
     #[test]
     fn an_owned_message_is_small_and_shows_the_same_view() {
-        assert!(size_of::<OwnedMessage>() <= 600, "{}", size_of::<OwnedMessage>());
+        assert!(
+            size_of::<OwnedMessage>() <= 600,
+            "{}",
+            size_of::<OwnedMessage>()
+        );
         let bytes = Bytes::from_static(SPREAD);
         let owned = OwnedMessage::parse(bytes.clone(), Framing::Datagram).expect("well formed");
-        assert_eq!(owned.bytes().as_ptr(), bytes.as_ptr(), "the bytes are shared, not copied");
+        assert_eq!(
+            owned.bytes().as_ptr(),
+            bytes.as_ptr(),
+            "the bytes are shared, not copied"
+        );
         assert_eq!(owned, spread().to_owned());
         assert_eq!(owned.view().find(b"x-tag"), spread().find(b"x-tag"));
     }
@@ -379,7 +465,10 @@ mod tests {
     fn a_broken_request_is_salvaged_for_its_answer() {
         let bytes =
             b"BYE sip:a@b SIP/2.0\r\nVia: SIP/2.0/UDP h\r\nnonsense\r\nCall-ID: 1\r\n two\r\nl: -1\r\n\r\nx";
-        assert_eq!(Message::parse(bytes, Framing::Datagram).err(), Some(ParseError::HeaderLine));
+        assert_eq!(
+            Message::parse(bytes, Framing::Datagram).err(),
+            Some(ParseError::HeaderLine)
+        );
         let message = Message::salvage(bytes).expect("there is a request line");
         assert_eq!(message.method(), Some(Method::Bye));
         assert_eq!(message.get(Name::Via), Some(&b"SIP/2.0/UDP h"[..]));

@@ -96,12 +96,21 @@ mod tests {
     fn methods_are_case_sensitive_and_survive_the_round_trip() {
         assert_eq!(Method::from_bytes(b"INVITE"), Method::Invite);
         assert_eq!(Method::from_bytes(b"invite"), Method::Other(b"invite"));
-        for name in ["INVITE", "ACK", "BYE", "CANCEL", "REGISTER", "OPTIONS", "PRACK", "UPDATE", "INFO"] {
+        for name in [
+            "INVITE", "ACK", "BYE", "CANCEL", "REGISTER", "OPTIONS", "PRACK", "UPDATE", "INFO",
+        ] {
             let method = Method::from_bytes(name.as_bytes());
             assert!(!matches!(method, Method::Other(_)), "{name}");
             assert_eq!(method.as_bytes(), name.as_bytes());
         }
-        for name in ["REFER", "SUBSCRIBE", "NOTIFY", "MESSAGE", "PUBLISH", "RE%47ISTER"] {
+        for name in [
+            "REFER",
+            "SUBSCRIBE",
+            "NOTIFY",
+            "MESSAGE",
+            "PUBLISH",
+            "RE%47ISTER",
+        ] {
             assert_eq!(Method::from_bytes(name.as_bytes()).to_string(), name);
         }
     }

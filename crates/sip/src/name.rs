@@ -123,10 +123,17 @@ impl Name {
     pub fn from_bytes(name: &[u8]) -> Name {
         if let [letter] = name {
             let letter = letter.to_ascii_lowercase().wrapping_sub(b'a');
-            return COMPACT.get(usize::from(letter)).copied().unwrap_or(Name::Other);
+            return COMPACT
+                .get(usize::from(letter))
+                .copied()
+                .unwrap_or(Name::Other);
         }
-        let Some(&(from, to)) = BY_LENGTH.get(name.len()) else { return Name::Other };
-        let candidates = SORTED.get(usize::from(from)..usize::from(to)).unwrap_or_default();
+        let Some(&(from, to)) = BY_LENGTH.get(name.len()) else {
+            return Name::Other;
+        };
+        let candidates = SORTED
+            .get(usize::from(from)..usize::from(to))
+            .unwrap_or_default();
         let found = candidates.iter().find(|(long, _)| same(long, name));
         found.map_or(Name::Other, |(_, id)| *id)
     }
@@ -159,7 +166,11 @@ impl Name {
 
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Name::Other { "header" } else { self.as_str() })
+        f.write_str(if *self == Name::Other {
+            "header"
+        } else {
+            self.as_str()
+        })
     }
 }
 
@@ -167,7 +178,9 @@ impl fmt::Display for Name {
 fn same(long: &[u8], name: &[u8]) -> bool {
     match (long.first(), name.first()) {
         // Nearly all peers spell names as the registry does, and whole slices compare fastest.
-        (Some(a), Some(b)) if (a ^ b) & 0xdf == 0 => long == name || long.eq_ignore_ascii_case(name),
+        (Some(a), Some(b)) if (a ^ b) & 0xdf == 0 => {
+            long == name || long.eq_ignore_ascii_case(name)
+        }
         _ => false,
     }
 }
@@ -189,7 +202,10 @@ static SORTED: [(&[u8], Name); LONG.len()] = {
         }
         length += 1;
     }
-    assert!(next == LONG.len(), "every known name is shorter than LENGTH_MAX");
+    assert!(
+        next == LONG.len(),
+        "every known name is shorter than LENGTH_MAX"
+    );
     sorted
 };
 

@@ -93,7 +93,10 @@ impl<'a> Iterator for ParamsIter<'a> {
 
 /// One `;name[=value]`: `None` for an error, `Some(None)` for the end.
 #[inline]
-#[expect(clippy::option_option, reason = "an error and the end are different answers")]
+#[expect(
+    clippy::option_option,
+    reason = "an error and the end are different answers"
+)]
 pub(crate) fn parse_one(bytes: &[u8]) -> Option<Option<(Param<'_>, &[u8])>> {
     let semicolon = skip_space(bytes, 0);
     if semicolon >= bytes.len() {
@@ -122,7 +125,13 @@ pub(crate) fn parse_one(bytes: &[u8]) -> Option<Option<(Param<'_>, &[u8])>> {
     if value.is_empty() {
         return None;
     }
-    Some(Some((Param { name, value: Some(value) }, rest(bytes, to))))
+    Some(Some((
+        Param {
+            name,
+            value: Some(value),
+        },
+        rest(bytes, to),
+    )))
 }
 
 /// The text of a quoted string without its quotes and escapes; anything else as it stands
@@ -158,7 +167,8 @@ mod tests {
     /// RFC 3261 §7.3.1: white space may surround `;` and `=`; a fold is white space.
     #[test]
     fn parameters_are_found_in_any_case_and_through_folds() {
-        let params = Params::parse(b" ; Tag \r\n = 98asjd8 ; lr;q=0.33 ; x=\"a;b,c\"").expect("well formed");
+        let params =
+            Params::parse(b" ; Tag \r\n = 98asjd8 ; lr;q=0.33 ; x=\"a;b,c\"").expect("well formed");
         assert_eq!(params.get(b"tag"), Some(b"98asjd8".as_slice()));
         assert_eq!(params.get(b"LR"), Some(b"".as_slice()));
         assert!(params.has(b"lr"));
@@ -170,10 +180,27 @@ mod tests {
 
     #[test]
     fn empty_and_broken_parameters_are_refused() {
-        for bad in [";", ";;a=b", ";a=", ";=b", ";a b", "a=b", ";a=\"open", ";a;,", ";a=b<c>"] {
+        for bad in [
+            ";",
+            ";;a=b",
+            ";a=",
+            ";=b",
+            ";a b",
+            "a=b",
+            ";a=\"open",
+            ";a;,",
+            ";a=b<c>",
+        ] {
             assert_eq!(Params::parse(bad.as_bytes()), None, "{bad}");
         }
-        for good in ["", "  ", ";a", "; a ", ";a=b;c", ";received=2001:db8::9:255; branch=z9hG4bKas3"] {
+        for good in [
+            "",
+            "  ",
+            ";a",
+            "; a ",
+            ";a=b;c",
+            ";received=2001:db8::9:255; branch=z9hG4bKas3",
+        ] {
             assert!(Params::parse(good.as_bytes()).is_some(), "{good}");
         }
     }

@@ -81,7 +81,9 @@ fn push_via(out: &mut Vec<u8>, via: &Via<'_>, others: &[u8], source: SocketAddr)
         let head = via.raw.len().saturating_sub(params.len());
         out.extend_from_slice(trim_end(cut(via.raw, 0, head)));
         for param in via.params.iter() {
-            if param.name.eq_ignore_ascii_case(b"received") || param.name.eq_ignore_ascii_case(b"rport") {
+            if param.name.eq_ignore_ascii_case(b"received")
+                || param.name.eq_ignore_ascii_case(b"rport")
+            {
                 continue;
             }
             out.push(b';');
@@ -195,9 +197,13 @@ mod tests {
     #[test]
     fn to_gets_a_tag_once_and_a_100_gets_the_timestamp() {
         let via = "Via: SIP/2.0/UDP 192.0.2.1;branch=z9hG4bK1\r\n";
-        assert!(respond(via, "sip:b@c;tag=old", 200, Some(b"new")).contains("t: sip:b@c;tag=old\r\n"));
+        assert!(
+            respond(via, "sip:b@c;tag=old", 200, Some(b"new")).contains("t: sip:b@c;tag=old\r\n")
+        );
         assert!(respond(via, "sip:b@c", 200, Some(b"new")).contains("t: sip:b@c;tag=new\r\n"));
-        assert!(respond(via, "\"open <sip:b@c>", 400, Some(b"new")).contains("t: \"open <sip:b@c>\r\n"));
+        assert!(
+            respond(via, "\"open <sip:b@c>", 400, Some(b"new")).contains("t: \"open <sip:b@c>\r\n")
+        );
         assert!(respond(via, "sip:b@c", 100, None).contains("t: sip:b@c\r\n"));
         assert!(respond(via, "sip:b@c", 100, None).contains("Timestamp: 54\r\n"));
         assert!(!respond(via, "sip:b@c", 180, None).contains("Timestamp"));

@@ -72,7 +72,9 @@ impl<'a> Uri<'a> {
     pub fn param(&self, name: &[u8]) -> Option<&'a [u8]> {
         self.params.split(|b| *b == b';').skip(1).find_map(|param| {
             let equal = memchr(b'=', param).unwrap_or(param.len());
-            cut(param, 0, equal).eq_ignore_ascii_case(name).then(|| rest(param, equal + 1))
+            cut(param, 0, equal)
+                .eq_ignore_ascii_case(name)
+                .then(|| rest(param, equal + 1))
         })
     }
 
@@ -91,7 +93,10 @@ impl<'a> Uri<'a> {
 
     /// The socket address, if the host is an IP address.
     pub fn socket_address(&self, default_port: u16) -> Option<SocketAddr> {
-        Some(SocketAddr::new(ip_address(self.host)?, self.port.unwrap_or(default_port)))
+        Some(SocketAddr::new(
+            ip_address(self.host)?,
+            self.port.unwrap_or(default_port),
+        ))
     }
 }
 
@@ -233,7 +238,9 @@ pub(crate) fn is_host(bytes: &[u8]) -> bool {
 pub fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
     match bytes {
         [b'[', inner @ .., b']'] => ipv6(inner).map(IpAddr::V6),
-        [first, ..] if first.is_ascii_digit() && !bytes.contains(&b':') => parse_text(bytes).map(IpAddr::V4),
+        [first, ..] if first.is_ascii_digit() && !bytes.contains(&b':') => {
+            parse_text(bytes).map(IpAddr::V4)
+        }
         _ => ipv6(bytes).map(IpAddr::V6),
     }
 }
@@ -301,15 +308,25 @@ mod tests {
     /// RFC 3261 §19.1.1, §19.1.3.
     #[test]
     fn sip_uris_fall_into_their_parts() {
-        let full = uri("sip:alice:secret%20w@atlanta.com:5070;transport=TCP;lr?subject=x&priority=urgent");
-        assert_eq!((full.user, full.password), (Some(&b"alice"[..]), Some(&b"secret%20w"[..])));
+        let full =
+            uri("sip:alice:secret%20w@atlanta.com:5070;transport=TCP;lr?subject=x&priority=urgent");
+        assert_eq!(
+            (full.user, full.password),
+            (Some(&b"alice"[..]), Some(&b"secret%20w"[..]))
+        );
         assert_eq!((full.host, full.port), (&b"atlanta.com"[..], Some(5070)));
         assert_eq!(full.param(b"Transport"), Some(&b"TCP"[..]));
-        assert_eq!((full.param(b"lr"), full.param(b"user")), (Some(&b""[..]), None));
+        assert_eq!(
+            (full.param(b"lr"), full.param(b"user")),
+            (Some(&b""[..]), None)
+        );
         assert_eq!(full.headers, Some(&b"subject=x&priority=urgent"[..]));
 
         let bare = uri("SIPS:atlanta.com");
-        assert_eq!((bare.scheme, bare.user, bare.port), (Scheme::Sips, None, None));
+        assert_eq!(
+            (bare.scheme, bare.user, bare.port),
+            (Scheme::Sips, None, None)
+        );
         assert_eq!(bare.host(), Some(Host::Name(b"atlanta.com")));
     }
 
@@ -317,13 +334,31 @@ mod tests {
     #[test]
     fn a_user_may_hold_separators() {
         let odd = uri("sip:1_u~(to-be!sure)&isn't+it$/crazy?,/;;*:&it+has=1@example.com");
-        assert_eq!(odd.user, Some(&b"1_u~(to-be!sure)&isn't+it$/crazy?,/;;*"[..]));
-        assert_eq!((odd.host, odd.params, odd.headers), (&b"example.com"[..], &b""[..], None));
+        assert_eq!(
+            odd.user,
+            Some(&b"1_u~(to-be!sure)&isn't+it$/crazy?,/;;*"[..])
+        );
+        assert_eq!(
+            (odd.host, odd.params, odd.headers),
+            (&b"example.com"[..], &b""[..], None)
+        );
         let semicolon = uri("sip:user;par=u%40example.net@example.com");
-        assert_eq!(semicolon.user_decoded().as_deref(), Some(&b"user;par=u@example.net"[..]));
-        assert_eq!(uri("sip:12345678#49301@h").user, Some(&b"12345678#49301"[..]));
-        assert_eq!(uri("sip:12345678%2349301@h").user_decoded().as_deref(), Some(&b"12345678#49301"[..]));
-        assert_eq!(uri("sip:nul%00@h").user_decoded().as_deref(), Some(&b"nul\0"[..]));
+        assert_eq!(
+            semicolon.user_decoded().as_deref(),
+            Some(&b"user;par=u@example.net"[..])
+        );
+        assert_eq!(
+            uri("sip:12345678#49301@h").user,
+            Some(&b"12345678#49301"[..])
+        );
+        assert_eq!(
+            uri("sip:12345678%2349301@h").user_decoded().as_deref(),
+            Some(&b"12345678#49301"[..])
+        );
+        assert_eq!(
+            uri("sip:nul%00@h").user_decoded().as_deref(),
+            Some(&b"nul\0"[..])
+        );
     }
 
     /// RFC 3261 §25.1, RFC 5118 §4.
@@ -337,12 +372,18 @@ mod tests {
         assert_eq!(address("sip:[2001:db8::10]:5070"), "2001:db8::10");
         assert_eq!(uri("sip:[2001:db8::10]:5070").port, Some(5070));
         assert_eq!(
-            (address("sip:[2001:db8::10:5070]"), uri("sip:[2001:db8::10:5070]").port),
+            (
+                address("sip:[2001:db8::10:5070]"),
+                uri("sip:[2001:db8::10:5070]").port
+            ),
             ("2001:db8::10:5070".into(), None)
         );
         assert_eq!(address("sip:[2001:db8:::192.0.2.1]"), "2001:db8::c000:201");
         assert_eq!(address("sip:[::ffff:192.0.2.1]"), "::ffff:192.0.2.1");
-        assert_eq!(uri("sip:u@300.1.1.1").host(), Some(Host::Name(b"300.1.1.1")));
+        assert_eq!(
+            uri("sip:u@300.1.1.1").host(),
+            Some(Host::Name(b"300.1.1.1"))
+        );
     }
 
     #[test]
@@ -391,11 +432,20 @@ mod tests {
     #[test]
     fn tel_and_urn_have_a_number_and_a_service() {
         let tel = uri("tel:+1-201-555-0123;phone-context=example.com");
-        assert_eq!((tel.scheme, tel.user), (Scheme::Tel, Some(&b"+1-201-555-0123"[..])));
+        assert_eq!(
+            (tel.scheme, tel.user),
+            (Scheme::Tel, Some(&b"+1-201-555-0123"[..]))
+        );
         assert_eq!(tel.param(b"phone-context"), Some(&b"example.com"[..]));
         assert_eq!(tel.host(), None);
         let sos = uri("urn:service:sos.police");
-        assert_eq!((sos.scheme, sos.opaque, sos.user), (Scheme::Urn, &b"service:sos.police"[..], None));
-        assert_eq!(uri("nobodyKnows:opaque").scheme, Scheme::Other(b"nobodyKnows"));
+        assert_eq!(
+            (sos.scheme, sos.opaque, sos.user),
+            (Scheme::Urn, &b"service:sos.police"[..], None)
+        );
+        assert_eq!(
+            uri("nobodyKnows:opaque").scheme,
+            Scheme::Other(b"nobodyKnows")
+        );
     }
 }

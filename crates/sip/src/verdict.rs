@@ -28,7 +28,10 @@ pub struct Rules {
 
 impl Default for Rules {
     fn default() -> Rules {
-        Rules { strict_headers: false, extensions: Extensions::TIMER.and(Extensions::RELIABLE) }
+        Rules {
+            strict_headers: false,
+            extensions: Extensions::TIMER.and(Extensions::RELIABLE),
+        }
     }
 }
 
@@ -74,7 +77,9 @@ impl Extensions {
 
     /// The set that these tags name; tags that this node does not implement are left out.
     pub fn from_tokens<'t>(tokens: impl IntoIterator<Item = &'t [u8]>) -> Extensions {
-        tokens.into_iter().fold(Extensions::NONE, |set, token| set.and(Extensions::of(token)))
+        tokens.into_iter().fold(Extensions::NONE, |set, token| {
+            set.and(Extensions::of(token))
+        })
     }
 
     /// Whether the set has this tag.
@@ -84,7 +89,9 @@ impl Extensions {
     }
 
     fn of(token: &[u8]) -> Extensions {
-        let found = OPTION_TAGS.iter().find(|(tag, _)| tag.eq_ignore_ascii_case(token));
+        let found = OPTION_TAGS
+            .iter()
+            .find(|(tag, _)| tag.eq_ignore_ascii_case(token));
         found.map_or(Extensions::NONE, |(_, set)| *set)
     }
 }
@@ -179,7 +186,14 @@ impl Reject {
         source: SocketAddr,
     ) -> Writer<'o> {
         let phrase = self.phrase();
-        let mut writer = response_to(out, request, self.status, phrase.as_bytes(), Some(to_tag), source);
+        let mut writer = response_to(
+            out,
+            request,
+            self.status,
+            phrase.as_bytes(),
+            Some(to_tag),
+            source,
+        );
         match self.cause {
             Cause::Extension => {
                 for tag in unsupported(request, rules.extensions) {
@@ -210,11 +224,17 @@ pub fn read<'a>(bytes: &'a [u8], framing: Framing, rules: &Rules) -> Reading<'a>
     match Message::parse(bytes, framing) {
         Ok(message) if message.is_request() => {
             let verdict = request(&message, rules);
-            Reading { message: Some(message), verdict }
+            Reading {
+                message: Some(message),
+                verdict,
+            }
         }
         Ok(message) => {
             let verdict = response(&message);
-            Reading { message: Some(message), verdict }
+            Reading {
+                message: Some(message),
+                verdict,
+            }
         }
         Err(error) => unreadable(bytes, error),
     }
@@ -229,11 +249,21 @@ pub fn unreadable(bytes: &[u8], error: ParseError) -> Reading<'_> {
         let known = error == ParseError::Empty
             || error == ParseError::TooLarge
             || cut(line, 0, 4).eq_ignore_ascii_case(b"SIP/");
-        let cause = if known { Cause::Malformed(error) } else { Cause::NotSip };
-        return Reading { message: None, verdict: Verdict::Drop(cause) };
+        let cause = if known {
+            Cause::Malformed(error)
+        } else {
+            Cause::NotSip
+        };
+        return Reading {
+            message: None,
+            verdict: Verdict::Drop(cause),
+        };
     };
     let verdict = refuse(&message, Cause::Malformed(error));
-    Reading { message: Some(message), verdict }
+    Reading {
+        message: Some(message),
+        verdict,
+    }
 }
 
 /// Judges a request that could be parsed.
@@ -286,7 +316,9 @@ fn refuse(message: &Message<'_>, cause: Cause) -> Verdict {
 }
 
 fn check_request(message: &Message<'_>, rules: &Rules) -> Result<(), Cause> {
-    let Some(method) = message.method() else { return Err(Cause::NotSip) };
+    let Some(method) = message.method() else {
+        return Err(Cause::NotSip);
+    };
     let top = check_common(message)?;
     let (_, cseq_method) = message.cseq()?;
     if cseq_method != method {
@@ -306,7 +338,10 @@ fn check_request(message: &Message<'_>, rules: &Rules) -> Result<(), Cause> {
     }
     // RFC 3261 §16.3, RFC 4475 §3.3.11: Max-Forwards does not matter for requests that end here. Carriers probe us by
     // OPTIONS with Max-Forwards 0.
-    let is_answered = matches!(method, Method::Ack | Method::Cancel | Method::Options | Method::Register);
+    let is_answered = matches!(
+        method,
+        Method::Ack | Method::Cancel | Method::Options | Method::Register
+    );
     let ends_here = is_answered || message.to_tag()?.is_some();
     if max_forwards == Some(0) && !ends_here {
         return Err(Cause::TooManyHops);
@@ -342,14 +377,24 @@ fn check_common<'a>(message: &Message<'a>) -> Result<Via<'a>, Cause> {
     for name in [Name::From, Name::To, Name::CallId, Name::CSeq] {
         once(message, name)?;
     }
-    message.from()?.parse_uri().map_err(|_| ParseError::Malformed(Name::From))?;
-    message.to()?.parse_uri().map_err(|_| ParseError::Malformed(Name::To))?;
+    message
+        .from()?
+        .parse_uri()
+        .map_err(|_| ParseError::Malformed(Name::From))?;
+    message
+        .to()?
+        .parse_uri()
+        .map_err(|_| ParseError::Malformed(Name::To))?;
     message.call_id()?;
     Ok(top)
 }
 
 fn once(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
-    if message.count(name) > 1 { Err(ParseError::Repeated(name)) } else { Ok(()) }
+    if message.count(name) > 1 {
+        Err(ParseError::Repeated(name))
+    } else {
+        Ok(())
+    }
 }
 
 fn bounded(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
@@ -378,7 +423,9 @@ fn check_addresses(message: &Message<'_>, method: Method<'_>) -> Result<(), Caus
     for name in [Name::Route, Name::RecordRoute] {
         bounded(message, name)?;
         for value in message.addresses(name) {
-            value?.parse_uri().map_err(|_| ParseError::Malformed(name))?;
+            value?
+                .parse_uri()
+                .map_err(|_| ParseError::Malformed(name))?;
         }
     }
     bounded(message, Name::Contact)?;
@@ -406,7 +453,11 @@ fn check_contact(address: &NameAddr<'_>, method: Method<'_>) -> Result<(), Cause
     let malformed = ParseError::Malformed(Name::Contact);
     let uri = address.parse_uri().map_err(|_| malformed)?;
     // §8.1.1.8: the remote target must be reachable.
-    if method == Method::Invite && !uri.is_sip() { Err(malformed.into()) } else { Ok(()) }
+    if method == Method::Invite && !uri.is_sip() {
+        Err(malformed.into())
+    } else {
+        Ok(())
+    }
 }
 
 /// The checks that `strict_headers` adds to the RFC's minimum.
@@ -431,14 +482,23 @@ fn unsupported<'m, 'a>(
 ) -> impl Iterator<Item = &'a [u8]> + 'm {
     // The registrar always supports Path (RFC 3327 §5.3).
     let is_register = message.method() == Some(Method::Register);
-    let extensions = if is_register { extensions.and(Extensions::PATH) } else { extensions };
-    message.values(Name::Require).filter(move |tag| !tag.is_empty() && !extensions.contains(tag))
+    let extensions = if is_register {
+        extensions.and(Extensions::PATH)
+    } else {
+        extensions
+    };
+    message
+        .values(Name::Require)
+        .filter(move |tag| !tag.is_empty() && !extensions.contains(tag))
 }
 
 /// §8.2.3: the body of an offer or answer is a session description, alone or among other parts.
 /// Bodies of other methods are passed on as they are.
 fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
-    if !matches!(method, Method::Invite | Method::Update | Method::Prack | Method::Ack) {
+    if !matches!(
+        method,
+        Method::Invite | Method::Update | Method::Prack | Method::Ack
+    ) {
         return Ok(());
     }
     let content_type = message.content_type()?;
@@ -448,8 +508,9 @@ fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
         {
             return Err(Cause::Encoding);
         }
-        let readable =
-            |t: &MediaType<'_>| t.is(b"application", b"sdp") || t.kind.eq_ignore_ascii_case(b"multipart");
+        let readable = |t: &MediaType<'_>| {
+            t.is(b"application", b"sdp") || t.kind.eq_ignore_ascii_case(b"multipart")
+        };
         // A recorder asks for a snapshot with it. RFC 7866 §9.2, RFC 7865 and their drafts name three types.
         let is_of_recorder = |t: &MediaType<'_>| {
             let subtypes: [&[u8]; 3] = [b"rs-metadata", b"rs-metadata+xml", b"rs-metadata-request"];
@@ -478,12 +539,15 @@ fn accepts_sdp(message: &Message<'_>) -> bool {
     if message.get(Name::Accept).is_none() {
         return true;
     }
-    message.values(Name::Accept).filter_map(MediaType::parse).any(|range| {
-        range.is(b"application", b"sdp")
-            || range.is(b"application", b"*")
-            || range.is(b"*", b"*")
-            || range.kind.eq_ignore_ascii_case(b"multipart")
-    })
+    message
+        .values(Name::Accept)
+        .filter_map(MediaType::parse)
+        .any(|range| {
+            range.is(b"application", b"sdp")
+                || range.is(b"application", b"*")
+                || range.is(b"*", b"*")
+                || range.kind.eq_ignore_ascii_case(b"multipart")
+        })
 }
 
 #[cfg(test)]
@@ -504,15 +568,22 @@ mod tests {
         read(bytes, Framing::Datagram, rules).verdict.to_string()
     }
 
-    const LAX: Rules = Rules { strict_headers: false, extensions: Extensions::TIMER };
-    const STRICT: Rules = Rules { strict_headers: true, extensions: Extensions::NONE };
+    const LAX: Rules = Rules {
+        strict_headers: false,
+        extensions: Extensions::TIMER,
+    };
+    const STRICT: Rules = Rules {
+        strict_headers: true,
+        extensions: Extensions::NONE,
+    };
 
     /// EX19: under `strict_headers` a 400 names Max-Forwards, Contact and Content-Type too.
     #[test]
     fn ex19_strict_headers_demand_max_forwards_contact_and_content_type() {
         let mf = "Max-Forwards: 70\r\n";
         let contact = "Max-Forwards: 70\r\nContact: <sip:a@192.0.2.9>\r\n";
-        let whole = "Max-Forwards: 70\r\nContact: <sip:a@192.0.2.9>\r\nContent-Type: application/sdp\r\n";
+        let whole =
+            "Max-Forwards: 70\r\nContact: <sip:a@192.0.2.9>\r\nContent-Type: application/sdp\r\n";
         for (extra, expected) in [
             ("", "reject 400 Missing Max-Forwards"),
             (mf, "reject 400 Missing Contact"),
@@ -534,8 +605,14 @@ mod tests {
     fn ex20_a_request_without_hops_left_is_refused() {
         let none = "Max-Forwards: 0\r\n";
         for method in ["INVITE", "BYE"] {
-            assert_eq!(judge(&message(method, none, ""), &LAX), "reject 483 Too Many Hops");
-            assert_eq!(judge(&message(method, "Max-Forwards: 1\r\n", ""), &LAX), "accept");
+            assert_eq!(
+                judge(&message(method, none, ""), &LAX),
+                "reject 483 Too Many Hops"
+            );
+            assert_eq!(
+                judge(&message(method, "Max-Forwards: 1\r\n", ""), &LAX),
+                "accept"
+            );
         }
         for method in ["CANCEL", "ACK", "OPTIONS", "REGISTER"] {
             assert_eq!(judge(&message(method, none, ""), &LAX), "accept");
@@ -551,7 +628,9 @@ mod tests {
     fn unsupported_names_the_extensions_that_are_missing() {
         let bytes = message("INVITE", "Require: timer, x-one\r\nRequire: X-Two\r\n", "");
         let reading = read(&bytes, Framing::Datagram, &LAX);
-        let Verdict::Reject(reject) = reading.verdict else { panic!("{}", reading.verdict) };
+        let Verdict::Reject(reject) = reading.verdict else {
+            panic!("{}", reading.verdict)
+        };
         let mut out = Vec::new();
         let source = "192.0.2.9:5070".parse().expect("an address");
         let request = reading.message.expect("it could be read");
@@ -559,12 +638,18 @@ mod tests {
         let answer = Message::parse(&out, Framing::Stream).expect("what we write, we read");
         assert_eq!(answer.status(), Some(420));
         assert_eq!(answer.reason_phrase(), b"Bad Extension");
-        assert_eq!(answer.values(Name::Unsupported).collect::<Vec<_>>(), [&b"x-one"[..], b"X-Two"]);
+        assert_eq!(
+            answer.values(Name::Unsupported).collect::<Vec<_>>(),
+            [&b"x-one"[..], b"X-Two"]
+        );
         assert_eq!(answer.to_tag(), Ok(Some(&b"t1"[..])));
         assert_eq!(answer_target(&request, source), Some(source));
         // With nothing supported, timer is in the list too.
         let reading = read(&bytes, Framing::Datagram, &STRICT);
-        assert_eq!(reading.verdict.to_string(), "reject 400 Missing Max-Forwards");
+        assert_eq!(
+            reading.verdict.to_string(),
+            "reject 400 Missing Max-Forwards"
+        );
         assert_eq!(unsupported(&request, Extensions::NONE).count(), 3);
     }
 
@@ -573,15 +658,28 @@ mod tests {
     fn a_body_that_cannot_be_read_is_refused_with_what_would_do() {
         let bytes = message("INVITE", "Content-Type: text/plain\r\n", "hi");
         let reading = read(&bytes, Framing::Datagram, &LAX);
-        let Verdict::Reject(reject) = reading.verdict else { panic!("{}", reading.verdict) };
+        let Verdict::Reject(reject) = reading.verdict else {
+            panic!("{}", reading.verdict)
+        };
         let mut out = Vec::new();
         let source = "192.0.2.9:5070".parse().expect("an address");
-        reject.answer(&mut out, &reading.message.expect("read"), &LAX, b"t1", source).end();
+        reject
+            .answer(
+                &mut out,
+                &reading.message.expect("read"),
+                &LAX,
+                b"t1",
+                source,
+            )
+            .end();
         let answer = Message::parse(&out, Framing::Stream).expect("what we write, we read");
         assert!(answer.has_token(Name::Accept, b"application/sdp"));
         assert_eq!(answer.status(), Some(415));
         // The same body in a method that we only pass on.
-        assert_eq!(judge(&message("INFO", "Content-Type: text/plain\r\n", "hi"), &LAX), "accept");
+        assert_eq!(
+            judge(&message("INFO", "Content-Type: text/plain\r\n", "hi"), &LAX),
+            "accept"
+        );
     }
 
     /// RFC 3261 §21.4.1, §18.2.2: broken parameters of a Via do not stop the answer.
@@ -590,8 +688,14 @@ mod tests {
         let bytes = b"BYE sip:b SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.9:5070;;\r\nTo: <sip:b>\r\nl: 0\r\n\r\n";
         let reading = read(bytes, Framing::Datagram, &LAX);
         assert_eq!(reading.verdict.to_string(), "reject 400 Malformed Via");
-        let (message, source) = (reading.message.expect("read"), "192.0.2.1:9".parse().expect("an address"));
-        assert_eq!(answer_target(&message, source), Some("192.0.2.1:5070".parse().expect("an address")));
+        let (message, source) = (
+            reading.message.expect("read"),
+            "192.0.2.1:9".parse().expect("an address"),
+        );
+        assert_eq!(
+            answer_target(&message, source),
+            Some("192.0.2.1:5070".parse().expect("an address"))
+        );
         let too_large = [bytes.as_slice(), &[b'z'; 70_000]].concat();
         assert_eq!(judge(&too_large, &LAX), "reject 513 Message Too Large");
     }
@@ -605,8 +709,14 @@ mod tests {
             [start.as_bytes(), b"\r\n", &request[line + 1..]].concat()
         };
         assert_eq!(judge(&response("SIP/2.0 180 Ringing"), &LAX), "accept");
-        assert_eq!(judge(&response("SIP/2.0 99 No"), &LAX), "drop Malformed status code");
-        assert_eq!(judge(b"SIP/2.0 200 OK\r\nl: 0\r\n\r\n", &LAX), "drop Missing Via");
+        assert_eq!(
+            judge(&response("SIP/2.0 99 No"), &LAX),
+            "drop Malformed status code"
+        );
+        assert_eq!(
+            judge(b"SIP/2.0 200 OK\r\nl: 0\r\n\r\n", &LAX),
+            "drop Missing Via"
+        );
     }
 
     #[test]

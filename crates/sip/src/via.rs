@@ -86,17 +86,24 @@ impl<'a> Via<'a> {
 
     /// Whether the branch follows RFC 3261: the magic cookie and at least one more byte (§8.1.1.7).
     pub fn has_rfc3261_branch(&self) -> bool {
-        self.branch.is_some_and(|b| b.len() > MAGIC_COOKIE.len() && starts_with_cookie(b))
+        self.branch
+            .is_some_and(|b| b.len() > MAGIC_COOKIE.len() && starts_with_cookie(b))
     }
 
     /// Whether the branch is the magic cookie and nothing else, which identifies nothing.
     pub fn has_empty_branch(&self) -> bool {
-        self.branch.is_some_and(|b| b.len() == MAGIC_COOKIE.len() && starts_with_cookie(b))
+        self.branch
+            .is_some_and(|b| b.len() == MAGIC_COOKIE.len() && starts_with_cookie(b))
     }
 
     /// The port of sent-by, or the transport's own (RFC 3261 §18.2.2).
     pub fn port_or_default(&self) -> u16 {
-        self.port.unwrap_or(if self.transport.eq_ignore_ascii_case(b"TLS") { 5061 } else { 5060 })
+        self.port
+            .unwrap_or(if self.transport.eq_ignore_ascii_case(b"TLS") {
+                5061
+            } else {
+                5060
+            })
     }
 
     /// The host of sent-by, if it is an address.
@@ -109,7 +116,9 @@ impl<'a> Via<'a> {
 pub const MAGIC_COOKIE: &[u8] = b"z9hG4bK";
 
 fn starts_with_cookie(branch: &[u8]) -> bool {
-    branch.get(..MAGIC_COOKIE.len()).is_some_and(|head| head.eq_ignore_ascii_case(MAGIC_COOKIE))
+    branch
+        .get(..MAGIC_COOKIE.len())
+        .is_some_and(|head| head.eq_ignore_ascii_case(MAGIC_COOKIE))
 }
 
 /// `sent-protocol = protocol-name SLASH protocol-version SLASH transport`, then white space.
@@ -124,7 +133,8 @@ fn sent_protocol(raw: &[u8]) -> Option<(&[u8], usize)> {
     let sip = cut(raw, 0, name).eq_ignore_ascii_case(b"SIP");
     let slashes = at(raw, slash) == b'/' && at(raw, second) == b'/';
     let spaced = skip_space(raw, end) > end;
-    (sip && slashes && version > from && end > transport && spaced).then(|| (cut(raw, transport, end), end))
+    (sip && slashes && version > from && end > transport && spaced)
+        .then(|| (cut(raw, transport, end), end))
 }
 
 /// `sent-by = host [ COLON port ]`, and what follows.
@@ -175,7 +185,10 @@ mod tests {
             (plain.transport, plain.host, plain.port),
             (&b"UDP"[..], &b"pc33.atlanta.com"[..], Some(5066))
         );
-        assert_eq!((plain.branch, plain.rport), (Some(&b"z9hG4bK776"[..]), Rport::Asked));
+        assert_eq!(
+            (plain.branch, plain.rport),
+            (Some(&b"z9hG4bK776"[..]), Rport::Asked)
+        );
         assert!(plain.has_rfc3261_branch() && !plain.has_empty_branch());
 
         let spaced = via("SIP  /   2.0\r\n /UDP\r\n    192.0.2.2 : 5070 ; branch =\r\n z9hG4bK3");
@@ -219,9 +232,18 @@ mod tests {
     fn a_response_goes_to_the_source_at_the_port_that_was_asked_for() {
         let source: SocketAddr = "192.0.2.1:9988".parse().expect("an address");
         let at = |value: &str| response_target(&via(value), source).to_string();
-        assert_eq!(at("SIP/2.0/UDP 10.1.1.1:4540;rport;branch=z9hG4bK1"), "192.0.2.1:9988");
-        assert_eq!(at("SIP/2.0/UDP 10.1.1.1:4540;branch=z9hG4bK1"), "192.0.2.1:4540");
+        assert_eq!(
+            at("SIP/2.0/UDP 10.1.1.1:4540;rport;branch=z9hG4bK1"),
+            "192.0.2.1:9988"
+        );
+        assert_eq!(
+            at("SIP/2.0/UDP 10.1.1.1:4540;branch=z9hG4bK1"),
+            "192.0.2.1:4540"
+        );
         assert_eq!(at("SIP/2.0/UDP 10.1.1.1;branch=z9hG4bK1"), "192.0.2.1:5060");
-        assert_eq!(at("SIP/2.0/UDP 10.1.1.1;maddr=203.0.113.9;branch=z9hG4bK1"), "192.0.2.1:5060");
+        assert_eq!(
+            at("SIP/2.0/UDP 10.1.1.1;maddr=203.0.113.9;branch=z9hG4bK1"),
+            "192.0.2.1:5060"
+        );
     }
 }

@@ -29,7 +29,14 @@ impl<'o> Writer<'o> {
         out.extend_from_slice(b"SIP/2.0 ");
         push_number(out, u32::from(status));
         out.push(b' ');
-        push_line(out, if reason.is_empty() { reason_of(status).as_bytes() } else { reason });
+        push_line(
+            out,
+            if reason.is_empty() {
+                reason_of(status).as_bytes()
+            } else {
+                reason
+            },
+        );
         out.extend_from_slice(b"\r\n");
         Writer { out }
     }
@@ -47,7 +54,9 @@ impl<'o> Writer<'o> {
     /// A header of any name.
     pub fn named(&mut self, name: &[u8], parts: &[&[u8]]) -> &mut Self {
         let from = self.out.len();
-        let length = parts.iter().fold(name.len() + 4, |sum, part| sum + part.len());
+        let length = parts
+            .iter()
+            .fold(name.len() + 4, |sum, part| sum + part.len());
         self.out.reserve(length);
         self.out.extend_from_slice(name);
         self.out.extend_from_slice(b": ");
@@ -122,7 +131,10 @@ impl<'o> Writer<'o> {
 
     /// Ends the message with a body whose Content-Type and other body headers were copied before.
     pub fn body_only(&mut self, body: &[u8]) {
-        self.number(Name::ContentLength, u32::try_from(body.len()).unwrap_or(u32::MAX));
+        self.number(
+            Name::ContentLength,
+            u32::try_from(body.len()).unwrap_or(u32::MAX),
+        );
         self.out.extend_from_slice(b"\r\n");
         self.out.extend_from_slice(body);
     }
@@ -143,9 +155,14 @@ fn push_line(out: &mut Vec<u8>, bytes: &[u8]) {
 /// Replaces each CR or LF written since `from` with a space.
 #[inline]
 fn keep_line(out: &mut [u8], from: usize) {
-    let Some(pushed) = out.get_mut(from..) else { return };
+    let Some(pushed) = out.get_mut(from..) else {
+        return;
+    };
     if memchr2(b'\r', b'\n', pushed).is_some() {
-        pushed.iter_mut().filter(|b| matches!(b, b'\r' | b'\n')).for_each(|b| *b = b' ');
+        pushed
+            .iter_mut()
+            .filter(|b| matches!(b, b'\r' | b'\n'))
+            .for_each(|b| *b = b' ');
     }
 }
 
@@ -171,13 +188,18 @@ mod tests {
 
     #[test]
     fn what_is_not_ours_is_copied_to_the_byte() {
-        let bytes = b"BYE sip:a@b SIP/2.0\r\nm : <sip:x@y>\r\nX-A:1\r\ncontact:\r\n\t<sip:z@y> ;q=1 \r\n\
+        let bytes =
+            b"BYE sip:a@b SIP/2.0\r\nm : <sip:x@y>\r\nX-A:1\r\ncontact:\r\n\t<sip:z@y> ;q=1 \r\n\
             x-a :  2\r\nl: 1\r\n\r\n.";
         let message = Message::parse(bytes, Framing::Datagram).expect("well formed");
         let mut out = Vec::new();
         let mut writer = Writer::request(&mut out, Method::Bye, b"sip:a@b");
-        writer.copy(&message, Name::Contact).copy_where(&message, |h| h.name.eq_ignore_ascii_case(b"X-A"));
-        writer.copy(&message, Name::ContentLength).body_only(message.body());
+        writer
+            .copy(&message, Name::Contact)
+            .copy_where(&message, |h| h.name.eq_ignore_ascii_case(b"X-A"));
+        writer
+            .copy(&message, Name::ContentLength)
+            .body_only(message.body());
         let expected = "BYE sip:a@b SIP/2.0\r\nm : <sip:x@y>\r\ncontact:\r\n\t<sip:z@y> ;q=1 \r\nX-A:1\r\n\
             x-a :  2\r\nContent-Length: 1\r\n\r\n.";
         assert_eq!(String::from_utf8_lossy(&out), expected);
@@ -187,8 +209,13 @@ mod tests {
     fn headers_numbers_and_bodies_are_written_in_order() {
         let mut out = b"kept".to_vec();
         let mut writer = Writer::response(&mut out, 486, b"");
-        writer.number(Name::RetryAfter, 0).number(Name::Expires, u32::MAX).cseq(4711, Method::Invite);
-        writer.named(b"X-Tag", &[b"a", b"", b"b"]).body(b"text/plain", b"hi");
+        writer
+            .number(Name::RetryAfter, 0)
+            .number(Name::Expires, u32::MAX)
+            .cseq(4711, Method::Invite);
+        writer
+            .named(b"X-Tag", &[b"a", b"", b"b"])
+            .body(b"text/plain", b"hi");
         let expected = "keptSIP/2.0 486 Busy Here\r\nRetry-After: 0\r\nExpires: 4294967295\r\nCSeq: 4711 INVITE\r\n\
             X-Tag: ab\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\nhi";
         assert_eq!(String::from_utf8_lossy(&out), expected);
@@ -201,6 +228,9 @@ mod tests {
             .header(Name::Subject, &[b"a\r\nEvil: yes", b"\n"])
             .end();
         let text = String::from_utf8_lossy(&out).into_owned();
-        assert_eq!(text, "A  B: c sip:x     SIP/2.0\r\nSubject: a  Evil: yes \r\nContent-Length: 0\r\n\r\n");
+        assert_eq!(
+            text,
+            "A  B: c sip:x     SIP/2.0\r\nSubject: a  Evil: yes \r\nContent-Length: 0\r\n\r\n"
+        );
     }
 }

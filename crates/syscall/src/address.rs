@@ -30,7 +30,9 @@ impl RawAddress {
                 raw.v4 = libc::sockaddr_in {
                     sin_family: libc::AF_INET as libc::sa_family_t,
                     sin_port: v4.port().to_be(),
-                    sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes(v4.ip().octets()) },
+                    sin_addr: libc::in_addr {
+                        s_addr: u32::from_ne_bytes(v4.ip().octets()),
+                    },
                     sin_zero: [0; 8],
                 };
                 (raw, mem::size_of::<libc::sockaddr_in>() as libc::socklen_t)
@@ -40,7 +42,9 @@ impl RawAddress {
                     sin6_family: libc::AF_INET6 as libc::sa_family_t,
                     sin6_port: v6.port().to_be(),
                     sin6_flowinfo: v6.flowinfo(),
-                    sin6_addr: libc::in6_addr { s6_addr: v6.ip().octets() },
+                    sin6_addr: libc::in6_addr {
+                        s6_addr: v6.ip().octets(),
+                    },
                     sin6_scope_id: v6.scope_id(),
                 };
                 (raw, mem::size_of::<libc::sockaddr_in6>() as libc::socklen_t)
@@ -62,7 +66,12 @@ impl RawAddress {
                     let raw = self.v6;
                     let ip = Ipv6Addr::from(raw.sin6_addr.s6_addr);
                     let port = u16::from_be(raw.sin6_port);
-                    SocketAddr::V6(SocketAddrV6::new(ip, port, raw.sin6_flowinfo, raw.sin6_scope_id))
+                    SocketAddr::V6(SocketAddrV6::new(
+                        ip,
+                        port,
+                        raw.sin6_flowinfo,
+                        raw.sin6_scope_id,
+                    ))
                 }
                 _ => SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
             }
@@ -76,7 +85,12 @@ mod tests {
 
     #[test]
     fn addresses_of_both_families_survive_the_round_trip() {
-        for text in ["192.0.2.1:5060", "[2001:db8::1]:5061", "127.0.0.1:65535", "[fe80::1%3]:9"] {
+        for text in [
+            "192.0.2.1:5060",
+            "[2001:db8::1]:5061",
+            "127.0.0.1:65535",
+            "[fe80::1%3]:9",
+        ] {
             let address: SocketAddr = text.parse().expect("literal");
             let (raw, length) = RawAddress::from_rust(address);
             assert_eq!(raw.to_rust(length), address);

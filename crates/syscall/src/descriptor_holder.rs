@@ -42,8 +42,10 @@ impl DescriptorHolder {
     pub fn start(exchange: LastExchange) -> io::Result<DescriptorHolder> {
         // SAFETY: the call takes no pointers.
         let parent = unsafe { libc::syscall(libc::SYS_pidfd_open, libc::getpid(), 0) };
-        let parent =
-            c_int::try_from(parent).ok().filter(|fd| *fd >= 0).ok_or_else(io::Error::last_os_error)?;
+        let parent = c_int::try_from(parent)
+            .ok()
+            .filter(|fd| *fd >= 0)
+            .ok_or_else(io::Error::last_os_error)?;
         // SAFETY: the descriptor is new, and has no other owner.
         let parent = unsafe { OwnedFd::from_raw_fd(parent) };
         let task = vec![Task { parent, exchange }];
@@ -62,11 +64,18 @@ impl DescriptorHolder {
                 flags,
                 task.as_ptr().cast_mut().cast(),
             );
-            let started = if pid < 0 { Err(io::Error::last_os_error()) } else { Ok(pid) };
+            let started = if pid < 0 {
+                Err(io::Error::last_os_error())
+            } else {
+                Ok(pid)
+            };
             libc::pthread_sigmask(libc::SIG_SETMASK, before.as_ptr(), ptr::null_mut());
             started
         };
-        Ok(DescriptorHolder { pid: started?, _shared: (task, stack) })
+        Ok(DescriptorHolder {
+            pid: started?,
+            _shared: (task, stack),
+        })
     }
 }
 
@@ -89,18 +98,44 @@ extern "C" fn hold(task: *mut c_void) -> c_int {
     // SAFETY: the name is a C string. A signal to the parent's process group must not end the child.
     unsafe {
         libc::syscall(libc::SYS_setpgid, 0, 0);
-        libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"banyan-sockets".as_ptr());
+        libc::syscall(
+            libc::SYS_prctl,
+            libc::PR_SET_NAME,
+            c"banyan-sockets".as_ptr(),
+        );
     }
     if !is_readable(parent, None) {
         return 1;
     }
-    let LastExchange { request, requests, replies, closed_last } = exchange;
+    let LastExchange {
+        request,
+        requests,
+        replies,
+        closed_last,
+    } = exchange;
     // SAFETY: the pointer and the length are those of one slice.
-    unsafe { libc::syscall(libc::SYS_write, requests.as_raw_fd(), request.as_ptr(), request.len()) };
+    unsafe {
+        libc::syscall(
+            libc::SYS_write,
+            requests.as_raw_fd(),
+            request.as_ptr(),
+            request.len(),
+        )
+    };
     let mut byte = 1_u8;
-    while byte != 0 && is_readable(replies, Some(libc::timespec { tv_sec: 1, tv_nsec: 0 })) {
+    while byte != 0
+        && is_readable(
+            replies,
+            Some(libc::timespec {
+                tv_sec: 1,
+                tv_nsec: 0,
+            }),
+        )
+    {
         // SAFETY: the buffer has room for the one byte.
-        if unsafe { libc::syscall(libc::SYS_read, replies.as_raw_fd(), &raw mut byte, 1_usize) } <= 0 {
+        if unsafe { libc::syscall(libc::SYS_read, replies.as_raw_fd(), &raw mut byte, 1_usize) }
+            <= 0
+        {
             break;
         }
     }
@@ -116,11 +151,22 @@ extern "C" fn hold(task: *mut c_void) -> c_int {
 }
 
 fn is_readable(fd: &OwnedFd, mut timeout: Option<libc::timespec>) -> bool {
-    let mut polled = libc::pollfd { fd: fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
+    let mut polled = libc::pollfd {
+        fd: fd.as_raw_fd(),
+        events: libc::POLLIN,
+        revents: 0,
+    };
     let timeout = timeout.as_mut().map_or(ptr::null_mut(), ptr::from_mut);
     // SAFETY: one `pollfd` and the timeout are valid for the call, and there is no signal mask.
     unsafe {
-        libc::syscall(libc::SYS_ppoll, &raw mut polled, 1_usize, timeout, ptr::null::<c_void>(), 0_usize) > 0
+        libc::syscall(
+            libc::SYS_ppoll,
+            &raw mut polled,
+            1_usize,
+            timeout,
+            ptr::null::<c_void>(),
+            0_usize,
+        ) > 0
     }
 }
 

@@ -16,12 +16,18 @@ pub struct OpenFiles {
 /// # Errors
 /// `getrlimit` fails.
 pub fn open_files() -> io::Result<OpenFiles> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    let mut limit = libc::rlimit {
+        rlim_cur: 0,
+        rlim_max: 0,
+    };
     // SAFETY: `limit` is ours and of the type that the call fills.
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) } != 0 {
         return Err(io::Error::last_os_error());
     }
-    Ok(OpenFiles { now: limit.rlim_cur, ceiling: limit.rlim_max })
+    Ok(OpenFiles {
+        now: limit.rlim_cur,
+        ceiling: limit.rlim_max,
+    })
 }
 
 /// Raises the limit to at least `wanted`, beyond the ceiling where we are privileged, else to the ceiling;
@@ -42,7 +48,10 @@ pub fn raise_open_files(wanted: u64) -> io::Result<OpenFiles> {
 }
 
 fn set(now: u64, ceiling: u64) -> io::Result<()> {
-    let limit = libc::rlimit { rlim_cur: now, rlim_max: ceiling };
+    let limit = libc::rlimit {
+        rlim_cur: now,
+        rlim_max: ceiling,
+    };
     // SAFETY: the call only reads `limit`.
     if unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) } == 0 {
         Ok(())

@@ -27,13 +27,20 @@ impl SharedMemory {
     /// The file lies on a disk, where a write to memory may wait; another process has it; there is no room.
     pub fn open(path: &Path, length: usize) -> io::Result<SharedMemory> {
         let mut options = OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
+        let file = options
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(path)?;
         if !is_in_memory(&file)? {
             return Err(io::Error::other(
                 "it lies on a disk, which calls would wait for; /dev/shm is in memory",
             ));
         }
-        file.try_lock().map_err(|_| io::Error::other("another process uses it"))?;
+        file.try_lock()
+            .map_err(|_| io::Error::other("another process uses it"))?;
         if file.metadata()?.len() != length as u64 {
             file.set_len(0)?;
         }
@@ -46,12 +53,25 @@ impl SharedMemory {
         }
         let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED);
         // SAFETY: the kernel chooses the place, and the file is as long as the mapping.
-        let at = unsafe { libc::mmap(ptr::null_mut(), length, protection, flags, file.as_raw_fd(), 0) };
+        let at = unsafe {
+            libc::mmap(
+                ptr::null_mut(),
+                length,
+                protection,
+                flags,
+                file.as_raw_fd(),
+                0,
+            )
+        };
         if at == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
         let at = NonNull::new(at.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
-        Ok(SharedMemory { at, length, _file: file })
+        Ok(SharedMemory {
+            at,
+            length,
+            _file: file,
+        })
     }
 }
 

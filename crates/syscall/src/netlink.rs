@@ -45,7 +45,11 @@ impl Netlink {
             Some(Protocol::from(protocol)),
         )?;
         socket.set_read_timeout(Some(PATIENCE))?;
-        Ok(Netlink { socket, sequence: 0, buffer: vec![0; 32 << 10] })
+        Ok(Netlink {
+            socket,
+            sequence: 0,
+            buffer: vec![0; 32 << 10],
+        })
     }
 
     /// Sends a request, and gives the bodies of its answers.
@@ -75,8 +79,14 @@ impl Netlink {
                     found.push(body.to_vec());
                     continue;
                 }
-                let code = body.first_chunk().map_or(0, |code| i32::from_ne_bytes(*code));
-                return if code == 0 { Ok(found) } else { Err(io::Error::from_raw_os_error(-code)) };
+                let code = body
+                    .first_chunk()
+                    .map_or(0, |code| i32::from_ne_bytes(*code));
+                return if code == 0 {
+                    Ok(found)
+                } else {
+                    Err(io::Error::from_raw_os_error(-code))
+                };
             }
         }
     }
@@ -87,7 +97,12 @@ fn message(bytes: &[u8]) -> Option<(u16, u32, &[u8], &[u8])> {
     let length = usize::try_from(u32::from_ne_bytes(*bytes.first_chunk()?)).ok()?;
     let kind = u16::from_ne_bytes(bytes.get(4..6)?.try_into().ok()?);
     let sequence = u32::from_ne_bytes(bytes.get(8..12)?.try_into().ok()?);
-    Some((kind, sequence, bytes.get(HEAD..length)?, bytes.get(aligned(length)..).unwrap_or_default()))
+    Some((
+        kind,
+        sequence,
+        bytes.get(HEAD..length)?,
+        bytes.get(aligned(length)..).unwrap_or_default(),
+    ))
 }
 
 /// Appends an attribute (rtattr).
@@ -112,12 +127,18 @@ pub fn attributes(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
 
 /// The value of a body's first attribute of a kind.
 pub fn find(body: &[u8], wanted: u16) -> Option<&[u8]> {
-    attributes(body).find(|(kind, _)| kind & !NESTED == wanted).map(|(_, value)| value)
+    attributes(body)
+        .find(|(kind, _)| kind & !NESTED == wanted)
+        .map(|(_, value)| value)
 }
 
 /// The value of a string attribute.
 pub fn find_text(body: &[u8], wanted: u16) -> Option<String> {
-    Some(String::from_utf8_lossy(find(body, wanted)?).trim_end_matches('\0').to_owned())
+    Some(
+        String::from_utf8_lossy(find(body, wanted)?)
+            .trim_end_matches('\0')
+            .to_owned(),
+    )
 }
 
 fn aligned(length: usize) -> usize {

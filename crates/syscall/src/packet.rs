@@ -46,7 +46,11 @@ pub fn packet_socket(interface: u32, hears: FrameFilter) -> io::Result<OwnedFd> 
             mem::size_of::<libc::sockaddr_ll>() as libc::socklen_t,
         )
     };
-    if result == 0 { Ok(socket) } else { Err(io::Error::last_os_error()) }
+    if result == 0 {
+        Ok(socket)
+    } else {
+        Err(io::Error::last_os_error())
+    }
 }
 
 #[cfg(test)]
@@ -55,9 +59,12 @@ mod tests {
 
     #[test]
     fn no_socket_is_bound_to_an_interface_that_is_not_there() {
-        let error =
-            packet_socket(0x7fff_fff0, FrameFilter::Nothing).expect_err("nobody has as many interfaces");
+        let error = packet_socket(0x7fff_fff0, FrameFilter::Nothing)
+            .expect_err("nobody has as many interfaces");
         // Without the privilege it does not get as far as looking.
-        assert!([libc::ENODEV, libc::EPERM].contains(&error.raw_os_error().unwrap_or(0)), "{error}");
+        assert!(
+            [libc::ENODEV, libc::EPERM].contains(&error.raw_os_error().unwrap_or(0)),
+            "{error}"
+        );
     }
 }

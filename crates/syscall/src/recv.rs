@@ -37,7 +37,10 @@ impl RecvBatch {
     /// Room for `slots` datagrams of at most `size` bytes each.
     pub fn new(slots: usize, size: usize) -> RecvBatch {
         let slots = slots.clamp(1, 1024);
-        let empty_iovec = libc::iovec { iov_base: ptr::null_mut(), iov_len: 0 };
+        let empty_iovec = libc::iovec {
+            iov_base: ptr::null_mut(),
+            iov_len: 0,
+        };
         // SAFETY: `mmsghdr` is integers and pointers, for which all-zero bytes are a valid value.
         let empty_header: libc::mmsghdr = unsafe { std::mem::zeroed() };
         RecvBatch {
@@ -62,25 +65,35 @@ impl RecvBatch {
 
     /// The datagrams of the last receive, in the order of arrival. Those that did not fit are left out.
     pub fn iter(&self) -> impl Iterator<Item = (SocketAddr, &[u8])> {
-        self.received.iter().zip(self.buffer.chunks(self.size.max(1))).filter_map(|(received, slot)| {
-            if received.truncated {
-                None
-            } else {
-                slot.get(..received.length).map(|bytes| (received.from, bytes))
-            }
-        })
+        self.received
+            .iter()
+            .zip(self.buffer.chunks(self.size.max(1)))
+            .filter_map(|(received, slot)| {
+                if received.truncated {
+                    None
+                } else {
+                    slot.get(..received.length)
+                        .map(|bytes| (received.from, bytes))
+                }
+            })
     }
 
     /// The number of datagrams in the last batch that were too large for their slot.
     pub fn truncated(&self) -> usize {
-        self.received.iter().filter(|received| received.truncated).count()
+        self.received
+            .iter()
+            .filter(|received| received.truncated)
+            .count()
     }
 
     /// Points the kernel's structures at our memory.
     fn prepare(&mut self) {
         let mut base = self.buffer.as_mut_ptr();
-        for ((iovec, address), header) in
-            self.iovecs.iter_mut().zip(&mut self.addresses).zip(&mut self.headers)
+        for ((iovec, address), header) in self
+            .iovecs
+            .iter_mut()
+            .zip(&mut self.addresses)
+            .zip(&mut self.headers)
         {
             iovec.iov_base = base.cast();
             iovec.iov_len = self.size;
@@ -142,7 +155,10 @@ mod tests {
     use std::os::fd::AsFd;
 
     fn pair(address: &str) -> (UdpSocket, UdpSocket) {
-        (UdpSocket::bind(address).expect("bind"), UdpSocket::bind(address).expect("bind"))
+        (
+            UdpSocket::bind(address).expect("bind"),
+            UdpSocket::bind(address).expect("bind"),
+        )
     }
 
     #[test]
@@ -155,7 +171,8 @@ mod tests {
         let mut batch = RecvBatch::new(3, 100);
         assert_eq!(recv_batch(b.as_fd(), &mut batch).expect("receive"), 3);
         let from = a.local_addr().expect("bound");
-        let expected: Vec<(SocketAddr, &[u8])> = vec![(from, &[0; 3]), (from, &[1; 3]), (from, &[2; 3])];
+        let expected: Vec<(SocketAddr, &[u8])> =
+            vec![(from, &[0; 3]), (from, &[1; 3]), (from, &[2; 3])];
         assert_eq!(batch.iter().collect::<Vec<_>>(), expected);
         assert_eq!(recv_batch(b.as_fd(), &mut batch).expect("receive"), 2);
         assert_eq!(batch.len(), 2);
@@ -173,15 +190,25 @@ mod tests {
         let mut batch = RecvBatch::new(4, 100);
         assert_eq!(recv_batch(b.as_fd(), &mut batch).expect("receive"), 2);
         assert_eq!(batch.truncated(), 1);
-        assert_eq!(batch.iter().map(|(_, bytes)| bytes.to_vec()).collect::<Vec<_>>(), vec![vec![2; 100]]);
+        assert_eq!(
+            batch
+                .iter()
+                .map(|(_, bytes)| bytes.to_vec())
+                .collect::<Vec<_>>(),
+            vec![vec![2; 100]]
+        );
     }
 
     #[test]
     fn sources_over_ipv6_are_ipv6() {
         let (a, b) = pair("[::1]:0");
-        a.send_to(b"x", b.local_addr().expect("bound")).expect("send");
+        a.send_to(b"x", b.local_addr().expect("bound"))
+            .expect("send");
         let mut batch = RecvBatch::new(4, 100);
         recv_batch(b.as_fd(), &mut batch).expect("receive");
-        assert_eq!(batch.iter().next(), Some((a.local_addr().expect("bound"), &b"x"[..])));
+        assert_eq!(
+            batch.iter().next(),
+            Some((a.local_addr().expect("bound"), &b"x"[..]))
+        );
     }
 }

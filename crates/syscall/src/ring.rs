@@ -43,11 +43,19 @@ impl Ring {
     pub fn new() -> io::Result<Ring> {
         let (uring, mut probe) = (IoUring::builder().dontfork().build(ENTRIES)?, Probe::new());
         uring.submitter().register_probe(&mut probe)?;
-        let codes = [opcode::Recv::CODE, opcode::RecvMsg::CODE, opcode::Send::CODE, opcode::SendMsg::CODE];
+        let codes = [
+            opcode::Recv::CODE,
+            opcode::RecvMsg::CODE,
+            opcode::Send::CODE,
+            opcode::SendMsg::CODE,
+        ];
         if !codes.into_iter().all(|it| probe.is_supported(it)) {
             return Err(io::ErrorKind::Unsupported.into());
         }
-        Ok(Ring { uring: Some(uring), requests: Vec::new() })
+        Ok(Ring {
+            uring: Some(uring),
+            requests: Vec::new(),
+        })
     }
 
     /// Receives one datagram from each socket into its buffer. A connected socket comes with its peer's address.
@@ -59,11 +67,19 @@ impl Ring {
         from: impl IntoIterator<Item = (BorrowedFd<'a>, Option<SocketAddr>, &'a mut [u8])>,
     ) -> impl Iterator<Item = Option<(SocketAddr, usize)>> + '_ {
         self.requests.clear();
-        self.requests.extend(from.into_iter().map(|(socket, peer, buffer)| {
-            let address = peer.map_or((RawAddress::unspecified(), RawAddress::ROOM), RawAddress::from_rust);
-            let operation = if peer.is_some() { Operation::Recv } else { Operation::RecvMsg };
-            Request::new(operation, socket, address, buffer)
-        }));
+        self.requests
+            .extend(from.into_iter().map(|(socket, peer, buffer)| {
+                let address = peer.map_or(
+                    (RawAddress::unspecified(), RawAddress::ROOM),
+                    RawAddress::from_rust,
+                );
+                let operation = if peer.is_some() {
+                    Operation::Recv
+                } else {
+                    Operation::RecvMsg
+                };
+                Request::new(operation, socket, address, buffer)
+            }));
         // SAFETY: the sockets and the exclusive buffers are borrowed for `'a`, which outlasts this call.
         unsafe { self.run() };
         self.requests.iter().map(|it| {
@@ -73,19 +89,32 @@ impl Ring {
     }
 
     /// Sends each datagram, in order. It is lost if the send buffer is full or the destination is unreachable, as on a network.
-    pub fn send<'a>(&mut self, datagrams: impl IntoIterator<Item = (BorrowedFd<'a>, Destination, &'a [u8])>) {
+    pub fn send<'a>(
+        &mut self,
+        datagrams: impl IntoIterator<Item = (BorrowedFd<'a>, Destination, &'a [u8])>,
+    ) {
         self.requests.clear();
-        self.requests.extend(datagrams.into_iter().map(|(socket, to, bytes)| {
-            let (operation, address) = match to {
-                Destination::Connected => (Operation::Send, (RawAddress::unspecified(), 0)),
-                Destination::Address(to) => (Operation::SendMsg, RawAddress::from_rust(to)),
-            };
-            Request::new(operation, socket, address, std::ptr::from_ref(bytes).cast_mut())
-        }));
+        self.requests
+            .extend(datagrams.into_iter().map(|(socket, to, bytes)| {
+                let (operation, address) = match to {
+                    Destination::Connected => (Operation::Send, (RawAddress::unspecified(), 0)),
+                    Destination::Address(to) => (Operation::SendMsg, RawAddress::from_rust(to)),
+                };
+                Request::new(
+                    operation,
+                    socket,
+                    address,
+                    std::ptr::from_ref(bytes).cast_mut(),
+                )
+            }));
         // SAFETY: the sockets and the bytes are borrowed for `'a`, which outlasts this call. A send only reads the bytes.
         unsafe { self.run() };
         // A connected socket reports an ICMP message about an earlier datagram once, instead of sending.
-        self.requests.retain_mut(|it| it.result.take().is_some_and(|it| it < 0 && it != -libc::EAGAIN));
+        self.requests.retain_mut(|it| {
+            it.result
+                .take()
+                .is_some_and(|it| it < 0 && it != -libc::EAGAIN)
+        });
         // SAFETY: as above.
         unsafe { self.run() };
     }
@@ -121,7 +150,8 @@ unsafe fn submit(uring: &mut IoUring, batch: &mut [Request]) -> io::Result<()> {
     let mut queue = uring.submission();
     for (index, request) in batch.iter_mut().enumerate() {
         // SAFETY: the loop below ends only when the kernel has finished every request that it has started.
-        unsafe { queue.push(&request.entry().user_data(index as u64)) }.map_err(io::Error::other)?;
+        unsafe { queue.push(&request.entry().user_data(index as u64)) }
+            .map_err(io::Error::other)?;
     }
     drop(queue);
     // The kernel has pointers into the requests now, and any borrow of `batch` would invalidate them.
@@ -177,8 +207,18 @@ impl Request {
         // SAFETY: the C structure has only numbers and pointers, for which all-zero bytes are a valid value.
         let mut header: libc::msghdr = unsafe { mem::zeroed() };
         (header.msg_namelen, header.msg_iovlen) = (length, 1);
-        let buffer = libc::iovec { iov_base: buffer.cast(), iov_len: buffer.len().min(i32::MAX as usize) };
-        Request { operation, socket: socket.as_raw_fd(), address, buffer, header, result: None }
+        let buffer = libc::iovec {
+            iov_base: buffer.cast(),
+            iov_len: buffer.len().min(i32::MAX as usize),
+        };
+        Request {
+            operation,
+            socket: socket.as_raw_fd(),
+            address,
+            buffer,
+            header,
+            result: None,
+        }
     }
 
     /// The header, pointed at the request's other fields. All three pointers are valid until the request is next used.
@@ -189,17 +229,22 @@ impl Request {
     }
 
     fn entry(&mut self) -> squeue::Entry {
-        let (socket, bytes, length) =
-            (Fd(self.socket), self.buffer.iov_base.cast(), self.buffer.iov_len as u32);
+        let (socket, bytes, length) = (
+            Fd(self.socket),
+            self.buffer.iov_base.cast(),
+            self.buffer.iov_len as u32,
+        );
         match self.operation {
-            Operation::Recv => opcode::Recv::new(socket, bytes, length).flags(RECEIVE).build(),
+            Operation::Recv => opcode::Recv::new(socket, bytes, length)
+                .flags(RECEIVE)
+                .build(),
             Operation::Send => opcode::Send::new(socket, bytes, length).flags(SEND).build(),
-            Operation::RecvMsg => {
-                opcode::RecvMsg::new(socket, self.linked_header()).flags(RECEIVE as u32).build()
-            }
-            Operation::SendMsg => {
-                opcode::SendMsg::new(socket, self.linked_header()).flags(SEND as u32).build()
-            }
+            Operation::RecvMsg => opcode::RecvMsg::new(socket, self.linked_header())
+                .flags(RECEIVE as u32)
+                .build(),
+            Operation::SendMsg => opcode::SendMsg::new(socket, self.linked_header())
+                .flags(SEND as u32)
+                .build(),
         }
     }
 
@@ -220,7 +265,9 @@ impl Request {
         };
         match i32::try_from(length) {
             Ok(length @ 0..) => length,
-            _ => -io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO),
+            _ => -io::Error::last_os_error()
+                .raw_os_error()
+                .unwrap_or(libc::EIO),
         }
     }
 }
@@ -240,7 +287,9 @@ mod tests {
 
     fn bind(at: &str) -> (UdpSocket, SocketAddr) {
         let socket = UdpSocket::bind(at).expect("loopback");
-        socket.set_read_timeout(Some(Duration::from_secs(5))).expect("timeout");
+        socket
+            .set_read_timeout(Some(Duration::from_secs(5)))
+            .expect("timeout");
         let address = socket.local_addr().expect("bound");
         (socket, address)
     }
@@ -254,20 +303,40 @@ mod tests {
     #[test]
     fn each_socket_gives_one_datagram_with_its_source_and_true_length_and_an_empty_one_none() {
         for mut ring in rings() {
-            let [(peer, from), (plain, _), (empty, _), (connected, _), (small, _)] =
-                ["127.0.0.1:0"; 5].map(bind);
+            let [
+                (peer, from),
+                (plain, _),
+                (empty, _),
+                (connected, _),
+                (small, _),
+            ] = ["127.0.0.1:0"; 5].map(bind);
             connected.connect(from).expect("connect");
-            for (socket, bytes) in
-                [(&plain, "one"), (&plain, "later"), (&connected, "two"), (&small, "too long")]
-            {
-                peer.send_to(bytes.as_bytes(), socket.local_addr().expect("bound")).expect("send");
+            for (socket, bytes) in [
+                (&plain, "one"),
+                (&plain, "later"),
+                (&connected, "two"),
+                (&small, "too long"),
+            ] {
+                peer.send_to(bytes.as_bytes(), socket.local_addr().expect("bound"))
+                    .expect("send");
                 socket.peek(&mut [0]).expect("it arrives");
             }
             let mut buffers = [[b'.'; 4]; 4];
-            let sockets = [(&plain, None), (&empty, None), (&connected, Some(from)), (&small, None)];
-            let requests = sockets.iter().zip(&mut buffers).map(|(it, to)| (it.0.as_fd(), it.1, &mut to[..]));
+            let sockets = [
+                (&plain, None),
+                (&empty, None),
+                (&connected, Some(from)),
+                (&small, None),
+            ];
+            let requests = sockets
+                .iter()
+                .zip(&mut buffers)
+                .map(|(it, to)| (it.0.as_fd(), it.1, &mut to[..]));
             let received: Vec<_> = ring.receive(requests).collect();
-            assert_eq!(received, [Some((from, 3)), None, Some((from, 3)), Some((from, 8))]);
+            assert_eq!(
+                received,
+                [Some((from, 3)), None, Some((from, 3)), Some((from, 8))]
+            );
             assert_eq!(buffers.as_flattened(), b"one.....two.too ");
             assert_eq!(next(&plain).0, b"later");
         }
@@ -276,7 +345,8 @@ mod tests {
     #[test]
     fn more_datagrams_than_one_batch_are_sent_in_order_past_one_that_fails() {
         for mut ring in rings() {
-            let [(peer, to), (plain, plain_at), (connected, connected_at)] = ["127.0.0.1:0"; 3].map(bind);
+            let [(peer, to), (plain, plain_at), (connected, connected_at)] =
+                ["127.0.0.1:0"; 3].map(bind);
             connected.connect(to).expect("connect");
             let bytes: Vec<[u8; 1]> = (0..100).map(|it| [it]).collect();
             ring.send(bytes.iter().map(|it| match it[0] {
@@ -288,7 +358,14 @@ mod tests {
             for number in (0..100).filter(|it| *it != 7) {
                 assert_eq!(
                     next(&peer),
-                    (vec![number], if number % 2 == 1 { connected_at } else { plain_at })
+                    (
+                        vec![number],
+                        if number % 2 == 1 {
+                            connected_at
+                        } else {
+                            plain_at
+                        }
+                    )
                 );
             }
         }

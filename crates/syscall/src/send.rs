@@ -57,7 +57,10 @@ impl<'a> Sender<'a> {
                 self.lengths.get_mut(self.filled),
             ) {
                 a.write(address);
-                i.write(libc::iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() });
+                i.write(libc::iovec {
+                    iov_base: bytes.as_ptr().cast_mut().cast(),
+                    iov_len: bytes.len(),
+                });
                 *l = length;
                 self.filled += 1;
             }
@@ -81,7 +84,11 @@ impl<'a> Sender<'a> {
         let count = std::mem::take(&mut self.filled);
         let mut headers = [const { MaybeUninit::<libc::mmsghdr>::uninit() }; CHUNK];
         // Each array is borrowed once: another borrow would invalidate the pointers to its earlier elements.
-        let datagrams = self.addresses.iter_mut().zip(&mut self.iovecs).zip(&self.lengths);
+        let datagrams = self
+            .addresses
+            .iter_mut()
+            .zip(&mut self.iovecs)
+            .zip(&self.lengths);
         for (header, ((address, iovec), length)) in headers.iter_mut().zip(datagrams).take(count) {
             // SAFETY: `mmsghdr` is integers and pointers, for which all-zero bytes are a valid value.
             let header = header.write(unsafe { std::mem::zeroed() });
@@ -132,8 +139,12 @@ pub fn send_batch<'b>(
     datagrams: impl IntoIterator<Item = (SocketAddr, &'b [u8])>,
 ) -> io::Result<usize> {
     let mut datagrams = datagrams.into_iter();
-    let Some(first) = datagrams.next() else { return Ok(0) };
-    let Some(second) = datagrams.next() else { return send_one(socket, first.0, first.1) };
+    let Some(first) = datagrams.next() else {
+        return Ok(0);
+    };
+    let Some(second) = datagrams.next() else {
+        return send_one(socket, first.0, first.1);
+    };
     Sender::new(socket).send([first, second].into_iter().chain(datagrams))
 }
 
@@ -172,8 +183,10 @@ mod tests {
     use std::os::fd::AsFd;
 
     fn sockets() -> (UdpSocket, UdpSocket, SocketAddr) {
-        let (a, b) =
-            (UdpSocket::bind("127.0.0.1:0").expect("bind"), UdpSocket::bind("127.0.0.1:0").expect("bind"));
+        let (a, b) = (
+            UdpSocket::bind("127.0.0.1:0").expect("bind"),
+            UdpSocket::bind("127.0.0.1:0").expect("bind"),
+        );
         let to = b.local_addr().expect("bound");
         (a, b, to)
     }
@@ -186,7 +199,10 @@ mod tests {
         assert_eq!(taken, 150);
         let mut buffer = [0; 10];
         for i in 0..150 {
-            assert_eq!(b.recv_from(&mut buffer).expect("receive"), (1, a.local_addr().expect("bound")));
+            assert_eq!(
+                b.recv_from(&mut buffer).expect("receive"),
+                (1, a.local_addr().expect("bound"))
+            );
             assert_eq!(buffer[0], i);
         }
     }
@@ -195,8 +211,11 @@ mod tests {
     fn a_refused_datagram_does_not_hold_back_its_neighbours() {
         let (a, b, to) = sockets();
         let large = vec![0; 70_000]; // above the 65,507 bytes that UDP over IPv4 can carry
-        let taken =
-            send_batch(a.as_fd(), [(to, &b"1"[..]), (to, &large[..]), (to, &b"3"[..])]).expect("send");
+        let taken = send_batch(
+            a.as_fd(),
+            [(to, &b"1"[..]), (to, &large[..]), (to, &b"3"[..])],
+        )
+        .expect("send");
         assert_eq!(taken, 2);
         let mut buffer = [0; 10];
         for expected in [b'1', b'3'] {

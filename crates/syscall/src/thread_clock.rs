@@ -31,7 +31,10 @@ impl ThreadClock {
         if unsafe { libc::clock_gettime(self.0, &raw mut time) } != 0 {
             return Err(io::Error::last_os_error());
         }
-        Ok(Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32))
+        Ok(Duration::new(
+            time.tv_sec.unsigned_abs(),
+            time.tv_nsec as u32,
+        ))
     }
 }
 
@@ -44,8 +47,13 @@ mod tests {
         const WORK: Duration = Duration::from_millis(50);
         let ours = ThreadClock::current().expect("Linux has them");
         while ours.used().expect("it runs") < WORK {}
-        let read = move || [ours, ThreadClock::current().expect("Linux has them")].map(|it| it.used().ok());
+        let read = move || {
+            [ours, ThreadClock::current().expect("Linux has them")].map(|it| it.used().ok())
+        };
         let [ours, theirs] = std::thread::spawn(read).join().expect("it reads");
-        assert!(ours >= Some(WORK) && theirs.is_some_and(|it| it < WORK), "{ours:?} {theirs:?}");
+        assert!(
+            ours >= Some(WORK) && theirs.is_some_and(|it| it < WORK),
+            "{ours:?} {theirs:?}"
+        );
     }
 }

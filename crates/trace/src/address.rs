@@ -32,5 +32,8 @@ pub fn read_address(bytes: &[u8]) -> Option<SocketAddr> {
         6 => IpAddr::V6(v6),
         _ => return None,
     };
-    Some(SocketAddr::new(ip, u16::from_be_bytes(port.try_into().ok()?)))
+    Some(SocketAddr::new(
+        ip,
+        u16::from_be_bytes(port.try_into().ok()?),
+    ))
 }

@@ -31,12 +31,21 @@ impl Capture {
         let mut capture = Capture { out: Vec::new() };
         // The length of the section is not known (§4.1).
         let version = [1u16, 0].map(u16::to_le_bytes).concat();
-        let body = [&BYTE_ORDER_MAGIC.to_le_bytes()[..], &version, &u64::MAX.to_le_bytes()].concat();
+        let body = [
+            &BYTE_ORDER_MAGIC.to_le_bytes()[..],
+            &version,
+            &u64::MAX.to_le_bytes(),
+        ]
+        .concat();
         capture.block(SECTION_HEADER, body, &[(APPLICATION, b"banyan")]);
         for node in nodes {
             let link = [LINKTYPE_RAW, 0].map(u16::to_le_bytes).concat();
             let body = [&link[..], &SNAP_LENGTH.to_le_bytes()].concat();
-            capture.block(INTERFACE_DESCRIPTION, body, &[(INTERFACE_NAME, node.as_bytes())]);
+            capture.block(
+                INTERFACE_DESCRIPTION,
+                body,
+                &[(INTERFACE_NAME, node.as_bytes())],
+            );
         }
         capture
     }
@@ -48,7 +57,9 @@ impl Capture {
         let length = packet.len() as u32;
         // Microseconds, which is the default (§4.2).
         let time = [(head.at_us >> 32) as u32, head.at_us as u32];
-        let fields = [node, time[0], time[1], length, length].map(u32::to_le_bytes).concat();
+        let fields = [node, time[0], time[1], length, length]
+            .map(u32::to_le_bytes)
+            .concat();
         let mut notes = Vec::new();
         match head.transport {
             Transport::Udp => {}
@@ -58,7 +69,10 @@ impl Capture {
         if message.len() > PAYLOAD_MAX {
             notes.push(format!("cut to {PAYLOAD_MAX} of {} bytes", message.len()));
         }
-        let options: Vec<(u16, &[u8])> = notes.iter().map(|note| (COMMENT, note.as_bytes())).collect();
+        let options: Vec<(u16, &[u8])> = notes
+            .iter()
+            .map(|note| (COMMENT, note.as_bytes()))
+            .collect();
         let mut body = fields;
         body.extend(packet);
         pad(&mut body);
@@ -83,7 +97,8 @@ impl Capture {
             body.extend([END_OF_OPTIONS, 0].map(u16::to_le_bytes).concat());
         }
         let length = (body.len() + 12) as u32;
-        self.out.extend([kind, length].map(u32::to_le_bytes).concat());
+        self.out
+            .extend([kind, length].map(u32::to_le_bytes).concat());
         self.out.append(&mut body);
         self.out.extend(length.to_le_bytes());
     }
@@ -134,9 +149,24 @@ mod tests {
             [0; 4],
             [32, 0, 0, 0],
         ];
-        let packet_head =
-            [[6, 0, 0, 0], [88, 0, 0, 0], [0; 4], [1, 0, 0, 0], [2, 0, 0, 0], [30, 0, 0, 0], [30, 0, 0, 0]];
-        let comment = [[1, 0, 13, 0], *b"sent", *b" ove", *b"r TC", [b'P', 0, 0, 0], [0; 4], [88, 0, 0, 0]];
+        let packet_head = [
+            [6, 0, 0, 0],
+            [88, 0, 0, 0],
+            [0; 4],
+            [1, 0, 0, 0],
+            [2, 0, 0, 0],
+            [30, 0, 0, 0],
+            [30, 0, 0, 0],
+        ];
+        let comment = [
+            [1, 0, 13, 0],
+            *b"sent",
+            *b" ove",
+            *b"r TC",
+            [b'P', 0, 0, 0],
+            [0; 4],
+            [88, 0, 0, 0],
+        ];
         let mut expected = [section.concat(), interface.concat(), packet_head.concat()].concat();
         // 20 bytes of IP, 8 of UDP, 2 of message, and 2 to fill up.
         expected.extend(packet(head.remote, head.local, b"ab"));
@@ -148,8 +178,13 @@ mod tests {
     #[test]
     fn a_message_that_is_cut_says_so() {
         let at = "192.0.2.1:5060".parse().expect("literal");
-        let head =
-            Head { at_us: 0, way: MessageDirection::Out, transport: Transport::Udp, local: at, remote: at };
+        let head = Head {
+            at_us: 0,
+            way: MessageDirection::Out,
+            transport: Transport::Udp,
+            local: at,
+            remote: at,
+        };
         let mut capture = Capture::new(["n1"]);
         capture.push(0, &head, &[b'x'; 70_000]);
         let file = capture.end();

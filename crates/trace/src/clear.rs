@@ -13,9 +13,15 @@ pub fn in_clear(message: &[u8]) -> Option<Vec<u8>> {
     let (head, body) = message.split_at_checked(head)?;
     let (mut out, mut missing) = (head.to_vec(), 0);
     for line in body.split_inclusive(|byte| *byte == b'\n') {
-        let end = line.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n')).map_or(0, |at| at + 1);
+        let end = line
+            .iter()
+            .rposition(|byte| !matches!(byte, b'\r' | b'\n'))
+            .map_or(0, |at| at + 1);
         let (text, end) = line.split_at(end);
-        let secured = text.starts_with(b"m=").then(|| memmem::find(text, b" RTP/SAVP")).flatten();
+        let secured = text
+            .starts_with(b"m=")
+            .then(|| memmem::find(text, b" RTP/SAVP"))
+            .flatten();
         if let Some((before, after)) = secured.and_then(|at| text.split_at_checked(at + SAVP_AT)) {
             out.extend_from_slice(before);
             out.extend_from_slice(after.get(1..).unwrap_or_default());
@@ -48,16 +54,20 @@ mod tests {
         let expected = "INVITE sip:b@b SIP/2.0\r\nContent-Length: 9\r\n\r\nv=0\r\nm=audio 4000 RTP/AVP 8\r\n\
                         a=masked:1 AES_CM_128_HMAC_SHA1_80 inline:*****\r\na=masked:2 x inline:*\r\na=sendrecv\r\n\
                         m=audio 0 RTP/AVPF 8\r\n\n";
-        let clear = in_clear(secured.as_bytes()).map(|it| String::from_utf8_lossy(&it).into_owned());
+        let clear =
+            in_clear(secured.as_bytes()).map(|it| String::from_utf8_lossy(&it).into_owned());
         assert_eq!(clear.as_deref(), Some(expected));
         assert_eq!(expected.len(), secured.len());
     }
 
     #[test]
     fn what_is_in_clear_stays_as_it_is() {
-        for text in
-            ["", "\r\n\r\n", "BYE sip:b SIP/2.0\r\n\r\n", "X: a=crypto:\r\n\r\nm=audio 1 RTP/AVP 8\r\n"]
-        {
+        for text in [
+            "",
+            "\r\n\r\n",
+            "BYE sip:b SIP/2.0\r\n\r\n",
+            "X: a=crypto:\r\n\r\nm=audio 1 RTP/AVP 8\r\n",
+        ] {
             assert_eq!(in_clear(text.as_bytes()), None, "{text}");
         }
     }

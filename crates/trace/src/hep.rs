@@ -22,7 +22,15 @@ pub fn hep(head: &Head, agent: u32, correlation: &str, message: &[u8]) -> Option
     let mut out = b"HEP3\0\0".to_vec();
     let is_v4 = from.is_ipv4() && to.is_ipv4();
     chunk(&mut out, 0x01, &[if is_v4 { AF_INET } else { AF_INET6 }]);
-    chunk(&mut out, 0x02, &[if head.transport == Transport::Udp { UDP } else { TCP }]);
+    chunk(
+        &mut out,
+        0x02,
+        &[if head.transport == Transport::Udp {
+            UDP
+        } else {
+            TCP
+        }],
+    );
     for (kind, end) in [(0x03, from), (0x04, to)] {
         match end.ip() {
             IpAddr::V4(ip) if is_v4 => chunk(&mut out, kind, &ip.octets()),
@@ -33,13 +41,23 @@ pub fn hep(head: &Head, agent: u32, correlation: &str, message: &[u8]) -> Option
     let port = |end: SocketAddr| end.port().to_be_bytes();
     chunk(&mut out, 0x07, &port(from));
     chunk(&mut out, 0x08, &port(to));
-    chunk(&mut out, 0x09, &((head.at_us / 1_000_000) as u32).to_be_bytes());
-    chunk(&mut out, 0x0A, &((head.at_us % 1_000_000) as u32).to_be_bytes());
+    chunk(
+        &mut out,
+        0x09,
+        &((head.at_us / 1_000_000) as u32).to_be_bytes(),
+    );
+    chunk(
+        &mut out,
+        0x0A,
+        &((head.at_us % 1_000_000) as u32).to_be_bytes(),
+    );
     chunk(&mut out, 0x0B, &[SIP]);
     chunk(&mut out, 0x0C, &agent.to_be_bytes());
     chunk(&mut out, 0x11, correlation.as_bytes());
     chunk(&mut out, 0x0F, message);
-    let length = u16::try_from(out.len()).ok().filter(|_| out.len() <= LENGTH_MAX)?;
+    let length = u16::try_from(out.len())
+        .ok()
+        .filter(|_| out.len() <= LENGTH_MAX)?;
     out.splice(4..6, length.to_be_bytes());
     Some(out)
 }

@@ -33,14 +33,23 @@ pub struct Line {
 impl Line {
     /// Reads a message; what can't be read is empty.
     pub fn of(message: &[u8]) -> Line {
-        let parsed = Message::parse(message, Framing::Datagram).ok().or_else(|| Message::salvage(message));
-        let Some(parsed) = parsed else { return Line::default() };
+        let parsed = Message::parse(message, Framing::Datagram)
+            .ok()
+            .or_else(|| Message::salvage(message));
+        let Some(parsed) = parsed else {
+            return Line::default();
+        };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let user =
-            |uri: &[u8]| Uri::parse(uri).ok().and_then(|uri| uri.user_decoded().map(|user| text(&user)));
+        let user = |uri: &[u8]| {
+            Uri::parse(uri)
+                .ok()
+                .and_then(|uri| uri.user_decoded().map(|user| text(&user)))
+        };
         let cseq = parsed.cseq().ok();
         let method = parsed.method().or(cseq.map(|(_, method)| method));
-        let tags = [parsed.from_tag(), parsed.to_tag()].into_iter().filter_map(|tag| tag.ok().flatten());
+        let tags = [parsed.from_tag(), parsed.to_tag()]
+            .into_iter()
+            .filter_map(|tag| tag.ok().flatten());
         let leg = tags.filter_map(route::call_of_tag).next();
         // A warning is `399 host "text"` (RFC 3261 §20.43): the text is what counts.
         let warnings = parsed.all(Name::Warning).map(|value| {
@@ -49,18 +58,32 @@ impl Line {
         });
         let reasons: Vec<String> = parsed.all(Name::Reason).map(text).chain(warnings).collect();
         Line {
-            method: method.map(|method| text(method.as_bytes())).unwrap_or_default(),
-            status: parsed.status().map(|status| (status, text(parsed.reason_phrase()))),
+            method: method
+                .map(|method| text(method.as_bytes()))
+                .unwrap_or_default(),
+            status: parsed
+                .status()
+                .map(|status| (status, text(parsed.reason_phrase()))),
             cseq: cseq.map(|(number, _)| number),
             uri: parsed.uri().and_then(user).unwrap_or_default(),
-            from: parsed.from().ok().and_then(|from| user(from.uri)).unwrap_or_default(),
-            to: parsed.to().ok().and_then(|to| user(to.uri)).unwrap_or_default(),
+            from: parsed
+                .from()
+                .ok()
+                .and_then(|from| user(from.uri))
+                .unwrap_or_default(),
+            to: parsed
+                .to()
+                .ok()
+                .and_then(|to| user(to.uri))
+                .unwrap_or_default(),
             call_id: parsed.get(Name::CallId).map(text).unwrap_or_default(),
             reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
             has_sdp: parsed
                 .get(Name::ContentType)
                 .is_some_and(|kind| kind.eq_ignore_ascii_case(b"application/sdp")),
-            call: leg.map(|(call, _)| call).or_else(|| route::response(&parsed)),
+            call: leg
+                .map(|(call, _)| call)
+                .or_else(|| route::response(&parsed)),
             leg,
         }
     }

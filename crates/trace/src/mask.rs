@@ -14,7 +14,10 @@ pub fn mask(message: &mut [u8]) {
     let mut is_credential = false;
     for line in head.split_mut(|byte| *byte == b'\n') {
         // A folded line goes on with the field before it (RFC 3261 §7.3.1).
-        if !line.first().is_some_and(|byte| matches!(byte, b' ' | b'\t')) {
+        if !line
+            .first()
+            .is_some_and(|byte| matches!(byte, b' ' | b'\t'))
+        {
             is_credential = CREDENTIALS.iter().any(|name| starts(line, name));
         }
         if is_credential {
@@ -25,7 +28,9 @@ pub fn mask(message: &mut [u8]) {
         }
         passwords(line);
         // Header fields that a URI carries along (RFC 3261 §19.1.1).
-        after(line, b"authorization=", |byte| matches!(byte, b'&' | b'>') || byte.is_ascii_whitespace());
+        after(line, b"authorization=", |byte| {
+            matches!(byte, b'&' | b'>') || byte.is_ascii_whitespace()
+        });
     }
     for line in body.split_mut(|byte| *byte == b'\n') {
         description(line);
@@ -43,7 +48,11 @@ pub fn mask(message: &mut [u8]) {
 const DIGITS: [&[u8]; 3] = [b"application/dtmf", b"networks.digits", b"application/kpml"];
 
 /// Header fields that carry credentials.
-const CREDENTIALS: [&[u8]; 3] = [b"authorization", b"proxy-authorization", b"authentication-info"];
+const CREDENTIALS: [&[u8]; 3] = [
+    b"authorization",
+    b"proxy-authorization",
+    b"authentication-info",
+];
 
 /// Masks a digest response (RFC 7616 §3.4); for any other scheme, everything but its name.
 fn credentials(line: &mut [u8]) {
@@ -51,7 +60,10 @@ fn credentials(line: &mut [u8]) {
     for name in [&b"response"[..], b"rspauth"] {
         for start in ends_of(line, name) {
             let value = line.get_mut(start..).unwrap_or_default();
-            let opening = value.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'=' | b'"')).count();
+            let opening = value
+                .iter()
+                .take_while(|byte| matches!(byte, b' ' | b'\t' | b'=' | b'"'))
+                .count();
             cover(value.get_mut(opening..).unwrap_or_default(), is_end);
         }
     }
@@ -62,13 +74,21 @@ fn credentials(line: &mut [u8]) {
 
 /// The password in a URI (RFC 3261 §19.1.1): `sip:user:password@host`.
 fn passwords(line: &mut [u8]) {
-    for start in [&b"sip:"[..], b"sips:"].iter().flat_map(|scheme| ends_of(line, scheme)).collect::<Vec<_>>()
+    for start in [&b"sip:"[..], b"sips:"]
+        .iter()
+        .flat_map(|scheme| ends_of(line, scheme))
+        .collect::<Vec<_>>()
     {
         let uri = line.get_mut(start..).unwrap_or_default();
-        let end =
-            uri.iter().position(|byte| matches!(byte, b'>' | b'<' | b'"') || byte.is_ascii_whitespace());
-        let uri = uri.get_mut(..end.unwrap_or(usize::MAX).min(uri.len())).unwrap_or_default();
-        let Some(at) = uri.iter().position(|byte| *byte == b'@') else { continue };
+        let end = uri
+            .iter()
+            .position(|byte| matches!(byte, b'>' | b'<' | b'"') || byte.is_ascii_whitespace());
+        let uri = uri
+            .get_mut(..end.unwrap_or(usize::MAX).min(uri.len()))
+            .unwrap_or_default();
+        let Some(at) = uri.iter().position(|byte| *byte == b'@') else {
+            continue;
+        };
         let user = uri.get_mut(..at).unwrap_or_default();
         if let Some(colon) = user.iter().position(|byte| *byte == b':') {
             cover(user.get_mut(colon + 1..).unwrap_or_default(), |_| false);
@@ -82,9 +102,17 @@ fn description(line: &mut [u8]) {
     if starts_exactly(line, b"a=crypto:") {
         after(line, b"inline:", ends);
     }
-    for key in [&b"k=clear:"[..], b"k=base64:", b"k=uri:", b"a=key-mgmt:", b"a=ice-pwd:"] {
+    for key in [
+        &b"k=clear:"[..],
+        b"k=base64:",
+        b"k=uri:",
+        b"a=key-mgmt:",
+        b"a=ice-pwd:",
+    ] {
         if starts_exactly(line, key) {
-            cover(line.get_mut(key.len()..).unwrap_or_default(), |byte| byte == b'\r');
+            cover(line.get_mut(key.len()..).unwrap_or_default(), |byte| {
+                byte == b'\r'
+            });
         }
     }
 }
@@ -97,17 +125,25 @@ fn after(line: &mut [u8], word: &[u8], is_end: impl Fn(u8) -> bool + Copy) {
 }
 
 fn cover(bytes: &mut [u8], is_end: impl Fn(u8) -> bool) {
-    bytes.iter_mut().take_while(|byte| !is_end(**byte)).for_each(|byte| *byte = MASK);
+    bytes
+        .iter_mut()
+        .take_while(|byte| !is_end(**byte))
+        .for_each(|byte| *byte = MASK);
 }
 
 /// The end offsets of all case-insensitive matches of `word`.
 fn ends_of(line: &[u8], word: &[u8]) -> Vec<usize> {
     let windows = line.windows(word.len()).enumerate();
-    windows.filter(|(_, window)| window.eq_ignore_ascii_case(word)).map(|(at, _)| at + word.len()).collect()
+    windows
+        .filter(|(_, window)| window.eq_ignore_ascii_case(word))
+        .map(|(at, _)| at + word.len())
+        .collect()
 }
 
 fn contains(bytes: &[u8], word: &[u8]) -> bool {
-    bytes.windows(word.len()).any(|window| window.eq_ignore_ascii_case(word))
+    bytes
+        .windows(word.len())
+        .any(|window| window.eq_ignore_ascii_case(word))
 }
 
 /// Whether a line is the field of this name.
@@ -117,7 +153,11 @@ fn starts(line: &[u8], name: &[u8]) -> bool {
 }
 
 fn starts_exactly(line: &[u8], start: &[u8]) -> bool {
-    line.len() >= start.len() && line.iter().zip(start).all(|(one, other)| one.eq_ignore_ascii_case(other))
+    line.len() >= start.len()
+        && line
+            .iter()
+            .zip(start)
+            .all(|(one, other)| one.eq_ignore_ascii_case(other))
 }
 
 #[cfg(test)]
@@ -133,7 +173,8 @@ mod tests {
 
     #[test]
     fn answers_to_challenges_and_passwords_are_masked_and_their_field_stays() {
-        let head = |line: &str| format!("INVITE sip:b@b SIP/2.0\r\n{line}\r\nCSeq: 1 INVITE\r\n\r\n");
+        let head =
+            |line: &str| format!("INVITE sip:b@b SIP/2.0\r\n{line}\r\nCSeq: 1 INVITE\r\n\r\n");
         for (line, expected) in [
             (
                 "Authorization: Digest username=\"a\", nonce=\"n1\", response=\"abc123\", qop=auth",
@@ -144,7 +185,10 @@ mod tests {
                 "proxy-authorization : Digest a=b,\r\n  RESPONSE = ***,x=y",
             ),
             ("Authorization: Basic YTpi", "Authorization: Basic ****"),
-            ("Authentication-Info: rspauth=\"ff\"", "Authentication-Info: rspauth=\"**\""),
+            (
+                "Authentication-Info: rspauth=\"ff\"",
+                "Authentication-Info: rspauth=\"**\"",
+            ),
             (
                 "Contact: \"a:b\" <sip:a:geheim@192.0.2.1:5060>",
                 "Contact: \"a:b\" <sip:a:******@192.0.2.1:5060>",
@@ -153,7 +197,10 @@ mod tests {
                 "Refer-To: <sip:b@b?Authorization=Digest%20x&a=b>",
                 "Refer-To: <sip:b@b?Authorization=**********&a=b>",
             ),
-            ("Contact: <sip:192.0.2.1:5060>, <sip:c@d>", "Contact: <sip:192.0.2.1:5060>, <sip:c@d>"),
+            (
+                "Contact: <sip:192.0.2.1:5060>, <sip:c@d>",
+                "Contact: <sip:192.0.2.1:5060>, <sip:c@d>",
+            ),
             ("Subject: response=abc", "Subject: response=abc"),
         ] {
             assert_eq!(masked(&head(line)), head(expected));
@@ -162,21 +209,38 @@ mod tests {
 
     #[test]
     fn keys_and_typed_digits_are_masked() {
-        let with =
-            |kind: &str, body: &str| format!("INFO sip:b@b SIP/2.0\r\nContent-Type: {kind}\r\n\r\n{body}");
+        let with = |kind: &str, body: &str| {
+            format!("INFO sip:b@b SIP/2.0\r\nContent-Type: {kind}\r\n\r\n{body}")
+        };
         for (kind, body, expected) in [
             (
                 "application/sdp",
                 "v=0\r\na=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:d0RmdmcmVCspeEc3|2^20|1:4\r\na=rtpmap:8 PCMA/8000\r\n",
                 "v=0\r\na=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:****************|2^20|1:4\r\na=rtpmap:8 PCMA/8000\r\n",
             ),
-            ("application/sdp", "k=clear:abc\r\na=ice-pwd:xyz\r\n", "k=clear:***\r\na=ice-pwd:***\r\n"),
-            ("application/dtmf-relay", "Signal=5\r\nDuration=160\r\n", "Signal=*\r\nDuration=***\r\n"),
+            (
+                "application/sdp",
+                "k=clear:abc\r\na=ice-pwd:xyz\r\n",
+                "k=clear:***\r\na=ice-pwd:***\r\n",
+            ),
+            (
+                "application/dtmf-relay",
+                "Signal=5\r\nDuration=160\r\n",
+                "Signal=*\r\nDuration=***\r\n",
+            ),
             ("application/dtmf-relay", "Signal= A\r\n", "Signal=**\r\n"),
             ("application/dtmf", "1#", "**"),
-            ("application/vnd.nortelnetworks.digits", "d=7\r\n", "d=*\r\n"),
+            (
+                "application/vnd.nortelnetworks.digits",
+                "d=7\r\n",
+                "d=*\r\n",
+            ),
             ("text/plain", "5 past 12", "5 past 12"),
-            ("application/sdp\r\nAccept: application/dtmf-relay", "m=audio 4000\r\n", "m=audio 4000\r\n"),
+            (
+                "application/sdp\r\nAccept: application/dtmf-relay",
+                "m=audio 4000\r\n",
+                "m=audio 4000\r\n",
+            ),
             (
                 "multipart/mixed;boundary=x",
                 "--x\r\nContent-Type: application/dtmf-relay\r\n\r\nSignal=5\r\n--x--\r\n",
@@ -189,9 +253,15 @@ mod tests {
 
     #[test]
     fn nothing_that_comes_makes_it_stumble() {
-        for text in
-            ["", "\r\n\r\n", "sip:", "Authorization:", "x\r\n\r\nk=clear:", "a=crypto:inline:", "sip:@"]
-        {
+        for text in [
+            "",
+            "\r\n\r\n",
+            "sip:",
+            "Authorization:",
+            "x\r\n\r\nk=clear:",
+            "a=crypto:inline:",
+            "sip:@",
+        ] {
             masked(text);
         }
     }

@@ -31,7 +31,9 @@ pub fn packet(from: SocketAddr, to: SocketAddr, payload: &[u8]) -> Vec<u8> {
             (head, ends)
         }
     };
-    let mut udp = [from.port(), to.port(), length, 0].map(u16::to_be_bytes).concat();
+    let mut udp = [from.port(), to.port(), length, 0]
+        .map(u16::to_be_bytes)
+        .concat();
     // The protocol and the length, in this order, are summed up alike for both versions (RFC 768, RFC 8200 §8.1).
     let rest = [[0, UDP], length.to_be_bytes()].concat();
     let sum = match checksum(&[&pseudo, &rest, &udp, payload]) {
@@ -55,8 +57,9 @@ fn octets(ip: IpAddr) -> [u8; 16] {
 /// The Internet checksum (RFC 1071) of parts, each but the last of an even length.
 pub fn checksum(parts: &[&[u8]]) -> u16 {
     let pairs = parts.iter().flat_map(|part| part.chunks(2));
-    let sum: u64 =
-        pairs.map(|it| u64::from(*it.first().unwrap_or(&0)) << 8 | u64::from(*it.get(1).unwrap_or(&0))).sum();
+    let sum: u64 = pairs
+        .map(|it| u64::from(*it.first().unwrap_or(&0)) << 8 | u64::from(*it.get(1).unwrap_or(&0)))
+        .sum();
     let mut sum = sum;
     while sum > 0xFFFF {
         sum = (sum & 0xFFFF) + (sum >> 16);
@@ -71,7 +74,10 @@ mod tests {
     #[test]
     fn the_checksum_is_that_of_the_standard() {
         // RFC 1071 §3: the words 0001 f203 f4f5 f6f7 have the sum ddf2.
-        assert_eq!(checksum(&[&[0x00, 0x01, 0xF2, 0x03, 0xF4, 0xF5, 0xF6, 0xF7]]), !0xDDF2);
+        assert_eq!(
+            checksum(&[&[0x00, 0x01, 0xF2, 0x03, 0xF4, 0xF5, 0xF6, 0xF7]]),
+            !0xDDF2
+        );
         // RFC 1624 §4: a head whose other words sum up to cd7a has the checksum dd2f with 5555, and 0000 with 3285.
         assert_eq!(checksum(&[&[0xCD, 0x7A, 0x55, 0x55]]), 0xDD2F);
         assert_eq!(checksum(&[&[0xCD, 0x7A, 0x32, 0x85]]), 0x0000);
@@ -81,10 +87,15 @@ mod tests {
     fn a_datagram_has_its_lengths_and_sums() {
         let packet = packet(at("192.0.2.1:5060"), at("192.0.2.2:5060"), b"ab");
         // RFC 791 §3.1. 4500 + 001e + 4000 + 4011 + c000 + 0201 + c000 + 0202 = 24932, so 4934, whose complement is b6cb.
-        let ip = [0x45, 0, 0, 30, 0, 0, 0x40, 0, 64, 17, 0xB6, 0xCB, 192, 0, 2, 1, 192, 0, 2, 2];
+        let ip = [
+            0x45, 0, 0, 30, 0, 0, 0x40, 0, 64, 17, 0xB6, 0xCB, 192, 0, 2, 1, 192, 0, 2, 2,
+        ];
         assert_eq!(packet[..20], ip);
         // RFC 768. c000 + 0201 + c000 + 0202 + 0011 + 000a + 13c4 + 13c4 + 000a + 6162 = 20d12, so 0d14; its complement.
-        assert_eq!(packet[20..], [0x13, 0xC4, 0x13, 0xC4, 0, 10, 0xF2, 0xEB, b'a', b'b']);
+        assert_eq!(
+            packet[20..],
+            [0x13, 0xC4, 0x13, 0xC4, 0, 10, 0xF2, 0xEB, b'a', b'b']
+        );
     }
 
     #[test]

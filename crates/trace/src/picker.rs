@@ -101,8 +101,12 @@ impl Picker {
 
     /// Passes on or discards a leg's buffered messages, once its call is decided.
     fn release(&mut self, call_id: &str, wanted: &mut Vec<Passed>) {
-        let Some(leg) = self.legs.get_mut(call_id) else { return };
-        let Some(is_chosen) = leg.is_chosen else { return };
+        let Some(leg) = self.legs.get_mut(call_id) else {
+            return;
+        };
+        let Some(is_chosen) = leg.is_chosen else {
+            return;
+        };
         for passed in leg.waiting.drain(..) {
             self.waiting = self.waiting.saturating_sub(passed.1.len());
             if is_chosen {
@@ -116,7 +120,8 @@ impl Picker {
             return;
         }
         self.swept_us = now_us;
-        self.ended.retain(|_, (_, at_us)| *at_us + MEMORY_US > now_us);
+        self.ended
+            .retain(|_, (_, at_us)| *at_us + MEMORY_US > now_us);
         let waiting = &mut self.waiting;
         self.legs.retain(|_, leg| {
             let stays = leg.seen_us + MEMORY_US > now_us;
@@ -140,7 +145,13 @@ mod tests {
 
     fn head(at_us: u64) -> Head {
         let at = "192.0.2.1:5060".parse().expect("literal");
-        Head { at_us, way: MessageDirection::In, transport: Transport::Udp, local: at, remote: at }
+        Head {
+            at_us,
+            way: MessageDirection::In,
+            transport: Transport::Udp,
+            local: at,
+            remote: at,
+        }
     }
 
     fn invite(call_id: &str, from: &str) -> Vec<u8> {
@@ -152,7 +163,10 @@ mod tests {
     }
 
     fn known(is_chosen: bool) -> Option<Known> {
-        Some(Known { is_chosen, call_id: "in".to_owned() })
+        Some(Known {
+            is_chosen,
+            call_id: "in".to_owned(),
+        })
     }
 
     /// The INVITE of the callee's leg names the call.
@@ -165,8 +179,14 @@ mod tests {
         for is_chosen in [true, false] {
             let mut picker = Picker::default();
             assert!(picker.pass(head(1), invite("in", "x"), |_| None).is_empty());
-            assert!(picker.pass(head(2), invite("other", "x"), |_| None).is_empty());
-            let wanted = picker.pass(head(3), onward(), |call| known(is_chosen).filter(|_| call == CALL));
+            assert!(
+                picker
+                    .pass(head(2), invite("other", "x"), |_| None)
+                    .is_empty()
+            );
+            let wanted = picker.pass(head(3), onward(), |call| {
+                known(is_chosen).filter(|_| call == CALL)
+            });
             let times: Vec<u64> = wanted.iter().map(|(head, _)| head.at_us).collect();
             assert_eq!(times, if is_chosen { vec![1, 3] } else { vec![] });
             // The lookup is not repeated.
@@ -179,7 +199,10 @@ mod tests {
     fn a_refused_call_is_known_by_its_end_and_what_comes_later_belongs_to_it() {
         let mut picker = Picker::default();
         assert!(picker.pass(head(1), invite("in", "x"), |_| None).is_empty());
-        assert_eq!(picker.end(CALL, &known(true).expect("it is"), 2), [(head(1), invite("in", "x"))]);
+        assert_eq!(
+            picker.end(CALL, &known(true).expect("it is"), 2),
+            [(head(1), invite("in", "x"))]
+        );
         assert_eq!(picker.pass(head(3), invite("in", "x"), |_| None).len(), 1);
         assert_eq!(picker.pass(head(4), onward(), |_| None).len(), 1);
     }
@@ -189,12 +212,19 @@ mod tests {
         let mut picker = Picker::default();
         picker.pass(head(1), invite("in", "x"), |_| None);
         picker.pass(head(MEMORY_US + 1), invite("other", "x"), |_| None);
-        assert_eq!((picker.legs.len(), picker.waiting), (1, invite("other", "x").len()));
+        assert_eq!(
+            (picker.legs.len(), picker.waiting),
+            (1, invite("other", "x").len())
+        );
         for at_us in 0..2_000 {
             let mut message = invite(&at_us.to_string(), "x");
             message.resize(16_000, b' ');
             picker.pass(head(MEMORY_US + at_us), message, |_| None);
         }
-        assert!(picker.waiting <= WAITING_MAX && picker.legs.len() < 1_100, "{}", picker.legs.len());
+        assert!(
+            picker.waiting <= WAITING_MAX && picker.legs.len() < 1_100,
+            "{}",
+            picker.legs.len()
+        );
     }
 }

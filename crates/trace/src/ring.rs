@@ -24,7 +24,10 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
     /// Takes the memory, keeping the records that an earlier ring of the same size left there.
     pub fn open(memory: M) -> Ring<M> {
         let number = |at: usize| {
-            let bytes = memory.as_ref().get(at..at + 8).and_then(|it| it.first_chunk::<8>());
+            let bytes = memory
+                .as_ref()
+                .get(at..at + 8)
+                .and_then(|it| it.first_chunk::<8>());
             bytes.map_or(0, |it| u64::from_ne_bytes(*it))
         };
         let (begin, end) = (number(8), number(16));
@@ -58,7 +61,10 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
     /// Keeps a message; one that would take more than half of the memory is not kept.
     pub fn push(&mut self, head: &Head, message: &[u8]) {
         let needed = (HEAD + message.len()) as u64;
-        let Some(length) = u32::try_from(message.len()).ok().filter(|_| needed <= self.room() / 2) else {
+        let Some(length) = u32::try_from(message.len())
+            .ok()
+            .filter(|_| needed <= self.room() / 2)
+        else {
             return;
         };
         while self.end + needed - self.begin > self.room() {
@@ -93,13 +99,20 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
 
     /// The length of the record at a position, including its head.
     fn length_at(&self, at: u64) -> u64 {
-        let Some((first, second)) = self.pieces(at, 4) else { return HEAD as u64 };
-        let bytes = [first, second].into_iter().filter_map(|piece| self.memory.as_ref().get(piece)).flatten();
+        let Some((first, second)) = self.pieces(at, 4) else {
+            return HEAD as u64;
+        };
+        let bytes = [first, second]
+            .into_iter()
+            .filter_map(|piece| self.memory.as_ref().get(piece))
+            .flatten();
         bytes.fold(0, |sum, byte| sum << 8 | u64::from(*byte)) + HEAD as u64
     }
 
     fn write(&mut self, at: u64, bytes: &[u8]) {
-        let Some((first, second)) = self.pieces(at, bytes.len()) else { return };
+        let Some((first, second)) = self.pieces(at, bytes.len()) else {
+            return;
+        };
         let (before, after) = bytes.split_at(first.len());
         self.set(first.start, before);
         self.set(second.start, after);
@@ -157,8 +170,9 @@ mod tests {
         let mut ring = Ring::open(vec![0; 1_024]);
         for at in 0..95 {
             ring.push(&head(at), &[at as u8; 48]);
-            let expected: Vec<_> =
-                (at.saturating_sub(9)..=at).map(|it| (head(it), vec![it as u8; 48])).collect();
+            let expected: Vec<_> = (at.saturating_sub(9)..=at)
+                .map(|it| (head(it), vec![it as u8; 48]))
+                .collect();
             assert_eq!(kept(&ring, 250), expected);
         }
     }

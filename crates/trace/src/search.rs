@@ -54,16 +54,37 @@ pub struct Found {
 impl Search {
     /// A search for whatever has one of these names.
     pub fn new(names: impl IntoIterator<Item = Vec<u8>>) -> Search {
-        let names: BTreeSet<Vec<u8>> =
-            names.into_iter().take(NAMES_MAX).filter(|it| !it.is_empty()).collect();
-        let numbers = names.iter().filter_map(|name| Some(digits(name.strip_prefix(NUMBER)?)));
+        let names: BTreeSet<Vec<u8>> = names
+            .into_iter()
+            .take(NAMES_MAX)
+            .filter(|it| !it.is_empty())
+            .collect();
+        let numbers = names
+            .iter()
+            .filter_map(|name| Some(digits(name.strip_prefix(NUMBER)?)));
         let numbers: Vec<Vec<u8>> = numbers.collect();
-        let ends = numbers.iter().map(|number| number.get(number.len().saturating_sub(DIGITS_MIN)..));
-        let words = names.iter().filter(|name| !name.starts_with(NUMBER)).map(Vec::as_slice);
-        let words = words.chain(ends.map(Option::unwrap_or_default)).filter(|word| !word.is_empty());
+        let ends = numbers
+            .iter()
+            .map(|number| number.get(number.len().saturating_sub(DIGITS_MIN)..));
+        let words = names
+            .iter()
+            .filter(|name| !name.starts_with(NUMBER))
+            .map(Vec::as_slice);
+        let words = words
+            .chain(ends.map(Option::unwrap_or_default))
+            .filter(|word| !word.is_empty());
         let finders = finders(words);
         let (legs, next, found) = (BTreeSet::new(), Vec::new(), BTreeMap::new());
-        Search { names, numbers, legs, finders, next, found, bytes: 0, is_cut: false }
+        Search {
+            names,
+            numbers,
+            legs,
+            finders,
+            next,
+            found,
+            bytes: 0,
+            is_cut: false,
+        }
     }
 
     /// Looks through a piece of memory whose first byte has this position.
@@ -80,17 +101,25 @@ impl Search {
             if self.is_of_a_number(message) {
                 self.note_leg(head.at_us, message);
             }
-            self.take(position + at as u64, piece.get(at..end).unwrap_or_default(), message);
+            self.take(
+                position + at as u64,
+                piece.get(at..end).unwrap_or_default(),
+                message,
+            );
         }
     }
 
     fn may_be_in(&self, bytes: &[u8]) -> bool {
-        self.finders.as_ref().is_none_or(|finders| finders.iter().any(|it| it.find(bytes).is_some()))
+        self.finders
+            .as_ref()
+            .is_none_or(|finders| finders.iter().any(|it| it.find(bytes).is_some()))
     }
 
     /// A leg of a number's call. A busy number has more than can be shown: the last ones are followed, and those wholly.
     fn note_leg(&mut self, at_us: u64, invite: &[u8]) {
-        let Some(name) = names_of(invite).into_iter().next() else { return };
+        let Some(name) = names_of(invite).into_iter().next() else {
+            return;
+        };
         if self.legs.iter().any(|(_, known)| *known == name) {
             return;
         }
@@ -111,7 +140,9 @@ impl Search {
         }
         self.bytes += record.len();
         while self.bytes > BYTES_MAX {
-            let Some((_, oldest)) = self.found.pop_first() else { break };
+            let Some((_, oldest)) = self.found.pop_first() else {
+                break;
+            };
             self.bytes -= oldest.len();
             self.is_cut = true;
         }
@@ -138,13 +169,17 @@ impl Search {
         }
         let line = Line::of(message);
         let users = [line.from, line.to, line.uri].map(|user| digits(user.as_bytes()));
-        users.iter().any(|user| self.numbers.iter().any(|number| is_same(user, number)))
+        users
+            .iter()
+            .any(|user| self.numbers.iter().any(|number| is_same(user, number)))
     }
 
     /// Whether names were found that all of memory is to be looked through for.
     pub fn again(&mut self) -> bool {
         self.numbers.clear();
-        std::mem::take(&mut self.legs).into_iter().for_each(|(_, name)| self.follow(name));
+        std::mem::take(&mut self.legs)
+            .into_iter()
+            .for_each(|(_, name)| self.follow(name));
         let next = std::mem::take(&mut self.next);
         self.finders = finders(next.iter().map(Vec::as_slice));
         !next.is_empty()
@@ -154,27 +189,40 @@ impl Search {
     pub fn end(self) -> Found {
         let mut records = Vec::with_capacity(self.bytes);
         for mut record in self.found.into_values() {
-            let head = record.len() - Records::of(&record).next().map_or(0, |(_, _, message)| message.len());
+            let head = record.len()
+                - Records::of(&record)
+                    .next()
+                    .map_or(0, |(_, _, message)| message.len());
             if let Some(message) = record.get_mut(head..) {
                 mask(message);
             }
             records.append(&mut record);
         }
-        Found { records, is_cut: self.is_cut }
+        Found {
+            records,
+            is_cut: self.is_cut,
+        }
     }
 }
 
 fn finders<'a>(words: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Finder<'static>>> {
-    let finders: Vec<_> = words.take(WORDS_MAX + 1).map(|word| Finder::new(word).into_owned()).collect();
+    let finders: Vec<_> = words
+        .take(WORDS_MAX + 1)
+        .map(|word| Finder::new(word).into_owned())
+        .collect();
     (finders.len() <= WORDS_MAX).then_some(finders)
 }
 
 impl Found {
     /// These and others, each once.
     pub fn with(mut self, others: &Found) -> Found {
-        let known: BTreeSet<(u64, &[u8])> =
-            self.messages().map(|(head, message)| (head.at_us, message)).collect();
-        let new = others.messages().filter(|(head, message)| !known.contains(&(head.at_us, message)));
+        let known: BTreeSet<(u64, &[u8])> = self
+            .messages()
+            .map(|(head, message)| (head.at_us, message))
+            .collect();
+        let new = others
+            .messages()
+            .filter(|(head, message)| !known.contains(&(head.at_us, message)));
         let (mut more, mut is_cut) = (Vec::new(), others.is_cut);
         for (head, message) in new {
             if self.records.len() + more.len() > BYTES_MAX {
@@ -199,49 +247,91 @@ impl Found {
 pub fn spellings(name: &str) -> Vec<Vec<u8>> {
     let name = name.trim();
     let id = CallId::from_hex(name.as_bytes());
-    let ids = id.into_iter().flat_map(|id| [id, id.original()]).map(|id| id.to_string().into_bytes());
+    let ids = id
+        .into_iter()
+        .flat_map(|id| [id, id.original()])
+        .map(|id| id.to_string().into_bytes());
     // People group digits.
-    let number: String = name.chars().filter(|c| !matches!(c, ' ' | '-' | '/' | '(' | ')')).collect();
-    let is_number = number.strip_prefix('+').unwrap_or(&number).bytes().all(|byte| byte.is_ascii_digit());
+    let number: String = name
+        .chars()
+        .filter(|c| !matches!(c, ' ' | '-' | '/' | '(' | ')'))
+        .collect();
+    let is_number = number
+        .strip_prefix('+')
+        .unwrap_or(&number)
+        .bytes()
+        .all(|byte| byte.is_ascii_digit());
     // E.164 §6.1: at most 15 digits. A call id in hex is longer.
-    let number = Some(number).filter(|it| is_number && (3..=16).contains(&it.len()) && id.is_none());
+    let number =
+        Some(number).filter(|it| is_number && (3..=16).contains(&it.len()) && id.is_none());
     let number = number.map(|number| [NUMBER, number.as_bytes()].concat());
-    ids.chain([name.as_bytes().to_vec()]).chain(number).collect()
+    ids.chain([name.as_bytes().to_vec()])
+        .chain(number)
+        .collect()
 }
 
 /// The digits of a number without the zeros that lead out of a network or a country.
 fn digits(number: &[u8]) -> Vec<u8> {
-    number.iter().copied().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0').collect()
+    number
+        .iter()
+        .copied()
+        .filter(u8::is_ascii_digit)
+        .skip_while(|digit| *digit == b'0')
+        .collect()
 }
 
 fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let (short, long) = if one.len() < other.len() { (one, other) } else { (other, one) };
+    let (short, long) = if one.len() < other.len() {
+        (one, other)
+    } else {
+        (other, one)
+    };
     one == other || short.len() >= DIGITS_MIN && long.ends_with(short)
 }
 
 /// The names of a message's call: its Call-ID, and the ids in our branches and tags.
 pub fn names_of(message: &[u8]) -> Vec<Vec<u8>> {
-    let parsed = Message::parse(message, Framing::Datagram).ok().or_else(|| Message::salvage(message));
-    let Some(parsed) = parsed else { return Vec::new() };
-    let tags = [parsed.from_tag(), parsed.to_tag()].into_iter().filter_map(|tag| tag.ok().flatten());
+    let parsed = Message::parse(message, Framing::Datagram)
+        .ok()
+        .or_else(|| Message::salvage(message));
+    let Some(parsed) = parsed else {
+        return Vec::new();
+    };
+    let tags = [parsed.from_tag(), parsed.to_tag()]
+        .into_iter()
+        .filter_map(|tag| tag.ok().flatten());
     let ids = tags.filter_map(route::call_of_tag).map(|(call, _)| call);
-    let ids = ids.chain(route::response(&parsed)).map(|call| call.to_string().into_bytes());
+    let ids = ids
+        .chain(route::response(&parsed))
+        .map(|call| call.to_string().into_bytes());
     // Use the raw value: a request with a malformed Call-ID gets a response too.
-    parsed.get(Name::CallId).map(<[u8]>::to_vec).into_iter().chain(ids).collect()
+    parsed
+        .get(Name::CallId)
+        .map(<[u8]>::to_vec)
+        .into_iter()
+        .chain(ids)
+        .collect()
 }
 
 /// Whether a message is one of a call, or may be. Probes, registrations and noise would push calls out of memory.
 pub fn is_of_a_call(message: &[u8]) -> bool {
     const OTHER: [&[u8]; 2] = [b"OPTIONS", b"REGISTER"];
     if !message.starts_with(b"SIP/2.0 ") {
-        let line = message.get(..memchr(b'\n', message).unwrap_or(message.len())).unwrap_or_default();
+        let line = message
+            .get(..memchr(b'\n', message).unwrap_or(message.len()))
+            .unwrap_or_default();
         // A first line without the SIP version is noise.
         return line.trim_ascii_end().ends_with(b"SIP/2.0")
             && !OTHER.iter().any(|method| message.starts_with(method));
     }
     // A response names its method at the end of CSeq.
-    let Some(cseq) = memmem::find(message, b"CSeq").and_then(|at| message.get(at..)) else { return true };
-    let line = cseq.get(..memchr(b'\n', cseq).unwrap_or(cseq.len())).unwrap_or_default().trim_ascii_end();
+    let Some(cseq) = memmem::find(message, b"CSeq").and_then(|at| message.get(at..)) else {
+        return true;
+    };
+    let line = cseq
+        .get(..memchr(b'\n', cseq).unwrap_or(cseq.len()))
+        .unwrap_or_default()
+        .trim_ascii_end();
     !OTHER.iter().any(|method| line.ends_with(method))
 }
 
@@ -267,14 +357,23 @@ mod tests {
     /// A call of two legs, and two others, one of which mentions it.
     fn spoken() -> Vec<String> {
         let digest = "0123456789abcdef";
-        let (ours, tag) = (format!("z9hG4bKb{CALL}{digest}"), format!(";tag={CALL}i{digest}"));
+        let (ours, tag) = (
+            format!("z9hG4bKb{CALL}{digest}"),
+            format!(";tag={CALL}i{digest}"),
+        );
         let egress = format!(";tag={CALL}e{digest}");
         vec![
             message("INVITE sip:b@b SIP/2.0", "in", ";tag=x", "", "z9hG4bK1"),
             message("INVITE sip:c@b SIP/2.0", "other", ";tag=y", "", "z9hG4bK2"),
             message("INVITE sip:b@c SIP/2.0", "out", &egress, "", &ours),
             message("SIP/2.0 486 Busy Here", "out", &egress, ";tag=z", &ours),
-            message(&format!("INVITE sip:{CALL}@b SIP/2.0"), "third", ";tag=y", "", "z9hG4bK3"),
+            message(
+                &format!("INVITE sip:{CALL}@b SIP/2.0"),
+                "third",
+                ";tag=y",
+                "",
+                "z9hG4bK3",
+            ),
             message("SIP/2.0 486 Busy Here", "in", ";tag=x", &tag, "z9hG4bK1"),
         ]
     }
@@ -284,8 +383,13 @@ mod tests {
         let at: SocketAddr = "192.0.2.1:5060".parse().expect("literal");
         let mut ring = Ring::open(vec![0; 1 << 20]);
         for (at_us, message) in (1..).zip(messages) {
-            let head =
-                Head { at_us, way: MessageDirection::In, transport: Transport::Udp, local: at, remote: at };
+            let head = Head {
+                at_us,
+                way: MessageDirection::In,
+                transport: Transport::Udp,
+                local: at,
+                remote: at,
+            };
             ring.push(&head, message.as_bytes());
         }
         let mut search = Search::new(spellings(name));
@@ -303,7 +407,10 @@ mod tests {
 
     fn found(name: &str) -> Vec<String> {
         let found = found_among(&spoken(), name);
-        found.messages().map(|(_, message)| String::from_utf8_lossy(message).into_owned()).collect()
+        found
+            .messages()
+            .map(|(_, message)| String::from_utf8_lossy(message).into_owned())
+            .collect()
     }
 
     #[test]
@@ -315,7 +422,11 @@ mod tests {
             assert_eq!(found(name), call, "{name}");
         }
         assert_eq!(found("other"), [all[1].clone()]);
-        assert!(found("nobody").is_empty() && found("").is_empty() && found("0000010000000008").is_empty());
+        assert!(
+            found("nobody").is_empty()
+                && found("").is_empty()
+                && found("0000010000000008").is_empty()
+        );
     }
 
     #[test]
@@ -326,7 +437,12 @@ mod tests {
                  Call-ID: {from}-{to}\r\nCSeq: 1 INVITE\r\n\r\n"
             )
         };
-        let calls = [("0201234567", "9"), ("9", "+31201234567"), ("0031201234568", "9"), ("8", "9")];
+        let calls = [
+            ("0201234567", "9"),
+            ("9", "+31201234567"),
+            ("0031201234568", "9"),
+            ("8", "9"),
+        ];
         let messages = calls.map(|(from, to)| with(from, to));
         for (name, expected) in [
             ("+31201234567", 2),
@@ -335,7 +451,11 @@ mod tests {
             ("+31201234568", 1),
             ("+31301234567", 0),
         ] {
-            assert_eq!(found_among(&messages, name).messages().count(), expected, "{name}");
+            assert_eq!(
+                found_among(&messages, name).messages().count(),
+                expected,
+                "{name}"
+            );
         }
     }
 
@@ -349,9 +469,15 @@ mod tests {
             )
         };
         let call = |n: usize| {
-            let (id, caller, callee) =
-                (format!("{:016x}", (1u64 << 40) + n as u64), format!("a{n}."), format!("b{n}."));
-            let (ours, tag) = (format!("z9hG4bKb{id}{digest}"), format!(";tag={id}i{digest}"));
+            let (id, caller, callee) = (
+                format!("{:016x}", (1u64 << 40) + n as u64),
+                format!("a{n}."),
+                format!("b{n}."),
+            );
+            let (ours, tag) = (
+                format!("z9hG4bKb{id}{digest}"),
+                format!(";tag={id}i{digest}"),
+            );
             [
                 invite("0201234567", &caller, "z9hG4bK1"),
                 invite("+31201234567", &callee, &ours),
@@ -361,10 +487,16 @@ mod tests {
         };
         let messages: Vec<String> = (0..150).flat_map(call).collect();
         let found = found_among(&messages, "+31201234567");
-        let texts: Vec<_> =
-            found.messages().map(|(_, it)| String::from_utf8_lossy(it).into_owned()).collect();
+        let texts: Vec<_> = found
+            .messages()
+            .map(|(_, it)| String::from_utf8_lossy(it).into_owned())
+            .collect();
         // 200 legs are 100 calls, of four messages each: those from the 51st on.
-        assert!(found.is_cut && texts == messages[200..], "{} messages", texts.len());
+        assert!(
+            found.is_cut && texts == messages[200..],
+            "{} messages",
+            texts.len()
+        );
         let few = found_among(&messages[..400], "+31201234567");
         assert_eq!((few.is_cut, few.messages().count()), (false, 400));
     }
@@ -372,8 +504,16 @@ mod tests {
     #[test]
     fn what_was_found_in_two_places_is_there_once() {
         let messages = spoken();
-        let (some, all) = (found_among(&messages[..4], "out"), found_among(&messages, "out"));
-        let times = |found: &Found| found.messages().map(|(head, _)| head.at_us).collect::<Vec<_>>();
+        let (some, all) = (
+            found_among(&messages[..4], "out"),
+            found_among(&messages, "out"),
+        );
+        let times = |found: &Found| {
+            found
+                .messages()
+                .map(|(head, _)| head.at_us)
+                .collect::<Vec<_>>()
+        };
         assert_eq!((times(&some), times(&all)), (vec![3, 4], vec![1, 3, 4, 6]));
         assert_eq!(times(&some.clone().with(&all)), [3, 4, 1, 6]);
         assert_eq!(all.clone().with(&some), all);
@@ -382,7 +522,9 @@ mod tests {
     #[test]
     fn probes_and_registrations_are_no_calls() {
         let answer = |method: &str| {
-            format!("SIP/2.0 200 OK\r\nCSeq: 102 {method}\r\nAllow: INVITE, REGISTER, OPTIONS\r\n\r\n")
+            format!(
+                "SIP/2.0 200 OK\r\nCSeq: 102 {method}\r\nAllow: INVITE, REGISTER, OPTIONS\r\n\r\n"
+            )
         };
         for (message, expected) in [
             (answer("INVITE"), true),

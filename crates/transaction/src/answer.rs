@@ -128,9 +128,14 @@ mod tests {
         let mut answer = answer();
         assert_eq!(drain(&mut answer), [send("200")]);
         let ladder = run(&mut answer, 60_000);
-        let sends = [500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500];
+        let sends = [
+            500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500,
+        ];
         assert_eq!(send_times(&ladder), sends);
-        let end = [(32_000, Output::TimedOut(Timer::Unacknowledged)), (32_000, Output::Terminated)];
+        let end = [
+            (32_000, Output::TimedOut(Timer::Unacknowledged)),
+            (32_000, Output::Terminated),
+        ];
         assert_eq!(ladder[sends.len()..], end);
     }
 
@@ -140,7 +145,10 @@ mod tests {
         let mut answer = answer();
         drain(&mut answer);
         run(&mut answer, 600);
-        assert_eq!(handle(&mut answer, 700, ServerInput::Ack), [Output::Acknowledged, Output::Terminated]);
+        assert_eq!(
+            handle(&mut answer, 700, ServerInput::Ack),
+            [Output::Acknowledged, Output::Terminated]
+        );
         assert_eq!(handle(&mut answer, 800, ServerInput::Ack), []);
         assert_eq!(answer.poll_timeout(), None);
         assert!(answer.is_terminated());
@@ -148,16 +156,32 @@ mod tests {
 
     #[test]
     fn a_successor_repeats_it_only_within_64_t1_of_the_answer() {
-        let mut early =
-            Answer2xx::resume(at(0), Times::default(), bytes("200"), Duration::from_millis(31_000));
+        let mut early = Answer2xx::resume(
+            at(0),
+            Times::default(),
+            bytes("200"),
+            Duration::from_millis(31_000),
+        );
         assert_eq!(drain(&mut early), [send("200")]);
         let ladder = run(&mut early, 60_000);
         assert_eq!(
             ladder,
-            [(500, send("200")), (1000, Output::TimedOut(Timer::Unacknowledged)), (1000, Output::Terminated)]
+            [
+                (500, send("200")),
+                (1000, Output::TimedOut(Timer::Unacknowledged)),
+                (1000, Output::Terminated)
+            ]
         );
-        let mut late = Answer2xx::resume(at(0), Times::default(), bytes("200"), Duration::from_secs(32));
-        assert_eq!(drain(&mut late), [Output::TimedOut(Timer::Unacknowledged), Output::Terminated]);
+        let mut late = Answer2xx::resume(
+            at(0),
+            Times::default(),
+            bytes("200"),
+            Duration::from_secs(32),
+        );
+        assert_eq!(
+            drain(&mut late),
+            [Output::TimedOut(Timer::Unacknowledged), Output::Terminated]
+        );
     }
 
     proptest! {

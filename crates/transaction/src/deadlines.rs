@@ -13,7 +13,10 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     /// Sets or moves a timer.
     pub(crate) fn set(&mut self, timer: Timer, at: Instant) {
-        let same = self.slots.iter().position(|s| matches!(s, Some((t, _)) if *t == timer));
+        let same = self
+            .slots
+            .iter()
+            .position(|s| matches!(s, Some((t, _)) if *t == timer));
         let free = self.slots.iter().position(Option::is_none);
         let slot = same.or(free).and_then(|i| self.slots.get_mut(i));
         *slot.expect("no state of a transaction has more than two timers") = Some((timer, at));
@@ -41,7 +44,10 @@ impl Deadlines {
 
     /// Removes and gives the earlier timer that is due.
     pub(crate) fn expired(&mut self, now: Instant) -> Option<Timer> {
-        let slot = self.slots.iter_mut().filter(|s| matches!(s, Some((_, at)) if *at <= now));
+        let slot = self
+            .slots
+            .iter_mut()
+            .filter(|s| matches!(s, Some((_, at)) if *at <= now));
         let (timer, _) = slot.min_by_key(|s| s.map(|(_, at)| at))?.take()?;
         Some(timer)
     }

@@ -87,7 +87,11 @@ impl InviteClient {
 
     /// The INVITE, as long as no final response came: a CANCEL and a refusal's ACK are written from it.
     pub fn invite(&self) -> Option<&Bytes> {
-        if self.is_final() { None } else { self.message.as_ref() }
+        if self.is_final() {
+            None
+        } else {
+            self.message.as_ref()
+        }
     }
 
     fn respond(&mut self, now: Instant, status: u16) {
@@ -114,7 +118,8 @@ impl InviteClient {
                 self.message = None;
                 self.deadlines.clear_all();
                 // Over UDP at least 32 s. Over TCP and TLS D is nought once the ACK is given; until then this bounds the wait.
-                self.deadlines.set(Timer::D, now + self.times.give_up().max(TIMER_D_MIN));
+                self.deadlines
+                    .set(Timer::D, now + self.times.give_up().max(TIMER_D_MIN));
             }
         }
     }
@@ -122,7 +127,8 @@ impl InviteClient {
     fn send_cancel(&mut self, now: Instant) {
         self.outputs.push(Output::SendCancel);
         // §9.1: without a final response within 64·T1 the INVITE counts as cancelled.
-        self.deadlines.set(Timer::Cancelled, now + self.times.give_up());
+        self.deadlines
+            .set(Timer::Cancelled, now + self.times.give_up());
     }
 
     fn terminate(&mut self) {
@@ -161,7 +167,12 @@ impl Machine for InviteClient {
             (State::Calling | State::Proceeding, ClientInput::Response { status }) => {
                 self.respond(now, status)
             }
-            (State::Accepted, ClientInput::Response { status: status @ 200..300 }) => {
+            (
+                State::Accepted,
+                ClientInput::Response {
+                    status: status @ 200..300,
+                },
+            ) => {
                 self.outputs.push(Output::Deliver { status });
             }
             // The peer has not seen the ACK; before the owner gave one there is nothing to repeat.
@@ -184,12 +195,16 @@ impl Machine for InviteClient {
                     self.send_cancel(now);
                 }
             }
-            (State::Calling | State::Proceeding | State::Completed, ClientInput::TransportError) => {
+            (
+                State::Calling | State::Proceeding | State::Completed,
+                ClientInput::TransportError,
+            ) => {
                 self.outputs.push(Output::TransportFailed);
                 self.terminate();
             }
             // The ACK to a 2xx is no part of this transaction (§13.2.2.4); before a final response there is none.
-            (State::Calling | State::Proceeding | State::Accepted, ClientInput::Acknowledge(_)) => {}
+            (State::Calling | State::Proceeding | State::Accepted, ClientInput::Acknowledge(_)) => {
+            }
             // Too late to cancel (§9.1): the 2xx or refusal stands.
             (State::Accepted | State::Completed, ClientInput::Cancel) => {}
             // A provisional after a final, or a refusal after a 2xx, is out of order and means nothing.
@@ -263,7 +278,10 @@ mod tests {
         let mut invite = called(false);
         let ladder = run(&mut invite, 60_000);
         assert_eq!(send_times(&ladder), [500, 1500, 3500, 7500, 15_500, 31_500]);
-        let end = [(32_000, Output::TimedOut(Timer::B)), (32_000, Output::Terminated)];
+        let end = [
+            (32_000, Output::TimedOut(Timer::B)),
+            (32_000, Output::Terminated),
+        ];
         assert_eq!(ladder[6..], end);
     }
 
@@ -271,7 +289,10 @@ mod tests {
     fn over_tcp_nothing_is_repeated_and_timer_b_gives_up() {
         // RFC 3261 §17.1.1.2: A only over unreliable transports, B over all.
         let mut invite = called(true);
-        let end = [(32_000, Output::TimedOut(Timer::B)), (32_000, Output::Terminated)];
+        let end = [
+            (32_000, Output::TimedOut(Timer::B)),
+            (32_000, Output::Terminated),
+        ];
         assert_eq!(run(&mut invite, 60_000), end);
     }
 
@@ -291,7 +312,10 @@ mod tests {
         let mut invite = called(false);
         assert_eq!(handle(&mut invite, 1000, response(486)), [deliver(486)]);
         assert_eq!(handle(&mut invite, 1500, response(486)), []);
-        assert_eq!(handle(&mut invite, 1600, ClientInput::Acknowledge(bytes("ACK"))), [send("ACK")]);
+        assert_eq!(
+            handle(&mut invite, 1600, ClientInput::Acknowledge(bytes("ACK"))),
+            [send("ACK")]
+        );
         // From now on each copy of the refusal means that the ACK was lost.
         assert_eq!(handle(&mut invite, 2500, response(486)), [send("ACK")]);
         assert_eq!(handle(&mut invite, 2600, response(180)), []);
@@ -309,7 +333,10 @@ mod tests {
 
     #[test]
     fn timer_d_is_at_least_32_s_even_with_a_short_t1() {
-        let times = Times { t1: Duration::from_millis(10), ..Times::default() };
+        let times = Times {
+            t1: Duration::from_millis(10),
+            ..Times::default()
+        };
         let mut invite = InviteClient::start(at(0), times, false, bytes("INVITE"));
         drain(&mut invite);
         handle(&mut invite, 5, response(486));
@@ -321,7 +348,10 @@ mod tests {
         let mut invite = called(true);
         assert_eq!(handle(&mut invite, 1000, response(486)), [deliver(486)]);
         let end = [send("ACK"), Output::Terminated];
-        assert_eq!(handle(&mut invite, 9000, ClientInput::Acknowledge(bytes("ACK"))), end);
+        assert_eq!(
+            handle(&mut invite, 9000, ClientInput::Acknowledge(bytes("ACK"))),
+            end
+        );
     }
 
     #[test]
@@ -335,7 +365,10 @@ mod tests {
             // Neither a refusal nor a provisional may follow it, and its ACK is none of this transaction's.
             assert_eq!(handle(&mut invite, 1700, response(486)), []);
             assert_eq!(handle(&mut invite, 1800, response(183)), []);
-            assert_eq!(handle(&mut invite, 1900, ClientInput::Acknowledge(bytes("ACK"))), []);
+            assert_eq!(
+                handle(&mut invite, 1900, ClientInput::Acknowledge(bytes("ACK"))),
+                []
+            );
             assert_eq!(run(&mut invite, 60_000), [(33_000, Output::Terminated)]);
         }
     }
@@ -346,7 +379,10 @@ mod tests {
         let mut invite = called(false);
         assert_eq!(handle(&mut invite, 100, ClientInput::Cancel), []);
         assert_eq!(run(&mut invite, 600), [(500, send("INVITE"))]);
-        assert_eq!(handle(&mut invite, 700, response(100)), [deliver(100), Output::SendCancel]);
+        assert_eq!(
+            handle(&mut invite, 700, response(100)),
+            [deliver(100), Output::SendCancel]
+        );
         assert_eq!(handle(&mut invite, 800, response(487)), [deliver(487)]);
     }
 
@@ -355,10 +391,16 @@ mod tests {
         // RFC 3261 §9.1: without a final response in 64·T1 the INVITE counts as cancelled.
         let mut invite = called(false);
         handle(&mut invite, 100, response(180));
-        assert_eq!(handle(&mut invite, 200, ClientInput::Cancel), [Output::SendCancel]);
+        assert_eq!(
+            handle(&mut invite, 200, ClientInput::Cancel),
+            [Output::SendCancel]
+        );
         assert_eq!(handle(&mut invite, 300, ClientInput::Cancel), []);
         assert_eq!(handle(&mut invite, 400, response(180)), [deliver(180)]);
-        let end = [(32_200, Output::TimedOut(Timer::Cancelled)), (32_200, Output::Terminated)];
+        let end = [
+            (32_200, Output::TimedOut(Timer::Cancelled)),
+            (32_200, Output::Terminated),
+        ];
         assert_eq!(run(&mut invite, 60_000), end);
     }
 
@@ -377,7 +419,10 @@ mod tests {
     fn a_transport_error_ends_it_while_something_of_ours_is_on_the_way() {
         // RFC 3261 §17.1.4.
         let end = [Output::TransportFailed, Output::Terminated];
-        assert_eq!(handle(&mut called(false), 1, ClientInput::TransportError), end);
+        assert_eq!(
+            handle(&mut called(false), 1, ClientInput::TransportError),
+            end
+        );
         let mut refused = called(false);
         handle(&mut refused, 1, response(503));
         assert_eq!(handle(&mut refused, 2, ClientInput::TransportError), end);
@@ -395,7 +440,10 @@ mod tests {
         assert_eq!(ringing.poll_output(), Some(Output::SendCancel));
         let mut answered = InviteClient::proceed(Times::default(), false, bytes("INVITE"));
         answered.handle(at(9_000), ClientInput::Response { status: 200 });
-        assert_eq!(answered.poll_output(), Some(Output::Deliver { status: 200 }));
+        assert_eq!(
+            answered.poll_output(),
+            Some(Output::Deliver { status: 200 })
+        );
         assert!(answered.is_final());
     }
 

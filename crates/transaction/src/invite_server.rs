@@ -127,7 +127,13 @@ impl Machine for InviteServer {
             // Nothing stored: the owner has not answered yet, and the caller's own retransmission is its insurance.
             (State::Proceeding | State::Completed, ServerInput::Retransmission) => self.resend(),
             // Only a 2xx may follow a 2xx: it is the owner's retransmission (RFC 6026 §7.1).
-            (State::Accepted, ServerInput::Respond { status: 200..300, message }) => {
+            (
+                State::Accepted,
+                ServerInput::Respond {
+                    status: 200..300,
+                    message,
+                },
+            ) => {
                 self.outputs.push(Output::Send(message));
             }
             (State::Accepted, ServerInput::Ack) => self.outputs.push(Output::Acknowledged),
@@ -144,7 +150,10 @@ impl Machine for InviteServer {
                 }
             }
             // RFC 6026 §7.1: notify the owner and keep the state, since the peer may still retransmit.
-            (State::Proceeding | State::Accepted | State::Completed, ServerInput::TransportError) => {
+            (
+                State::Proceeding | State::Accepted | State::Completed,
+                ServerInput::TransportError,
+            ) => {
                 self.outputs.push(Output::TransportFailed);
             }
             // An ACK before the final response matches nothing that was sent.
@@ -197,7 +206,10 @@ mod tests {
     }
 
     fn respond(status: u16, text: &'static str) -> ServerInput {
-        ServerInput::Respond { status, message: bytes(text) }
+        ServerInput::Respond {
+            status,
+            message: bytes(text),
+        }
     }
 
     #[test]
@@ -215,8 +227,14 @@ mod tests {
         let mut invite = server(false);
         handle(&mut invite, 0, respond(100, "100"));
         handle(&mut invite, 10, respond(180, "180"));
-        assert_eq!(handle(&mut invite, 500, ServerInput::Retransmission), [send("180")]);
-        assert_eq!(handle(&mut invite, 1500, ServerInput::Retransmission), [send("180")]);
+        assert_eq!(
+            handle(&mut invite, 500, ServerInput::Retransmission),
+            [send("180")]
+        );
+        assert_eq!(
+            handle(&mut invite, 1500, ServerInput::Retransmission),
+            [send("180")]
+        );
         assert!(!invite.is_final());
     }
 
@@ -226,9 +244,14 @@ mod tests {
         let mut invite = server(false);
         assert_eq!(handle(&mut invite, 0, respond(486, "486")), [send("486")]);
         let ladder = run(&mut invite, 60_000);
-        let sends = [500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500];
+        let sends = [
+            500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500,
+        ];
         assert_eq!(send_times(&ladder), sends);
-        let end = [(32_000, Output::TimedOut(Timer::H)), (32_000, Output::Terminated)];
+        let end = [
+            (32_000, Output::TimedOut(Timer::H)),
+            (32_000, Output::Terminated),
+        ];
         assert_eq!(ladder[sends.len()..], end);
         assert!(invite.is_terminated());
     }
@@ -239,7 +262,13 @@ mod tests {
         let mut invite = server(true);
         handle(&mut invite, 0, respond(486, "486"));
         let ladder = run(&mut invite, 60_000);
-        assert_eq!(ladder, [(32_000, Output::TimedOut(Timer::H)), (32_000, Output::Terminated)]);
+        assert_eq!(
+            ladder,
+            [
+                (32_000, Output::TimedOut(Timer::H)),
+                (32_000, Output::Terminated)
+            ]
+        );
     }
 
     #[test]
@@ -247,7 +276,10 @@ mod tests {
         // RFC 3261 §17.2.1: Confirmed absorbs ACKs for T4.
         let mut invite = server(false);
         handle(&mut invite, 0, respond(486, "486"));
-        assert_eq!(handle(&mut invite, 100, ServerInput::Ack), [Output::Acknowledged]);
+        assert_eq!(
+            handle(&mut invite, 100, ServerInput::Ack),
+            [Output::Acknowledged]
+        );
         assert_eq!(handle(&mut invite, 200, ServerInput::Ack), []);
         assert_eq!(handle(&mut invite, 300, ServerInput::Retransmission), []);
         assert_eq!(run(&mut invite, 60_000), [(5100, Output::Terminated)]);
@@ -257,7 +289,10 @@ mod tests {
     fn timer_i_is_nought_over_tcp() {
         let mut invite = server(true);
         handle(&mut invite, 0, respond(486, "486"));
-        assert_eq!(handle(&mut invite, 100, ServerInput::Ack), [Output::Acknowledged, Output::Terminated]);
+        assert_eq!(
+            handle(&mut invite, 100, ServerInput::Ack),
+            [Output::Acknowledged, Output::Terminated]
+        );
     }
 
     #[test]
@@ -265,7 +300,10 @@ mod tests {
         // RFC 3261 §17.2.1, Completed.
         let mut invite = server(true);
         handle(&mut invite, 0, respond(404, "404"));
-        assert_eq!(handle(&mut invite, 10, ServerInput::Retransmission), [send("404")]);
+        assert_eq!(
+            handle(&mut invite, 10, ServerInput::Retransmission),
+            [send("404")]
+        );
     }
 
     #[test]
@@ -277,8 +315,14 @@ mod tests {
             assert_eq!(handle(&mut invite, 400, ServerInput::Retransmission), []);
             assert_eq!(handle(&mut invite, 500, respond(200, "200")), [send("200")]);
             assert_eq!(handle(&mut invite, 600, respond(486, "486")), []);
-            assert_eq!(handle(&mut invite, 700, ServerInput::Ack), [Output::Acknowledged]);
-            assert_eq!(handle(&mut invite, 800, ServerInput::Ack), [Output::Acknowledged]);
+            assert_eq!(
+                handle(&mut invite, 700, ServerInput::Ack),
+                [Output::Acknowledged]
+            );
+            assert_eq!(
+                handle(&mut invite, 800, ServerInput::Ack),
+                [Output::Acknowledged]
+            );
             assert_eq!(run(&mut invite, 60_000), [(32_000, Output::Terminated)]);
         }
     }
@@ -287,10 +331,19 @@ mod tests {
     fn a_transport_error_is_told_and_the_transaction_goes_on() {
         // RFC 6026 §7.1, the amended figure 7.
         let mut invite = server(false);
-        assert_eq!(handle(&mut invite, 0, ServerInput::TransportError), [Output::TransportFailed]);
+        assert_eq!(
+            handle(&mut invite, 0, ServerInput::TransportError),
+            [Output::TransportFailed]
+        );
         handle(&mut invite, 1, respond(500, "500"));
-        assert_eq!(handle(&mut invite, 2, ServerInput::TransportError), [Output::TransportFailed]);
-        assert_eq!(handle(&mut invite, 3, ServerInput::Retransmission), [send("500")]);
+        assert_eq!(
+            handle(&mut invite, 2, ServerInput::TransportError),
+            [Output::TransportFailed]
+        );
+        assert_eq!(
+            handle(&mut invite, 3, ServerInput::Retransmission),
+            [send("500")]
+        );
     }
 
     #[test]

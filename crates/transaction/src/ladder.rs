@@ -30,13 +30,20 @@ pub(crate) fn drain<M: Machine<Output = Output>>(machine: &mut M) -> Vec<Output>
 }
 
 /// Passes in one input and returns the resulting outputs.
-pub(crate) fn handle<M: Machine<Output = Output>>(machine: &mut M, ms: u64, input: M::Input) -> Vec<Output> {
+pub(crate) fn handle<M: Machine<Output = Output>>(
+    machine: &mut M,
+    ms: u64,
+    input: M::Input,
+) -> Vec<Output> {
     machine.handle(at(ms), input);
     drain(machine)
 }
 
 /// Fires timers at their deadlines up to `until_ms`; returns every output with its time in milliseconds.
-pub(crate) fn run<M: Machine<Output = Output>>(machine: &mut M, until_ms: u64) -> Vec<(u64, Output)> {
+pub(crate) fn run<M: Machine<Output = Output>>(
+    machine: &mut M,
+    until_ms: u64,
+) -> Vec<(u64, Output)> {
     let mut ladder = Vec::new();
     while let Some(next) = machine.poll_timeout().filter(|t| *t <= at(until_ms)) {
         machine.handle_timeout(next);
@@ -48,12 +55,19 @@ pub(crate) fn run<M: Machine<Output = Output>>(machine: &mut M, until_ms: u64) -
 
 /// The times at which something was sent.
 pub(crate) fn send_times(ladder: &[(u64, Output)]) -> Vec<u64> {
-    ladder.iter().filter(|(_, o)| matches!(o, Output::Send(_))).map(|(ms, _)| *ms).collect()
+    ladder
+        .iter()
+        .filter(|(_, o)| matches!(o, Output::Send(_)))
+        .map(|(ms, _)| *ms)
+        .collect()
 }
 
 /// Any input of a server transaction.
 pub(crate) fn any_server_input() -> impl Strategy<Value = ServerInput> {
-    let respond = (100u16..700).prop_map(|status| ServerInput::Respond { status, message: bytes("R") });
+    let respond = (100u16..700).prop_map(|status| ServerInput::Respond {
+        status,
+        message: bytes("R"),
+    });
     prop_oneof![
         Just(ServerInput::Retransmission),
         respond,
@@ -91,7 +105,9 @@ where
 }
 
 /// Inputs with waits of up to ten seconds between them.
-pub(crate) fn any_course<I: Debug>(input: impl Strategy<Value = I>) -> impl Strategy<Value = Vec<(u64, I)>> {
+pub(crate) fn any_course<I: Debug>(
+    input: impl Strategy<Value = I>,
+) -> impl Strategy<Value = Vec<(u64, I)>> {
     proptest::collection::vec((0u64..10_000, input), 0..24)
 }
 
@@ -99,7 +115,15 @@ pub(crate) fn any_course<I: Debug>(input: impl Strategy<Value = I>) -> impl Stra
 pub(crate) fn assert_ends<M: Machine<Output = Output>>(machine: &mut M, mut outputs: Vec<Output>) {
     // The longest life is 64·T1 = 32 s after each of at most 24 inputs within 240 s.
     outputs.extend(run(machine, 1_000_000).into_iter().map(|(_, o)| o));
-    assert_eq!(outputs.iter().filter(|o| **o == Output::Terminated).count(), 1, "{outputs:?}");
-    assert_eq!(outputs.last(), Some(&Output::Terminated), "nothing follows the end");
+    assert_eq!(
+        outputs.iter().filter(|o| **o == Output::Terminated).count(),
+        1,
+        "{outputs:?}"
+    );
+    assert_eq!(
+        outputs.last(),
+        Some(&Output::Terminated),
+        "nothing follows the end"
+    );
     assert_eq!(machine.poll_timeout(), None);
 }

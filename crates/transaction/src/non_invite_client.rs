@@ -79,7 +79,11 @@ impl NonInviteClient {
             State::Completed => &[Timer::K],
             State::Terminated => &[],
         });
-        assert_eq!(self.request.is_none(), self.is_final(), "the request is kept until its final response");
+        assert_eq!(
+            self.request.is_none(),
+            self.is_final(),
+            "the request is kept until its final response"
+        );
     }
 }
 
@@ -89,7 +93,12 @@ impl Machine for NonInviteClient {
 
     fn handle(&mut self, now: Instant, input: ClientInput) {
         match (self.state, input) {
-            (State::Trying | State::Proceeding, ClientInput::Response { status: status @ ..200 }) => {
+            (
+                State::Trying | State::Proceeding,
+                ClientInput::Response {
+                    status: status @ ..200,
+                },
+            ) => {
                 self.state = State::Proceeding;
                 self.outputs.push(Output::Deliver { status });
             }
@@ -179,16 +188,24 @@ mod tests {
         // RFC 3261 §17.1.2.2: T1, 2·T1, … up to T2 apart; F at 64·T1.
         let mut request = asked(false);
         let ladder = run(&mut request, 60_000);
-        let sends = [500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500];
+        let sends = [
+            500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500,
+        ];
         assert_eq!(send_times(&ladder), sends);
-        let end = [(32_000, Output::TimedOut(Timer::F)), (32_000, Output::Terminated)];
+        let end = [
+            (32_000, Output::TimedOut(Timer::F)),
+            (32_000, Output::Terminated),
+        ];
         assert_eq!(ladder[sends.len()..], end);
     }
 
     #[test]
     fn over_tcp_nothing_is_repeated_and_timer_f_gives_up() {
         let mut request = asked(true);
-        let end = [(32_000, Output::TimedOut(Timer::F)), (32_000, Output::Terminated)];
+        let end = [
+            (32_000, Output::TimedOut(Timer::F)),
+            (32_000, Output::Terminated),
+        ];
         assert_eq!(run(&mut request, 60_000), end);
     }
 
@@ -198,7 +215,10 @@ mod tests {
         let mut request = asked(false);
         assert_eq!(handle(&mut request, 100, response(100)), [deliver(100)]);
         let ladder = run(&mut request, 60_000);
-        assert_eq!(send_times(&ladder), [500, 4500, 8500, 12_500, 16_500, 20_500, 24_500, 28_500]);
+        assert_eq!(
+            send_times(&ladder),
+            [500, 4500, 8500, 12_500, 16_500, 20_500, 24_500, 28_500]
+        );
         assert_eq!(ladder.last(), Some(&(32_000, Output::Terminated)));
     }
 
@@ -214,14 +234,20 @@ mod tests {
     #[test]
     fn timer_k_is_nought_over_tcp() {
         let mut request = asked(true);
-        assert_eq!(handle(&mut request, 1000, response(481)), [deliver(481), Output::Terminated]);
+        assert_eq!(
+            handle(&mut request, 1000, response(481)),
+            [deliver(481), Output::Terminated]
+        );
     }
 
     #[test]
     fn a_transport_error_ends_it_unless_the_answer_is_there() {
         // RFC 3261 §17.1.4.
         let end = [Output::TransportFailed, Output::Terminated];
-        assert_eq!(handle(&mut asked(false), 1, ClientInput::TransportError), end);
+        assert_eq!(
+            handle(&mut asked(false), 1, ClientInput::TransportError),
+            end
+        );
         let mut answered = asked(false);
         handle(&mut answered, 1, response(200));
         assert_eq!(handle(&mut answered, 2, ClientInput::TransportError), []);

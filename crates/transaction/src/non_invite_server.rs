@@ -78,7 +78,13 @@ impl Machine for NonInviteServer {
 
     fn handle(&mut self, now: Instant, input: ServerInput) {
         match (self.state, input) {
-            (State::Proceeding, ServerInput::Respond { status: ..200, message }) => {
+            (
+                State::Proceeding,
+                ServerInput::Respond {
+                    status: ..200,
+                    message,
+                },
+            ) => {
                 self.outputs.push(Output::Send(message.clone()));
                 self.last = Some(message);
             }
@@ -138,7 +144,10 @@ mod tests {
     }
 
     fn respond(status: u16, text: &'static str) -> ServerInput {
-        ServerInput::Respond { status, message: bytes(text) }
+        ServerInput::Respond {
+            status,
+            message: bytes(text),
+        }
     }
 
     #[test]
@@ -154,11 +163,23 @@ mod tests {
         // RFC 3261 §17.2.2, Proceeding and Completed.
         let mut request = server(false);
         assert_eq!(handle(&mut request, 0, respond(100, "100")), [send("100")]);
-        assert_eq!(handle(&mut request, 500, ServerInput::Retransmission), [send("100")]);
-        assert_eq!(handle(&mut request, 600, respond(200, "200")), [send("200")]);
-        assert_eq!(handle(&mut request, 700, ServerInput::Retransmission), [send("200")]);
+        assert_eq!(
+            handle(&mut request, 500, ServerInput::Retransmission),
+            [send("100")]
+        );
+        assert_eq!(
+            handle(&mut request, 600, respond(200, "200")),
+            [send("200")]
+        );
+        assert_eq!(
+            handle(&mut request, 700, ServerInput::Retransmission),
+            [send("200")]
+        );
         assert_eq!(handle(&mut request, 800, respond(500, "500")), []);
-        assert_eq!(handle(&mut request, 900, ServerInput::Retransmission), [send("200")]);
+        assert_eq!(
+            handle(&mut request, 900, ServerInput::Retransmission),
+            [send("200")]
+        );
         assert_eq!(handle(&mut request, 950, ServerInput::Ack), []);
     }
 
@@ -168,13 +189,19 @@ mod tests {
         let mut request = server(false);
         handle(&mut request, 1000, respond(200, "200"));
         assert_eq!(run(&mut request, 60_000), [(33_000, Output::Terminated)]);
-        assert_eq!(handle(&mut request, 33_001, ServerInput::Retransmission), []);
+        assert_eq!(
+            handle(&mut request, 33_001, ServerInput::Retransmission),
+            []
+        );
     }
 
     #[test]
     fn timer_j_is_nought_over_tcp() {
         let mut request = server(true);
-        assert_eq!(handle(&mut request, 0, respond(200, "200")), [send("200"), Output::Terminated]);
+        assert_eq!(
+            handle(&mut request, 0, respond(200, "200")),
+            [send("200"), Output::Terminated]
+        );
         assert!(request.is_final() && request.is_terminated());
     }
 

@@ -51,7 +51,11 @@ pub struct Times {
 impl Default for Times {
     /// The values of RFC 3261: 500 ms, 4 s, 5 s.
     fn default() -> Times {
-        Times { t1: Duration::from_millis(500), t2: Duration::from_secs(4), t4: Duration::from_secs(5) }
+        Times {
+            t1: Duration::from_millis(500),
+            t2: Duration::from_secs(4),
+            t4: Duration::from_secs(5),
+        }
     }
 }
 

@@ -106,7 +106,12 @@ impl Connection {
             ended: None,
             unconfirmed: matches!(far, FarEnd::Proved(..)).then(VecDeque::new),
         };
-        let Peer { connection: id, local, remote, .. } = peer;
+        let Peer {
+            connection: id,
+            local,
+            remote,
+            ..
+        } = peer;
         Connection {
             id,
             local,
@@ -124,7 +129,11 @@ impl Connection {
     }
 
     pub(crate) const fn addresses(&self) -> OpenConnection {
-        OpenConnection { listening: self.local, local: self.bound, remote: self.remote }
+        OpenConnection {
+            listening: self.local,
+            local: self.bound,
+            remote: self.remote,
+        }
     }
 
     /// Whether it is under TLS.
@@ -134,7 +143,12 @@ impl Connection {
 
     /// Whether this connection may carry a message for a peer at its address. Under TLS an address proves nothing: the
     /// message must be meant for the inbound connection, or name a host that the certificate covers (RFC 5923 §9.1).
-    pub(crate) fn carries(&self, peer: Peer, names: Option<&Names>, ours: &ClientCertificate) -> bool {
+    pub(crate) fn carries(
+        &self,
+        peer: Peer,
+        names: Option<&Names>,
+        ours: &ClientCertificate,
+    ) -> bool {
         let for_who_came = peer.connection == Peer::CAME;
         match &self.far {
             FarEnd::Address => !peer.secure,
@@ -160,7 +174,9 @@ impl Connection {
     /// Queues a message. A peer that does not read loses its connection, and the message comes back.
     pub(crate) fn push(&self, shared: &Shared, message: Bytes) {
         let mut state = lock(&self.state);
-        if !state.closed && state.queued_bytes + message.len() <= shared.limits.write_queue_bytes_max {
+        if !state.closed
+            && state.queued_bytes + message.len() <= shared.limits.write_queue_bytes_max
+        {
             state.queued_bytes += message.len();
             state.queue.push_back(message);
             drop(state);
@@ -193,7 +209,11 @@ impl Connection {
     /// Whether the peer has closed its side and the time for sending our remaining data has passed.
     pub(crate) fn is_done(&self, now: Instant, limits: &StreamLimits) -> bool {
         let state = lock(&self.state);
-        let limit = if state.queue.is_empty() { limits.linger } else { limits.message };
+        let limit = if state.queue.is_empty() {
+            limits.linger
+        } else {
+            limits.message
+        };
         state.ended.is_some_and(|ended| now.since(ended) > limit)
     }
 
@@ -201,7 +221,10 @@ impl Connection {
     pub(crate) fn is_overdue(&self, now: Instant, limits: &StreamLimits) -> bool {
         let mut state = lock(&self.state);
         let over = |since: Instant, limit: Duration| now.since(since) > limit;
-        if state.partial.is_some_and(|since| over(since, limits.message)) {
+        if state
+            .partial
+            .is_some_and(|since| over(since, limits.message))
+        {
             state.has_failed = true;
             return true;
         }
@@ -220,12 +243,16 @@ impl Connection {
         mut stream: Box<dyn Stream>,
     ) -> Option<Refusal> {
         shared.counters.open.fetch_add(1, Ordering::Relaxed);
-        let mut reader = Reader { framer: Framer::default(), buffer: Vec::new() };
+        let mut reader = Reader {
+            framer: Framer::default(),
+            buffer: Vec::new(),
+        };
         let mut written = 0;
         let close = poll_fn(|cx| {
             // Registered first: a message queued from here on wakes the task again.
             self.waker.register(cx.waker());
-            if let Poll::Ready(close) = self.poll_write(cx, &shared, stream.as_mut(), &mut written) {
+            if let Poll::Ready(close) = self.poll_write(cx, &shared, stream.as_mut(), &mut written)
+            {
                 return Poll::Ready(close);
             }
             let read = self.poll_read(cx, &shared, stream.as_mut(), &mut reader);
@@ -256,14 +283,19 @@ impl Connection {
                     messages: written.into_iter().flatten().chain(unsent).collect(),
                 });
             }
-            Close::Gone | Close::Unframeable => {
-                shared.sink.closed(self.peer(), ClosedBy::Peer(unsent.into()))
-            }
+            Close::Gone | Close::Unframeable => shared
+                .sink
+                .closed(self.peer(), ClosedBy::Peer(unsent.into())),
             Close::Local => {
                 let has_failed = lock(&self.state).has_failed;
-                shared
-                    .sink
-                    .closed(self.peer(), if has_failed { ClosedBy::Peer(Vec::new()) } else { ClosedBy::Us });
+                shared.sink.closed(
+                    self.peer(),
+                    if has_failed {
+                        ClosedBy::Peer(Vec::new())
+                    } else {
+                        ClosedBy::Us
+                    },
+                );
                 for message in unsent {
                     shared.sink.unreachable(self.peer(), message);
                 }
@@ -273,7 +305,12 @@ impl Connection {
     }
 
     fn peer(&self) -> Peer {
-        Peer { local: self.local, remote: self.remote, connection: self.id, secure: self.is_secure() }
+        Peer {
+            local: self.local,
+            remote: self.remote,
+            connection: self.id,
+            secure: self.is_secure(),
+        }
     }
 
     /// Writes what is queued. Pending when there is nothing left to do for now.
@@ -327,18 +364,24 @@ impl Connection {
         {
             let state = lock(&self.state);
             // A peer that does not read its answers is not read from either.
-            if state.ended.is_some() || state.queued_bytes > shared.limits.write_queue_bytes_max / 2 {
+            if state.ended.is_some() || state.queued_bytes > shared.limits.write_queue_bytes_max / 2
+            {
                 return Poll::Pending;
             }
         }
         reader.buffer.clear();
         match stream.poll_read(cx, &mut reader.buffer, shared.limits.read_bytes_max) {
             Poll::Pending => return Poll::Pending,
-            Poll::Ready(Err(error)) if is_alert(&error) && lock(&self.state).unconfirmed.is_some() => {
+            Poll::Ready(Err(error))
+                if is_alert(&error) && lock(&self.state).unconfirmed.is_some() =>
+            {
                 return Poll::Ready(Close::Refused(error));
             }
             Poll::Ready(Err(error)) => {
-                if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
+                if error
+                    .get_ref()
+                    .is_some_and(|inner| inner.is::<rustls::Error>())
+                {
                     Counters::count(&shared.counters.handshakes_failed);
                     tracing::debug!(remote = %self.remote, %error, "TLS failed");
                 }

@@ -67,7 +67,11 @@ impl Pacing {
     /// `count` datagrams were read now.
     fn after(&mut self, now: Instant, count: usize) -> Read {
         if now >= self.window_ends {
-            self.count_before = if now < self.window_ends + WINDOW { self.count } else { 0 };
+            self.count_before = if now < self.window_ends + WINDOW {
+                self.count
+            } else {
+                0
+            };
             (self.window_ends, self.count) = (now + WINDOW, 0);
         }
         self.count += count;

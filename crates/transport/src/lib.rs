@@ -30,8 +30,8 @@ pub use limits::StreamLimits;
 pub use outbox::{MaySend, Outbox, Witness};
 pub use streams::{ClosedBy, OpenConnection, Peer, Sink, Standing, Streams};
 pub use tls::{
-    Authorities, ClientCertificate, Connected, Handshake, Tls, TlsError, TlsFiles, TlsNetwork, Validity,
-    certificate_ends,
+    Authorities, ClientCertificate, Connected, Handshake, Tls, TlsError, TlsFiles, TlsNetwork,
+    Validity, certificate_ends,
 };
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -62,7 +62,13 @@ impl Outbox {
     /// since their transaction retransmits them or they are soon stale. Only an ACK and the 200 to a BYE wait, for some
     /// calls of [`Outbox::look`].
     pub fn new(counters: Arc<Counters>, may_send: MaySend) -> Outbox {
-        Outbox { lanes: Mutex::default(), waker: AtomicWaker::new(), counters, may_send, witness: None }
+        Outbox {
+            lanes: Mutex::default(),
+            waker: AtomicWaker::new(),
+            counters,
+            may_send,
+            witness: None,
+        }
     }
 
     /// The same, seen by this witness.
@@ -76,15 +82,24 @@ impl Outbox {
     pub fn add(&self, socket: Arc<dyn Datagrams>) {
         let (local, queue) = (socket.local(), Mutex::new(Vec::with_capacity(FULL)));
         let (held, waits) = (AtomicBool::new(true), AtomicU32::new(0));
-        lock(&self.lanes).push(Lane { local, socket, queue, held, waits });
+        lock(&self.lanes).push(Lane {
+            local,
+            socket,
+            queue,
+            held,
+            waits,
+        });
     }
 
     /// From now on, what is queued from this address leaves.
     pub fn open(&self, local: SocketAddr) {
         let lanes = lock(&self.lanes);
-        lanes.iter().filter(|lane| lane.local == local).for_each(|lane| {
-            lane.held.store(false, Ordering::Relaxed);
-        });
+        lanes
+            .iter()
+            .filter(|lane| lane.local == local)
+            .for_each(|lane| {
+                lane.held.store(false, Ordering::Relaxed);
+            });
         self.waker.wake();
     }
 
@@ -96,7 +111,9 @@ impl Outbox {
     /// Queues a datagram from our address `local`; false if no socket is bound there.
     pub fn push(&self, local: SocketAddr, to: SocketAddr, bytes: Bytes) -> bool {
         let lanes = lock(&self.lanes);
-        let Some(lane) = lanes.iter().find(|lane| lane.local == local) else { return false };
+        let Some(lane) = lanes.iter().find(|lane| lane.local == local) else {
+            return false;
+        };
         let mut queue = lock(&lane.queue);
         queue.push(Outgoing { to, bytes });
         match queue.len() {
@@ -112,7 +129,9 @@ impl Outbox {
     /// socket is bound there.
     pub fn say(&self, local: SocketAddr, to: SocketAddr, bytes: Bytes) -> bool {
         let lanes = lock(&self.lanes);
-        let Some(lane) = lanes.iter().find(|lane| lane.local == local) else { return false };
+        let Some(lane) = lanes.iter().find(|lane| lane.local == local) else {
+            return false;
+        };
         Counters::count(&self.counters.sends);
         self.hand_over(lane, &[Outgoing { to, bytes }]);
         true
@@ -132,13 +151,20 @@ impl Outbox {
     /// calls without it. Otherwise the ACK for an answer committed just before the node got its lease would be sent
     /// only on the callee's next retransmission, up to 4 s later, or after the BYE.
     pub fn look(&self, looks_max: u32) {
-        for lane in lock(&self.lanes).iter().filter(|lane| !lane.held.load(Ordering::Relaxed)) {
+        for lane in lock(&self.lanes)
+            .iter()
+            .filter(|lane| !lane.held.load(Ordering::Relaxed))
+        {
             let mut queue = lock(&lane.queue);
             if queue.is_empty() {
                 continue;
             }
             self.send(lane, &mut queue);
-            if lane.waits.fetch_add(u32::from(!queue.is_empty()), Ordering::Relaxed) >= looks_max {
+            if lane
+                .waits
+                .fetch_add(u32::from(!queue.is_empty()), Ordering::Relaxed)
+                >= looks_max
+            {
                 self.forget(lane, &mut queue);
             }
         }
@@ -166,13 +192,19 @@ impl Outbox {
         }
         Counters::count(&self.counters.sends);
         let taken = self.hand_over(lane, queue);
-        Counters::add(&self.counters.datagrams_dropped, queue.len().saturating_sub(taken));
+        Counters::add(
+            &self.counters.datagrams_dropped,
+            queue.len().saturating_sub(taken),
+        );
         queue.clear();
         lane.waits.store(0, Ordering::Relaxed);
     }
 
     fn hand_over(&self, lane: &Lane, datagrams: &[Outgoing]) -> usize {
-        let witness = self.witness.as_ref().map(|witness| (witness, witness.now()));
+        let witness = self
+            .witness
+            .as_ref()
+            .map(|witness| (witness, witness.now()));
         let taken = lane.socket.send(datagrams);
         Counters::add(&self.counters.datagrams_out, taken);
         if let Some((witness, at)) = witness {
@@ -220,7 +252,10 @@ mod tests {
     #[test]
     fn what_leaves_from_an_address_waits_until_it_is_opened() {
         let local = "192.0.2.1:5060".parse().expect("literal");
-        let wire = Arc::new(Wire { local, sent: Mutex::default() });
+        let wire = Arc::new(Wire {
+            local,
+            sent: Mutex::default(),
+        });
         let outbox = Outbox::new(Arc::new(Counters::default()), Box::new(|_| true));
         outbox.add(wire.clone());
         let count = FULL + 6;
@@ -239,16 +274,27 @@ mod tests {
     fn of_all_answers_only_the_200_to_a_bye_is_said_late() {
         assert!(stays_true(b"SIP/2.0 200 OK\r\nCSeq: 2 BYE\r\n\r\n"));
         assert!(!stays_true(b"SIP/2.0 481 No\r\nCSeq: 2 BYE\r\n\r\n"));
-        assert!(!stays_true(b"SIP/2.0 200 OK\r\nCSeq: 1 INVITE\r\nAllow: ACK, BYE\r\n\r\n"));
+        assert!(!stays_true(
+            b"SIP/2.0 200 OK\r\nCSeq: 1 INVITE\r\nAllow: ACK, BYE\r\n\r\n"
+        ));
     }
 
     #[test]
     fn an_ack_that_may_not_leave_waits_for_some_looks_and_a_refusal_is_forgotten() {
         let local = "192.0.2.1:5060".parse().expect("literal");
-        let wire = Arc::new(Wire { local, sent: Mutex::default() });
-        let (may, counters) = (Arc::new(AtomicBool::new(false)), Arc::new(Counters::default()));
+        let wire = Arc::new(Wire {
+            local,
+            sent: Mutex::default(),
+        });
+        let (may, counters) = (
+            Arc::new(AtomicBool::new(false)),
+            Arc::new(Counters::default()),
+        );
         let asked = may.clone();
-        let outbox = Outbox::new(counters.clone(), Box::new(move |_| asked.load(Ordering::Relaxed)));
+        let outbox = Outbox::new(
+            counters.clone(),
+            Box::new(move |_| asked.load(Ordering::Relaxed)),
+        );
         outbox.add(wire.clone());
         outbox.open(local);
         assert!(outbox.push(local, local, Bytes::from_static(b"ACK sip:a SIP/2.0")));
@@ -258,7 +304,11 @@ mod tests {
         assert_eq!(lock(&wire.sent).len(), 0);
         may.store(true, Ordering::Relaxed);
         outbox.look(2);
-        assert_eq!(*lock(&wire.sent), [Bytes::from_static(b"ACK sip:a SIP/2.0")], "it may speak again");
+        assert_eq!(
+            *lock(&wire.sent),
+            [Bytes::from_static(b"ACK sip:a SIP/2.0")],
+            "it may speak again"
+        );
         may.store(false, Ordering::Relaxed);
         assert!(outbox.push(local, local, Bytes::from_static(b"ACK sip:b SIP/2.0")));
         (0..3).for_each(|_| outbox.look(2));

@@ -139,7 +139,12 @@ struct DialKey {
 
 impl DialKey {
     fn peer(&self) -> Peer {
-        Peer { local: self.local, remote: self.remote, connection: 0, secure: self.names.is_some() }
+        Peer {
+            local: self.local,
+            remote: self.remote,
+            connection: 0,
+            secure: self.names.is_some(),
+        }
     }
 }
 
@@ -185,7 +190,10 @@ impl Streams {
     /// [`Streams::close_listeners`].
     pub fn serve(&self, listener: Box<dyn Listener>, secure: bool) -> Box<dyn Task> {
         let listener = self.0.listeners.insert(listener);
-        self.0.spawn.spawn("tcp accept", Box::pin(self.0.clone().accept(listener, secure)))
+        self.0.spawn.spawn(
+            "tcp accept",
+            Box::pin(self.0.clone().accept(listener, secure)),
+        )
     }
 
     /// Drops further connection attempts at these addresses of ours, without refusing them.
@@ -217,7 +225,13 @@ impl Streams {
     pub fn send_or(&self, peer: Peer, message: Bytes, elsewhere: impl FnOnce(&[u8]) -> SocketAddr) {
         match self.find(peer, &message) {
             Some(connection) => connection.push(&self.0, message),
-            None => self.send(Peer { remote: elsewhere(&message), ..peer }, message),
+            None => self.send(
+                Peer {
+                    remote: elsewhere(&message),
+                    ..peer
+                },
+                message,
+            ),
         }
     }
 
@@ -233,19 +247,35 @@ impl Streams {
 
     /// Whether this connection is open, and its peer has not ended it.
     pub fn is_open(&self, connection: u64) -> bool {
-        lock(&self.0.table).by_id(connection).is_some_and(|it| it.takes(&[]))
+        lock(&self.0.table)
+            .by_id(connection)
+            .is_some_and(|it| it.takes(&[]))
     }
 
     /// Whether a connection between these addresses is open, and its peer has not ended it.
     pub fn is_connected(&self, local: SocketAddr, remote: SocketAddr) -> bool {
-        let peer = Peer { local, remote, connection: 0, secure: false };
+        let peer = Peer {
+            local,
+            remote,
+            connection: 0,
+            secure: false,
+        };
         lock(&self.0.table).between(peer).any(|it| it.takes(&[]))
     }
 
     /// The numbers of the open connections between two addresses, the newest first.
     pub fn between(&self, local: SocketAddr, remote: SocketAddr) -> Vec<u64> {
-        let peer = Peer { local, remote, connection: 0, secure: false };
-        lock(&self.0.table).between(peer).filter(|it| it.takes(&[])).map(|it| it.id).collect()
+        let peer = Peer {
+            local,
+            remote,
+            connection: 0,
+            secure: false,
+        };
+        lock(&self.0.table)
+            .between(peer)
+            .filter(|it| it.takes(&[]))
+            .map(|it| it.id)
+            .collect()
     }
 
     /// Whether this message for this peer needs no new connection.
@@ -266,12 +296,17 @@ impl Streams {
 
     /// Whether a peer has opened this connection, and it is not closed.
     pub fn is_inbound(&self, connection: u64) -> bool {
-        lock(&self.0.table).by_id(connection).is_some_and(|connection| connection.is_inbound())
+        lock(&self.0.table)
+            .by_id(connection)
+            .is_some_and(|connection| connection.is_inbound())
     }
 
     /// The connections of known peers.
     pub fn known(&self) -> Vec<OpenConnection> {
-        lock(&self.0.table).known().map(Connection::addresses).collect()
+        lock(&self.0.table)
+            .known()
+            .map(Connection::addresses)
+            .collect()
     }
 
     /// A number that changes whenever [`Streams::known`] does.
@@ -281,7 +316,10 @@ impl Streams {
 
     /// Whether a socket of a connection at these addresses of ours is still open.
     pub fn has_connections(&self, is_ours: impl Fn(SocketAddr) -> bool) -> bool {
-        lock(&self.0.table).all().iter().any(|connection| is_ours(connection.local))
+        lock(&self.0.table)
+            .all()
+            .iter()
+            .any(|connection| is_ours(connection.local))
     }
 
     /// Closes every connection and listener.
@@ -295,7 +333,9 @@ impl Streams {
         // Abort pending dials: their local address may belong to another node by the time they complete.
         lock(&self.0.dialling).retain(|way, _| !is_ours(way.local));
         let all = lock(&self.0.table).all();
-        all.iter().filter(|connection| is_ours(connection.local)).for_each(|connection| connection.close());
+        all.iter()
+            .filter(|connection| is_ours(connection.local))
+            .for_each(|connection| connection.close());
     }
 
     fn find(&self, peer: Peer, message: &[u8]) -> Option<Arc<Connection>> {
@@ -303,17 +343,24 @@ impl Streams {
         numbered.or_else(|| {
             let ours = self.client_certificate(peer, message);
             let names = self.names(peer, message);
-            lock(&self.0.table).find(peer, message, names.as_ref(), &ours).cloned()
+            lock(&self.0.table)
+                .find(peer, message, names.as_ref(), &ours)
+                .cloned()
         })
     }
 
     /// Under TLS, the names of which the peer's certificate must have one.
     fn names(&self, peer: Peer, message: &[u8]) -> Option<Names> {
-        peer.secure.then(|| Names::of(message).with_party(&self.0.sink.party_names(peer, message)))
+        peer.secure
+            .then(|| Names::of(message).with_party(&self.0.sink.party_names(peer, message)))
     }
 
     fn client_certificate(&self, peer: Peer, message: &[u8]) -> ClientCertificate {
-        if peer.secure { self.0.sink.client_certificate(peer, message) } else { ClientCertificate::Auto }
+        if peer.secure {
+            self.0.sink.client_certificate(peer, message)
+        } else {
+            ClientCertificate::Auto
+        }
     }
 
     fn dial(&self, peer: Peer, message: Bytes) {
@@ -331,12 +378,20 @@ impl Streams {
                 return;
             }
             drop(dialling);
-            self.0.sink.unreachable(Peer { connection: 0, ..peer }, message);
+            self.0.sink.unreachable(
+                Peer {
+                    connection: 0,
+                    ..peer
+                },
+                message,
+            );
             return;
         }
         dialling.insert(way.clone(), VecDeque::from([message]));
         drop(dialling);
-        self.0.spawn.spawn("tcp dial", Box::pin(self.0.clone().open(way)));
+        self.0
+            .spawn
+            .spawn("tcp dial", Box::pin(self.0.clone().open(way)));
     }
 }
 
@@ -347,7 +402,12 @@ impl Shared {
             match std::future::poll_fn(|cx| lock(&listener).poll_accept(cx)).await {
                 Ok(stream) => {
                     Counters::count(&self.counters.accepted);
-                    let peer = Peer { local, remote: stream.remote(), connection: 0, secure };
+                    let peer = Peer {
+                        local,
+                        remote: stream.remote(),
+                        connection: 0,
+                        secure,
+                    };
                     if !secure {
                         self.admit(stream, peer, FarEnd::Address);
                     } else if let Some((stream, verified)) = self.secured(stream, peer).await {
@@ -356,27 +416,41 @@ impl Shared {
                 }
                 Err(error) => {
                     tracing::warn!(%local, %error, "cannot accept connections");
-                    self.spawn.sleep_until(self.clock.now() + ACCEPT_PAUSE).await;
+                    self.spawn
+                        .sleep_until(self.clock.now() + ACCEPT_PAUSE)
+                        .await;
                 }
             }
         }
     }
 
     /// An accepted connection under TLS, if its peer may have one; where there are too many, they come one by one.
-    async fn secured(&self, stream: Box<dyn Stream>, peer: Peer) -> Option<(Box<dyn Stream>, Verified)> {
+    async fn secured(
+        &self,
+        stream: Box<dyn Stream>,
+        peer: Peer,
+    ) -> Option<(Box<dyn Stream>, Verified)> {
         let refused = || {
             Counters::count(&self.counters.evicted);
             None
         };
-        let Some(standing) = self.sink.welcome(peer) else { return refused() };
+        let Some(standing) = self.sink.welcome(peer) else {
+            return refused();
+        };
         let per_second = self.limits.handshakes_per_second;
         while !lock(&self.handshakes).take(self.clock.now(), per_second, standing) {
             if standing == Standing::Stranger {
                 return refused();
             }
-            self.spawn.sleep_until(self.clock.now() + HANDSHAKE_PAUSE).await;
+            self.spawn
+                .sleep_until(self.clock.now() + HANDSHAKE_PAUSE)
+                .await;
         }
-        match self.tls.as_ref()?.accept(stream, self.sink.asks_certificate(peer)) {
+        match self
+            .tls
+            .as_ref()?
+            .accept(stream, self.sink.asks_certificate(peer))
+        {
             Ok(accepted) => Some(accepted),
             Err(error) => {
                 tracing::warn!(%error, "cannot begin a handshake");
@@ -395,7 +469,10 @@ impl Shared {
         }
         let connection = self.enter(&mut table, peer, stream.local(), far, false);
         drop(table);
-        self.spawn.spawn("tcp connection", Box::pin(connection.run(self.clone(), stream).map(drop)));
+        self.spawn.spawn(
+            "tcp connection",
+            Box::pin(connection.run(self.clone(), stream).map(drop)),
+        );
     }
 
     /// A new connection in the table, whose end is at `bound`.
@@ -407,24 +484,46 @@ impl Shared {
         far: FarEnd,
         is_dialled: bool,
     ) -> Arc<Connection> {
-        let peer = Peer { connection: table.draw(), ..peer };
-        let connection = Arc::new(Connection::new(peer, bound, far, self.clock.now(), is_dialled));
+        let peer = Peer {
+            connection: table.draw(),
+            ..peer
+        };
+        let connection = Arc::new(Connection::new(
+            peer,
+            bound,
+            far,
+            self.clock.now(),
+            is_dialled,
+        ));
         table.insert(connection.clone(), is_dialled);
         connection
     }
 
     /// Opens a connection and sends what waits for it. A peer that refuses us without a certificate gets the node's.
     async fn open(self: Arc<Shared>, way: DialKey) {
-        let Some(mut refusal) = self.connect(&way, &way.ours).await else { return };
-        if is_alert(&refusal.error) && self.tls.as_ref().is_some_and(|tls| tls.withholds(&way.ours)) {
+        let Some(mut refusal) = self.connect(&way, &way.ours).await else {
+            return;
+        };
+        if is_alert(&refusal.error)
+            && self
+                .tls
+                .as_ref()
+                .is_some_and(|tls| tls.withholds(&way.ours))
+        {
             match lock(&self.dialling).entry(way.clone()) {
                 Entry::Vacant(entry) => entry.insert(refusal.messages),
                 // A later message has begun another connection.
                 Entry::Occupied(mut entry) => {
-                    return refusal.messages.into_iter().rev().for_each(|it| entry.get_mut().push_front(it));
+                    return refusal
+                        .messages
+                        .into_iter()
+                        .rev()
+                        .for_each(|it| entry.get_mut().push_front(it));
                 }
             };
-            let Some(again) = self.connect(&way, &ClientCertificate::Node).await else { return };
+            let Some(again) = self.connect(&way, &ClientCertificate::Node).await else {
+                return;
+            };
             refusal = again;
         }
         self.complain(&way, &refusal.error);
@@ -434,7 +533,11 @@ impl Shared {
     }
 
     /// Opens a connection and serves it until it ends. Gives the messages for it if it was never established.
-    async fn connect(self: &Arc<Shared>, way: &DialKey, ours: &ClientCertificate) -> Option<Refusal> {
+    async fn connect(
+        self: &Arc<Shared>,
+        way: &DialKey,
+        ours: &ClientCertificate,
+    ) -> Option<Refusal> {
         let deadline = self.spawn.sleep_until(self.clock.now() + self.limits.dial);
         let opened = match select(Box::pin(self.reach(way, ours)), deadline).await {
             Either::Left((result, _)) => result,
@@ -446,7 +549,13 @@ impl Shared {
             Err(error) => return Some(Refusal { error, messages }),
         };
         Counters::count(&self.counters.dialled);
-        let connection = self.enter(&mut lock(&self.table), way.peer(), stream.local(), far, true);
+        let connection = self.enter(
+            &mut lock(&self.table),
+            way.peer(),
+            stream.local(),
+            far,
+            true,
+        );
         for message in messages {
             connection.push(self, message);
         }
@@ -454,10 +563,19 @@ impl Shared {
     }
 
     /// Connects, and under TLS makes the handshake.
-    async fn reach(&self, way: &DialKey, ours: &ClientCertificate) -> io::Result<(Box<dyn Stream>, FarEnd)> {
+    async fn reach(
+        &self,
+        way: &DialKey,
+        ours: &ClientCertificate,
+    ) -> io::Result<(Box<dyn Stream>, FarEnd)> {
         let stream = self.network.dial(way.local, way.remote).await?;
-        let Some(names) = &way.names else { return Ok((stream, FarEnd::Address)) };
-        let tls = self.tls.as_ref().ok_or_else(|| io::Error::other("[sip.tls] is not set"))?;
+        let Some(names) = &way.names else {
+            return Ok((stream, FarEnd::Address));
+        };
+        let tls = self
+            .tls
+            .as_ref()
+            .ok_or_else(|| io::Error::other("[sip.tls] is not set"))?;
         let (stream, proof) = tls.connect(stream, names, ours).await?;
         Ok((stream, FarEnd::Proved(proof, way.ours.clone())))
     }

@@ -52,11 +52,16 @@ impl Table {
         } else if self.strangers.len() >= limits.strangers_max {
             out.extend(self.strangers.first());
         }
-        if self.by_id.len() >= limits.connections_max && self.strangers.len() >= RESERVE && out.is_empty() {
+        if self.by_id.len() >= limits.connections_max
+            && self.strangers.len() >= RESERVE
+            && out.is_empty()
+        {
             out.extend(self.strangers.first());
         }
         out.extend(self.beyond_reserve());
-        out.iter().filter_map(|id| self.by_id.get(id).cloned()).collect()
+        out.iter()
+            .filter_map(|id| self.by_id.get(id).cloned())
+            .collect()
     }
 
     /// The connections of known peers for which the reserve has no room: unprotected ones first, among them those of the
@@ -68,7 +73,10 @@ impl Table {
         }
         let mut by_address: BTreeMap<IpAddr, Vec<u64>> = BTreeMap::new();
         for connection in self.surplus.iter().filter_map(|id| self.by_id.get(id)) {
-            by_address.entry(neighbourhood(connection.remote.ip())).or_default().push(connection.id);
+            by_address
+                .entry(neighbourhood(connection.remote.ip()))
+                .or_default()
+                .push(connection.id);
         }
         let mut ranked = Vec::new();
         for ids in by_address.values() {
@@ -77,7 +85,11 @@ impl Table {
             }
         }
         ranked.sort_unstable();
-        ranked.into_iter().take(excess).map(|(_, _, id)| id).collect()
+        ranked
+            .into_iter()
+            .take(excess)
+            .map(|(_, _, id)| id)
+            .collect()
     }
 
     /// Whether a peer's connection is open and not protected.
@@ -85,7 +97,9 @@ impl Table {
         let id = peer.connection;
         !self.protected.contains(&id)
             && !self.pinned.contains(&id)
-            && self.by_id(id).is_some_and(|connection| connection.remote == peer.remote)
+            && self
+                .by_id(id)
+                .is_some_and(|connection| connection.remote == peer.remote)
     }
 
     /// Keeps a connection out of the reserve, or makes it the last of the reserve to be closed.
@@ -106,14 +120,18 @@ impl Table {
     /// Takes in a connection.
     pub(crate) fn insert(&mut self, connection: Arc<Connection>, known: bool) {
         let id = connection.id;
-        self.by_peer.insert((connection.local, connection.remote, id));
+        self.by_peer
+            .insert((connection.local, connection.remote, id));
         if known {
             self.known_version += 1;
             self.add_regular(id, connection.remote.ip());
         } else {
             self.strangers.insert(id);
             let address = neighbourhood(connection.remote.ip());
-            self.strangers_by_address.entry(address).or_default().insert(id);
+            self.strangers_by_address
+                .entry(address)
+                .or_default()
+                .insert(id);
         }
         self.by_id.insert(id, connection);
     }
@@ -136,14 +154,26 @@ impl Table {
     /// Moves the newest connection of the address that has the most to the reserve, if it then still has as many as `address`.
     /// So one address may fill the table, but only while no other needs a place.
     fn free_place_for(&mut self, address: IpAddr) -> bool {
-        let own = self.regular_by_address.get(&neighbourhood(address)).map_or(0, BTreeSet::len);
-        let Some(largest) = self.regular_by_address.values_mut().max_by_key(|ids| ids.len()) else {
+        let own = self
+            .regular_by_address
+            .get(&neighbourhood(address))
+            .map_or(0, BTreeSet::len);
+        let Some(largest) = self
+            .regular_by_address
+            .values_mut()
+            .max_by_key(|ids| ids.len())
+        else {
             return false;
         };
         if largest.len() < own + 2 {
             return false;
         }
-        let Some(newest) = largest.iter().rev().copied().find(|id| !self.pinned.contains(id)) else {
+        let Some(newest) = largest
+            .iter()
+            .rev()
+            .copied()
+            .find(|id| !self.pinned.contains(id))
+        else {
             return false;
         };
         largest.remove(&newest);
@@ -152,7 +182,10 @@ impl Table {
     }
 
     fn add_regular(&mut self, id: u64, address: IpAddr) {
-        self.regular_by_address.entry(neighbourhood(address)).or_default().insert(id);
+        self.regular_by_address
+            .entry(neighbourhood(address))
+            .or_default()
+            .insert(id);
         if self.protected.remove(&id) {
             self.pinned.insert(id);
         }
@@ -179,7 +212,8 @@ impl Table {
             }
         }
         self.remove_stranger(connection);
-        self.by_peer.remove(&(connection.local, connection.remote, connection.id));
+        self.by_peer
+            .remove(&(connection.local, connection.remote, connection.id));
     }
 
     /// An open connection by its id.
@@ -190,7 +224,10 @@ impl Table {
     /// The open connections between two addresses, newest first.
     pub(crate) fn between(&self, peer: Peer) -> impl Iterator<Item = &Arc<Connection>> {
         let (local, remote) = (peer.local, peer.remote);
-        let all = self.by_peer.range((local, remote, 0)..=(local, remote, u64::MAX)).rev();
+        let all = self
+            .by_peer
+            .range((local, remote, 0)..=(local, remote, u64::MAX))
+            .rev();
         all.filter_map(|(_, _, id)| self.by_id.get(id))
     }
 
@@ -198,9 +235,13 @@ impl Table {
     /// connection.
     pub(crate) fn numbered(&self, peer: Peer, message: &[u8]) -> Option<&Arc<Connection>> {
         let is_its = |it: &&Arc<Connection>| {
-            it.is_secure() == peer.secure && it.local == peer.local && it.remote.ip() == peer.remote.ip()
+            it.is_secure() == peer.secure
+                && it.local == peer.local
+                && it.remote.ip() == peer.remote.ip()
         };
-        self.by_id(peer.connection).filter(is_its).filter(|it| it.takes(message))
+        self.by_id(peer.connection)
+            .filter(is_its)
+            .filter(|it| it.takes(message))
     }
 
     /// Any connection that may carry a message to a peer.
@@ -211,12 +252,16 @@ impl Table {
         names: Option<&Names>,
         ours: &ClientCertificate,
     ) -> Option<&Arc<Connection>> {
-        self.between(peer).find(|it| it.carries(peer, names, ours) && it.takes(message))
+        self.between(peer)
+            .find(|it| it.carries(peer, names, ours) && it.takes(message))
     }
 
     /// The connections of known peers.
     pub(crate) fn known(&self) -> impl Iterator<Item = &Connection> {
-        self.by_id.values().map(Arc::as_ref).filter(|connection| !self.strangers.contains(&connection.id))
+        self.by_id
+            .values()
+            .map(Arc::as_ref)
+            .filter(|connection| !self.strangers.contains(&connection.id))
     }
 
     pub(crate) const fn known_version(&self) -> u64 {

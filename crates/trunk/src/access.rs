@@ -36,7 +36,10 @@ pub struct RequestOrigin<'a> {
 impl<'a> RequestOrigin<'a> {
     /// A copy without the claimed user name.
     pub fn unnamed(&self) -> RequestOrigin<'a> {
-        RequestOrigin { username: None, ..*self }
+        RequestOrigin {
+            username: None,
+            ..*self
+        }
     }
 }
 
@@ -78,13 +81,17 @@ pub enum Identified {
 impl Resources {
     /// Identifies the sender of a request by eight rules. The first rule that matches decides.
     pub fn identify(&self, asked: &RequestOrigin<'_>) -> Identified {
-        let found = self.index.sources.candidates(asked.source.ip(), asked.transport, asked.local_port);
+        let found =
+            self.index
+                .sources
+                .candidates(asked.source.ip(), asked.transport, asked.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
         let prefix = number::tech_prefix(asked.request_user);
         if let Some((trunk, account)) = self.claimed(asked, &found) {
-            let strip = prefix.filter(|(digits, _)| trunk.access.tech_prefix.as_deref() == Some(digits));
+            let strip =
+                prefix.filter(|(digits, _)| trunk.access.tech_prefix.as_deref() == Some(digits));
             return match self.agrees(trunk, asked) {
                 Ok(()) => Identified::Claimed {
                     trunk: Arc::clone(trunk),
@@ -122,19 +129,29 @@ impl Resources {
     /// Identifies the sender of a REGISTER by its credentials alone, because a binding diverts calls (KW22). A source
     /// address or tech prefix is not sufficient.
     pub fn identify_registrant(&self, asked: &RequestOrigin<'_>) -> Identified {
-        let found = self.index.sources.candidates(asked.source.ip(), asked.transport, asked.local_port);
+        let found =
+            self.index
+                .sources
+                .candidates(asked.source.ip(), asked.transport, asked.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
         if let Some((trunk, account)) = self.claimed(asked, &found) {
             return match self.agrees(trunk, asked) {
-                Ok(()) => Identified::Claimed { trunk: Arc::clone(trunk), account, strip: 0 },
+                Ok(()) => Identified::Claimed {
+                    trunk: Arc::clone(trunk),
+                    account,
+                    strip: 0,
+                },
                 Err(reject) => Identified::Refuse(reject),
             };
         }
-        let takes = |trunk: &Trunk| trunk.access.takes(AuthMethod::Digest) && !trunk.accounts.is_empty();
-        let candidates: Vec<_> =
-            trunks(&found).filter(|(trunk, _)| takes(trunk)).map(|(trunk, _)| Arc::clone(trunk)).collect();
+        let takes =
+            |trunk: &Trunk| trunk.access.takes(AuthMethod::Digest) && !trunk.accounts.is_empty();
+        let candidates: Vec<_> = trunks(&found)
+            .filter(|(trunk, _)| takes(trunk))
+            .map(|(trunk, _)| Arc::clone(trunk))
+            .collect();
         if candidates.is_empty() {
             Identified::Refuse(Reject::NotIdentified)
         } else {
@@ -150,25 +167,47 @@ impl Resources {
 
     /// Whether any trunk or gateway admits this source. Checked for OPTIONS, and before keeping state for a source.
     pub fn is_known(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        !self.index.sources.candidates(source.ip(), transport, local_port).is_empty()
+        !self
+            .index
+            .sources
+            .candidates(source.ip(), transport, local_port)
+            .is_empty()
     }
 
     /// Whether any trunk or gateway lists the source by address, as opposed to admitting any source that authenticates.
     pub fn is_named(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        let found = self.index.sources.candidates(source.ip(), transport, local_port);
-        found.iter().any(|(_, admitted)| *admitted != Admitted::Open)
+        let found = self
+            .index
+            .sources
+            .candidates(source.ip(), transport, local_port);
+        found
+            .iter()
+            .any(|(_, admitted)| *admitted != Admitted::Open)
     }
 
     /// Whether OPTIONS from this source gets 200 without credentials.
-    pub fn answers_options(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        let found = self.index.sources.candidates(source.ip(), transport, local_port);
+    pub fn answers_options(
+        &self,
+        source: SocketAddr,
+        transport: Transport,
+        local_port: u16,
+    ) -> bool {
+        let found = self
+            .index
+            .sources
+            .candidates(source.ip(), transport, local_port);
         trunks(&found).any(|(trunk, _)| !trunk.access.challenge_options)
     }
 
     /// Whether a trunk or gateway that admits this source demands a certificate.
     pub fn demands_certificate(&self, source: SocketAddr, local_port: u16) -> bool {
-        let found = self.index.sources.candidates(source.ip(), Transport::Tls, local_port);
-        found.iter().any(|(candidate, _)| !candidate.settings().tls.peer_names.is_empty())
+        let found = self
+            .index
+            .sources
+            .candidates(source.ip(), Transport::Tls, local_port);
+        found
+            .iter()
+            .any(|(candidate, _)| !candidate.settings().tls.peer_names.is_empty())
     }
 
     /// The host names of the trunks or gateways at an address, one of which their certificate may have.
@@ -188,30 +227,53 @@ impl Resources {
 
     /// The access settings for a source that is not identified yet. If several parties admit it, the one with the
     /// longest network prefix applies.
-    pub fn access_at(&self, source: SocketAddr, transport: Transport, local_port: u16) -> Option<&Access> {
-        let found = self.index.sources.candidates(source.ip(), transport, local_port);
-        found.first().map(|(candidate, _)| &candidate.settings().access)
+    pub fn access_at(
+        &self,
+        source: SocketAddr,
+        transport: Transport,
+        local_port: u16,
+    ) -> Option<&Access> {
+        let found = self
+            .index
+            .sources
+            .candidates(source.ip(), transport, local_port);
+        found
+            .first()
+            .map(|(candidate, _)| &candidate.settings().access)
     }
 
     /// Whether this party admits the source, for in-dialog requests. The source port is ignored, and a gateway may also
     /// send from the address of a target that its calls were sent to.
-    pub fn admits(&self, party: &Party, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        let found = self.index.sources.candidates(source.ip(), transport, local_port);
+    pub fn admits(
+        &self,
+        party: &Party,
+        source: SocketAddr,
+        transport: Transport,
+        local_port: u16,
+    ) -> bool {
+        let found = self
+            .index
+            .sources
+            .candidates(source.ip(), transport, local_port);
         let is_candidate = found.iter().any(|(candidate, _)| match (candidate, party) {
             (Candidate::Trunk(trunk), Party::Trunk { name, .. }) => trunk.name == *name,
             (Candidate::Gateway(gateway), Party::Gateway { name }) => gateway.name == *name,
             _ => false,
         });
-        let by_username =
-            |name| self.index.sources.admits_by_username(name, source.ip(), transport, local_port);
+        let by_username = |name| {
+            self.index
+                .sources
+                .admits_by_username(name, source.ip(), transport, local_port)
+        };
         is_candidate || party.trunk().is_some_and(by_username) || self.is_target_of(party, source)
     }
 
     fn is_target_of(&self, party: &Party, source: SocketAddr) -> bool {
         match party {
-            Party::Gateway { name } => {
-                self.gateways.get(name).is_some_and(|it| self.index.sources.is_target(it, source.ip(), None))
-            }
+            Party::Gateway { name } => self
+                .gateways
+                .get(name)
+                .is_some_and(|it| self.index.sources.is_target(it, source.ip(), None)),
             Party::Trunk { .. } => false,
         }
     }
@@ -229,17 +291,28 @@ impl Resources {
     }
 
     /// Rule 3: the trunk whose tenant the account header names.
-    fn by_account_header<'a>(&self, found: &Found<'a>, asked: &RequestOrigin<'_>) -> Option<&'a Arc<Trunk>> {
-        trunks(found).filter(|(trunk, why)| by_address(trunk, *why)).map(|(trunk, _)| trunk).find(|trunk| {
-            trunk.access.account_header.is_some() && self.account_header_agrees(trunk, asked).is_ok()
-        })
+    fn by_account_header<'a>(
+        &self,
+        found: &Found<'a>,
+        asked: &RequestOrigin<'_>,
+    ) -> Option<&'a Arc<Trunk>> {
+        trunks(found)
+            .filter(|(trunk, why)| by_address(trunk, *why))
+            .map(|(trunk, _)| trunk)
+            .find(|trunk| {
+                trunk.access.account_header.is_some()
+                    && self.account_header_agrees(trunk, asked).is_ok()
+            })
     }
 
     /// Rule 4: the gateway that calls to this very address and port are sent to.
     fn by_target(&self, found: &Found<'_>, source: SocketAddr) -> Option<Arc<Gateway>> {
         found.iter().find_map(|(candidate, _)| match candidate {
             Candidate::Gateway(gateway)
-                if self.index.sources.is_target(gateway, source.ip(), Some(source.port())) =>
+                if self
+                    .index
+                    .sources
+                    .is_target(gateway, source.ip(), Some(source.port())) =>
             {
                 Some(Arc::clone(gateway))
             }
@@ -255,13 +328,16 @@ impl Resources {
         asked: &RequestOrigin<'_>,
         challenged: &Identified,
     ) -> Option<Arc<Gateway>> {
-        if asked.transport == Transport::Udp || trunks(found).any(|(_, why)| why != Admitted::Open) {
+        if asked.transport == Transport::Udp || trunks(found).any(|(_, why)| why != Admitted::Open)
+        {
             return None;
         }
         let may_be_pbx = matches!(challenged, Identified::Challenge { .. });
         let is_called = |gateway: &Gateway| {
             gateway.registers(asked.request_user)
-                || self.number(&gateway.identity.number(asked.request_user)).is_some()
+                || self
+                    .number(&gateway.identity.number(asked.request_user))
+                    .is_some()
         };
         found.iter().find_map(|(candidate, why)| match candidate {
             Candidate::Gateway(gateway)
@@ -274,31 +350,54 @@ impl Resources {
     }
 
     /// Accepts a gateway at this address whose TLS settings the request satisfies.
-    fn gateway(&self, found: &Found<'_>, asked: &RequestOrigin<'_>, known: Arc<Gateway>) -> Identified {
+    fn gateway(
+        &self,
+        found: &Found<'_>,
+        asked: &RequestOrigin<'_>,
+        known: Arc<Gateway>,
+    ) -> Identified {
         let gateway = self.by_account(found, asked, known);
-        let Err(reject) = gateway.tls.check(asked) else { return Identified::Gateway { gateway } };
+        let Err(reject) = gateway.tls.check(asked) else {
+            return Identified::Gateway { gateway };
+        };
         // Only a gateway with demands of its own may take its place.
         let demands = |it: &Gateway| !it.tls.peer_names.is_empty() || it.tls.requires_contact_name;
         let other = found.iter().find_map(|(candidate, _)| match candidate {
-            Candidate::Gateway(it) if demands(it) && it.tls.check(asked).is_ok() => Some(Arc::clone(it)),
+            Candidate::Gateway(it) if demands(it) && it.tls.check(asked).is_ok() => {
+                Some(Arc::clone(it))
+            }
             Candidate::Gateway(_) | Candidate::Trunk(_) => None,
         });
-        other.map_or(Identified::Refuse(reject), |gateway| Identified::Gateway { gateway })
+        other.map_or(Identified::Refuse(reject), |gateway| Identified::Gateway {
+            gateway,
+        })
     }
 
     /// Among several gateways at this address, selects the one whose account is called: its carrier sends the request
     /// to the Contact that we registered for it.
-    fn by_account(&self, found: &Found<'_>, asked: &RequestOrigin<'_>, known: Arc<Gateway>) -> Arc<Gateway> {
+    fn by_account(
+        &self,
+        found: &Found<'_>,
+        asked: &RequestOrigin<'_>,
+        known: Arc<Gateway>,
+    ) -> Arc<Gateway> {
         let speaks = |gateway: &Gateway, why: Admitted| {
             let port = (asked.transport == Transport::Udp).then(|| asked.source.port());
             matches!(why, Admitted::Network(_))
-                || self.index.sources.is_target(gateway, asked.source.ip(), port)
+                || self
+                    .index
+                    .sources
+                    .is_target(gateway, asked.source.ip(), port)
         };
         let called = found.iter().find_map(|(candidate, why)| match candidate {
-            Candidate::Gateway(it) if it.registers(asked.request_user) && speaks(it, *why) => Some(it),
+            Candidate::Gateway(it) if it.registers(asked.request_user) && speaks(it, *why) => {
+                Some(it)
+            }
             Candidate::Gateway(_) | Candidate::Trunk(_) => None,
         });
-        called.or_else(|| self.by_number(found, asked, &known, speaks)).map_or(known, Arc::clone)
+        called
+            .or_else(|| self.by_number(found, asked, &known, speaks))
+            .map_or(known, Arc::clone)
     }
 
     /// Several tenants have a gateway at one carrier: the one whose number is called, else the provider's.
@@ -329,13 +428,23 @@ impl Resources {
 
     /// Rule 5: the candidate with the longest network, if its address is proof enough. A shorter network never
     /// wins over a longer one that wants more proof.
-    fn by_longest_network(&self, found: &Found<'_>, asked: &RequestOrigin<'_>) -> Option<Identified> {
-        let longest = found.iter().map(|(_, why)| *why).max().filter(|why| *why != Admitted::Open)?;
+    fn by_longest_network(
+        &self,
+        found: &Found<'_>,
+        asked: &RequestOrigin<'_>,
+    ) -> Option<Identified> {
+        let longest = found
+            .iter()
+            .map(|(_, why)| *why)
+            .max()
+            .filter(|why| *why != Admitted::Open)?;
         let mut refusal = None;
         for (candidate, _) in found.iter().filter(|(_, why)| *why == longest) {
             match candidate {
                 Candidate::Gateway(gateway) if matches!(longest, Admitted::Network(_)) => {
-                    return Some(Identified::Gateway { gateway: Arc::clone(gateway) });
+                    return Some(Identified::Gateway {
+                        gateway: Arc::clone(gateway),
+                    });
                 }
                 Candidate::Trunk(trunk) if trunk.access.takes(AuthMethod::Address) => {
                     // An account header that is wrong or missing refuses the call, unless a tie is broken by it.
@@ -353,7 +462,10 @@ impl Resources {
     /// Accepts an authenticated trunk, unless the request names an account that does not match it.
     fn proven(&self, trunk: &Arc<Trunk>, strip: usize, asked: &RequestOrigin<'_>) -> Identified {
         match self.agrees(trunk, asked) {
-            Ok(()) => Identified::Trunk { trunk: Arc::clone(trunk), strip },
+            Ok(()) => Identified::Trunk {
+                trunk: Arc::clone(trunk),
+                strip,
+            },
             Err(reject) => Identified::Refuse(reject),
         }
     }
@@ -362,7 +474,8 @@ impl Resources {
         trunk.tls.check(asked)?;
         self.account_header_agrees(trunk, asked)?;
         if let Some(pattern) = &trunk.access.from_domain {
-            let expected = pattern.replace("{account_sid}", self.account_sid(trunk).unwrap_or_default());
+            let expected =
+                pattern.replace("{account_sid}", self.account_sid(trunk).unwrap_or_default());
             if !asked.from_host.eq_ignore_ascii_case(&expected) {
                 return Err(Reject::FromDomain { expected });
             }
@@ -371,39 +484,60 @@ impl Resources {
             && let mut labels = asked.from_host.split('.')
             && let (Some(account), Some(second)) = (labels.next(), labels.next())
             && second.eq_ignore_ascii_case(label)
-            && !self.account_sid(trunk).is_some_and(|own| own.eq_ignore_ascii_case(account))
+            && !self
+                .account_sid(trunk)
+                .is_some_and(|own| own.eq_ignore_ascii_case(account))
         {
             return Err(Reject::FromAccount);
         }
         match self.index.tenant_of_domain(asked.request_host) {
-            Some(tenant) if trunk.tenant.as_ref() != Some(tenant) => {
-                Err(Reject::ForeignTenant { domain: asked.request_host.to_owned() })
-            }
+            Some(tenant) if trunk.tenant.as_ref() != Some(tenant) => Err(Reject::ForeignTenant {
+                domain: asked.request_host.to_owned(),
+            }),
             _ => Ok(()),
         }
     }
 
-    fn account_header_agrees(&self, trunk: &Trunk, asked: &RequestOrigin<'_>) -> Result<(), Reject> {
-        let Some(header) = &trunk.access.account_header else { return Ok(()) };
+    fn account_header_agrees(
+        &self,
+        trunk: &Trunk,
+        asked: &RequestOrigin<'_>,
+    ) -> Result<(), Reject> {
+        let Some(header) = &trunk.access.account_header else {
+            return Ok(());
+        };
         match (asked.header)(header) {
-            None => Err(Reject::AccountHeaderMissing { header: header.clone() }),
+            None => Err(Reject::AccountHeaderMissing {
+                header: header.clone(),
+            }),
             Some(value) if self.account_sid(trunk) == Some(value.trim()) => Ok(()),
-            Some(_) => Err(Reject::AccountHeaderMismatch { header: header.clone() }),
+            Some(_) => Err(Reject::AccountHeaderMismatch {
+                header: header.clone(),
+            }),
         }
     }
 
     fn account_sid(&self, trunk: &Trunk) -> Option<&str> {
-        self.tenants.get(trunk.tenant.as_ref()?)?.account_sid.as_deref()
+        self.tenants
+            .get(trunk.tenant.as_ref()?)?
+            .account_sid
+            .as_deref()
     }
 }
 
 impl Tls {
     /// Checks the certificate and the Request-URI of a new request.
     fn check(&self, asked: &RequestOrigin<'_>) -> Result<(), Reject> {
-        if !self.peer_names.is_empty() && !self.peer_names.iter().any(|name| (asked.is_certified_as)(name)) {
+        if !self.peer_names.is_empty()
+            && !self
+                .peer_names
+                .iter()
+                .any(|name| (asked.is_certified_as)(name))
+        {
             return Err(Reject::Certificate);
         }
-        let is_called = |name: &String| name.eq_ignore_ascii_case(asked.request_host.trim_end_matches('.'));
+        let is_called =
+            |name: &String| name.eq_ignore_ascii_case(asked.request_host.trim_end_matches('.'));
         if self.requires_contact_name && !self.contact_name.as_ref().is_some_and(is_called) {
             return Err(Reject::ContactName);
         }
@@ -413,15 +547,21 @@ impl Tls {
 
 /// Rule 2: the trunk with this tech prefix. The prefix counts only from a network of the trunk's own.
 fn by_prefix<'a>(found: &Found<'a>, digits: &str) -> Option<&'a Arc<Trunk>> {
-    trunks(found).filter(|(_, why)| *why != Admitted::Open).map(|(trunk, _)| trunk).find(|trunk| {
-        trunk.access.takes(AuthMethod::Prefix) && trunk.access.tech_prefix.as_deref() == Some(digits)
-    })
+    trunks(found)
+        .filter(|(_, why)| *why != Admitted::Open)
+        .map(|(trunk, _)| trunk)
+        .find(|trunk| {
+            trunk.access.takes(AuthMethod::Prefix)
+                && trunk.access.tech_prefix.as_deref() == Some(digits)
+        })
 }
 
 /// Rules 7 and 8: challenges if a trunk could authenticate, else rejects.
 fn challenge(found: &Found<'_>) -> Identified {
     let wants_prefix = |trunk: &Trunk, why: Admitted| {
-        why != Admitted::Open && trunk.access.takes(AuthMethod::Prefix) && trunk.access.tech_prefix.is_some()
+        why != Admitted::Open
+            && trunk.access.takes(AuthMethod::Prefix)
+            && trunk.access.tech_prefix.is_some()
     };
     let mut candidates = Vec::new();
     let mut bad_prefix = false;
@@ -447,7 +587,9 @@ fn by_address(trunk: &Trunk, why: Admitted) -> bool {
     why != Admitted::Open && trunk.access.takes(AuthMethod::Address)
 }
 
-fn trunks<'a, 'f>(found: &'f Found<'a>) -> impl Iterator<Item = (&'a Arc<Trunk>, Admitted)> + use<'a, 'f> {
+fn trunks<'a, 'f>(
+    found: &'f Found<'a>,
+) -> impl Iterator<Item = (&'a Arc<Trunk>, Admitted)> + use<'a, 'f> {
     found.iter().filter_map(|(candidate, why)| match candidate {
         Candidate::Trunk(trunk) => Some((trunk, *why)),
         Candidate::Gateway(_) => None,

@@ -34,7 +34,10 @@ pub trait Bindings: Debug + Send + Sync {
 
     /// All its bindings in the order in which they are called, each with an id that stays when it is refreshed.
     fn all_of(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
-        self.of(trunk, account).into_iter().map(|found| (0, found)).collect()
+        self.of(trunk, account)
+            .into_iter()
+            .map(|found| (0, found))
+            .collect()
     }
 
     /// Whether a target is known to be down, regardless of its user part.
@@ -247,8 +250,10 @@ mod tests {
 
         fn led(&self, _: &Name, target: &SipTarget) -> Option<Registration> {
             let route = vec!["<sip:edge.example;lr>".to_owned()];
-            (target.to_string() == "sip:192.0.2.12")
-                .then(|| Registration { route, user: "acct-1".to_owned() })
+            (target.to_string() == "sip:192.0.2.12").then(|| Registration {
+                route,
+                user: "acct-1".to_owned(),
+            })
         }
     }
 
@@ -257,12 +262,24 @@ mod tests {
     fn calls_go_where_we_are_registered_and_by_its_route() {
         let targets = |register: bool| {
             let mut carrier = gateway("carrier", "sip:192.0.2.11", &[]);
-            carrier.targets.push(SipTarget::parse("sip:192.0.2.12").unwrap());
+            carrier
+                .targets
+                .push(SipTarget::parse("sip:192.0.2.12").unwrap());
             carrier.register = register;
-            let resources = Set::new().trunk(trunk("pbx", "10.0.0.0/8")).gateway(carrier).build();
-            let party = Party::Trunk { name: name("pbx"), account: None };
+            let resources = Set::new()
+                .trunk(trunk("pbx", "10.0.0.0/8"))
+                .gateway(carrier)
+                .build();
+            let party = Party::Trunk {
+                name: name("pbx"),
+                account: None,
+            };
             let plan = resources
-                .plan_with(&party, "+4930555", crate::Routing::new(7, &Second, machine::WallTime(0)))
+                .plan_with(
+                    &party,
+                    "+4930555",
+                    crate::Routing::new(7, &Second, machine::WallTime(0)),
+                )
                 .unwrap();
             let route = |it: &Registration| it.route.concat();
             plan.targets
@@ -270,9 +287,15 @@ mod tests {
                 .map(|it| (it.uri.clone(), it.registered.as_ref().map(route)))
                 .collect::<Vec<_>>()
         };
-        let (first, second) = ("sip:+4930555@192.0.2.11".to_owned(), "sip:+4930555@192.0.2.12".to_owned());
+        let (first, second) = (
+            "sip:+4930555@192.0.2.11".to_owned(),
+            "sip:+4930555@192.0.2.12".to_owned(),
+        );
         let led = Some("<sip:edge.example;lr>".to_owned());
-        assert_eq!(targets(true), [(second.clone(), led), (first.clone(), None)]);
+        assert_eq!(
+            targets(true),
+            [(second.clone(), led), (first.clone(), None)]
+        );
         assert_eq!(targets(false), [(first, None), (second, None)]);
     }
 }

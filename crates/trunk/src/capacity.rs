@@ -15,20 +15,35 @@ pub fn check_capacity(all: &Resources, set: &[Resource]) -> Result<(), ApplyErro
     check(all, set, [TRUNKS_MAX, NUMBERS_MAX, RATES_MAX])
 }
 
-fn check(all: &Resources, set: &[Resource], [trunks, numbers, rates]: [usize; 3]) -> Result<(), ApplyError> {
-    let within = |what: &str, before: usize, after: usize, limit: usize| match after > limit.max(before) {
-        true => Err(ApplyError::TooMany { what: what.to_owned(), count: after, limit }),
-        false => Ok(()),
-    };
+fn check(
+    all: &Resources,
+    set: &[Resource],
+    [trunks, numbers, rates]: [usize; 3],
+) -> Result<(), ApplyError> {
+    let within =
+        |what: &str, before: usize, after: usize, limit: usize| match after > limit.max(before) {
+            true => Err(ApplyError::TooMany {
+                what: what.to_owned(),
+                count: after,
+                limit,
+            }),
+            false => Ok(()),
+        };
     for (kind, limit) in [(Kind::Trunk, trunks), (Kind::Number, numbers)] {
-        let new = set.iter().filter(|it| it.kind() == kind && !all.contains(kind, it.name())).count();
+        let new = set
+            .iter()
+            .filter(|it| it.kind() == kind && !all.contains(kind, it.name()))
+            .count();
         within(kind.plural(), all.count(kind), all.count(kind) + new, limit)?;
     }
     let (mut added, mut replaced) = (0, 0);
     for resource in set {
         if let Resource::Tariff(tariff) = resource {
             added += tariff.rates.len();
-            replaced += all.tariffs.get(&tariff.name).map_or(0, |old| old.rates.len());
+            replaced += all
+                .tariffs
+                .get(&tariff.name)
+                .map_or(0, |old| old.rates.len());
         }
     }
     if added <= replaced {
@@ -68,15 +83,24 @@ mod tests {
     #[test]
     fn only_what_a_set_adds_counts_towards_a_limit() {
         let mut all = Resources::default();
-        all.apply(vec![trunk("a"), trunk("b"), tariff("t", 8)]).unwrap();
-        let refusal = |set: &[Resource], limits| check(&all, set, limits).err().map(|it| it.to_string());
-        assert_eq!(refusal(&[trunk("a"), trunk("c"), tariff("t", 10)], [3, 0, 10]), None);
+        all.apply(vec![trunk("a"), trunk("b"), tariff("t", 8)])
+            .unwrap();
+        let refusal =
+            |set: &[Resource], limits| check(&all, set, limits).err().map(|it| it.to_string());
+        assert_eq!(
+            refusal(&[trunk("a"), trunk("c"), tariff("t", 10)], [3, 0, 10]),
+            None
+        );
         // Above a limit already, it can still be changed.
         assert_eq!(refusal(&[trunk("a"), tariff("t", 7)], [1, 0, 5]), None);
         assert_eq!(
             refusal(&[trunk("c"), trunk("d")], [3, 0, 10]).unwrap(),
             "this would make 4 trunks, and a cluster holds at most 3: delete some first"
         );
-        assert!(refusal(&[tariff("u", 3)], [3, 0, 10]).unwrap().starts_with("this would make 11 rates"));
+        assert!(
+            refusal(&[tariff("u", 3)], [3, 0, 10])
+                .unwrap()
+                .starts_with("this would make 11 rates")
+        );
     }
 }

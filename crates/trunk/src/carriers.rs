@@ -60,11 +60,14 @@ impl Prefixes {
         match self {
             Prefixes::All => true,
             Prefixes::Long(plan) => {
-                let is_emergency = |plan: &NationalPlan| plan.emergency_numbers().any(|own| own == prefix);
+                let is_emergency =
+                    |plan: &NationalPlan| plan.emergency_numbers().any(|own| own == prefix);
                 !is_service_number(prefix) && (!plan.is_some_and(is_emergency) || is_calling_code())
             }
             Prefixes::Short => !is_calling_code(),
-            Prefixes::Dedicated => prefix.len() >= 2 && !prefix.starts_with('0') && !is_calling_code(),
+            Prefixes::Dedicated => {
+                prefix.len() >= 2 && !prefix.starts_with('0') && !is_calling_code()
+            }
             Prefixes::Exact => prefix == number,
         }
     }
@@ -125,7 +128,9 @@ impl Carriers {
         self.lookups += usize::from(route.portability.is_on());
         let routes = &mut self.ways(route.tenant.as_ref()).routes;
         for prefix in route.beginnings() {
-            routes.insert(prefix, route, |route| (!route.is_scheduled(), route.name.clone()));
+            routes.insert(prefix, route, |route| {
+                (!route.is_scheduled(), route.name.clone())
+            });
         }
     }
 
@@ -172,7 +177,10 @@ impl Carriers {
             Some(tenant) => self.own.get(tenant),
             None => Some(&self.open),
         };
-        let mut others = route.beginnings().filter_map(|prefix| ways?.routes.table.get(prefix)).flatten();
+        let mut others = route
+            .beginnings()
+            .filter_map(|prefix| ways?.routes.table.get(prefix))
+            .flatten();
         others.any(|other| other.name != route.name && other.scope() == route.scope())
     }
 
@@ -230,8 +238,15 @@ impl PstnRoutes {
         resources: &'a Resources,
     ) -> Candidates<'a> {
         let gateways = self.gateways.matches(routed);
-        let has_dialled_form = gateways.first().is_some_and(|found| found.form == Form::Dialled);
-        for Match { prefix, value: routes, .. } in self.routes.matches(routed) {
+        let has_dialled_form = gateways
+            .first()
+            .is_some_and(|found| found.form == Form::Dialled);
+        for Match {
+            prefix,
+            value: routes,
+            ..
+        } in self.routes.matches(routed)
+        {
             // A route for the canonical form does not hide a gateway for the dialled one.
             if has_dialled_form && !routed.call.to.starts_with(prefix) {
                 continue;
@@ -255,13 +270,24 @@ impl PstnRoutes {
         resources: &Resources,
     ) -> Candidates<'a> {
         let mut found = Candidates::new();
-        for &Match { prefix, form, digits_left, value: carriers } in gateways {
+        for &Match {
+            prefix,
+            form,
+            digits_left,
+            value: carriers,
+        } in gateways
+        {
             for gateway in carriers {
                 if is_extension && prefix.is_empty() && !gateway.takes_extensions {
                     continue;
                 }
-                let Some(carried) = carried(gateway, None, prefix, routed, resources) else { continue };
-                if found.iter().any(|(_, it)| it.gateway.name == carried.gateway.name) {
+                let Some(carried) = carried(gateway, None, prefix, routed, resources) else {
+                    continue;
+                };
+                if found
+                    .iter()
+                    .any(|(_, it)| it.gateway.name == carried.gateway.name)
+                {
                     continue;
                 }
                 let priority = u64::from(carried.gateway.priority);
@@ -288,7 +314,10 @@ fn of_route<'a>(
         RouteOrder::Price => (Form::Other, price.is_none(), price.unwrap_or_default().0, 0),
         RouteOrder::Weight => (Form::Other, false, 0, 0),
     };
-    let gateways = route.gateways.iter().filter_map(|name| resources.gateways.get(name));
+    let gateways = route
+        .gateways
+        .iter()
+        .filter_map(|name| resources.gateways.get(name));
     let carried = gateways.zip(0..).filter_map(|(gateway, place)| {
         let carried = carried(gateway, Some(route), prefix, routed, resources)?;
         Some((rank(place, carried.price), carried))
@@ -319,7 +348,12 @@ impl<'a> Carried<'a> {
             Some(Charged::By(quote)) => quote.charge(COMPARED_MS),
             _ => None,
         };
-        Some(Carried { gateway, route: None, prefix: "", price })
+        Some(Carried {
+            gateway,
+            route: None,
+            prefix: "",
+            price,
+        })
     }
 }
 
@@ -331,17 +365,28 @@ fn carried<'a>(
     routed: Routed<'_>,
     resources: &Resources,
 ) -> Option<Carried<'a>> {
-    let tariff = gateway.tariff.as_ref().and_then(|name| resources.tariffs.get(name));
+    let tariff = gateway
+        .tariff
+        .as_ref()
+        .and_then(|name| resources.tariffs.get(name));
     let carried = match Carried::of(gateway, tariff.map(Arc::as_ref), routed.call) {
         None if routed.reach == Reach::Emergency => Carried::of(gateway, None, routed.call)?,
         carried => carried?,
     };
-    Some(Carried { route, prefix, ..carried })
+    Some(Carried {
+        route,
+        prefix,
+        ..carried
+    })
 }
 
 /// A gateway without prefixes has the empty one, which matches all numbers.
 fn prefixes_of(gateway: &Gateway) -> impl Iterator<Item = &str> {
-    gateway.prefixes.iter().map(String::as_str).chain(gateway.prefixes.is_empty().then_some(""))
+    gateway
+        .prefixes
+        .iter()
+        .map(String::as_str)
+        .chain(gateway.prefixes.is_empty().then_some(""))
 }
 
 /// Sorted lists of resources, indexed by number prefix.
@@ -354,7 +399,10 @@ struct PrefixTable<T> {
 
 impl<T> Default for PrefixTable<T> {
     fn default() -> Self {
-        PrefixTable { table: OrdMap::new(), bytes_max: 0 }
+        PrefixTable {
+            table: OrdMap::new(),
+            bytes_max: 0,
+        }
     }
 }
 
@@ -374,8 +422,9 @@ impl<T> PrefixTable<T> {
         let mut found = SmallVec::<[Match<'_, T>; 4]>::new();
         for number in std::iter::once(to).chain(canonical) {
             for length in 0..=self.bytes_max.min(number.len()) {
-                if let Some((prefix, value)) =
-                    number.get(..length).and_then(|prefix| self.table.get_key_value(prefix))
+                if let Some((prefix, value)) = number
+                    .get(..length)
+                    .and_then(|prefix| self.table.get_key_value(prefix))
                     && routed.prefixes.include(prefix, number)
                 {
                     let form = if canonical.is_some() && is_dialled_form(prefix) {
@@ -383,16 +432,27 @@ impl<T> PrefixTable<T> {
                     } else {
                         Form::Other
                     };
-                    found.push(Match { prefix, form, digits_left: digits_after(prefix, number), value });
+                    found.push(Match {
+                        prefix,
+                        form,
+                        digits_left: digits_after(prefix, number),
+                        value,
+                    });
                 }
             }
         }
         // Only the whole country's entry counts: 112 is not a number in +491.
-        if let Some((prefix, value)) =
-            routed.country.and_then(|plan| self.table.get_key_value(format!("+{}", plan.code).as_str()))
+        if let Some((prefix, value)) = routed
+            .country
+            .and_then(|plan| self.table.get_key_value(format!("+{}", plan.code).as_str()))
             && !matches!(routed.prefixes, Prefixes::Dedicated | Prefixes::Exact)
         {
-            found.push(Match { prefix, form: Form::Other, digits_left: to.len(), value });
+            found.push(Match {
+                prefix,
+                form: Form::Other,
+                digits_left: to.len(),
+                value,
+            });
         }
         found.sort_by_key(|found| (found.form, found.digits_left));
         found
@@ -408,7 +468,9 @@ impl<T> PrefixTable<T> {
     }
 
     fn remove(&mut self, prefix: &str, is_removed: impl Fn(&T) -> bool) {
-        let Some(list) = self.table.get_mut(prefix) else { return };
+        let Some(list) = self.table.get_mut(prefix) else {
+            return;
+        };
         list.retain(|listed| !is_removed(listed));
         if list.is_empty() {
             self.table.remove(prefix);

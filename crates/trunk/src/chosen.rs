@@ -35,16 +35,20 @@ impl Chosen<'_> {
                 .any(|it| it.plain() == self.spec.plain())
         };
         match self.spec.plain() {
-            TargetSpec::Sip(it) => {
-                !gate.names_gateway(owner, &it.host, it.port.unwrap_or(it.transport().default_port()))
-            }
+            TargetSpec::Sip(it) => !gate.names_gateway(
+                owner,
+                &it.host,
+                it.port.unwrap_or(it.transport().default_port()),
+            ),
             TargetSpec::Srv(domain) => !gate.names_gateway(owner, &Host::Name(domain.clone()), 0),
             TargetSpec::Trunk { name, .. } => {
                 !self.is_restricted || resources.is_same_customer(owner, name) || is_given()
             }
             TargetSpec::Flow(name) => {
-                let is_own =
-                    resources.flows.get(name).is_some_and(|flow| flow.tenant.is_some() && flow.serves(owner));
+                let is_own = resources
+                    .flows
+                    .get(name)
+                    .is_some_and(|flow| flow.tenant.is_some() && flow.serves(owner));
                 !self.is_restricted || is_own || is_given()
             }
             _ => true,
@@ -61,9 +65,13 @@ impl Chosen<'_> {
             return Vec::new();
         }
         let mut spec = self.spec.clone();
-        spec.url_mut().into_iter().for_each(|url| url.is_restricted = self.is_restricted);
+        spec.url_mut()
+            .into_iter()
+            .for_each(|url| url.is_restricted = self.is_restricted);
         let mut targets = call.connected(resources, &[spec]);
-        if self.is_restricted && self.spec.sip_target().is_some() && call.routing.bindings.restricts_targets()
+        if self.is_restricted
+            && self.spec.sip_target().is_some()
+            && call.routing.bindings.restricts_targets()
         {
             for target in &mut targets {
                 target.restricted = Some(());
@@ -77,13 +85,22 @@ impl Chosen<'_> {
     ///
     /// # Errors
     /// The trunk may not call it, or it leads nowhere.
-    pub fn plan(self, resources: &Resources, party: &Party, routing: Routing<'_>) -> Result<Plan, Reject> {
+    pub fn plan(
+        self,
+        resources: &Resources,
+        party: &Party,
+        routing: Routing<'_>,
+    ) -> Result<Plan, Reject> {
         if let TargetSpec::Number(number) = self.spec {
             return resources.plan_with(party, number, routing);
         }
-        let owner = party.trunk().and_then(|name| resources.trunks.get(name)).ok_or(Reject::NotIdentified)?;
+        let owner = party
+            .trunk()
+            .and_then(|name| resources.trunks.get(name))
+            .ok_or(Reject::NotIdentified)?;
         resources.suspensions().check(owner)?;
-        let called = Some(resources.default_caller_id(owner).into_owned()).filter(|it| !it.is_empty());
+        let called =
+            Some(resources.default_caller_id(owner).into_owned()).filter(|it| !it.is_empty());
         let called = called.unwrap_or_else(|| owner.name.to_string());
         let call = InFlow {
             ingress: None,
@@ -97,8 +114,11 @@ impl Chosen<'_> {
         if targets.is_empty() {
             return Err(Reject::NoTarget { called });
         }
-        let (tenant, max_duration, windows) =
-            (owner.tenant.clone(), owner.delivery.max_duration, vec![owner.name.clone()]);
+        let (tenant, max_duration, windows) = (
+            owner.tenant.clone(),
+            owner.delivery.max_duration,
+            vec![owner.name.clone()],
+        );
         Ok(Plan {
             called,
             direction: Direction::In,
@@ -108,7 +128,10 @@ impl Chosen<'_> {
             targets,
             emergency: false,
             // No gateway has made this call, so no incoming rate applies.
-            rating: routing.bindings.has_ratings().then(|| Box::new(Rating::Exempt)),
+            rating: routing
+                .bindings
+                .has_ratings()
+                .then(|| Box::new(Rating::Exempt)),
             max_duration,
         })
     }

@@ -27,7 +27,10 @@ impl Claims {
 
     /// The trunks at a canonical address, each with its port.
     pub(crate) fn at(&self, ip: IpAddr) -> impl Iterator<Item = (&Name, u16)> {
-        let all = self.0.range((ip, Name::least(), 0)..).take_while(move |((it, ..), _)| *it == ip);
+        let all = self
+            .0
+            .range((ip, Name::least(), 0)..)
+            .take_while(move |((it, ..), _)| *it == ip);
         all.map(|((_, trunk, port), _)| (trunk, *port))
     }
 }

@@ -216,7 +216,10 @@ pub(crate) use {construct, copy_key, kept_keys, key_below, settings, structs, va
 pub(crate) const NUMBERED: u32 = 14;
 
 pub(crate) fn kept_keys_below<T: Declared>(table: &str) -> Vec<String> {
-    T::kept_keys().iter().map(|key| format!("{table}.{key}")).collect()
+    T::kept_keys()
+        .iter()
+        .map(|key| format!("{table}.{key}"))
+        .collect()
 }
 
 /// A table of settings.
@@ -405,7 +408,9 @@ mod tests {
     }
 
     fn with_limit(limit: u32) -> Outer {
-        Outer { inner: Inner { limit, other: 1 } }
+        Outer {
+            inner: Inner { limit, other: 1 },
+        }
     }
 
     #[test]
@@ -414,13 +419,19 @@ mod tests {
         assert_eq!(serde_json::from_str::<Outer>("{}").unwrap(), with_limit(0));
         assert_eq!(serde_json::to_string(&with_limit(0)).unwrap(), "{}");
         let stored = serde_json::to_string(&with_limit(4)).unwrap();
-        assert_eq!(serde_json::from_str::<Outer>(&stored).unwrap(), with_limit(4));
+        assert_eq!(
+            serde_json::from_str::<Outer>(&stored).unwrap(),
+            with_limit(4)
+        );
     }
 
     #[test]
     fn an_older_cluster_can_store_only_the_older_value() {
         assert_eq!(with_limit(0).key_newer_than(14), None);
-        assert_eq!(with_limit(4).key_newer_than(14).as_deref(), Some("inner.limit"));
+        assert_eq!(
+            with_limit(4).key_newer_than(14).as_deref(),
+            Some("inner.limit")
+        );
         assert_eq!(with_limit(4).key_newer_than(15), None);
     }
 
@@ -428,7 +439,12 @@ mod tests {
     fn a_kept_key_is_copied_alone() {
         assert_eq!(Outer::kept_keys(), ["inner.limit"]);
         let mut new = Outer::default();
-        new.copy_key("inner.limit", &Outer { inner: Inner { limit: 9, other: 9 } });
+        new.copy_key(
+            "inner.limit",
+            &Outer {
+                inner: Inner { limit: 9, other: 9 },
+            },
+        );
         assert_eq!(new, with_limit(9));
     }
 }

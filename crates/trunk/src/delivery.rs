@@ -64,11 +64,19 @@ struct Place<'a> {
 }
 
 impl<'a> Expansion<'a> {
-    pub(crate) fn new(resources: &'a Resources, ingress: &'a Party, routing: Routing<'a>) -> Expansion<'a> {
+    pub(crate) fn new(
+        resources: &'a Resources,
+        ingress: &'a Party,
+        routing: Routing<'a>,
+    ) -> Expansion<'a> {
         Expansion::of(resources, Some(ingress), routing)
     }
 
-    fn of(resources: &'a Resources, ingress: Option<&'a Party>, routing: Routing<'a>) -> Expansion<'a> {
+    fn of(
+        resources: &'a Resources,
+        ingress: Option<&'a Party>,
+        routing: Routing<'a>,
+    ) -> Expansion<'a> {
         Expansion {
             resources,
             ingress,
@@ -88,14 +96,30 @@ impl<'a> Expansion<'a> {
     pub(crate) fn finish(self, called: &str) -> Result<Vec<Target>, Reject> {
         match (self.targets.is_empty(), self.met_circle) {
             (false, _) => Ok(self.targets.into_targets(TARGETS_MAX)),
-            (true, true) => Err(Reject::DeliveryLoop { called: called.to_owned() }),
-            (true, false) => Err(Reject::NoTarget { called: called.to_owned() }),
+            (true, true) => Err(Reject::DeliveryLoop {
+                called: called.to_owned(),
+            }),
+            (true, false) => Err(Reject::NoTarget {
+                called: called.to_owned(),
+            }),
         }
     }
 
     /// A number that is called as `e164`: its forward, then its own delivery, else its trunk's, then the trunk's failover.
-    pub(crate) fn add_number(&mut self, number: &Number, e164: &Name, owner: &Trunk, is_failover: bool) {
-        self.add_number_as(number, e164, owner, &escape(&owner.identity.sent(e164)), is_failover);
+    pub(crate) fn add_number(
+        &mut self,
+        number: &Number,
+        e164: &Name,
+        owner: &Trunk,
+        is_failover: bool,
+    ) {
+        self.add_number_as(
+            number,
+            e164,
+            owner,
+            &escape(&owner.identity.sent(e164)),
+            is_failover,
+        );
     }
 
     /// The same with this user, escaped, in place of the number.
@@ -108,12 +132,22 @@ impl<'a> Expansion<'a> {
         is_failover: bool,
     ) {
         let is_again = self.is_within(owner);
-        if self.resources.suspensions().check(owner).is_err() || !self.enter(Step::Number(e164.clone())) {
+        if self.resources.suspensions().check(owner).is_err()
+            || !self.enter(Step::Number(e164.clone()))
+        {
             return;
         }
 
         for spec in number.targets(owner) {
-            self.add(spec, Place { owner, is_failover, may_leave: false }, user);
+            self.add(
+                spec,
+                Place {
+                    owner,
+                    is_failover,
+                    may_leave: false,
+                },
+                user,
+            );
         }
         // A trunk's failover targets are added once, after those of the first number called.
         for spec in owner.delivery.failover.iter().filter(|_| !is_again) {
@@ -121,13 +155,23 @@ impl<'a> Expansion<'a> {
             if number.delivery.is_empty() && self.leads_back(spec, owner) {
                 continue;
             }
-            self.add(spec, Place { owner, is_failover: true, may_leave: true }, user);
+            self.add(
+                spec,
+                Place {
+                    owner,
+                    is_failover: true,
+                    may_leave: true,
+                },
+                user,
+            );
         }
         self.way.pop();
     }
 
     fn add(&mut self, spec: &TargetSpec, place: Place<'_>, user: &str) {
-        let Place { owner, is_failover, .. } = place;
+        let Place {
+            owner, is_failover, ..
+        } = place;
         match spec {
             TargetSpec::Sip(target) => self.push(target, place, user),
             TargetSpec::Srv(domain) => self.push(&SipTarget::of_domain(domain), place, user),
@@ -139,14 +183,22 @@ impl<'a> Expansion<'a> {
                 self.add_flow(name, place);
             }
             TargetSpec::Scheduled(it)
-                if crate::Schedule::holds(self.resources, &it.schedule, it.is_during, self.routing.now) =>
+                if crate::Schedule::holds(
+                    self.resources,
+                    &it.schedule,
+                    it.is_during,
+                    self.routing.now,
+                ) =>
             {
                 self.add(&it.target, place, user);
             }
             // A tenant can't free its bots of its limit by adding a queue to a flow.
-            TargetSpec::Stream(url) => {
-                self.add_service("stream", url, place, !self.is_before_queue || url.is_restricted)
-            }
+            TargetSpec::Stream(url) => self.add_service(
+                "stream",
+                url,
+                place,
+                !self.is_before_queue || url.is_restricted,
+            ),
             // The targets that it names take their own slots.
             TargetSpec::Lookup(url) => self.add_service("lookup", url, place, false),
             TargetSpec::Flow(_) | TargetSpec::Scheduled(_) => {}
@@ -156,14 +208,19 @@ impl<'a> Expansion<'a> {
     /// Whether a number of this trunk led here.
     fn is_within(&self, owner: &Trunk) -> bool {
         self.way.iter().any(|step| match step {
-            Step::Number(name) => self.resources.number(name).is_some_and(|it| it.is_of(&owner.name)),
+            Step::Number(name) => self
+                .resources
+                .number(name)
+                .is_some_and(|it| it.is_of(&owner.name)),
             Step::Trunk(..) => false,
         })
     }
 
     /// Whether a target is another number of the same trunk, without a delivery of its own.
     fn leads_back(&self, spec: &TargetSpec, owner: &Trunk) -> bool {
-        let TargetSpec::Number(called) = spec.plain() else { return false };
+        let TargetSpec::Number(called) = spec.plain() else {
+            return false;
+        };
         let called = DialPlan::new(self.resources, owner).target(called);
         called.hosted(self.resources).is_some_and(|(number, _)| {
             number.is_of(&owner.name) && number.delivery.is_empty() && number.forward.is_empty()
@@ -178,7 +235,11 @@ impl<'a> Expansion<'a> {
             .hosted(resources)
             .and_then(|(number, form)| Some((number, form, resources.trunk_of(number)?)))
         {
-            Some((.., owner)) if resources.gate().check_hosted(place.owner, owner, called).is_err() => {}
+            Some((.., owner))
+                if resources
+                    .gate()
+                    .check_hosted(place.owner, owner, called)
+                    .is_err() => {}
             Some((number, form, owner)) => {
                 let before = self.forwards.len();
                 self.forwards.extend(self.forwarder(place));
@@ -191,11 +252,22 @@ impl<'a> Expansion<'a> {
 
     /// A leg to the PSTN, for which the owner of the list pays. Its failover takes none of its slots: it may be full.
     fn forward(&mut self, place: Place<'_>, called: &Called, via: Via<'_>) {
-        let slots = if place.may_leave { Vec::new() } else { self.slots(place.owner) };
-        let mut targets = self.resources.gate().forwarded(place.owner, called, via, &slots, self.routing);
-        let own = self.forwarder(place).map(|it| it.to_carrier(self.resources, place.owner));
+        let slots = if place.may_leave {
+            Vec::new()
+        } else {
+            self.slots(place.owner)
+        };
+        let mut targets =
+            self.resources
+                .gate()
+                .forwarded(place.owner, called, via, &slots, self.routing);
+        let own = self
+            .forwarder(place)
+            .map(|it| it.to_carrier(self.resources, place.owner));
         let forwards = Forward::chain([self.forwards.clone(), own.unwrap_or_default()].concat());
-        targets.iter_mut().for_each(|target| target.forwards.clone_from(&forwards));
+        targets
+            .iter_mut()
+            .for_each(|target| target.forwards.clone_from(&forwards));
         self.targets.append(targets, place.is_failover);
     }
 
@@ -210,21 +282,33 @@ impl<'a> Expansion<'a> {
             Some(_) if place.is_failover || !self.targets.is_empty() => "unavailable",
             Some(_) => "unconditional",
         };
-        let number = number.or(self.in_flow).filter(|_| self.routing.bindings.has_numbered_fields())?;
+        let number = number
+            .or(self.in_flow)
+            .filter(|_| self.routing.bindings.has_numbered_fields())?;
         Some(Forward::new(number, reason))
     }
 
     /// Another trunk, with exactly this user.
     fn add_trunk(&mut self, name: &Name, user: &str, is_failover: bool) {
         let resources = self.resources;
-        let Some(trunk) = resources.trunks.get(name) else { return };
+        let Some(trunk) = resources.trunks.get(name) else {
+            return;
+        };
         if resources.suspensions().check(trunk).is_err()
             || !self.enter(Step::Trunk(name.clone(), user.to_owned()))
         {
             return;
         }
         for spec in &trunk.delivery.targets {
-            self.add(spec, Place { owner: trunk, is_failover, may_leave: false }, user);
+            self.add(
+                spec,
+                Place {
+                    owner: trunk,
+                    is_failover,
+                    may_leave: false,
+                },
+                user,
+            );
         }
         self.way.pop();
     }
@@ -236,18 +320,34 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    fn add_binding(&mut self, found: Registered, account: u8, owner: &Trunk, user: &str, is_failover: bool) {
-        let is_down =
-            self.routing.bindings.is_down(&SipTarget::at(found.host.clone(), found.port, found.transport));
+    fn add_binding(
+        &mut self,
+        found: Registered,
+        account: u8,
+        owner: &Trunk,
+        user: &str,
+        is_failover: bool,
+    ) {
+        let is_down = self.routing.bindings.is_down(&SipTarget::at(
+            found.host.clone(),
+            found.port,
+            found.transport,
+        ));
         let target = Target {
-            party: Party::Trunk { name: owner.name.clone(), account: Some(account) },
+            party: Party::Trunk {
+                name: owner.name.clone(),
+                account: Some(account),
+            },
             uri: found.uri,
             host: found.host,
             port: found.port,
             transport: found.transport,
             slots: self.slots(owner),
             is_failover,
-            registered: Some(Registration { route: found.route, user: user.to_owned() }),
+            registered: Some(Registration {
+                route: found.route,
+                user: user.to_owned(),
+            }),
             redirected: None,
             forwarded: None,
             forwards: None,
@@ -262,7 +362,12 @@ impl<'a> Expansion<'a> {
 
     /// Adds a flow. The callers of one with a queue wait for a channel, and so take none.
     fn add_flow(&mut self, name: &Name, place: Place<'_>) {
-        if let Some(flow) = self.resources.flows.get(name).filter(|flow| flow.serves(place.owner)) {
+        if let Some(flow) = self
+            .resources
+            .flows
+            .get(name)
+            .filter(|flow| flow.serves(place.owner))
+        {
             self.add_application(format!("{FLOW}{name}"), None, place, !flow.has_queue());
         }
     }
@@ -285,14 +390,25 @@ impl<'a> Expansion<'a> {
         place: Place<'_>,
         takes_slot: bool,
     ) {
-        let Place { owner, is_failover, may_leave } = place;
+        let Place {
+            owner,
+            is_failover,
+            may_leave,
+        } = place;
         let target = Target {
-            party: Party::Trunk { name: owner.name.clone(), account: None },
+            party: Party::Trunk {
+                name: owner.name.clone(),
+                account: None,
+            },
             uri,
             host: Host::Ip(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
             port: None,
             transport: Transport::Udp,
-            slots: if may_leave || !takes_slot { Vec::new() } else { self.slots(owner) },
+            slots: if may_leave || !takes_slot {
+                Vec::new()
+            } else {
+                self.slots(owner)
+            },
             is_failover,
             registered: None,
             redirected: None,
@@ -306,7 +422,11 @@ impl<'a> Expansion<'a> {
     }
 
     fn push(&mut self, target: &SipTarget, place: Place<'_>, user: &str) {
-        let Place { owner, is_failover, may_leave } = place;
+        let Place {
+            owner,
+            is_failover,
+            may_leave,
+        } = place;
         if !owner.access.ipv6 && matches!(target.host, Host::Ip(std::net::IpAddr::V6(_))) {
             return;
         }
@@ -319,16 +439,31 @@ impl<'a> Expansion<'a> {
                 Via::Gateway(gateway, user),
             );
         }
-        let party = Party::Trunk { name: owner.name.clone(), account: None };
+        let party = Party::Trunk {
+            name: owner.name.clone(),
+            account: None,
+        };
         // A call that fails over away from the trunk takes none of its slots: it may be full of them.
         let is_away = may_leave && !owner.is_at(&target.host);
-        let slots = if is_away { Vec::new() } else { self.slots(owner) };
+        let slots = if is_away {
+            Vec::new()
+        } else {
+            self.slots(owner)
+        };
         let is_down = self.routing.bindings.is_down(target);
-        let is_tenants = self.restricted.contains(target) || resources.is_tenant_target(&owner.name, target);
+        let is_tenants =
+            self.restricted.contains(target) || resources.is_tenant_target(&owner.name, target);
         let restricted = is_tenants.then_some(());
         for _ in 0..owner.delivery.tries.max(1) {
             let attempt = at(target, party.clone(), user, slots.clone(), is_failover);
-            self.put(owner, Target { restricted, ..attempt }, is_down);
+            self.put(
+                owner,
+                Target {
+                    restricted,
+                    ..attempt
+                },
+                is_down,
+            );
         }
     }
 
@@ -339,13 +474,23 @@ impl<'a> Expansion<'a> {
         if is_hairpin && owner.limits.hairpin < 2 {
             return Vec::new();
         }
-        vec![Slot { scope: Scope::Trunk(owner.name.clone()), side: Side::Egress }]
+        vec![Slot {
+            scope: Scope::Trunk(owner.name.clone()),
+            side: Side::Egress,
+        }]
     }
 
     fn put(&mut self, owner: &Trunk, target: Target, is_down: bool) {
         if self.targets.len() < TARGETS_MAX {
-            let target = if target.is_application() { target } else { owner.outbound.address(target) };
-            let target = Target { forwards: Forward::chain(self.forwards.clone()), ..target };
+            let target = if target.is_application() {
+                target
+            } else {
+                owner.outbound.address(target)
+            };
+            let target = Target {
+                forwards: Forward::chain(self.forwards.clone()),
+                ..target
+            };
             self.targets.push(target, is_down);
         }
     }
@@ -388,9 +533,19 @@ impl InFlow<'_> {
         self.expand(resources, targets, &[])
     }
 
-    fn expand(&self, resources: &Resources, targets: &[TargetSpec], restricted: &[SipTarget]) -> Vec<Target> {
-        let Some(owner) = resources.trunks.get(self.owner) else { return Vec::new() };
-        let mut expansion = Expansion { restricted, ..self.expansion(resources) };
+    fn expand(
+        &self,
+        resources: &Resources,
+        targets: &[TargetSpec],
+        restricted: &[SipTarget],
+    ) -> Vec<Target> {
+        let Some(owner) = resources.trunks.get(self.owner) else {
+            return Vec::new();
+        };
+        let mut expansion = Expansion {
+            restricted,
+            ..self.expansion(resources)
+        };
         let called = owner.identity.sent(self.called);
         let user = escape(&called);
         for spec in targets {
@@ -402,15 +557,18 @@ impl InFlow<'_> {
     /// The targets to which a flow hands the call back: exactly the fallout user (FL20), at the trunk's own targets
     /// (FL21) or through a gateway (FL22).
     pub fn given_back(&self, resources: &Resources, flow: &Flow) -> Vec<Target> {
-        let Some(user) = &flow.fallout else { return Vec::new() };
+        let Some(user) = &flow.fallout else {
+            return Vec::new();
+        };
         let mut expansion = self.expansion(resources);
         expansion.passes_flows = true;
         match &flow.fallout_via {
             FalloutVia::Trunk => expansion.add_trunk(self.owner, user, false),
             FalloutVia::Gateway(name) => {
-                if let (Some(gateway), Some(owner)) =
-                    (resources.gateways.get(name), resources.trunks.get(self.owner))
-                {
+                if let (Some(gateway), Some(owner)) = (
+                    resources.gateways.get(name),
+                    resources.trunks.get(self.owner),
+                ) {
                     let place = self.place(owner);
                     expansion.forward(
                         place,
@@ -424,7 +582,11 @@ impl InFlow<'_> {
     }
 
     fn place<'b>(&self, owner: &'b Trunk) -> Place<'b> {
-        Place { owner, is_failover: self.is_failover, may_leave: self.is_failover }
+        Place {
+            owner,
+            is_failover: self.is_failover,
+            may_leave: self.is_failover,
+        }
     }
 
     fn expansion<'b>(&'b self, resources: &'b Resources) -> Expansion<'b> {
@@ -463,12 +625,20 @@ mod tests {
 
     fn reception(via: FalloutVia) -> Flow {
         let fallout = Some("MainQueue".to_owned());
-        Flow { name: name("reception"), fallout, fallout_via: via, ..Flow::default() }
+        Flow {
+            name: name("reception"),
+            fallout,
+            fallout_via: via,
+            ..Flow::default()
+        }
     }
 
     fn resources() -> Resources {
         let mut desk = trunk("desk", "10.0.0.0/8");
-        desk.settings.delivery.targets.insert(0, spec("flow:reception"));
+        desk.settings
+            .delivery
+            .targets
+            .insert(0, spec("flow:reception"));
         let carrier = gateway("carrier", "sip:192.0.2.1", &[]);
         let mut resources = Resources::clone(&Set::new().gateway(carrier).build());
         let set = vec![
@@ -486,14 +656,29 @@ mod tests {
 
     #[test]
     fn ex1_ex33_a_number_leads_to_its_flow_where_every_node_runs_flows() {
-        let party = Party::Gateway { name: name("carrier") };
+        let party = Party::Gateway {
+            name: name("carrier"),
+        };
         let resources = resources();
         let plan = resources
-            .plan_with(&party, "+31201110001", crate::Routing::new(7, &Modern, machine::WallTime(0)))
+            .plan_with(
+                &party,
+                "+31201110001",
+                crate::Routing::new(7, &Modern, machine::WallTime(0)),
+            )
             .unwrap();
-        assert_eq!(uris(&plan.targets), ["flow:reception", "sip:+31201110001@127.0.0.2:5080"]);
-        assert_eq!((plan.targets[0].flow(), plan.targets[1].flow()), (Some("reception"), None));
-        assert_eq!(plan.targets[0].slots, plan.targets[1].slots, "it counts as any call to its trunk");
+        assert_eq!(
+            uris(&plan.targets),
+            ["flow:reception", "sip:+31201110001@127.0.0.2:5080"]
+        );
+        assert_eq!(
+            (plan.targets[0].flow(), plan.targets[1].flow()),
+            (Some("reception"), None)
+        );
+        assert_eq!(
+            plan.targets[0].slots, plan.targets[1].slots,
+            "it counts as any call to its trunk"
+        );
         // The twin: an older node could not go on with it.
         let plan = resources.plan(&party, "+31201110001", 7).unwrap();
         assert_eq!(uris(&plan.targets), ["sip:+31201110001@127.0.0.2:5080"]);
@@ -501,7 +686,12 @@ mod tests {
 
     #[test]
     fn fl20_fl21_fl22_a_call_is_given_back_to_exactly_the_user_that_is_written() {
-        let (ingress, owner) = (Party::Gateway { name: name("carrier") }, name("desk"));
+        let (ingress, owner) = (
+            Party::Gateway {
+                name: name("carrier"),
+            },
+            name("desk"),
+        );
         let call = InFlow {
             ingress: Some(&ingress),
             is_before_queue: false,
@@ -512,8 +702,13 @@ mod tests {
         };
         let resources = resources();
         let by_trunk = call.given_back(&resources, &reception(FalloutVia::Trunk));
-        assert_eq!(uris(&by_trunk), ["sip:MainQueue@127.0.0.2:5080"], "and not to the flow again");
-        let by_gateway = call.given_back(&resources, &reception(FalloutVia::Gateway(name("carrier"))));
+        assert_eq!(
+            uris(&by_trunk),
+            ["sip:MainQueue@127.0.0.2:5080"],
+            "and not to the flow again"
+        );
+        let by_gateway =
+            call.given_back(&resources, &reception(FalloutVia::Gateway(name("carrier"))));
         assert_eq!(uris(&by_gateway), ["sip:MainQueue@192.0.2.1"]);
         assert!(matches!(by_gateway[0].party, Party::Gateway { .. }));
         let mut none = reception(FalloutVia::Trunk);
@@ -523,7 +718,12 @@ mod tests {
 
     #[test]
     fn ex29_a_step_calls_whom_it_names() {
-        let (ingress, owner) = (Party::Gateway { name: name("carrier") }, name("desk"));
+        let (ingress, owner) = (
+            Party::Gateway {
+                name: name("carrier"),
+            },
+            name("desk"),
+        );
         let call = InFlow {
             ingress: Some(&ingress),
             is_before_queue: false,
@@ -532,7 +732,11 @@ mod tests {
             is_failover: false,
             routing: Routing::new(7, &Modern, machine::WallTime(0)),
         };
-        let to = [spec("sip:agent@127.0.0.3"), spec("number:+4930555"), spec("account:1")];
+        let to = [
+            spec("sip:agent@127.0.0.3"),
+            spec("number:+4930555"),
+            spec("account:1"),
+        ];
         assert_eq!(
             uris(&call.connected(&resources(), &to)),
             ["sip:agent@127.0.0.3", "sip:+4930555@192.0.2.1"]

@@ -36,7 +36,10 @@ impl Row {
                 history = Some(pages.map(move |page| Row::History(name.clone(), page)));
             }
         }
-        let pages = rates.into_iter().flatten().chain(history.into_iter().flatten());
+        let pages = rates
+            .into_iter()
+            .flatten()
+            .chain(history.into_iter().flatten());
         std::iter::once(Row::Resource(resource)).chain(pages)
     }
 }

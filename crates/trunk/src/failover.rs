@@ -27,7 +27,9 @@ impl Delivery {
     pub fn tries_next_device(&self, outcome: Outcome) -> bool {
         match outcome {
             Outcome::NoAnswer | Outcome::Unreachable => true,
-            Outcome::Status(status) => status < 600 && !self.stop_on.iter().any(|it| it.matches(status)),
+            Outcome::Status(status) => {
+                status < 600 && !self.stop_on.iter().any(|it| it.matches(status))
+            }
         }
     }
 

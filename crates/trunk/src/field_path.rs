@@ -18,7 +18,11 @@ pub enum PathPart {
 impl FieldPath {
     /// The path of these keys.
     pub fn of(keys: &[&str]) -> FieldPath {
-        FieldPath(keys.iter().map(|key| PathPart::Key((*key).to_owned())).collect())
+        FieldPath(
+            keys.iter()
+                .map(|key| PathPart::Key((*key).to_owned()))
+                .collect(),
+        )
     }
 
     /// The path of a key of the table at this path.

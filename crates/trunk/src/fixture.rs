@@ -76,7 +76,8 @@ impl Set {
     pub(crate) fn emergency(mut self, numbers: &[&str], gateways: &[&str]) -> Set {
         let numbers = numbers.iter().map(|number| (*number).to_owned()).collect();
         let gateways = gateways.iter().map(|gateway| name(gateway)).collect();
-        self.0.push(Resource::Emergency(Emergency { numbers, gateways }));
+        self.0
+            .push(Resource::Emergency(Emergency { numbers, gateways }));
         self
     }
 

@@ -36,7 +36,10 @@ pub struct Numbers {
 
 impl Default for Numbers {
     fn default() -> Numbers {
-        Numbers { present: 1, deleted: 0 }
+        Numbers {
+            present: 1,
+            deleted: 0,
+        }
     }
 }
 
@@ -48,8 +51,15 @@ impl FormerTenants {
 
     /// Its rows, for a snapshot or a backup.
     pub fn into_rows(self) -> impl Iterator<Item = FormerTenantRow> + Send {
-        let names = self.numbers.into_iter().map(|(name, numbers)| FormerTenantRow::Name(name, numbers));
-        names.chain(self.first_owners.into_iter().map(|(trunk, id)| FormerTenantRow::Trunk(trunk, id)))
+        let names = self
+            .numbers
+            .into_iter()
+            .map(|(name, numbers)| FormerTenantRow::Name(name, numbers));
+        names.chain(
+            self.first_owners
+                .into_iter()
+                .map(|(trunk, id)| FormerTenantRow::Trunk(trunk, id)),
+        )
     }
 
     /// Takes a row of a snapshot.
@@ -97,7 +107,10 @@ impl FormerTenants {
 
     /// The text that a trunk's look-up key is derived from beside its name, if `owner` has the trunk now.
     pub(crate) fn key_owner(&self, trunk: &Name, owner: Option<TenantId>) -> Option<String> {
-        let has_left_first = self.first_owners.get(trunk).is_some_and(|first| Some(first) != owner.as_ref());
+        let has_left_first = self
+            .first_owners
+            .get(trunk)
+            .is_some_and(|first| Some(first) != owner.as_ref());
         match owner {
             Some(owner) if has_left_first || !owner.is_first() => Some(owner.to_string()),
             None if has_left_first => Some(SEPARATOR.to_string()),
@@ -141,12 +154,19 @@ mod tests {
     }
 
     fn create(resources: &mut Resources) -> String {
-        resources.put(Resource::Tenant(Tenant { name: bakery(), ..Tenant::default() })).expect("a tenant");
+        resources
+            .put(Resource::Tenant(Tenant {
+                name: bakery(),
+                ..Tenant::default()
+            }))
+            .expect("a tenant");
         resources.tenant_id(&bakery()).to_string()
     }
 
     fn delete(resources: &mut Resources) {
-        resources.delete(Kind::Tenant, "bakery").expect("nothing names it");
+        resources
+            .delete(Kind::Tenant, "bakery")
+            .expect("nothing names it");
         resources.former_tenants.retire(&bakery());
     }
 
@@ -158,7 +178,10 @@ mod tests {
         delete(&mut resources);
         assert_eq!(found(&resources, "bakery"), "bakery@1");
         assert_eq!(create(&mut resources), "bakery@2");
-        assert_eq!([found(&resources, "bakery"), found(&resources, "bakery@1")], ["bakery@2", "bakery@1"]);
+        assert_eq!(
+            [found(&resources, "bakery"), found(&resources, "bakery@1")],
+            ["bakery@2", "bakery@1"]
+        );
         assert!(!resources.has_tenant(&TenantId::first(&bakery())));
     }
 
@@ -172,9 +195,16 @@ mod tests {
         create(&mut resources);
         resources.former_tenants.begin_restoring(&resources.tenants);
         assert_eq!(resources.tenant_id(&bakery()).to_string(), "bakery@1");
-        resources
-            .former_tenants
-            .restore(FormerTenantRow::Name(bakery(), Numbers { present: 2, deleted: 1 }), &resources.tenants);
+        resources.former_tenants.restore(
+            FormerTenantRow::Name(
+                bakery(),
+                Numbers {
+                    present: 2,
+                    deleted: 1,
+                },
+            ),
+            &resources.tenants,
+        );
         assert_eq!(resources.tenant_id(&bakery()).to_string(), "bakery@2");
         delete(&mut resources);
         assert_eq!(create(&mut resources), "bakery@3");

@@ -25,12 +25,18 @@ impl Forward {
 
     /// A forwarding by a number that is not withheld.
     pub fn new(number: &str, reason: &str) -> Forward {
-        Forward { number: number.to_owned(), reason: reason.to_owned(), private: false }
+        Forward {
+            number: number.to_owned(),
+            reason: reason.to_owned(),
+            private: false,
+        }
     }
 
     /// Whether the number is one of a trunk's customer.
     pub fn is_of(&self, resources: &Resources, trunk: &Trunk) -> bool {
-        resources.number(&self.number).is_some_and(|it| resources.is_customers(trunk, it))
+        resources
+            .number(&self.number)
+            .is_some_and(|it| resources.is_customers(trunk, it))
             || resources.is_own(trunk, &self.number)
     }
 
@@ -38,8 +44,10 @@ impl Forward {
     /// caller ID follows a number that is not the trunk's.
     pub fn to_carrier(self, resources: &Resources, trunk: &Trunk) -> Vec<Forward> {
         let own = (!self.is_of(resources, trunk)).then(|| resources.default_caller_id(trunk));
-        let own =
-            own.filter(|it| !it.is_empty()).map(|it| Forward { number: it.into_owned(), ..self.clone() });
+        let own = own.filter(|it| !it.is_empty()).map(|it| Forward {
+            number: it.into_owned(),
+            ..self.clone()
+        });
         std::iter::once(self).chain(own).collect()
     }
 

@@ -19,10 +19,22 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
     let (before, after) = (Owners::after(stored, &[]), Owners::after(stored, set));
     let mut warnings = None;
     let mut moved_trunks = Vec::new();
-    for new in set.iter_mut().filter(|new| matches!(new.kind(), Kind::Number | Kind::Trunk)) {
-        let Some(old) = stored.get(new.kind(), new.name()) else { continue };
-        let Some(former) = before.of(&old).filter(|former| Some(*former) != after.of(new)) else { continue };
-        warnings.get_or_insert_with(Vec::new).extend(Handover::new(&old, former, &after).clean(new));
+    for new in set
+        .iter_mut()
+        .filter(|new| matches!(new.kind(), Kind::Number | Kind::Trunk))
+    {
+        let Some(old) = stored.get(new.kind(), new.name()) else {
+            continue;
+        };
+        let Some(former) = before
+            .of(&old)
+            .filter(|former| Some(*former) != after.of(new))
+        else {
+            continue;
+        };
+        warnings
+            .get_or_insert_with(Vec::new)
+            .extend(Handover::new(&old, former, &after).clean(new));
         if new.kind() == Kind::Trunk {
             moved_trunks.push((new.key(), former.clone()));
         }
@@ -35,14 +47,24 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
     if moved_trunks.is_empty() {
         return warnings;
     }
-    let in_set: BTreeSet<Name> =
-        set.iter().filter(|new| new.kind() == Kind::Number).map(Resource::key).collect();
+    let in_set: BTreeSet<Name> = set
+        .iter()
+        .filter(|new| new.kind() == Kind::Number)
+        .map(Resource::key)
+        .collect();
     for (trunk, former) in &moved_trunks {
-        warnings.get_or_insert_with(Vec::new).extend(kept_references(trunk, former, stored, set, &after));
-        for number in stored.numbers_of(trunk).filter(|number| !in_set.contains(&number.e164)) {
+        warnings
+            .get_or_insert_with(Vec::new)
+            .extend(kept_references(trunk, former, stored, set, &after));
+        for number in stored
+            .numbers_of(trunk)
+            .filter(|number| !in_set.contains(&number.e164))
+        {
             let old = Resource::Number(Number::clone(number));
             let mut new = old.clone();
-            warnings.get_or_insert_with(Vec::new).extend(Handover::new(&old, former, &after).clean(&mut new));
+            warnings
+                .get_or_insert_with(Vec::new)
+                .extend(Handover::new(&old, former, &after).clean(&mut new));
             if new != old {
                 set.push(new);
             }
@@ -53,14 +75,28 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
 
 /// A warning if a flow leaves its tenant with targets that it had.
 fn kept_steps(new: &Resource, stored: &Resources) -> Option<String> {
-    let Resource::Flow(new) = new else { return None };
+    let Resource::Flow(new) = new else {
+        return None;
+    };
     let old = stored.flows.get(&new.name)?;
-    let former = old.tenant.as_ref().filter(|former| Some(*former) != new.tenant.as_ref())?;
+    let former = old
+        .tenant
+        .as_ref()
+        .filter(|former| Some(*former) != new.tenant.as_ref())?;
     let (known, targets) = (old.outline().targets, new.outline().targets);
     let is_known = |target: &&TargetSpec| is_among(target, known.iter().map(|(_, known)| known));
-    let kept: Vec<String> = targets.iter().map(|(_, target)| target).filter(is_known).map(shown).collect();
+    let kept: Vec<String> = targets
+        .iter()
+        .map(|(_, target)| target)
+        .filter(is_known)
+        .map(shown)
+        .collect();
     (!kept.is_empty()).then(|| {
-        format!("flow {} keeps {}: change what belongs to tenant `{former}`", new.name, kept.join(", "))
+        format!(
+            "flow {} keeps {}: change what belongs to tenant `{former}`",
+            new.name,
+            kept.join(", ")
+        )
     })
 }
 
@@ -72,21 +108,33 @@ fn kept_references(
     set: &[Resource],
     after: &Owners<'_>,
 ) -> Vec<String> {
-    let flows = stored.flows_naming(Kind::Trunk, trunk).map(|name| (Kind::Flow, name.to_string()));
-    let mentions = stored.mentions(Kind::Trunk, trunk).map(|by| (by.kind, by.name));
-    let is_target =
-        |target: &TargetSpec| matches!(target.plain(), TargetSpec::Trunk { name, .. } if name == trunk);
+    let flows = stored
+        .flows_naming(Kind::Trunk, trunk)
+        .map(|name| (Kind::Flow, name.to_string()));
+    let mentions = stored
+        .mentions(Kind::Trunk, trunk)
+        .map(|by| (by.kind, by.name));
+    let is_target = |target: &TargetSpec| matches!(target.plain(), TargetSpec::Trunk { name, .. } if name == trunk);
     let mut warnings = Vec::new();
     for (kind, name) in mentions.chain(flows) {
-        let Some(old) = stored.get(kind, &name) else { continue };
+        let Some(old) = stored.get(kind, &name) else {
+            continue;
+        };
         let names_it = |resource: &Resource| match resource {
-            Resource::Flow(flow) => flow.outline().targets.iter().any(|(_, target)| is_target(target)),
+            Resource::Flow(flow) => flow
+                .outline()
+                .targets
+                .iter()
+                .any(|(_, target)| is_target(target)),
             _ => resource.delivery_entries().into_iter().any(is_target),
         };
         if !names_it(&old) {
             continue;
         }
-        let new = set.iter().find(|new| new.kind() == kind && new.name() == name).unwrap_or(&old);
+        let new = set
+            .iter()
+            .find(|new| new.kind() == kind && new.name() == name)
+            .unwrap_or(&old);
         if after.of(new) == Some(former) && names_it(new) {
             warnings.push(format!(
                 "{kind} {name} of tenant `{former}` still sends calls to trunk {trunk}: remove that target"
@@ -126,7 +174,9 @@ impl<'a> Handover<'a> {
     fn clean(mut self, new: &mut Resource) -> Vec<String> {
         let new_owner = self.owners.of(new).cloned();
         match (self.old, &mut *new) {
-            (Resource::Number(old), Resource::Number(new)) => self.clean_number(old, new, new_owner.as_ref()),
+            (Resource::Number(old), Resource::Number(new)) => {
+                self.clean_number(old, new, new_owner.as_ref())
+            }
             (Resource::Trunk(old), Resource::Trunk(new)) => self.clean_trunk(old, new),
             _ => {}
         }
@@ -134,11 +184,17 @@ impl<'a> Handover<'a> {
         let mut warnings = Vec::new();
         if !self.removed.is_empty() {
             let removed = self.removed.join(", ");
-            warnings.push(format!("{what} loses what it had for tenant `{}`: {removed}", self.former));
+            warnings.push(format!(
+                "{what} loses what it had for tenant `{}`: {removed}",
+                self.former
+            ));
         }
         if !self.kept.is_empty() {
             let kept = self.kept.join(", ");
-            warnings.push(format!("{what} keeps {kept}: change what belongs to tenant `{}`", self.former));
+            warnings.push(format!(
+                "{what} keeps {kept}: change what belongs to tenant `{}`",
+                self.former
+            ));
         }
         warnings
     }
@@ -147,13 +203,20 @@ impl<'a> Handover<'a> {
         self.keeps_trunk = old.trunk == new.trunk;
         new.removed_by_tenant = Box::default();
         // A forward is the customer's, wherever it leads.
-        for target in new.forward.extract_if(.., |target| is_among(target, &old.forward)) {
+        for target in new
+            .forward
+            .extract_if(.., |target| is_among(target, &old.forward))
+        {
             self.removed.push(format!("`forward` {}", shown(&target)));
         }
         self.clean_list("delivery", &mut new.delivery, new_owner);
         let names = [
             ("cnam", &old.cnam, &mut new.cnam),
-            ("display_name", &old.display_name, &mut new.rare.get_mut().display_name),
+            (
+                "display_name",
+                &old.display_name,
+                &mut new.rare.get_mut().display_name,
+            ),
         ];
         for (key, old, new) in names {
             if old.is_some() && old == new {
@@ -164,39 +227,76 @@ impl<'a> Handover<'a> {
     }
 
     fn clean_trunk(&mut self, old: &Trunk, new: &mut Trunk) {
-        let Trunk { tenant, accounts, settings, .. } = new;
+        let Trunk {
+            tenant,
+            accounts,
+            settings,
+            ..
+        } = new;
         let had_targets = !settings.delivery.targets.is_empty();
-        self.clean_list("delivery.targets", &mut settings.delivery.targets, tenant.as_ref());
-        self.clean_list("delivery.failover", &mut settings.delivery.failover, tenant.as_ref());
+        self.clean_list(
+            "delivery.targets",
+            &mut settings.delivery.targets,
+            tenant.as_ref(),
+        );
+        self.clean_list(
+            "delivery.failover",
+            &mut settings.delivery.failover,
+            tenant.as_ref(),
+        );
         if had_targets && settings.delivery.targets.is_empty() {
             settings.delivery.targets = Delivery::default().targets;
         }
         settings.recording.siprec.retain(|recorder| {
-            let Some(known) = old.recording.siprec.iter().find(|known| known.target == recorder.target)
+            let Some(known) = old
+                .recording
+                .siprec
+                .iter()
+                .find(|known| known.target == recorder.target)
             else {
                 return true;
             };
-            let list = if known.is_restricted { &mut self.removed } else { &mut self.kept };
+            let list = if known.is_restricted {
+                &mut self.removed
+            } else {
+                &mut self.kept
+            };
             list.push(format!("`recording.siprec` {}", recorder.target));
             !known.is_restricted
         });
         accounts.retain(|account| {
-            let Some(known) = old.accounts.iter().find(|known| known.username == account.username) else {
+            let Some(known) = old
+                .accounts
+                .iter()
+                .find(|known| known.username == account.username)
+            else {
                 return true;
             };
             // A password that the change writes out is the provider's choice.
             let is_carried_over = account.password == Secret::Keep;
             if is_carried_over {
-                self.removed.push(format!("the account `{}`", account.username));
+                self.removed
+                    .push(format!("the account `{}`", account.username));
             } else if account.password == known.password {
-                self.kept.push(format!("the password of `{}`", account.username));
+                self.kept
+                    .push(format!("the password of `{}`", account.username));
             }
             !is_carried_over
         });
-        if settings.access.networks.iter().any(|network| old.access.networks.contains(network)) {
+        if settings
+            .access
+            .networks
+            .iter()
+            .any(|network| old.access.networks.contains(network))
+        {
             self.kept.push("`access.networks`".to_owned());
         }
-        if settings.access.hosts.iter().any(|host| old.access.hosts.contains(host)) {
+        if settings
+            .access
+            .hosts
+            .iter()
+            .any(|host| old.access.hosts.contains(host))
+        {
             self.kept.push("`access.hosts`".to_owned());
         }
     }
@@ -220,16 +320,24 @@ impl<'a> Handover<'a> {
     /// Whether a stored target leads to the former tenant, or depends on it.
     fn belongs_to_former(&self, target: &TargetSpec, new_owner: Option<&Name>) -> bool {
         let owner = |kind, name| self.owners.of_named(kind, name);
-        if target.schedule().is_some_and(|name| owner(Kind::Schedule, name) == Some(self.former)) {
+        if target
+            .schedule()
+            .is_some_and(|name| owner(Kind::Schedule, name) == Some(self.former))
+        {
             return true;
         }
         match target.plain() {
             TargetSpec::Account(_) => false,
             // A flow without an owner may still be that customer's menu.
             TargetSpec::Flow(name) => new_owner.is_none() || owner(Kind::Flow, name) != new_owner,
-            TargetSpec::Trunk { name, .. } => new_owner.is_none() || owner(Kind::Trunk, name) != new_owner,
+            TargetSpec::Trunk { name, .. } => {
+                new_owner.is_none() || owner(Kind::Trunk, name) != new_owner
+            }
             TargetSpec::Sip(_) | TargetSpec::Srv(_) => {
-                !self.keeps_trunk || target.sip_target().is_some_and(|sip| self.tenant_targets.contains(&sip))
+                !self.keeps_trunk
+                    || target
+                        .sip_target()
+                        .is_some_and(|sip| self.tenant_targets.contains(&sip))
             }
             _ => true,
         }

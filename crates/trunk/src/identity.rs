@@ -83,15 +83,25 @@ pub struct Presented {
 
 impl Resources {
     /// The caller of a call from a trunk, or why the call is refused.
-    pub fn caller_from_trunk(&self, trunk: &Trunk, received: &Received<'_>) -> Result<Caller, Reject> {
+    pub fn caller_from_trunk(
+        &self,
+        trunk: &Trunk,
+        received: &Received<'_>,
+    ) -> Result<Caller, Reject> {
         let identity = &trunk.identity;
         identity.check_forms(received)?;
-        if identity.require.iter().any(|header| received.user(*header).is_none()) {
+        if identity
+            .require
+            .iter()
+            .any(|header| received.user(*header).is_none())
+        {
             return Err(Reject::CallerIdMissing);
         }
         let (source, asserted) = identity.choose(received);
         let own = self.own_form(trunk, &asserted);
-        if let Some((given, preferred)) = self.preferred(trunk, received, source, &asserted, own.is_some()) {
+        if let Some((given, preferred)) =
+            self.preferred(trunk, received, source, &asserted, own.is_some())
+        {
             let asserted = identity.number(given.user).into_owned();
             return Ok(self.caller(
                 identity,
@@ -107,11 +117,21 @@ impl Resources {
                 OnForeign::Pass => asserted.clone().into_owned(),
                 OnForeign::Replace => self.default_caller_id(trunk).into_owned(),
                 OnForeign::Refuse if asserted.is_empty() => return Err(Reject::CallerIdMissing),
-                OnForeign::Refuse => return Err(Reject::CallerIdForeign { number: asserted.into_owned() }),
+                OnForeign::Refuse => {
+                    return Err(Reject::CallerIdForeign {
+                        number: asserted.into_owned(),
+                    });
+                }
             },
         };
         let given = received.given(source);
-        Ok(self.caller(identity, received, (source, given), asserted.into_owned(), shown))
+        Ok(self.caller(
+            identity,
+            received,
+            (source, given),
+            asserted.into_owned(),
+            shown,
+        ))
     }
 
     /// As [`Resources::caller_from_trunk`], but a forwarded call keeps its caller ID: towards any callee while that
@@ -136,32 +156,46 @@ impl Resources {
             return usual;
         }
         let (_, asserted) = trunk.identity.choose(received);
-        let is_calling =
-            bindings.callees_of(&asserted).iter().any(|callee| self.is_same_customer(trunk, callee));
-        let is_inside = callee
-            .trunk()
-            .is_some_and(|callee| self.is_same_customer(trunk, callee) && self.can_show(callee, &asserted));
+        let is_calling = bindings
+            .callees_of(&asserted)
+            .iter()
+            .any(|callee| self.is_same_customer(trunk, callee));
+        let is_inside = callee.trunk().is_some_and(|callee| {
+            self.is_same_customer(trunk, callee) && self.can_show(callee, &asserted)
+        });
         if !(is_calling || (is_inside && bindings.has_numbered_fields())) {
             return usual;
         }
         let restricted_to = (!is_calling).then(|| trunk.name.clone());
-        Ok(Caller { restricted_to, ..self.caller_from_gateway(&trunk.identity, received) })
+        Ok(Caller {
+            restricted_to,
+            ..self.caller_from_gateway(&trunk.identity, received)
+        })
     }
 
     /// Whether another trunk is this one, or one of its tenant.
     pub fn is_same_customer(&self, trunk: &Trunk, other: &Name) -> bool {
         trunk.name == *other
-            || (trunk.tenant.is_some() && self.trunks.get(other).is_some_and(|it| it.tenant == trunk.tenant))
+            || (trunk.tenant.is_some()
+                && self
+                    .trunks
+                    .get(other)
+                    .is_some_and(|it| it.tenant == trunk.tenant))
     }
 
     /// Whether a number belongs to this trunk, or to another of its tenant.
     pub(crate) fn is_customers(&self, trunk: &Trunk, number: &crate::resource::Number) -> bool {
-        number.trunk.as_ref().is_some_and(|owner| self.is_same_customer(trunk, owner))
+        number
+            .trunk
+            .as_ref()
+            .is_some_and(|owner| self.is_same_customer(trunk, owner))
     }
 
     /// Whether a number has the form in which a trunk must be shown callers.
     fn can_show(&self, trunk: &Name, number: &str) -> bool {
-        self.trunks.get(trunk).is_some_and(|it| in_format(number, it.identity.number_format).is_some())
+        self.trunks
+            .get(trunk)
+            .is_some_and(|it| in_format(number, it.identity.number_format).is_some())
     }
 
     /// The number that a trunk names in P-Charge-Info, in canonical form, if it may be billed on it.
@@ -174,7 +208,8 @@ impl Resources {
             in_format(number, trunk.identity.number_format)
                 .filter(|_| trunk.identity.on_foreign == OnForeign::Pass)
         };
-        own.or_else(|| self.own_form(trunk, number)).or_else(|| passed().map(Cow::into_owned))
+        own.or_else(|| self.own_form(trunk, number))
+            .or_else(|| passed().map(Cow::into_owned))
     }
 
     /// The number of the trunk's own that its P-Preferred-Identity chooses (RFC 3325 §9.2). It counts for more than From, and
@@ -191,19 +226,41 @@ impl Resources {
             true => source != IdentityHeader::From,
             false => !asserted.is_empty() && trunk.identity.on_foreign == OnForeign::Pass,
         };
-        let mut preferred = received.preferred.into_iter().flatten().filter(|_| !is_settled);
-        preferred.find_map(|given| Some((given, self.own_form(trunk, &trunk.identity.number(given.user))?)))
+        let mut preferred = received
+            .preferred
+            .into_iter()
+            .flatten()
+            .filter(|_| !is_settled);
+        preferred.find_map(|given| {
+            Some((
+                given,
+                self.own_form(trunk, &trunk.identity.number(given.user))?,
+            ))
+        })
     }
 
     /// The identity that an emergency call asserts, unchecked.
-    pub(crate) fn caller_in_emergency(&self, identity: &Identity, received: &Received<'_>) -> Caller {
+    pub(crate) fn caller_in_emergency(
+        &self,
+        identity: &Identity,
+        received: &Received<'_>,
+    ) -> Caller {
         let preferred = received.preferred.into_iter().flatten().next();
-        let nothing_else = identity.accept.iter().all(|header| received.user(*header).is_none());
+        let nothing_else = identity
+            .accept
+            .iter()
+            .all(|header| received.user(*header).is_none());
         match preferred.filter(|_| nothing_else) {
             // The emergency service may have to call back.
             Some(given) => {
                 let number = identity.number(given.user).into_owned();
-                self.caller(identity, received, (IdentityHeader::Pai, Some(given)), number.clone(), number)
+                self.caller(
+                    identity,
+                    received,
+                    (IdentityHeader::Pai, Some(given)),
+                    number.clone(),
+                    number,
+                )
             }
             None => self.caller_from_gateway(identity, received),
         }
@@ -213,7 +270,13 @@ impl Resources {
     pub fn caller_from_gateway(&self, identity: &Identity, received: &Received<'_>) -> Caller {
         let (source, asserted) = identity.choose(received);
         let shown = asserted.clone().into_owned();
-        self.caller(identity, received, (source, received.given(source)), asserted.into_owned(), shown)
+        self.caller(
+            identity,
+            received,
+            (source, received.given(source)),
+            asserted.into_owned(),
+            shown,
+        )
     }
 
     /// The caller to present to a callee, if it differs from `caller`. A carrier gets the trunk's own number when the
@@ -226,8 +289,12 @@ impl Resources {
         caller: &Caller,
     ) -> Option<Caller> {
         let hands_back = || {
-            let owner = forwarded.map(|it| &it.trunk).or_else(|| self.number(called)?.trunk.as_ref())?;
-            self.trunks.get(owner).filter(|trunk| trunk.delivery.caller_id == HandBack::Own)
+            let owner = forwarded
+                .map(|it| &it.trunk)
+                .or_else(|| self.number(called)?.trunk.as_ref())?;
+            self.trunks
+                .get(owner)
+                .filter(|trunk| trunk.delivery.caller_id == HandBack::Own)
         };
         let trunk = match party.trunk().is_none().then(hands_back).flatten() {
             Some(trunk) => Some(trunk),
@@ -242,8 +309,15 @@ impl Resources {
                 trunk
             }
         };
-        let number = trunk.map(|it| self.default_caller_id(it).into_owned()).unwrap_or_default();
-        Some(Caller { number, display: None, restricted_to: None, ..caller.clone() })
+        let number = trunk
+            .map(|it| self.default_caller_id(it).into_owned())
+            .unwrap_or_default();
+        Some(Caller {
+            number,
+            display: None,
+            restricted_to: None,
+            ..caller.clone()
+        })
     }
 
     /// Whether a trunk may present a number as its own.
@@ -253,8 +327,13 @@ impl Resources {
 
     /// Whether calls to a number of ours show a name that is looked up.
     pub fn looks_up_names(&self, called: &str) -> bool {
-        let Some(number) = self.number(called) else { return false };
-        number.cnam_lookup || self.trunk_of(number).is_some_and(|trunk| trunk.identity.cnam_lookup)
+        let Some(number) = self.number(called) else {
+            return false;
+        };
+        number.cnam_lookup
+            || self
+                .trunk_of(number)
+                .is_some_and(|trunk| trunk.identity.cnam_lookup)
     }
 
     /// The name that we keep for a number.
@@ -264,11 +343,21 @@ impl Resources {
 
     /// The name that a call from a gateway shows at a number of ours: the one that was looked up, where that is wanted; else
     /// the carrier's, where the trunk takes it.
-    pub fn name_shown(&self, called: &str, given: Option<String>, found: Option<&str>) -> Option<String> {
-        let Some(number) = self.number(called) else { return given };
-        let found = found.filter(|_| self.looks_up_names(called)).map(str::to_owned);
-        let takes_any =
-            self.trunk_of(number).is_none_or(|trunk| trunk.identity.display_name == DisplayName::Pass);
+    pub fn name_shown(
+        &self,
+        called: &str,
+        given: Option<String>,
+        found: Option<&str>,
+    ) -> Option<String> {
+        let Some(number) = self.number(called) else {
+            return given;
+        };
+        let found = found
+            .filter(|_| self.looks_up_names(called))
+            .map(str::to_owned);
+        let takes_any = self
+            .trunk_of(number)
+            .is_none_or(|trunk| trunk.identity.display_name == DisplayName::Pass);
         found.or(given.filter(|_| takes_any))
     }
 
@@ -285,7 +374,14 @@ impl Resources {
             DisplayName::Pass => given.and_then(|given| given.display).map(str::to_owned),
             DisplayName::Cnam => self.stored_name(&number).map(str::to_owned),
         };
-        Caller { number, display, asserted, source, private: received.wants_privacy(), restricted_to: None }
+        Caller {
+            number,
+            display,
+            asserted,
+            source,
+            private: received.wants_privacy(),
+            restricted_to: None,
+        }
     }
 
     /// A number as the trunk's own list has it, if it may present it. It may be written in any form that the trunk dials.
@@ -304,15 +400,30 @@ impl Resources {
                 .filter(|it| it.is_of(&trunk.name))
                 .map(|it| it.as_called(number).to_string());
         }
-        let mut listed = trunk.caller_ids.iter().map(|own| trunk.identity.number(own));
+        let mut listed = trunk
+            .caller_ids
+            .iter()
+            .map(|own| trunk.identity.number(own));
         listed.find(|own| same(own, number)).map(Cow::into_owned)
     }
 
     /// The caller ID that replaces a foreign number; empty if the trunk has no number.
     pub fn default_caller_id<'a>(&'a self, trunk: &'a Trunk) -> Cow<'a, str> {
-        let listed = trunk.default_caller_id.as_deref().or(trunk.caller_ids.first().map(String::as_str));
-        let own = || self.index.links.numbers_of(&trunk.name)?.get_min().map(|name| name.as_str());
-        listed.or_else(own).map(|number| trunk.identity.number(number)).unwrap_or_default()
+        let listed = trunk
+            .default_caller_id
+            .as_deref()
+            .or(trunk.caller_ids.first().map(String::as_str));
+        let own = || {
+            self.index
+                .links
+                .numbers_of(&trunk.name)?
+                .get_min()
+                .map(|name| name.as_str())
+        };
+        listed
+            .or_else(own)
+            .map(|number| trunk.identity.number(number))
+            .unwrap_or_default()
     }
 }
 
@@ -321,7 +432,9 @@ impl Identity {
     /// domain, that is, to a carrier (RFC 3325 §7).
     pub fn present(&self, caller: &Caller, is_trusted: bool) -> Presented {
         let number = match self.number_format {
-            NumberFormat::PlusE164 => international(&caller.number).map(Cow::into_owned).unwrap_or_default(),
+            NumberFormat::PlusE164 => international(&caller.number)
+                .map(Cow::into_owned)
+                .unwrap_or_default(),
             NumberFormat::E164 | NumberFormat::Any => caller.number.clone(),
         };
         let hidden = caller.private || number.is_empty();
@@ -365,7 +478,9 @@ impl Identity {
             let number = self.number(received.user(*header)?);
             (!number.is_empty()).then_some((*header, number))
         });
-        let Some((header, number)) = found else { return (IdentityHeader::From, Cow::Borrowed("")) };
+        let Some((header, number)) = found else {
+            return (IdentityHeader::From, Cow::Borrowed(""));
+        };
         let in_form = in_format(&number, self.number_format).map(Cow::into_owned);
         (header, in_form.map_or(number, Cow::Owned))
     }

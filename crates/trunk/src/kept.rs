@@ -89,7 +89,13 @@ impl Resource {
     /// is remembered until the provider changes the targets, so that the tenant can go back to it.
     pub fn record_authors(&mut self, old: Option<&Resource>, is_by_tenant: bool) {
         if let Resource::Flow(flow) = self {
-            let old = old.and_then(|old| if let Resource::Flow(old) = old { Some(old) } else { None });
+            let old = old.and_then(|old| {
+                if let Resource::Flow(old) = old {
+                    Some(old)
+                } else {
+                    None
+                }
+            });
             return flow.record_authors(old, is_by_tenant);
         }
         let targets = self.sip_targets();
@@ -117,8 +123,13 @@ impl Resource {
     /// They are remembered until the provider changes the targets, so that the tenant can go back to them.
     pub fn record_removed(&mut self, old: &Resource, is_by_tenant: bool, all: &Resources) {
         let removed: Box<[ResourceRef]> = if is_by_tenant {
-            let before = old.providers_names(all).into_iter().chain(old.removed_by_tenant().iter().cloned());
-            (&before.collect::<BTreeSet<_>>() - &self.providers_names(all)).into_iter().collect()
+            let before = old
+                .providers_names(all)
+                .into_iter()
+                .chain(old.removed_by_tenant().iter().cloned());
+            (&before.collect::<BTreeSet<_>>() - &self.providers_names(all))
+                .into_iter()
+                .collect()
         } else if !old.removed_by_tenant().is_empty() && self.entry_texts() == old.entry_texts() {
             old.removed_by_tenant().into()
         } else {
@@ -144,9 +155,14 @@ impl Resource {
     fn providers_names(&self, all: &Resources) -> BTreeSet<ResourceRef> {
         let owners = crate::Owners::after(all, &[]);
         let names = self.delivery_entries().flat_map(TargetSpec::names);
-        let names =
-            names.filter(|(kind, name)| *kind != Kind::Trunk && owners.of_named(*kind, name).is_none());
-        names.map(|(kind, name)| ResourceRef { kind, name: name.to_string() }).collect()
+        let names = names
+            .filter(|(kind, name)| *kind != Kind::Trunk && owners.of_named(*kind, name).is_none());
+        names
+            .map(|(kind, name)| ResourceRef {
+                kind,
+                name: name.to_string(),
+            })
+            .collect()
     }
 
     fn entry_texts(&self) -> Vec<String> {
@@ -167,6 +183,8 @@ impl Resource {
     }
 
     fn sip_targets(&self) -> BTreeSet<SipTarget> {
-        self.delivery_entries().filter_map(TargetSpec::sip_target).collect()
+        self.delivery_entries()
+            .filter_map(TargetSpec::sip_target)
+            .collect()
     }
 }

@@ -111,9 +111,12 @@ pub use names::{Answer, Cached, Names};
 pub use number_filter::NumberFilter;
 pub use numbering::country::{has_possible_length, is_country, may_begin_a_number};
 pub use numbering::dial_plan::{
-    Called, DialPlan, NationalPlan, NumberKind, calling_code_of, is_valid_number, without_trunk_zero,
+    Called, DialPlan, NationalPlan, NumberKind, calling_code_of, is_valid_number,
+    without_trunk_zero,
 };
-pub use numbering::number::{clipped, compact, escape as escaped, international, is_extension, is_toll_free};
+pub use numbering::number::{
+    clipped, compact, escape as escaped, international, is_extension, is_toll_free,
+};
 pub use numbering::portability::{
     Listing, LookedUp, Lookups, NumberQuery, RoutingNumber, without_portability,
 };
@@ -136,8 +139,8 @@ pub use references::Reference;
 pub use region::Ours;
 pub use reject::{DestinationRule, NumberField, RateWindow, Reject};
 pub use resource::{
-    Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number, Rate, Region,
-    Resource, Stir, Sum, Tariff, Tenant, Trunk,
+    Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number, Rate,
+    Region, Resource, Stir, Sum, Tariff, Tenant, Trunk,
 };
 pub use resources::{Applied, ApplyError, Change, DeleteError, ResourceRef, Resources, Table};
 pub use route::{Route, RouteOrder};

@@ -12,7 +12,9 @@ use crate::routing::Draws;
 use crate::target::{Host, SipTarget, TargetSpec};
 
 /// The type of a DNS query.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum RecordKind {
     /// Which transports a domain prefers.
     Naptr,
@@ -110,7 +112,12 @@ pub fn locate(
     draw: u64,
     known: &BTreeMap<Question, Records>,
 ) -> Result<Vec<Hop>, Vec<Question>> {
-    let mut search = Search { known, missing: Vec::new(), may, draws: Draws::new(draw) };
+    let mut search = Search {
+        known,
+        missing: Vec::new(),
+        may,
+        draws: Draws::new(draw),
+    };
     let found = search.servers(wanted);
     if !search.missing.is_empty() {
         return Err(search.missing);
@@ -134,7 +141,10 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     /// An answer; one that is missing counts as empty for now.
     fn ask(&mut self, name: &str, kind: RecordKind) -> Option<&'a Records> {
-        let question = Question { name: name.to_owned(), kind };
+        let question = Question {
+            name: name.to_owned(),
+            kind,
+        };
         let records = self.known.get(&question);
         if records.is_none() && !self.missing.contains(&question) {
             self.missing.push(question);
@@ -143,7 +153,11 @@ impl<'a> Search<'a> {
     }
 
     fn servers(&mut self, wanted: &Wanted) -> Vec<Hop> {
-        let usual = if wanted.secure { Transport::Tls } else { Transport::Udp };
+        let usual = if wanted.secure {
+            Transport::Tls
+        } else {
+            Transport::Udp
+        };
         let host = &wanted.host;
         if let Some(port) = wanted.port {
             return self.hosts(host, port, wanted.transport.unwrap_or(usual));
@@ -158,8 +172,11 @@ impl<'a> Search<'a> {
             return by_preference;
         }
         // §4.1: without NAPTR, the services of all transports that we have.
-        let all: &[Transport] =
-            if wanted.secure { &[Transport::Tls] } else { &[Transport::Udp, Transport::Tcp] };
+        let all: &[Transport] = if wanted.secure {
+            &[Transport::Tls]
+        } else {
+            &[Transport::Udp, Transport::Tcp]
+        };
         let mut found: Option<Vec<Hop>> = None;
         for transport in all.iter().copied().filter(|it| self.may.contains(it)) {
             if let Some(hops) = self.service(&service_name(transport, host), transport) {
@@ -174,7 +191,9 @@ impl<'a> Search<'a> {
 
     /// By NAPTR (§4.1): of the lowest order that leads anywhere, by preference.
     fn preferred(&mut self, host: &str, secure: bool) -> Vec<Hop> {
-        let Some(records) = self.ask(host, RecordKind::Naptr) else { return Vec::new() };
+        let Some(records) = self.ask(host, RecordKind::Naptr) else {
+            return Vec::new();
+        };
         let usable = |it: &&Naptr| it.flags.eq_ignore_ascii_case("s") && !it.replacement.is_empty();
         let transports = records.naptr.iter().filter(usable).filter_map(|it| {
             let transport = transport_of(&it.service)?;
@@ -204,7 +223,10 @@ impl<'a> Search<'a> {
             return None;
         }
         let mut found = Vec::new();
-        for srv in ordered(&records.srv, &mut self.draws).into_iter().take(HOPS_MAX) {
+        for srv in ordered(&records.srv, &mut self.draws)
+            .into_iter()
+            .take(HOPS_MAX)
+        {
             if !srv.host.is_empty() && srv.host != "." {
                 found.extend(self.hosts(&srv.host, srv.port, transport));
             }
@@ -213,8 +235,13 @@ impl<'a> Search<'a> {
     }
 
     fn hosts(&mut self, host: &str, port: u16, transport: Transport) -> Vec<Hop> {
-        let Some(records) = self.ask(host, RecordKind::Address) else { return Vec::new() };
-        let hop = |ip: &IpAddr| Hop { transport, address: SocketAddr::new(*ip, port) };
+        let Some(records) = self.ask(host, RecordKind::Address) else {
+            return Vec::new();
+        };
+        let hop = |ip: &IpAddr| Hop {
+            transport,
+            address: SocketAddr::new(*ip, port),
+        };
         records.addresses.iter().take(HOPS_MAX).map(hop).collect()
     }
 }
@@ -245,8 +272,11 @@ fn ordered<'a>(records: &'a [Srv], draws: &mut Draws) -> Vec<&'a Srv> {
     waiting.sort_by_key(|it| (it.priority, it.weight, &it.host, it.port));
     let mut order = Vec::with_capacity(waiting.len());
     while let Some(first) = waiting.first() {
-        let peers: Vec<u16> =
-            waiting.iter().take_while(|it| it.priority == first.priority).map(|it| it.weight).collect();
+        let peers: Vec<u16> = waiting
+            .iter()
+            .take_while(|it| it.priority == first.priority)
+            .map(|it| it.weight)
+            .collect();
         let sum: u64 = peers.iter().copied().map(u64::from).sum();
         order.push(waiting.remove(pick(&peers, draws.next() % (sum + 1))));
     }
@@ -271,8 +301,13 @@ impl Resources {
         if let Some(proxy) = self.proxy_of(target) {
             return proxy.wanted();
         }
-        let Host::Name(host) = &target.host else { return None };
-        let secure = target.uri.get(..5).is_some_and(|head| head.eq_ignore_ascii_case("sips:"));
+        let Host::Name(host) = &target.host else {
+            return None;
+        };
+        let secure = target
+            .uri
+            .get(..5)
+            .is_some_and(|head| head.eq_ignore_ascii_case("sips:"));
         let says = target.uri.to_ascii_lowercase().contains(";transport=");
         // Of a target without a transport UDP is a guess, and so is TLS where `sips:` demanded it.
         let is_guess = match target.transport {
@@ -281,7 +316,12 @@ impl Resources {
             Transport::Tls => secure && !says,
         };
         let transport = (!is_guess).then_some(target.transport);
-        Some(Wanted { host: host.clone(), port: target.port, transport, secure })
+        Some(Wanted {
+            host: host.clone(),
+            port: target.port,
+            transport,
+            secure,
+        })
     }
 
     /// The outbound proxy of a target's party, if that is its next hop.
@@ -301,19 +341,29 @@ impl Resources {
             it.transport == Some(Transport::Udp) && it.host == target.host && it.port == target.port
         };
         let lists = |specs: &[TargetSpec]| {
-            specs.iter().any(|spec| matches!(spec.plain(), TargetSpec::Sip(it) if is_it(it)))
+            specs
+                .iter()
+                .any(|spec| matches!(spec.plain(), TargetSpec::Sip(it) if is_it(it)))
         };
         match &target.party {
-            Party::Gateway { name } => {
-                self.gateways.get(name).is_some_and(|gateway| gateway.targets.iter().any(is_it))
-            }
+            Party::Gateway { name } => self
+                .gateways
+                .get(name)
+                .is_some_and(|gateway| gateway.targets.iter().any(is_it)),
             Party::Trunk { name, .. } => {
-                let Some(trunk) = self.trunks.get(name) else { return false };
+                let Some(trunk) = self.trunks.get(name) else {
+                    return false;
+                };
                 let delivery = Some(&trunk.delivery);
-                let user = target.uri.split_once(':').and_then(|(_, rest)| rest.split_once('@'));
-                let number = user.and_then(|(user, _)| self.number(&trunk.identity.number(&unescape(user))));
+                let user = target
+                    .uri
+                    .split_once(':')
+                    .and_then(|(_, rest)| rest.split_once('@'));
+                let number =
+                    user.and_then(|(user, _)| self.number(&trunk.identity.number(&unescape(user))));
                 delivery.is_some_and(|it| lists(&it.targets) || lists(&it.failover))
-                    || number.is_some_and(|number| lists(&number.forward) || lists(&number.delivery))
+                    || number
+                        .is_some_and(|number| lists(&number.forward) || lists(&number.delivery))
             }
         }
     }
@@ -322,9 +372,20 @@ impl Resources {
 impl SipTarget {
     /// The name to resolve; `None` if the host is an address.
     pub fn wanted(&self) -> Option<Wanted> {
-        let Host::Name(host) = &self.host else { return None };
-        let transport = if self.secure { self.transport.map(|_| Transport::Tls) } else { self.transport };
-        Some(Wanted { host: host.clone(), port: self.port, transport, secure: self.secure })
+        let Host::Name(host) = &self.host else {
+            return None;
+        };
+        let transport = if self.secure {
+            self.transport.map(|_| Transport::Tls)
+        } else {
+            self.transport
+        };
+        Some(Wanted {
+            host: host.clone(),
+            port: self.port,
+            transport,
+            secure: self.secure,
+        })
     }
 }
 
@@ -341,21 +402,35 @@ mod tests {
 
     impl Zone {
         fn with(mut self, name: &str, kind: RecordKind, records: Records) -> Zone {
-            self.0.insert(Question { name: name.to_owned(), kind }, records);
+            self.0.insert(
+                Question {
+                    name: name.to_owned(),
+                    kind,
+                },
+                records,
+            );
             self
         }
 
         fn naptr(self, name: &str, lines: &[(u16, u16, &str, &str)]) -> Zone {
-            let line = |&(order, preference, service, replacement): &(u16, u16, &str, &str)| Naptr {
-                regexp: String::new(),
-                order,
-                preference,
-                flags: "s".to_owned(),
-                service: service.to_owned(),
-                replacement: replacement.to_owned(),
-            };
+            let line =
+                |&(order, preference, service, replacement): &(u16, u16, &str, &str)| Naptr {
+                    regexp: String::new(),
+                    order,
+                    preference,
+                    flags: "s".to_owned(),
+                    service: service.to_owned(),
+                    replacement: replacement.to_owned(),
+                };
             let naptr = lines.iter().map(line).collect();
-            self.with(name, RecordKind::Naptr, Records { naptr, ..Records::default() })
+            self.with(
+                name,
+                RecordKind::Naptr,
+                Records {
+                    naptr,
+                    ..Records::default()
+                },
+            )
         }
 
         fn srv(self, name: &str, lines: &[(u16, u16, u16, &str)]) -> Zone {
@@ -366,12 +441,26 @@ mod tests {
                 host: host.to_owned(),
             };
             let srv = lines.iter().map(line).collect();
-            self.with(name, RecordKind::Srv, Records { srv, ..Records::default() })
+            self.with(
+                name,
+                RecordKind::Srv,
+                Records {
+                    srv,
+                    ..Records::default()
+                },
+            )
         }
 
         fn host(self, name: &str, last: &[u8]) -> Zone {
             let addresses = last.iter().map(|last| [192, 0, 2, *last].into()).collect();
-            self.with(name, RecordKind::Address, Records { addresses, ..Records::default() })
+            self.with(
+                name,
+                RecordKind::Address,
+                Records {
+                    addresses,
+                    ..Records::default()
+                },
+            )
         }
 
         /// The hosts of a target, asking one round after the other; what is not in the zone has no records.
@@ -385,8 +474,9 @@ mod tests {
                         return hops.iter().map(show).collect();
                     }
                     Err(missing) => {
-                        let answer =
-                            |it: Question| (it.clone(), self.0.get(&it).cloned().unwrap_or_default());
+                        let answer = |it: Question| {
+                            (it.clone(), self.0.get(&it).cloned().unwrap_or_default())
+                        };
                         known.extend(missing.into_iter().map(answer));
                     }
                 }
@@ -408,10 +498,19 @@ mod tests {
             )
             .srv(
                 "_sip._tcp.example.com",
-                &[(0, 1, 5060, "server1.example.com"), (0, 2, 5060, "server2.example.com")],
+                &[
+                    (0, 1, 5060, "server1.example.com"),
+                    (0, 2, 5060, "server2.example.com"),
+                ],
             )
-            .srv("_sip._udp.example.com", &[(0, 0, 5070, "server1.example.com")])
-            .srv("_sips._tcp.example.com", &[(0, 0, 5061, "server1.example.com")])
+            .srv(
+                "_sip._udp.example.com",
+                &[(0, 0, 5070, "server1.example.com")],
+            )
+            .srv(
+                "_sips._tcp.example.com",
+                &[(0, 0, 5061, "server1.example.com")],
+            )
             .host("server1.example.com", &[1])
             .host("server2.example.com", &[2])
             .host("example.com", &[9])
@@ -424,9 +523,18 @@ mod tests {
         let mut sorted = both.clone();
         sorted.sort_unstable();
         assert_eq!(sorted, ["tcp 192.0.2.1:5060", "tcp 192.0.2.2:5060"]);
-        assert_eq!(example().find("sip:example.com", &[Transport::Udp], 7), ["udp 192.0.2.1:5070"]);
-        assert_eq!(example().find("sip:example.com", &ALL, 7), ["tls 192.0.2.1:5061"]);
-        assert_eq!(example().find("sips:example.com", &ALL, 7), ["tls 192.0.2.1:5061"]);
+        assert_eq!(
+            example().find("sip:example.com", &[Transport::Udp], 7),
+            ["udp 192.0.2.1:5070"]
+        );
+        assert_eq!(
+            example().find("sip:example.com", &ALL, 7),
+            ["tls 192.0.2.1:5061"]
+        );
+        assert_eq!(
+            example().find("sips:example.com", &ALL, 7),
+            ["tls 192.0.2.1:5061"]
+        );
     }
 
     /// §4.1, §4.2: with a transport no NAPTR, with a port no SRV either.
@@ -434,22 +542,44 @@ mod tests {
     fn fr30_what_the_target_says_is_not_asked() {
         let udp = example().find("sip:example.com;transport=udp", &ALL, 7);
         assert_eq!(udp, ["udp 192.0.2.1:5070"]);
-        assert_eq!(example().find("sip:example.com:5080", &ALL, 7), ["udp 192.0.2.9:5080"]);
-        assert_eq!(example().find("sip:example.com:5080;transport=tcp", &ALL, 7), ["tcp 192.0.2.9:5080"]);
-        assert_eq!(example().find("sips:example.com:5090", &ALL, 7), ["tls 192.0.2.9:5090"]);
+        assert_eq!(
+            example().find("sip:example.com:5080", &ALL, 7),
+            ["udp 192.0.2.9:5080"]
+        );
+        assert_eq!(
+            example().find("sip:example.com:5080;transport=tcp", &ALL, 7),
+            ["tcp 192.0.2.9:5080"]
+        );
+        assert_eq!(
+            example().find("sips:example.com:5090", &ALL, 7),
+            ["tls 192.0.2.9:5090"]
+        );
     }
 
     /// §4.1: no NAPTR, SRV of each transport; §4.2: no SRV, the address with the port that the transport means.
     #[test]
     fn fr42_without_naptr_srv_is_tried_and_without_srv_the_address() {
         let plain = Zone::default().host("pbx.example", &[5]);
-        assert_eq!(plain.find("sip:pbx.example", &ALL, 7), ["udp 192.0.2.5:5060"]);
-        assert_eq!(plain.find("sip:pbx.example;transport=tls", &ALL, 7), ["tls 192.0.2.5:5061"]);
-        assert_eq!(plain.find("sips:pbx.example", &ALL, 7), ["tls 192.0.2.5:5061"]);
-        let tcp = plain.srv("_sip._tcp.pbx.example", &[(1, 0, 5070, "a.example")]).host("a.example", &[6]);
+        assert_eq!(
+            plain.find("sip:pbx.example", &ALL, 7),
+            ["udp 192.0.2.5:5060"]
+        );
+        assert_eq!(
+            plain.find("sip:pbx.example;transport=tls", &ALL, 7),
+            ["tls 192.0.2.5:5061"]
+        );
+        assert_eq!(
+            plain.find("sips:pbx.example", &ALL, 7),
+            ["tls 192.0.2.5:5061"]
+        );
+        let tcp = plain
+            .srv("_sip._tcp.pbx.example", &[(1, 0, 5070, "a.example")])
+            .host("a.example", &[6]);
         assert_eq!(tcp.find("sip:pbx.example", &ALL, 7), ["tcp 192.0.2.6:5070"]);
         // RFC 2782: a target of "." means that the service is not available.
-        let gone = Zone::default().srv("_sip._udp.pbx.example", &[(0, 0, 0, ".")]).host("pbx.example", &[5]);
+        let gone = Zone::default()
+            .srv("_sip._udp.pbx.example", &[(0, 0, 0, ".")])
+            .host("pbx.example", &[5]);
         assert_eq!(gone.find("sip:pbx.example;transport=udp", &ALL, 7), [""; 0]);
     }
 
@@ -457,7 +587,10 @@ mod tests {
     #[test]
     fn fr30_priorities_come_one_after_the_other_and_a_host_with_two_addresses_twice() {
         let zone = Zone::default()
-            .srv("_sip._udp.p.example", &[(20, 5, 5060, "c"), (10, 1, 5060, "a"), (10, 9, 5060, "b")])
+            .srv(
+                "_sip._udp.p.example",
+                &[(20, 5, 5060, "c"), (10, 1, 5060, "a"), (10, 9, 5060, "b")],
+            )
             .host("a", &[1, 11])
             .host("b", &[2])
             .host("c", &[3]);
@@ -466,7 +599,10 @@ mod tests {
             assert_eq!(hops, zone.find("sip:p.example;transport=udp", &ALL, draw));
             assert_eq!(hops.len(), 4);
             assert_eq!(hops[3], "udp 192.0.2.3:5060");
-            let at = hops.iter().position(|it| it == "udp 192.0.2.1:5060").unwrap();
+            let at = hops
+                .iter()
+                .position(|it| it == "udp 192.0.2.1:5060")
+                .unwrap();
             assert_eq!(hops[at + 1], "udp 192.0.2.11:5060");
         }
     }
@@ -498,8 +634,13 @@ mod tests {
     #[test]
     fn a_flood_of_records_is_cut() {
         let lines: Vec<(u16, u16, u16, &str)> = (0..10_000).map(|port| (0, 0, port, "a")).collect();
-        let zone = Zone::default().srv("_sip._udp.p.example", &lines).host("a", &[1]);
-        assert_eq!(zone.find("sip:p.example;transport=udp", &ALL, 7).len(), HOPS_MAX);
+        let zone = Zone::default()
+            .srv("_sip._udp.p.example", &lines)
+            .host("a", &[1]);
+        assert_eq!(
+            zone.find("sip:p.example;transport=udp", &ALL, 7).len(),
+            HOPS_MAX
+        );
     }
 
     #[test]
@@ -509,12 +650,24 @@ mod tests {
             pbx.settings.delivery.targets = vec![spec(uri)];
             let mut own = number("+31207000002", "pbx");
             own.delivery = vec![spec(uri)];
-            let set = Set::new().gateway(gateway("g", uri, &[])).trunk(pbx).number(own);
+            let set = Set::new()
+                .gateway(gateway("g", uri, &[]))
+                .trunk(pbx)
+                .number(own);
             let resources = set.number(number("+31207000001", "pbx")).build();
             let target = SipTarget::parse(uri).unwrap();
-            let (from, to) =
-                (Party::Gateway { name: name("g") }, Party::Trunk { name: name("pbx"), account: None });
-            for (party, called) in [(&to, "+4930555"), (&from, "+31207000001"), (&from, "+31207000002")] {
+            let (from, to) = (
+                Party::Gateway { name: name("g") },
+                Party::Trunk {
+                    name: name("pbx"),
+                    account: None,
+                },
+            );
+            for (party, called) in [
+                (&to, "+4930555"),
+                (&from, "+31207000001"),
+                (&from, "+31207000002"),
+            ] {
                 let plan = resources.plan(party, called, 1).unwrap();
                 let wanted = resources.wanted(&plan.targets[0]);
                 assert_eq!(wanted, target.wanted(), "{uri}");

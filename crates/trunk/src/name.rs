@@ -26,9 +26,18 @@ impl Name {
             return Err(NameError::TooLong { bytes: text.len() });
         }
         let body = text.strip_prefix('+').unwrap_or(text);
-        let starts_well = body.bytes().next().is_some_and(|b| b.is_ascii_alphanumeric());
-        let stays_well = body.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'));
-        if starts_well && stays_well { Ok(Name(Arc::from(text))) } else { Err(NameError::Character) }
+        let starts_well = body
+            .bytes()
+            .next()
+            .is_some_and(|b| b.is_ascii_alphanumeric());
+        let stays_well = body
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'));
+        if starts_well && stays_well {
+            Ok(Name(Arc::from(text)))
+        } else {
+            Err(NameError::Character)
+        }
     }
 
     /// A text that is stored in the place of a name.

@@ -60,12 +60,16 @@ const RECHECK: Duration = Duration::from_secs(30);
 impl Names {
     /// Looks a question up. If a query is due, the caller must send it.
     pub fn look(&mut self, now: Instant, question: &Question) -> Cached {
-        let Some(known) = self.known.get_mut(question) else { return Cached::Unknown };
+        let Some(known) = self.known.get_mut(question) else {
+            return Cached::Unknown;
+        };
         known.used_at = now;
         if known.until > now {
             return Cached::Usable(known.records.clone().unwrap_or_default());
         }
-        let Some(stale) = known.records.clone() else { return Cached::Unknown };
+        let Some(stale) = known.records.clone() else {
+            return Cached::Unknown;
+        };
         known.until = now + AGAIN;
         if known.failed_at.is_some_and(|at| now.since(at) < RECHECK) {
             Cached::Failing(stale)
@@ -84,9 +88,17 @@ impl Names {
                 failed_at: None,
             },
             Answer::Failed => {
-                let records = self.known.get(question).and_then(|known| known.records.clone());
+                let records = self
+                    .known
+                    .get(question)
+                    .and_then(|known| known.records.clone());
                 let pause = if records.is_some() { AGAIN } else { TTL_MIN };
-                Known { records, until: now + pause, used_at: now, failed_at: Some(now) }
+                Known {
+                    records,
+                    until: now + pause,
+                    used_at: now,
+                    failed_at: Some(now),
+                }
             }
         };
         let records = known.records.clone().unwrap_or_default();
@@ -99,16 +111,26 @@ impl Names {
     pub fn insert_stale(&mut self, now: Instant, question: &Question, records: Records) {
         let failed_at = self.known.get(question).and_then(|known| known.failed_at);
         self.make_room(question);
-        self.known
-            .insert(question.clone(), Known { records: Some(records), until: now, used_at: now, failed_at });
+        self.known.insert(
+            question.clone(),
+            Known {
+                records: Some(records),
+                until: now,
+                used_at: now,
+                failed_at,
+            },
+        );
     }
 
     fn make_room(&mut self, for_one: &Question) {
         if self.known.len() < NAMES_MAX || self.known.contains_key(for_one) {
             return;
         }
-        let oldest =
-            self.known.iter().min_by_key(|(_, known)| known.used_at).map(|(question, _)| question.clone());
+        let oldest = self
+            .known
+            .iter()
+            .min_by_key(|(_, known)| known.used_at)
+            .map(|(question, _)| question.clone());
         if let Some(oldest) = oldest {
             self.known.remove(&oldest);
         }
@@ -121,11 +143,17 @@ mod tests {
     use crate::locate::RecordKind;
 
     fn question(name: &str) -> Question {
-        Question { name: name.to_owned(), kind: RecordKind::Address }
+        Question {
+            name: name.to_owned(),
+            kind: RecordKind::Address,
+        }
     }
 
     fn records(last: u8) -> Records {
-        Records { addresses: vec![[192, 0, 2, last].into()], ..Records::default() }
+        Records {
+            addresses: vec![[192, 0, 2, last].into()],
+            ..Records::default()
+        }
     }
 
     fn at(ms: u64) -> Instant {
@@ -146,9 +174,19 @@ mod tests {
         assert_eq!(names.insert(at(60_000), &a, said(2, 60)), records(2));
         // Negative responses are cached too (RFC 2308).
         let b = question("b");
-        names.insert(at(0), &b, Answer::Said(Records::default(), Duration::from_secs(5)));
-        assert_eq!(names.look(at(4_000), &b), Cached::Usable(Records::default()));
-        assert_eq!(names.look(at(5_000), &b), Cached::Expired(Records::default()));
+        names.insert(
+            at(0),
+            &b,
+            Answer::Said(Records::default(), Duration::from_secs(5)),
+        );
+        assert_eq!(
+            names.look(at(4_000), &b),
+            Cached::Usable(Records::default())
+        );
+        assert_eq!(
+            names.look(at(5_000), &b),
+            Cached::Expired(Records::default())
+        );
     }
 
     #[test]
@@ -196,6 +234,9 @@ mod tests {
         }
         assert_eq!(names.known.len(), NAMES_MAX);
         assert_eq!(names.look(at(1), &question("5")), Cached::Unknown);
-        assert_eq!(names.look(at(1), &question("100")), Cached::Usable(records(1)));
+        assert_eq!(
+            names.look(at(1), &question("100")),
+            Cached::Usable(records(1))
+        );
     }
 }

@@ -38,24 +38,43 @@ impl NumberFilter {
 
     /// Whether all numbers of a block have the prefix.
     pub fn covers(&self, number: &Number) -> bool {
-        std::iter::once(&number.e164).chain(&number.last).all(|it| it.starts_with(&self.prefix))
+        std::iter::once(&number.e164)
+            .chain(&number.last)
+            .all(|it| it.starts_with(&self.prefix))
     }
 
     fn page(&self, all: &Resources, after: &str) -> Vec<Arc<Number>> {
         let prefix = self.prefix.as_str();
         let is_before = |name: &&Name| after < name.as_str() && name.as_str() < prefix;
-        let mut before: Vec<&Name> = all.index.ranges.reaching_into(prefix).filter(is_before).collect();
+        let mut before: Vec<&Name> = all
+            .index
+            .ranges
+            .reaching_into(prefix)
+            .filter(is_before)
+            .collect();
         before.sort_unstable();
-        let start = if after < prefix { Bound::Included(prefix) } else { Bound::Excluded(after) };
+        let start = if after < prefix {
+            Bound::Included(prefix)
+        } else {
+            Bound::Excluded(after)
+        };
         let range = (start, Bound::Unbounded);
         let of_trunk = |trunk: &str| {
-            let own = all.index.links.numbers_of(trunk).into_iter().flat_map(|it| it.range::<_, str>(range));
+            let own = all
+                .index
+                .links
+                .numbers_of(trunk)
+                .into_iter()
+                .flat_map(|it| it.range::<_, str>(range));
             own.take_while(|name| name.starts_with(prefix)).take(PAGE)
         };
         let rest: Box<dyn Iterator<Item = &Arc<Number>>> = match (&self.trunk, &self.tenant) {
             (Some(trunk), _) => Box::new(of_trunk(trunk).filter_map(|name| all.numbers.get(name))),
             (None, Some(tenant)) => {
-                let trunks = all.trunks.values().filter(|it| it.tenant.as_deref() == Some(tenant));
+                let trunks = all
+                    .trunks
+                    .values()
+                    .filter(|it| it.tenant.as_deref() == Some(tenant));
                 let mut names: Vec<&Name> = trunks.flat_map(|it| of_trunk(&it.name)).collect();
                 names.sort_unstable();
                 Box::new(names.into_iter().filter_map(|name| all.numbers.get(name)))
@@ -64,13 +83,22 @@ impl NumberFilter {
         };
         let before = before.into_iter().filter_map(|name| all.numbers.get(name));
         let found = before.chain(rest.take_while(|it| it.e164.starts_with(prefix)));
-        found.filter(|it| self.has_owner(all, it)).take(PAGE).cloned().collect()
+        found
+            .filter(|it| self.has_owner(all, it))
+            .take(PAGE)
+            .cloned()
+            .collect()
     }
 
     fn has_owner(&self, all: &Resources, number: &Number) -> bool {
         let tenant = || all.trunk_of(number)?.tenant.as_deref();
-        self.trunk.as_deref().is_none_or(|trunk| number.is_of(trunk))
-            && self.tenant.as_deref().is_none_or(|wanted| tenant() == Some(wanted))
+        self.trunk
+            .as_deref()
+            .is_none_or(|trunk| number.is_of(trunk))
+            && self
+                .tenant
+                .as_deref()
+                .is_none_or(|wanted| tenant() == Some(wanted))
             && (!self.unassigned || number.trunk.is_none())
     }
 }

@@ -17,12 +17,19 @@ impl Order {
         if planted("down-tried-first") {
             return self.live.push(target);
         }
-        if is_down { self.down.push(target) } else { self.live.push(target) }
+        if is_down {
+            self.down.push(target)
+        } else {
+            self.live.push(target)
+        }
     }
 
     /// Takes in another's, which stand in a failover list or not.
     pub(crate) fn append(&mut self, other: Order, is_failover: bool) {
-        let as_listed = |target: Target| Target { is_failover, ..target };
+        let as_listed = |target: Target| Target {
+            is_failover,
+            ..target
+        };
         self.live.extend(other.live.into_iter().map(as_listed));
         self.down.extend(other.down.into_iter().map(as_listed));
     }

@@ -27,7 +27,14 @@ impl Outbound {
             NumberIn::Asserted => &self.asserted_prefixes,
             NumberIn::Forwarder => &self.forwarder_prefixes,
         };
-        with_prefix(if own.is_empty() { &self.caller_prefixes } else { own }, number)
+        with_prefix(
+            if own.is_empty() {
+                &self.caller_prefixes
+            } else {
+                own
+            },
+            number,
+        )
     }
 
     /// A target of the party, with its Request-URI and next hop.
@@ -66,12 +73,20 @@ impl Outbound {
     /// `tgrp` and `trunk-context`, each behind its semicolon, if they belong in this URI.
     pub fn trunk_group(&self, place: TrunkGroupIn) -> Option<String> {
         let group = self.tgrp.as_ref().filter(|_| self.tgrp_in == place)?;
-        Some(format!(";tgrp={group};trunk-context={}", self.trunk_context.as_ref()?))
+        Some(format!(
+            ";tgrp={group};trunk-context={}",
+            self.trunk_context.as_ref()?
+        ))
     }
 
     /// The parameters of a received number that are passed on to the party, each behind its semicolon. `sender`: the
     /// settings of the trunk that wrote them, since a routing number overrides the number that was checked and priced.
-    fn passed(&self, sender: Option<&Outbound>, written: &str, kinds: &[(&str, NumberParameter)]) -> String {
+    fn passed(
+        &self,
+        sender: Option<&Outbound>,
+        written: &str,
+        kinds: &[(&str, NumberParameter)],
+    ) -> String {
         let mut passed = String::new();
         for (name, kind) in kinds {
             let lists = |it: &Outbound| it.number_parameters.contains(kind);
@@ -81,7 +96,10 @@ impl Outbound {
             {
                 continue;
             }
-            let mut given = written.split(';').skip(1).map(|it| it.split_once('=').unwrap_or((it, "")));
+            let mut given = written
+                .split(';')
+                .skip(1)
+                .map(|it| it.split_once('=').unwrap_or((it, "")));
             match given.find(|(given, _)| given.eq_ignore_ascii_case(name)) {
                 Some(_) if *kind == NumberParameter::Npdi => passed += ";npdi",
                 Some((_, value)) if is_parameter(value) => passed += &format!(";{name}={value}"),
@@ -105,7 +123,10 @@ impl Outbound {
 
     /// `;cpc=…` for a caller whose number was `written` so, or nothing.
     pub fn category(&self, sender: Option<&Outbound>, written: &str) -> String {
-        match (self.passed(sender, written, &[("cpc", NumberParameter::Cpc)]), &self.cpc) {
+        match (
+            self.passed(sender, written, &[("cpc", NumberParameter::Cpc)]),
+            &self.cpc,
+        ) {
             (passed, Some(own)) if passed.is_empty() => format!(";cpc={own}"),
             (passed, _) => passed,
         }
@@ -114,11 +135,17 @@ impl Outbound {
     /// A Request-URI as To has it: without the parameters that route the call.
     pub fn to_uri<'a>(&self, uri: &'a str) -> Cow<'a, str> {
         let has_any = self.tgrp.is_some() || !self.number_parameters.is_empty();
-        let Some((scheme, user, host)) = has_any.then(|| split_uri(uri)).flatten() else { return uri.into() };
+        let Some((scheme, user, host)) = has_any.then(|| split_uri(uri)).flatten() else {
+            return uri.into();
+        };
         if !user.contains(';') {
             return uri.into();
         }
-        let is_routing = |it: &str| OF_CALLED.iter().any(|(name, _)| it.split('=').next() == Some(name));
+        let is_routing = |it: &str| {
+            OF_CALLED
+                .iter()
+                .any(|(name, _)| it.split('=').next() == Some(name))
+        };
         let kept: Vec<&str> = user.split(';').filter(|it| !is_routing(it)).collect();
         format!("{scheme}{}@{host}", kept.join(";")).into()
     }
@@ -135,8 +162,9 @@ impl SipTarget {
     pub fn route_before(&self, later: &[String]) -> Vec<String> {
         let is_own = |entry: &String| {
             let uri = entry.split(['<', '>']).nth(1).and_then(split_uri);
-            let at = uri
-                .and_then(|(_, _, rest)| SipTarget::parse(&format!("sip:{}", rest.split(';').next()?)).ok());
+            let at = uri.and_then(|(_, _, rest)| {
+                SipTarget::parse(&format!("sip:{}", rest.split(';').next()?)).ok()
+            });
             let port = |it: &SipTarget| it.port.unwrap_or(self.transport().default_port());
             at.is_some_and(|at| at.host == self.host && port(&at) == port(self))
         };
@@ -149,28 +177,42 @@ impl SipTarget {
 pub fn split_uri(uri: &str) -> Option<(&str, &str, &str)> {
     let (scheme, rest) = uri.split_at_checked(uri.find(':')? + 1)?;
     let (user, host) = rest.split_once('@').unwrap_or(("", rest));
-    ["sip:", "sips:"].iter().any(|it| it.eq_ignore_ascii_case(scheme)).then_some((scheme, user, host))
+    ["sip:", "sips:"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(scheme))
+        .then_some((scheme, user, host))
 }
 
 /// Whether the user of a URI is a telephone number, with or without parameters.
 pub fn is_number(user: &str) -> bool {
     let number = user.split(';').next().unwrap_or_default();
     let digits = number.strip_prefix('+').unwrap_or(number);
-    let is_dialled = |part: &str| part.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
+    let is_dialled = |part: &str| {
+        part.bytes()
+            .all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'))
+    };
     !digits.is_empty() && digits.split("%23").all(is_dialled)
 }
 
 /// Whether a text can be the value of a number's parameter without escapes.
 pub fn is_parameter(text: &str) -> bool {
     (1..=PARAMETER_MAX).contains(&text.len())
-        && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"+-._()/".contains(&b))
+        && text
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b"+-._()/".contains(&b))
 }
 
 /// Puts parameters behind the number of a URI, and marks it as a number (RFC 3261 §19.1.6). A URI without one stays.
 fn add_parameters(uri: &mut String, parameters: &str) {
-    let Some((scheme, user, host)) = split_uri(uri).filter(|(_, user, _)| is_number(user)) else { return };
+    let Some((scheme, user, host)) = split_uri(uri).filter(|(_, user, _)| is_number(user)) else {
+        return;
+    };
     let (number, others) = user.split_at(user.find(';').unwrap_or(user.len()));
-    let phone = if host.contains(";user=") { "" } else { ";user=phone" };
+    let phone = if host.contains(";user=") {
+        ""
+    } else {
+        ";user=phone"
+    };
     *uri = format!("{scheme}{number}{parameters}{others}@{host}{phone}");
 }
 
@@ -198,7 +240,10 @@ mod tests {
             route("<sip:core.example;lr>"),
             "<sip:edge.example;transport=tcp;lr>, <sip:core.example;lr>"
         );
-        assert_eq!(route("<sip:orig@edge.example:5060;lr>"), "<sip:orig@edge.example:5060;lr>");
+        assert_eq!(
+            route("<sip:orig@edge.example:5060;lr>"),
+            "<sip:orig@edge.example:5060;lr>"
+        );
     }
 
     #[test]
@@ -208,15 +253,33 @@ mod tests {
             proxy: Some(SipTarget::parse("sip:192.0.2.9").unwrap()),
             ..Outbound::default()
         };
-        let party = crate::Party::Trunk { name: crate::fixture::name("pbx"), account: Some(1) };
-        let at =
-            crate::routing::at(&SipTarget::parse("sip:192.0.2.1").unwrap(), party, "", Vec::new(), false);
+        let party = crate::Party::Trunk {
+            name: crate::fixture::name("pbx"),
+            account: Some(1),
+        };
+        let at = crate::routing::at(
+            &SipTarget::parse("sip:192.0.2.1").unwrap(),
+            party,
+            "",
+            Vec::new(),
+            false,
+        );
         for (contact, expected) in [
-            ("sip:s@10.0.0.1:5062;line=ab", "sip:+31201234567@10.0.0.1:5062;line=ab"),
+            (
+                "sip:s@10.0.0.1:5062;line=ab",
+                "sip:+31201234567@10.0.0.1:5062;line=ab",
+            ),
             ("sips:10.0.0.1", "sips:+31201234567@10.0.0.1"),
         ] {
-            let registered = Some(crate::Registration { route: Vec::new(), user: "+31201234567".into() });
-            let target = outbound.address(Target { uri: contact.into(), registered, ..at.clone() });
+            let registered = Some(crate::Registration {
+                route: Vec::new(),
+                user: "+31201234567".into(),
+            });
+            let target = outbound.address(Target {
+                uri: contact.into(),
+                registered,
+                ..at.clone()
+            });
             assert_eq!((target.uri.as_str(), &target.host), (expected, &at.host));
         }
     }

@@ -50,7 +50,12 @@ impl<'a> Gate<'a> {
         trunk.destinations.check(called)?;
         self.check_listed(trunk, called)?;
         if let Lookups::Wanted(wanted) = routing.lookups {
-            crate::NumberQuery::add_of_leg(self.0, (trunk, called, via), routing, &mut wanted.borrow_mut());
+            crate::NumberQuery::add_of_leg(
+                self.0,
+                (trunk, called, via),
+                routing,
+                &mut wanted.borrow_mut(),
+            );
             return Ok(Order::default());
         }
         routing.lookups.check(&called.number)?;
@@ -69,24 +74,39 @@ impl<'a> Gate<'a> {
             let dial_plan = DialPlan::new(self.0, trunk);
             match via {
                 Via::Gateway(_, user) => {
-                    let Some(user) = dial_plan.sent_as_written(called, user, &gateway.identity) else {
+                    let Some(user) = dial_plan.sent_as_written(called, user, &gateway.identity)
+                    else {
                         continue;
                     };
                     push_gateway(&mut targets, gateway, &user, None, routing);
                 }
                 Via::Routes => {
-                    let Some(number) = dial_plan.sent(called, &gateway.identity) else { continue };
+                    let Some(number) = dial_plan.sent(called, &gateway.identity) else {
+                        continue;
+                    };
                     push_gateway(&mut targets, gateway, &escape(&number), None, routing);
                 }
             }
         }
-        if let Some(LookedUp { result: Ok(listing), .. }) = routing.lookups.of(&called.number) {
-            targets.iter_mut().for_each(|target| listing.pass_to(self.0, target));
+        if let Some(LookedUp {
+            result: Ok(listing),
+            ..
+        }) = routing.lookups.of(&called.number)
+        {
+            targets
+                .iter_mut()
+                .for_each(|target| listing.pass_to(self.0, target));
         }
         Ok(targets)
     }
 
-    fn emergency(self, trunk: &Trunk, called: &Called, via: Via<'_>, routing: Routing<'_>) -> Order {
+    fn emergency(
+        self,
+        trunk: &Trunk,
+        called: &Called,
+        via: Via<'_>,
+        routing: Routing<'_>,
+    ) -> Order {
         let Via::Gateway(gateway, user) = via else {
             return DialPlan::new(self.0, trunk).emergency_targets(&called.number, routing);
         };
@@ -96,11 +116,18 @@ impl<'a> Gate<'a> {
     }
 
     /// The gateways that the routes give for a trunk's call, in the order tried. The same draw gives the same order.
-    pub fn carriers(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> Vec<Carried<'a>> {
+    pub fn carriers(
+        self,
+        trunk: &Trunk,
+        called: &Called,
+        routing: Routing<'_>,
+    ) -> Vec<Carried<'a>> {
         let (reach, country) = match called.kind {
             NumberKind::Emergency => (Reach::Emergency, None),
             NumberKind::Short { plan, .. } => (Reach::Public, plan),
-            NumberKind::Extension if trunk.destinations.is_fallout(&called.number) => (Reach::Fallout, None),
+            NumberKind::Extension if trunk.destinations.is_fallout(&called.number) => {
+                (Reach::Fallout, None)
+            }
             NumberKind::Extension => (Reach::Extension, None),
             NumberKind::Public => (Reach::Public, None),
         };
@@ -111,7 +138,12 @@ impl<'a> Gate<'a> {
         };
         self.0.carriers_of(
             trunk.tenant.as_ref(),
-            Routed { call: routing.leg(called), country, reach, prefixes },
+            Routed {
+                call: routing.leg(called),
+                country,
+                reach,
+                prefixes,
+            },
             routing.draw,
         )
     }
@@ -125,7 +157,9 @@ impl<'a> Gate<'a> {
         slots: &[Slot],
         routing: Routing<'_>,
     ) -> Order {
-        let mut targets = self.outgoing(trunk, called, via, routing).unwrap_or_default();
+        let mut targets = self
+            .outgoing(trunk, called, via, routing)
+            .unwrap_or_default();
         if planted("forward-without-payer") {
             return targets;
         }
@@ -139,7 +173,10 @@ impl<'a> Gate<'a> {
                 tenant: trunk.tenant.clone(),
                 called: called.number.clone(),
                 windows,
-                routing_number: routing.lookups.routing_number(&called.number).map(Box::from),
+                routing_number: routing
+                    .lookups
+                    .routing_number(&called.number)
+                    .map(Box::from),
                 rating: self.rating(trunk, called, routing),
             };
             for target in targets.iter_mut() {
@@ -152,16 +189,24 @@ impl<'a> Gate<'a> {
 
     /// Makes each leg to a carrier that `caller` pays for take a slot of its `limits.paid_legs`, if it has that limit.
     pub fn limit_paid_legs(self, caller: Option<&Name>, targets: &mut [Target]) {
-        let Some(trunk) = caller.and_then(|name| self.0.trunks.get(name)) else { return };
+        let Some(trunk) = caller.and_then(|name| self.0.trunks.get(name)) else {
+            return;
+        };
         if trunk.limits.paid_legs.is_none() {
             return;
         }
         if planted("paid-legs-unlimited") {
             return;
         }
-        let slot = Slot { scope: Scope::PaidLegs(trunk.name.clone()), side: Side::Egress };
+        let slot = Slot {
+            scope: Scope::PaidLegs(trunk.name.clone()),
+            side: Side::Egress,
+        };
         for target in targets {
-            let is_paid_by_caller = target.forwarded.as_ref().is_none_or(|payer| payer.trunk == trunk.name);
+            let is_paid_by_caller = target
+                .forwarded
+                .as_ref()
+                .is_none_or(|payer| payer.trunk == trunk.name);
             let counts = target.party.trunk().is_none() && is_paid_by_caller && !target.is_failover;
             if counts && !self.is_emergency_leg(target) && !target.slots.contains(&slot) {
                 target.slots.push(slot.clone());
@@ -171,7 +216,10 @@ impl<'a> Gate<'a> {
 
     /// Whether a target is the leg of a call that a trunk forwards to an emergency number.
     pub fn is_emergency_leg(self, target: &Target) -> bool {
-        target.forwarded.as_ref().is_some_and(|leg| DialPlan::is_emergency(self.0, &leg.trunk, &leg.called))
+        target
+            .forwarded
+            .as_ref()
+            .is_some_and(|leg| DialPlan::is_emergency(self.0, &leg.trunk, &leg.called))
     }
 
     /// The number to which `trunk` transfers a call by REFER, if it may dial that number.
@@ -181,7 +229,9 @@ impl<'a> Gate<'a> {
     pub fn transferred(self, trunk: &Trunk, written: &str) -> Result<Called, Reject> {
         let called = self.classify(trunk, written)?;
         let hosted = called.hosted(self.0).map(|(number, _)| number);
-        if called.kind == NumberKind::Emergency || hosted.is_some_and(|number| number.is_of(&trunk.name)) {
+        if called.kind == NumberKind::Emergency
+            || hosted.is_some_and(|number| number.is_of(&trunk.name))
+        {
             return Ok(called);
         }
         self.0.check_length(trunk, written, &called)?;
@@ -196,7 +246,13 @@ impl<'a> Gate<'a> {
     /// Classifies what a trunk dials. A suspended trunk may dial emergency numbers only.
     pub(crate) fn classify(self, trunk: &Trunk, written: &str) -> Result<Called, Reject> {
         let called = DialPlan::new(self.0, trunk).dialled(written);
-        if !matches!(called, Ok(Called { kind: NumberKind::Emergency, .. })) {
+        if !matches!(
+            called,
+            Ok(Called {
+                kind: NumberKind::Emergency,
+                ..
+            })
+        ) {
             self.0.suspensions().check(trunk)?;
         }
         called
@@ -205,28 +261,58 @@ impl<'a> Gate<'a> {
     /// Rejects a leg of a suspended trunk, to unassigned stock, or to a blocked destination.
     fn check_listed(self, trunk: &Trunk, called: &Called) -> Result<(), Reject> {
         self.0.suspensions().check(trunk)?;
-        if called.hosted(self.0).is_some_and(|(number, _)| number.trunk.is_none()) {
-            return Err(Reject::Unassigned { called: called.number.clone() });
+        if called
+            .hosted(self.0)
+            .is_some_and(|(number, _)| number.trunk.is_none())
+        {
+            return Err(Reject::Unassigned {
+                called: called.number.clone(),
+            });
         }
-        self.0.blocklists.check_destination(trunk.tenant.as_ref(), called)
+        self.0
+            .blocklists
+            .check_destination(trunk.tenant.as_ref(), called)
     }
 
     /// Rejects a blocked destination that is a number of ours, unless `owner` is the same customer as `trunk`.
-    pub(crate) fn check_hosted(self, trunk: &Trunk, owner: &Trunk, called: &Called) -> Result<(), Reject> {
-        let blocked = self.0.blocklists.check_destination(trunk.tenant.as_ref(), called);
-        blocked
-            .or_else(|reject| if self.0.is_same_customer(trunk, &owner.name) { Ok(()) } else { Err(reject) })
+    pub(crate) fn check_hosted(
+        self,
+        trunk: &Trunk,
+        owner: &Trunk,
+        called: &Called,
+    ) -> Result<(), Reject> {
+        let blocked = self
+            .0
+            .blocklists
+            .check_destination(trunk.tenant.as_ref(), called);
+        blocked.or_else(|reject| {
+            if self.0.is_same_customer(trunk, &owner.name) {
+                Ok(())
+            } else {
+                Err(reject)
+            }
+        })
     }
 
     /// The gateway through which a SIP target dials a number: it has a target at that host and port, which is not `trunk`'s.
     pub(crate) fn gateway_at(self, target: &SipTarget, trunk: &Trunk) -> Option<&'a Gateway> {
-        matches!(Dialled::read(target.user.as_deref()?), Dialled::Number { .. }).then_some(())?;
+        matches!(
+            Dialled::read(target.user.as_deref()?),
+            Dialled::Number { .. }
+        )
+        .then_some(())?;
         let Some(ip) = target.host.ip() else {
             let mut gateways = self.0.gateways.values().map(|it| &**it);
-            return gateways
-                .find(|it| it.targets.iter().chain(&it.outbound.proxy).any(|own| own.host == target.host));
+            return gateways.find(|it| {
+                it.targets
+                    .iter()
+                    .chain(&it.outbound.proxy)
+                    .any(|own| own.host == target.host)
+            });
         };
-        let port = target.port.unwrap_or_else(|| target.transport().default_port());
+        let port = target
+            .port
+            .unwrap_or_else(|| target.transport().default_port());
         self.0
             .index
             .sources
@@ -264,9 +350,19 @@ impl<'a> Gate<'a> {
     pub fn names_gateway(self, trunk: &Trunk, host: &Host, port: u16) -> bool {
         let name = match host {
             Host::Ip(ip) => {
-                let is_target = self.0.index.sources.gateway_at(SocketAddr::new(*ip, port)).is_some();
+                let is_target = self
+                    .0
+                    .index
+                    .sources
+                    .gateway_at(SocketAddr::new(*ip, port))
+                    .is_some();
                 return is_target
-                    || self.0.index.sources.gateways_at(*ip).any(|(_, length)| length > claim(trunk, *ip));
+                    || self
+                        .0
+                        .index
+                        .sources
+                        .gateways_at(*ip)
+                        .any(|(_, length)| length > claim(trunk, *ip));
             }
             Host::Name(name) => name.trim_end_matches('.'),
         };
@@ -284,6 +380,10 @@ impl<'a> Gate<'a> {
 
 /// The length of the longest network of a trunk that has this address; 0 without one.
 fn claim(trunk: &Trunk, ip: IpAddr) -> u8 {
-    let networks = trunk.access.networks.iter().filter(|network| network.contains(&ip.to_canonical()));
+    let networks = trunk
+        .access
+        .networks
+        .iter()
+        .filter(|network| network.contains(&ip.to_canonical()));
     networks.map(IpNet::prefix_len).max().unwrap_or(0)
 }

@@ -31,9 +31,16 @@ pub struct ForeignUse {
 impl<'a> Owners<'a> {
     /// The owners once `set` is applied to `stored`.
     pub fn after(stored: &'a Resources, set: &[Resource]) -> Owners<'a> {
-        let entry =
-            |resource: &Resource| Some(((resource.kind(), resource.key()), tenant_key(resource)?.clone()));
-        Owners { stored, in_set: set.iter().filter_map(entry).collect() }
+        let entry = |resource: &Resource| {
+            Some((
+                (resource.kind(), resource.key()),
+                tenant_key(resource)?.clone(),
+            ))
+        };
+        Owners {
+            stored,
+            in_set: set.iter().filter_map(entry).collect(),
+        }
     }
 
     /// The tenant of a trunk, gateway, flow or schedule; `None` if it has none, or does not exist.
@@ -63,39 +70,75 @@ impl<'a> Owners<'a> {
         let mut found = Vec::new();
         let mut replaced = None;
         for (position, resource) in set.iter().enumerate() {
-            let mut add = |field, message, hint| found.push(ForeignUse { position, field, message, hint });
+            let mut add = |field, message, hint| {
+                found.push(ForeignUse {
+                    position,
+                    field,
+                    message,
+                    hint,
+                })
+            };
             let Resource::Flow(flow) = resource else {
-                for reference in resource.references().iter().filter(|named| named.kind == Kind::Flow) {
-                    if let Some(message) = self.foreign(Kind::Flow, &reference.name, self.of(resource)) {
-                        add(reference.field(), message, "it takes only the calls of that tenant's trunks");
+                for reference in resource
+                    .references()
+                    .iter()
+                    .filter(|named| named.kind == Kind::Flow)
+                {
+                    if let Some(message) =
+                        self.foreign(Kind::Flow, &reference.name, self.of(resource))
+                    {
+                        add(
+                            reference.field(),
+                            message,
+                            "it takes only the calls of that tenant's trunks",
+                        );
                     }
                 }
                 continue;
             };
             let Some(tenant) = &flow.tenant else { continue };
-            for (field, kind, name) in flow.outline().names().filter(|(_, kind, _)| *kind == Kind::Flow) {
+            for (field, kind, name) in flow
+                .outline()
+                .names()
+                .filter(|(_, kind, _)| *kind == Kind::Flow)
+            {
                 if let Some(message) = self.foreign(kind, name, Some(tenant)) {
-                    add(field.clone(), message, "it takes only the calls of that tenant's trunks");
+                    add(
+                        field.clone(),
+                        message,
+                        "it takes only the calls of that tenant's trunks",
+                    );
                 }
             }
             if let FalloutVia::Gateway(gateway) = &flow.fallout_via
                 && self.of_named(Kind::Gateway, gateway) != Some(tenant)
             {
                 let message = format!("gateway `{gateway}` does not belong to tenant `{tenant}`");
-                add(FieldPath::of(&["fallout_via"]), message, "end the steps with `connect` to a `number:`");
+                add(
+                    FieldPath::of(&["fallout_via"]),
+                    message,
+                    "end the steps with `connect` to a `number:`",
+                );
             }
-            let replaced =
-                replaced.get_or_insert_with(|| set.iter().map(|new| (new.kind(), new.name())).collect());
+            let replaced = replaced
+                .get_or_insert_with(|| set.iter().map(|new| (new.kind(), new.name())).collect());
             if let Some(user) = self.foreign_user(flow, replaced) {
-                let message = format!("{user} uses this flow, and does not belong to tenant `{tenant}`");
-                add(FieldPath::of(&["tenant"]), message, "leave `tenant` out, or give each customer a copy");
+                let message =
+                    format!("{user} uses this flow, and does not belong to tenant `{tenant}`");
+                add(
+                    FieldPath::of(&["tenant"]),
+                    message,
+                    "leave `tenant` out, or give each customer a copy",
+                );
             }
         }
         found
     }
 
     fn foreign(&self, kind: Kind, name: &Name, user: Option<&Name>) -> Option<String> {
-        let owner = self.of_named(kind, name).filter(|owner| Some(*owner) != user)?;
+        let owner = self
+            .of_named(kind, name)
+            .filter(|owner| Some(*owner) != user)?;
         Some(format!("{kind} `{name}` belongs to tenant `{owner}`"))
     }
 
@@ -104,14 +147,21 @@ impl<'a> Owners<'a> {
         if self.stored.flows.get(&flow.name)?.tenant == flow.tenant {
             return None;
         }
-        let lists = self.stored.mentions(Kind::Flow, &flow.name).map(|by| (by.kind, by.name));
-        let flows = self.stored.flows_naming(Kind::Flow, &flow.name).map(|by| (Kind::Flow, by.to_string()));
+        let lists = self
+            .stored
+            .mentions(Kind::Flow, &flow.name)
+            .map(|by| (by.kind, by.name));
+        let flows = self
+            .stored
+            .flows_naming(Kind::Flow, &flow.name)
+            .map(|by| (Kind::Flow, by.to_string()));
         lists.chain(flows).find_map(|(kind, name)| {
             let user = self.stored.get(kind, &name)?;
             // A flow without an owner may lead to it, for the calls of that tenant.
-            let is_served =
-                self.of(&user) == flow.tenant.as_ref() || (kind == Kind::Flow && self.of(&user).is_none());
-            (!is_served && !replaced.contains(&(kind, name.as_str()))).then(|| format!("{kind} `{name}`"))
+            let is_served = self.of(&user) == flow.tenant.as_ref()
+                || (kind == Kind::Flow && self.of(&user).is_none());
+            (!is_served && !replaced.contains(&(kind, name.as_str())))
+                .then(|| format!("{kind} `{name}`"))
         })
     }
 }

@@ -63,19 +63,38 @@ struct Ranks {
 
 impl Ranks {
     fn add(&mut self, is_own: bool, rank: u8) {
-        let best = if is_own { &mut self.own } else { &mut self.foreign };
+        let best = if is_own {
+            &mut self.own
+        } else {
+            &mut self.foreign
+        };
         *best = (*best).max(Some(rank));
     }
 }
 
 impl<'a> Ownership<'a> {
     /// The view of a party.
-    pub fn of(resources: &'a Resources, bindings: &'a dyn Bindings, party: &'a Party) -> Ownership<'a> {
+    pub fn of(
+        resources: &'a Resources,
+        bindings: &'a dyn Bindings,
+        party: &'a Party,
+    ) -> Ownership<'a> {
         let tenant = match party {
-            Party::Trunk { name, .. } => resources.trunks.get(name).and_then(|it| it.tenant.as_ref()),
-            Party::Gateway { name } => resources.gateways.get(name).and_then(|it| it.tenant.as_ref()),
+            Party::Trunk { name, .. } => {
+                resources.trunks.get(name).and_then(|it| it.tenant.as_ref())
+            }
+            Party::Gateway { name } => resources
+                .gateways
+                .get(name)
+                .and_then(|it| it.tenant.as_ref()),
         };
-        Ownership { resources, bindings, trunk: party.trunk(), tenant, trusted: None }
+        Ownership {
+            resources,
+            bindings,
+            trunk: party.trunk(),
+            tenant,
+            trusted: None,
+        }
     }
 
     /// Whether the party belongs to a tenant.
@@ -86,7 +105,10 @@ impl<'a> Ownership<'a> {
     /// Counts a network of `redirect.trusted` as the tenant's.
     #[must_use]
     pub const fn trusting(self, network: IpNet) -> Ownership<'a> {
-        Ownership { trusted: Some(network), ..self }
+        Ownership {
+            trusted: Some(network),
+            ..self
+        }
     }
 
     /// Checks a resolved address. The cost depends only on the number of trunks at that address.
@@ -95,7 +117,10 @@ impl<'a> Ownership<'a> {
     /// Another party has a better claim to it, or it is private and not the tenant's.
     pub fn check(self, at: SocketAddr) -> Result<(), Barred> {
         let at = canonical(at);
-        if self.trunk.is_some_and(|trunk| self.bindings.registered_sources().has(at, trunk)) {
+        if self
+            .trunk
+            .is_some_and(|trunk| self.bindings.registered_sources().has(at, trunk))
+        {
             return Ok(());
         }
         if at.ip().is_unspecified() {
@@ -118,9 +143,13 @@ impl<'a> Ownership<'a> {
     /// Whether a registration leads to the private address `at` of its Path's or Contact's `host`, and has itself come from
     /// a private address. An edge proxy may send from one interface and name another (RFC 3327 §5.2).
     pub fn is_private_next_hop(self, host: &Host, at: SocketAddr) -> bool {
-        let Some(trunk) = self.trunk else { return false };
+        let Some(trunk) = self.trunk else {
+            return false;
+        };
         let sources = self.bindings.sources_behind(trunk, host);
-        sources.into_iter().any(|source| may_name_private(source.to_canonical(), canonical(at).ip()))
+        sources
+            .into_iter()
+            .any(|source| may_name_private(source.to_canonical(), canonical(at).ip()))
     }
 
     /// Whether the tenant has a better claim to an address than any other customer.
@@ -131,9 +160,13 @@ impl<'a> Ownership<'a> {
 
     /// Whether a user is the number of another customer, at a PBX that serves other customers.
     pub fn is_foreign_user(self, user: &str, at: SocketAddr) -> bool {
-        let Some(trunk) = self.trunk.and_then(|it| self.resources.trunks.get(it)) else { return false };
+        let Some(trunk) = self.trunk.and_then(|it| self.resources.trunks.get(it)) else {
+            return false;
+        };
         let called = DialPlan::new(self.resources, trunk).target(user);
-        if called.hosted(self.resources).is_none_or(|(number, _)| self.resources.is_customers(trunk, number))
+        if called
+            .hosted(self.resources)
+            .is_none_or(|(number, _)| self.resources.is_customers(trunk, number))
         {
             return false;
         }
@@ -148,7 +181,10 @@ impl<'a> Ownership<'a> {
 
     fn source_ranks(self, at: SocketAddr) -> Ranks {
         let trusted = self.trusted.filter(|it| it.contains(&at.ip()));
-        let mut ranks = Ranks { own: trusted.map(|it| it.prefix_len()), foreign: None };
+        let mut ranks = Ranks {
+            own: trusted.map(|it| it.prefix_len()),
+            foreign: None,
+        };
         for (trunk, length) in self.resources.index.sources.trunks_at(at.ip()) {
             ranks.add(self.is_own(&trunk.name, trunk.tenant.as_ref()), length);
         }
@@ -176,7 +212,11 @@ impl<'a> Ownership<'a> {
             ranks.add(true, PORT);
         }
         for (name, port) in claims.at(at.ip()) {
-            let rank = if port == at.port() { PORT } else { IpNet::from(at.ip()).prefix_len() };
+            let rank = if port == at.port() {
+                PORT
+            } else {
+                IpNet::from(at.ip()).prefix_len()
+            };
             match ranks.own.min(ranks.foreign) {
                 Some(PORT) => return,
                 Some(both) if both >= rank => continue,

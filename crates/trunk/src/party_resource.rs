@@ -22,8 +22,16 @@ impl PartyResource {
     /// The resource of a party; `None` if it has been deleted.
     pub fn find(resources: &Resources, party: &Party) -> Option<PartyResource> {
         match party {
-            Party::Trunk { name, .. } => resources.trunks.get(name).cloned().map(PartyResource::Trunk),
-            Party::Gateway { name } => resources.gateways.get(name).cloned().map(PartyResource::Gateway),
+            Party::Trunk { name, .. } => resources
+                .trunks
+                .get(name)
+                .cloned()
+                .map(PartyResource::Trunk),
+            Party::Gateway { name } => resources
+                .gateways
+                .get(name)
+                .cloned()
+                .map(PartyResource::Gateway),
         }
     }
 

@@ -107,23 +107,44 @@ impl Target {
     }
 
     /// The trunks that forward a call to it, and that require a recording.
-    pub fn recording_forwarders<'a>(&'a self, resources: &'a Resources) -> impl Iterator<Item = &'a Name> {
+    pub fn recording_forwarders<'a>(
+        &'a self,
+        resources: &'a Resources,
+    ) -> impl Iterator<Item = &'a Name> {
         // The server of a trusted redirect may name any number as a forwarder.
-        let is_checked = self.redirected.as_ref().is_none_or(|redirected| redirected.reauthorized);
-        let forwards = if is_checked { self.forwards.as_deref().unwrap_or_default() } else { &[] };
-        let owners = forwards.iter().filter_map(|forward| resources.number(&forward.number)?.trunk.as_ref());
+        let is_checked = self
+            .redirected
+            .as_ref()
+            .is_none_or(|redirected| redirected.reauthorized);
+        let forwards = if is_checked {
+            self.forwards.as_deref().unwrap_or_default()
+        } else {
+            &[]
+        };
+        let owners = forwards
+            .iter()
+            .filter_map(|forward| resources.number(&forward.number)?.trunk.as_ref());
         let trunks = owners.chain(self.forwarded.as_ref().map(|forwarded| &forwarded.trunk));
-        trunks.filter(|name| resources.trunks.get(*name).is_some_and(|trunk| trunk.recording.is_required()))
+        trunks.filter(|name| {
+            resources
+                .trunks
+                .get(*name)
+                .is_some_and(|trunk| trunk.recording.is_required())
+        })
     }
 
     /// The voice bot that takes the call, if this is one.
     pub fn stream(&self) -> Option<&ServiceUrl> {
-        self.service.as_deref().filter(|_| self.uri.starts_with("stream:"))
+        self.service
+            .as_deref()
+            .filter(|_| self.uri.starts_with("stream:"))
     }
 
     /// The web service that is asked, if this is a look-up.
     pub fn lookup(&self) -> Option<&ServiceUrl> {
-        self.service.as_deref().filter(|_| self.uri.starts_with("lookup:"))
+        self.service
+            .as_deref()
+            .filter(|_| self.uri.starts_with("lookup:"))
     }
 
     /// Whether it is a flow, a voice bot or a look-up, and so is sent no INVITE.

@@ -42,14 +42,20 @@ mod tests {
     use crate::fixture::{Set, gateway, name, number, spec, trunk};
 
     fn probe(seconds: u64) -> Probe {
-        Probe { interval: Duration::from_secs(seconds), ..Probe::default() }
+        Probe {
+            interval: Duration::from_secs(seconds),
+            ..Probe::default()
+        }
     }
 
     #[test]
     fn each_target_is_asked_once_as_the_most_eager_of_its_owners_says() {
         let mut pbx = trunk("pbx", "10.0.0.0/8");
-        pbx.settings.delivery.targets =
-            vec![spec("sip:desk@192.0.2.1"), spec("srv:pbx.example"), spec("account:1")];
+        pbx.settings.delivery.targets = vec![
+            spec("sip:desk@192.0.2.1"),
+            spec("srv:pbx.example"),
+            spec("account:1"),
+        ];
         pbx.settings.delivery.failover = vec![spec("sip:192.0.2.3;transport=tcp")];
         pbx.settings.probe = probe(20);
         let mut carrier = gateway("carrier", "sip:192.0.2.1", &[]);
@@ -60,10 +66,20 @@ mod tests {
         // One that probes nothing.
         let mut quiet = gateway("quiet", "sip:192.0.2.5", &[]);
         quiet.settings.probe = probe(0);
-        let resources = Set::new().trunk(pbx).gateway(carrier).gateway(quiet).number(own).build();
+        let resources = Set::new()
+            .trunk(pbx)
+            .gateway(carrier)
+            .gateway(quiet)
+            .number(own)
+            .build();
         let probed = resources.probed();
         let targets: Vec<String> = probed.keys().map(ToString::to_string).collect();
-        let expected = ["sip:192.0.2.1", "sip:192.0.2.3;transport=tcp", "sip:192.0.2.4", "sip:pbx.example"];
+        let expected = [
+            "sip:192.0.2.1",
+            "sip:192.0.2.3;transport=tcp",
+            "sip:192.0.2.4",
+            "sip:pbx.example",
+        ];
         assert_eq!(targets, expected);
         let shared = &probed[&SipTarget::parse("sip:192.0.2.1").unwrap()];
         assert_eq!(

@@ -77,10 +77,18 @@ impl Prober {
             return;
         }
         self.streak = self.streak.saturating_add(1);
-        let enough = if self.is_down { self.probe.up_after } else { self.probe.down_after };
+        let enough = if self.is_down {
+            self.probe.up_after
+        } else {
+            self.probe.down_after
+        };
         if self.streak >= enough {
             (self.streak, self.is_down) = (0, !is_alive);
-            self.outputs.push_back(if is_alive { Output::Up } else { Output::Down(status) });
+            self.outputs.push_back(if is_alive {
+                Output::Up
+            } else {
+                Output::Down(status)
+            });
         }
     }
 }
@@ -99,7 +107,8 @@ impl Machine for Prober {
             (true, Input::Answered(status)) => self.came_to(status),
             (true, Input::Silent) => self.came_to(408),
             // An answer to nothing, or nothing to answer.
-            (true, Input::Unsaid) | (false, Input::Answered(_) | Input::Silent | Input::Unsaid) => {}
+            (true, Input::Unsaid) | (false, Input::Answered(_) | Input::Silent | Input::Unsaid) => {
+            }
         }
         self.is_asking = false;
         if std::mem::take(&mut self.is_hurried) && matches!(input, Input::Answered(_)) {
@@ -116,7 +125,11 @@ impl Machine for Prober {
         }
         // From when it was due, unless that is long ago: a node that stood still asks once.
         let next = self.due + self.probe.interval;
-        self.due = if next > now { next } else { now + self.probe.interval };
+        self.due = if next > now {
+            next
+        } else {
+            now + self.probe.interval
+        };
         self.outputs.push_back(Output::Ask);
     }
 
@@ -136,7 +149,11 @@ mod tests {
     const INTERVAL: Duration = Duration::from_secs(10);
 
     fn probe(down_after: u32, up_after: u32) -> Probe {
-        Probe { interval: INTERVAL, down_after, up_after }
+        Probe {
+            interval: INTERVAL,
+            down_after,
+            up_after,
+        }
     }
 
     fn drain(prober: &mut Prober) -> Vec<Output> {
@@ -192,7 +209,10 @@ mod tests {
         let mut down = start(probe(2, 2), true);
         for _ in 0..10 {
             for input in [Input::Silent, OK] {
-                assert_eq!((round(&mut up, input), round(&mut down, input)), (vec![], vec![]));
+                assert_eq!(
+                    (round(&mut up, input), round(&mut down, input)),
+                    (vec![], vec![])
+                );
             }
         }
     }
@@ -200,7 +220,9 @@ mod tests {
     /// RFC 3261 §11.2: OPTIONS gets the same response as INVITE, so only a server error or a timeout is a failure.
     #[test]
     fn who_refuses_is_there_and_who_is_ill_is_not() {
-        for status in [200, 202, 302, 401, 403, 404, 405, 407, 420, 481, 486, 501, 603] {
+        for status in [
+            200, 202, 302, 401, 403, 404, 405, 407, 420, 481, 486, 501, 603,
+        ] {
             assert_eq!(
                 round(&mut start(probe(1, 1), true), Input::Answered(status)),
                 [Output::Up],
@@ -245,7 +267,9 @@ mod tests {
             .map(|prober| prober.poll_timeout().unwrap())
             .collect();
         firsts.sort_unstable();
-        assert!(firsts[49] < Instant::ZERO + INTERVAL && firsts[49].since(firsts[0]) > INTERVAL / 2);
+        assert!(
+            firsts[49] < Instant::ZERO + INTERVAL && firsts[49].since(firsts[0]) > INTERVAL / 2
+        );
         let mut dies = start(probe(2, 2), false);
         assert_eq!(round(&mut dies, Input::Silent), []);
         assert_eq!(round(&mut start(probe(2, 2), false), Input::Silent), []);

@@ -82,9 +82,14 @@ impl fmt::Display for Shortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Shortfall::Asr { answered, of } => {
-                write!(f, "{answered} of {of} calls were answered, below quality.asr_min")
+                write!(
+                    f,
+                    "{answered} of {of} calls were answered, below quality.asr_min"
+                )
             }
-            Shortfall::Pdd { slow, of } => write!(f, "{slow} of {of} calls had a PDD above quality.pdd_max"),
+            Shortfall::Pdd { slow, of } => {
+                write!(f, "{slow} of {of} calls had a PDD above quality.pdd_max")
+            }
         }
     }
 }
@@ -105,13 +110,20 @@ pub struct Samples {
 
 impl Samples {
     /// Adds a customer's call. Returns the reason to demote the gateway, if this call completes one.
-    pub fn add(&mut self, limits: &Quality, customer: &Name, evidence: Evidence) -> Option<Shortfall> {
+    pub fn add(
+        &mut self,
+        limits: &Quality,
+        customer: &Name,
+        evidence: Evidence,
+    ) -> Option<Shortfall> {
         let calls_min = limits.calls_min;
         let mark = match evidence {
             Evidence::Answered => Mark::Good,
             Evidence::FailedAlone => Mark::Bad,
             Evidence::Failed => Mark::Suspect,
-            Evidence::Delay(delay) | Evidence::Silence(delay) if delay > limits.pdd_max? => Mark::Suspect,
+            Evidence::Delay(delay) | Evidence::Silence(delay) if delay > limits.pdd_max? => {
+                Mark::Suspect
+            }
             Evidence::Delay(_) => Mark::Good,
             Evidence::Silence(_) => return None,
         };
@@ -120,7 +132,10 @@ impl Samples {
             // A gateway's only customer has no other's calls to compare with.
             let is_shared = self.delays.0.iter().any(|(other, _)| other != customer);
             let (good, of) = self.delays.count(is_shared);
-            return (of >= calls_min && good * 2 < of).then_some(Shortfall::Pdd { slow: of - good, of });
+            return (of >= calls_min && good * 2 < of).then_some(Shortfall::Pdd {
+                slow: of - good,
+                of,
+            });
         }
         (limits.asr_min > 0 && self.results.push(customer, mark, calls_min)).then_some(())?;
         let (answered, of) = self.results.count(true);
@@ -143,7 +158,9 @@ enum Mark {
 impl Window {
     /// Returns whether a sample was added that can cause a demotion.
     fn push(&mut self, customer: &Name, mark: Mark, calls_min: u16) -> bool {
-        if mark == Mark::Suspect && self.suspects().filter(|it| *it == customer).count() >= calls_min.into() {
+        if mark == Mark::Suspect
+            && self.suspects().filter(|it| *it == customer).count() >= calls_min.into()
+        {
             return false;
         }
         if self.0.len() >= 2 * usize::from(calls_min) {
@@ -154,15 +171,26 @@ impl Window {
     }
 
     fn suspects(&self) -> impl Iterator<Item = &Name> {
-        self.0.iter().filter(|(_, mark)| *mark == Mark::Suspect).map(|(customer, _)| customer)
+        self.0
+            .iter()
+            .filter(|(_, mark)| *mark == Mark::Suspect)
+            .map(|(customer, _)| customer)
     }
 
     /// The number of good samples, and of all that count.
     fn count(&self, ignores_worst: bool) -> (u16, u16) {
         let mut suspects: Vec<&Name> = self.suspects().filter(|_| ignores_worst).collect();
         suspects.sort_unstable();
-        let ignored = suspects.chunk_by(|a, b| a == b).map(<[_]>::len).max().unwrap_or(0);
-        let good = self.0.iter().filter(|(_, mark)| *mark == Mark::Good).count();
+        let ignored = suspects
+            .chunk_by(|a, b| a == b)
+            .map(<[_]>::len)
+            .max()
+            .unwrap_or(0);
+        let good = self
+            .0
+            .iter()
+            .filter(|(_, mark)| *mark == Mark::Good)
+            .count();
         let [good, all] =
             [good, self.0.len() - ignored].map(|count| u16::try_from(count).unwrap_or(u16::MAX));
         (good, all)
@@ -187,27 +215,58 @@ mod tests {
             ..Quality::default()
         };
         let mut samples = Samples::default();
-        let calls =
-            calls.iter().flat_map(|(times, customer, it)| std::iter::repeat_n((name(customer), *it), *times));
-        calls
-            .zip(1..)
-            .find_map(|((customer, it), number)| Some((number, samples.add(&limits, &customer, it)?)))
+        let calls = calls
+            .iter()
+            .flat_map(|(times, customer, it)| std::iter::repeat_n((name(customer), *it), *times));
+        calls.zip(1..).find_map(|((customer, it), number)| {
+            Some((number, samples.add(&limits, &customer, it)?))
+        })
     }
 
     #[test]
     fn failures_that_another_gateway_connects_demote_once_the_asr_is_below_the_limit() {
-        assert_eq!(demoted(&[(99, "a", FailedAlone)]), Some((10, Shortfall::Asr { answered: 0, of: 10 })));
+        assert_eq!(
+            demoted(&[(99, "a", FailedAlone)]),
+            Some((
+                10,
+                Shortfall::Asr {
+                    answered: 0,
+                    of: 10
+                }
+            ))
+        );
         // The window has 20 calls: 10 of 20 are at the limit, 9 of 20 below it.
         let later = demoted(&[(100, "a", Answered), (99, "a", FailedAlone)]);
-        assert_eq!(later, Some((111, Shortfall::Asr { answered: 9, of: 20 })));
+        assert_eq!(
+            later,
+            Some((
+                111,
+                Shortfall::Asr {
+                    answered: 9,
+                    of: 20
+                }
+            ))
+        );
     }
 
     #[test]
     fn the_other_failures_of_one_customer_never_demote_and_do_not_hide_a_fault() {
         assert_eq!(demoted(&[(1_000, "a", Failed)]), None);
-        assert_eq!(demoted(&[(12, "b", Answered), (1_000, "a", Failed), (3, "b", Failed)]), None);
+        assert_eq!(
+            demoted(&[(12, "b", Answered), (1_000, "a", Failed), (3, "b", Failed)]),
+            None
+        );
         let both = demoted(&[(1_000, "a", Failed), (99, "b", Failed)]);
-        assert_eq!(both, Some((1_010, Shortfall::Asr { answered: 0, of: 10 })));
+        assert_eq!(
+            both,
+            Some((
+                1_010,
+                Shortfall::Asr {
+                    answered: 0,
+                    of: 10
+                }
+            ))
+        );
     }
 
     #[test]
@@ -223,7 +282,10 @@ mod tests {
 
     #[test]
     fn a_caller_that_gives_up_counts_only_after_the_limit() {
-        assert_eq!(demoted(&[(1_000, "a", Silence(Duration::from_secs(2)))]), None);
+        assert_eq!(
+            demoted(&[(1_000, "a", Silence(Duration::from_secs(2)))]),
+            None
+        );
         let late = demoted(&[(99, "a", Silence(Duration::from_secs(9)))]);
         assert_eq!(late, Some((10, Shortfall::Pdd { slow: 10, of: 10 })));
     }

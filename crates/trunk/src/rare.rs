@@ -24,7 +24,10 @@ impl<T: Defaults> Rare<T> {
     }
 
     pub(crate) fn get_mut(&mut self) -> &mut T {
-        Arc::make_mut(self.0.get_or_insert_with(|| Arc::new(T::defaults().clone())))
+        Arc::make_mut(
+            self.0
+                .get_or_insert_with(|| Arc::new(T::defaults().clone())),
+        )
     }
 
     /// Frees the memory if a change has left all settings at their defaults.

@@ -118,7 +118,9 @@ impl Unfollowed {
             Unfollowed::NotWanted => "redirect.follow: the redirect is not followed",
             Unfollowed::Progressed => "redirect.after_progress: the redirect came after ringing",
             Unfollowed::TooManyHops => "redirect.max_hops: too many redirects in a row",
-            Unfollowed::Untrusted | Unfollowed::Unauthorized => "redirect.trusted: no Contact may be called",
+            Unfollowed::Untrusted | Unfollowed::Unauthorized => {
+                "redirect.trusted: no Contact may be called"
+            }
             Unfollowed::Loop => "redirect: each Contact was called before",
         }
     }
@@ -146,7 +148,11 @@ impl Redirect {
         if progressed && self.stops_after_progress() {
             return Err(Unfollowed::Progressed);
         }
-        let hops = from.redirected.as_ref().map_or(0, |before| before.hops).saturating_add(1);
+        let hops = from
+            .redirected
+            .as_ref()
+            .map_or(0, |before| before.hops)
+            .saturating_add(1);
         let mut max_hops = self.max_hops;
         if planted("redirect-hops-uncounted") {
             max_hops = u8::MAX;
@@ -157,14 +163,17 @@ impl Redirect {
         // Stable: Contacts of the same preference keep their order.
         offered.sort_by_key(|contact| std::cmp::Reverse(contact.q));
         let forwarder = self.forwarder(&from.party);
-        let mut leads_nowhere = forwarder.map_or(Unfollowed::Untrusted, |_| Unfollowed::Unauthorized);
+        let mut leads_nowhere =
+            forwarder.map_or(Unfollowed::Untrusted, |_| Unfollowed::Unauthorized);
         let mut allowed = Vec::new();
         for contact in offered {
             match (self.rule(&contact.host), forwarder) {
                 _ if allowed.len() >= TARGETS_MAX
                     || self.denies(&contact.host)
                     || self.denies(&contact.uri_host) => {}
-                (Some(rule), _) => allowed.push(self.sent_on(from, contact, rule.to_string(), hops)),
+                (Some(rule), _) => {
+                    allowed.push(self.sent_on(from, contact, rule.to_string(), hops))
+                }
                 (None, Some(_)) if planted("stranger-forwarded-to") => {
                     allowed.push(self.sent_on(from, contact, String::new(), hops));
                 }
@@ -185,7 +194,8 @@ impl Redirect {
         let mut targets: Vec<Target> = Vec::new();
         for target in allowed.into_iter().take(TARGETS_MAX) {
             // RFC 3261 §8.1.3.4: no URI comes into the target set more than once.
-            let known = |uri: &str| tried.contains(&uri) || targets.iter().any(|target| target.uri == uri);
+            let known =
+                |uri: &str| tried.contains(&uri) || targets.iter().any(|target| target.uri == uri);
             if planted("redirect-contact-twice") && !tried.contains(&target.uri.as_str()) {
                 targets.push(target);
                 continue;
@@ -198,7 +208,11 @@ impl Redirect {
                 targets.push(target);
             }
         }
-        if targets.is_empty() { Err(Unfollowed::Loop) } else { Ok(targets) }
+        if targets.is_empty() {
+            Err(Unfollowed::Loop)
+        } else {
+            Ok(targets)
+        }
     }
 
     fn stops_after_progress(&self) -> bool {
@@ -234,8 +248,18 @@ impl Redirect {
             slots.clear();
         }
         let honoured = self.embedded_headers == EmbeddedHeaders::Honour;
-        let headers = if honoured { contact.headers } else { Vec::new() };
-        let redirected = Redirected { server: from.uri.clone(), rule, hops, headers, reauthorized: false };
+        let headers = if honoured {
+            contact.headers
+        } else {
+            Vec::new()
+        };
+        let redirected = Redirected {
+            server: from.uri.clone(),
+            rule,
+            hops,
+            headers,
+            reauthorized: false,
+        };
         Target {
             party: from.party.clone(),
             host: contact.host,
@@ -268,18 +292,54 @@ fn is_private(host: &Host) -> bool {
 /// The targets of a call that `trunk` forwards. The call that was redirected keeps what it holds, and each holds besides
 /// what a call of that trunk to there would.
 fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
-    let Plan { called, tenant, slots, windows, targets, emergency, rating, .. } = plan;
-    let (slots, windows) = if emergency { (Vec::new(), Vec::new()) } else { (slots, windows) };
+    let Plan {
+        called,
+        tenant,
+        slots,
+        windows,
+        targets,
+        emergency,
+        rating,
+        ..
+    } = plan;
+    let (slots, windows) = if emergency {
+        (Vec::new(), Vec::new())
+    } else {
+        (slots, windows)
+    };
     let is_new = |slot: &Slot| !from.slots.contains(slot);
-    let held: Vec<Slot> = from.slots.iter().cloned().chain(slots.into_iter().filter(is_new)).collect();
-    let forwarded = Forwarded { trunk: trunk.clone(), tenant, called, windows, routing_number: None, rating };
+    let held: Vec<Slot> = from
+        .slots
+        .iter()
+        .cloned()
+        .chain(slots.into_iter().filter(is_new))
+        .collect();
+    let forwarded = Forwarded {
+        trunk: trunk.clone(),
+        tenant,
+        called,
+        windows,
+        routing_number: None,
+        rating,
+    };
 
     let onward = targets.into_iter().map(|target| {
-        let own = target.slots.into_iter().filter(|slot| !emergency && !held.contains(slot));
+        let own = target
+            .slots
+            .into_iter()
+            .filter(|slot| !emergency && !held.contains(slot));
         // A number of ours may forward the call again: then its trunk pays for that leg.
-        let forwarded = target.forwarded.unwrap_or_else(|| Box::new(forwarded.clone()));
+        let forwarded = target
+            .forwarded
+            .unwrap_or_else(|| Box::new(forwarded.clone()));
         let (server, rule) = (from.uri.clone(), forwarded.trunk.to_string());
-        let redirected = Redirected { server, rule, hops, headers: Vec::new(), reauthorized: true };
+        let redirected = Redirected {
+            server,
+            rule,
+            hops,
+            headers: Vec::new(),
+            reauthorized: true,
+        };
         Target {
             slots: held.iter().cloned().chain(own).collect(),
             is_failover: from.is_failover,
@@ -306,12 +366,18 @@ mod tests {
     fn server() -> Target {
         let name = Name::new("easycall").unwrap();
         Target {
-            party: Party::Trunk { name: name.clone(), account: None },
+            party: Party::Trunk {
+                name: name.clone(),
+                account: None,
+            },
             uri: "sip:80032555939@55.55.5.6".into(),
             host: Host::parse("55.55.5.6").unwrap(),
             port: None,
             transport: Transport::Udp,
-            slots: vec![Slot { scope: Scope::Trunk(name), side: Side::Egress }],
+            slots: vec![Slot {
+                scope: Scope::Trunk(name),
+                side: Side::Egress,
+            }],
             is_failover: false,
             registered: None,
             redirected: None,
@@ -338,23 +404,48 @@ mod tests {
     }
 
     fn policy(trusted: &[&str], deny: &[&str]) -> Redirect {
-        let read = |list: &[&str]| list.iter().map(|text| HostPattern::parse(text).unwrap()).collect();
-        Redirect { follow: true, trusted: read(trusted), deny: read(deny), ..Redirect::default() }
+        let read = |list: &[&str]| {
+            list.iter()
+                .map(|text| HostPattern::parse(text).unwrap())
+                .collect()
+        };
+        Redirect {
+            follow: true,
+            trusted: read(trusted),
+            deny: read(deny),
+            ..Redirect::default()
+        }
     }
 
     fn hosts(followed: Result<Vec<Target>, Unfollowed>) -> Result<Vec<String>, Unfollowed> {
-        followed.map(|targets| targets.iter().map(|target| target.host.to_string()).collect())
+        followed.map(|targets| {
+            targets
+                .iter()
+                .map(|target| target.host.to_string())
+                .collect()
+        })
     }
 
     #[test]
     fn ps3_ps8_a_trusted_address_is_followed_with_the_user_that_the_server_says() {
         let policy = policy(&["193.148.210.22", "195.111.134.0/24"], &[]);
-        let followed =
-            policy.follow(302, false, &server(), vec![contact("195.111.134.55", 1000)], &[], NOBODY);
-        let [target] = &followed.unwrap()[..] else { panic!("one Contact, one target") };
+        let followed = policy.follow(
+            302,
+            false,
+            &server(),
+            vec![contact("195.111.134.55", 1000)],
+            &[],
+            NOBODY,
+        );
+        let [target] = &followed.unwrap()[..] else {
+            panic!("one Contact, one target")
+        };
         assert_eq!(target.uri, "sip:12035554433@195.111.134.55");
         let redirected = target.redirected.as_ref().unwrap();
-        assert_eq!((redirected.rule.as_str(), redirected.hops), ("195.111.134.0/24", 1));
+        assert_eq!(
+            (redirected.rule.as_str(), redirected.hops),
+            ("195.111.134.0/24", 1)
+        );
         assert_eq!(redirected.server, "sip:80032555939@55.55.5.6");
     }
 
@@ -383,8 +474,14 @@ mod tests {
     #[test]
     fn ps14_what_is_denied_is_not_followed_though_it_is_trusted() {
         let offered = || vec![contact("193.148.210.22", 1000)];
-        let (open, closed) = (policy(&["0.0.0.0/0"], &[]), policy(&["0.0.0.0/0"], &["193.148.0.0/16"]));
-        assert!(open.follow(302, false, &server(), offered(), &[], NOBODY).is_ok());
+        let (open, closed) = (
+            policy(&["0.0.0.0/0"], &[]),
+            policy(&["0.0.0.0/0"], &["193.148.0.0/16"]),
+        );
+        assert!(
+            open.follow(302, false, &server(), offered(), &[], NOBODY)
+                .is_ok()
+        );
         assert_eq!(
             hosts(closed.follow(302, false, &server(), offered(), &[], NOBODY)),
             Err(Unfollowed::Untrusted)
@@ -395,10 +492,19 @@ mod tests {
 
     #[test]
     fn ps13_a_chain_ends_at_max_hops_and_a_circle_at_once() {
-        let policy = Redirect { max_hops: 2, ..policy(&["192.0.2.0/24"], &[]) };
+        let policy = Redirect {
+            max_hops: 2,
+            ..policy(&["192.0.2.0/24"], &[])
+        };
         let offered = |last: u8| vec![contact(&format!("192.0.2.{last}"), 1000)];
-        let first = policy.follow(302, false, &server(), offered(1), &[], NOBODY).unwrap().remove(0);
-        let second = policy.follow(302, false, &first, offered(2), &[], NOBODY).unwrap().remove(0);
+        let first = policy
+            .follow(302, false, &server(), offered(1), &[], NOBODY)
+            .unwrap()
+            .remove(0);
+        let second = policy
+            .follow(302, false, &first, offered(2), &[], NOBODY)
+            .unwrap()
+            .remove(0);
         assert_eq!(second.redirected.as_ref().unwrap().hops, 2);
         assert_eq!(
             hosts(policy.follow(302, false, &second, offered(3), &[], NOBODY)),
@@ -409,35 +515,64 @@ mod tests {
             hosts(policy.follow(302, false, &server(), offered(1), &tried, NOBODY)),
             Err(Unfollowed::Loop)
         );
-        assert!(policy.follow(302, false, &server(), offered(2), &tried, NOBODY).is_ok());
+        assert!(
+            policy
+                .follow(302, false, &server(), offered(2), &tried, NOBODY)
+                .is_ok()
+        );
     }
 
     /// RFC 3261 §8.1.3.4.
     #[test]
     fn ps13_a_uri_that_a_server_names_twice_is_one_target_and_two_uris_are_two() {
         let policy = policy(&["192.0.2.0/24"], &[]);
-        let follow = |offered| hosts(policy.follow(302, false, &server(), offered, &[], NOBODY)).unwrap();
-        let twice = vec![contact("192.0.2.1", 700), contact("192.0.2.2", 800), contact("192.0.2.1", 900)];
+        let follow =
+            |offered| hosts(policy.follow(302, false, &server(), offered, &[], NOBODY)).unwrap();
+        let twice = vec![
+            contact("192.0.2.1", 700),
+            contact("192.0.2.2", 800),
+            contact("192.0.2.1", 900),
+        ];
         assert_eq!(follow(twice), ["192.0.2.1", "192.0.2.2"]);
-        assert_eq!(follow(vec![contact("192.0.2.1", 700), contact("192.0.2.2", 800)]).len(), 2);
+        assert_eq!(
+            follow(vec![contact("192.0.2.1", 700), contact("192.0.2.2", 800)]).len(),
+            2
+        );
     }
 
     #[test]
     fn ps6_ps17_ps18_what_is_not_followed_at_all() {
         let on = policy(&["192.0.2.1"], &[]);
         let follow = |policy: &Redirect, status, progressed| {
-            hosts(policy.follow(status, progressed, &server(), vec![contact("192.0.2.1", 1000)], &[], NOBODY))
+            hosts(policy.follow(
+                status,
+                progressed,
+                &server(),
+                vec![contact("192.0.2.1", 1000)],
+                &[],
+                NOBODY,
+            ))
         };
         for status in [300, 301, 302] {
             assert!(follow(&on, status, false).is_ok(), "{status}");
         }
         for status in [305, 380, 399] {
-            assert_eq!(follow(&on, status, false), Err(Unfollowed::NotWanted), "{status}");
+            assert_eq!(
+                follow(&on, status, false),
+                Err(Unfollowed::NotWanted),
+                "{status}"
+            );
         }
-        let off = Redirect { follow: false, ..on.clone() };
+        let off = Redirect {
+            follow: false,
+            ..on.clone()
+        };
         assert_eq!(follow(&off, 302, false), Err(Unfollowed::NotWanted));
         assert_eq!(follow(&on, 302, true), Err(Unfollowed::Progressed));
-        let later = Redirect { after_progress: AfterProgress::Continue, ..on };
+        let later = Redirect {
+            after_progress: AfterProgress::Continue,
+            ..on
+        };
         assert!(follow(&later, 302, true).is_ok());
     }
 
@@ -446,7 +581,9 @@ mod tests {
         let slot = |scope, side| Slot { scope, side };
         let carrier = Name::new("carrier").unwrap();
         let target = Target {
-            party: Party::Gateway { name: carrier.clone() },
+            party: Party::Gateway {
+                name: carrier.clone(),
+            },
             uri: format!("sip:{called}@198.51.100.1"),
             host: Host::parse("198.51.100.1").unwrap(),
             slots: vec![slot(Scope::Gateway(carrier), Side::Egress)],
@@ -456,7 +593,10 @@ mod tests {
             called: called.into(),
             direction: Direction::Out,
             tenant: None,
-            slots: vec![slot(Scope::Trunk(Name::new("mobile").unwrap()), Side::Ingress)],
+            slots: vec![slot(
+                Scope::Trunk(Name::new("mobile").unwrap()),
+                Side::Ingress,
+            )],
             windows: vec![Name::new("mobile").unwrap()],
             targets: vec![target],
             emergency: false,
@@ -477,19 +617,44 @@ mod tests {
     fn ps5_ps20_a_stranger_is_not_called_and_its_number_is_as_a_call_of_the_forwarding_trunk() {
         let policy = reauthorizes(policy(&["193.148.210.22"], &["203.0.113.66"]));
         let forwards = |trunk: &Name, user: &str| (trunk.as_str() == "mobile").then(|| plan(user));
-        let offered =
-            vec![contact("198.51.100.7", 500), contact("193.148.210.22", 1000), contact("203.0.113.66", 900)];
-        let targets = policy.follow(302, false, &server(), offered, &[], &forwards).unwrap();
+        let offered = vec![
+            contact("198.51.100.7", 500),
+            contact("193.148.210.22", 1000),
+            contact("203.0.113.66", 900),
+        ];
+        let targets = policy
+            .follow(302, false, &server(), offered, &[], &forwards)
+            .unwrap();
         let uris: Vec<_> = targets.iter().map(|target| target.uri.as_str()).collect();
-        assert_eq!(uris, ["sip:12035554433@193.148.210.22", "sip:12035554433@198.51.100.1"]);
+        assert_eq!(
+            uris,
+            [
+                "sip:12035554433@193.148.210.22",
+                "sip:12035554433@198.51.100.1"
+            ]
+        );
         let redirected = targets[1].redirected.as_ref().unwrap();
         assert_eq!(redirected.rule, "mobile");
         assert_eq!(targets[1].forwarded.as_ref().unwrap().called, "12035554433");
-        let held: Vec<_> =
-            targets[1].slots.iter().map(|slot| (slot.scope.name().as_str(), slot.side)).collect();
-        let expected = [("easycall", Side::Egress), ("mobile", Side::Ingress), ("carrier", Side::Egress)];
-        assert_eq!(held, expected, "its own, the forwarding trunk's and the carrier's");
-        assert_eq!(targets[0].slots, server().slots, "what is trusted holds no more than before");
+        let held: Vec<_> = targets[1]
+            .slots
+            .iter()
+            .map(|slot| (slot.scope.name().as_str(), slot.side))
+            .collect();
+        let expected = [
+            ("easycall", Side::Egress),
+            ("mobile", Side::Ingress),
+            ("carrier", Side::Egress),
+        ];
+        assert_eq!(
+            held, expected,
+            "its own, the forwarding trunk's and the carrier's"
+        );
+        assert_eq!(
+            targets[0].slots,
+            server().slots,
+            "what is trusted holds no more than before"
+        );
     }
 
     #[test]
@@ -497,12 +662,22 @@ mod tests {
         let offered = || vec![contact("10.1.2.3", 1000)];
         let anyone: Forwards<'_> = &|_, user| Some(plan(user));
         let follow = |trusted: &[&str], from: &Target| {
-            hosts(reauthorizes(policy(trusted, &[])).follow(302, false, from, offered(), &[], anyone))
+            hosts(reauthorizes(policy(trusted, &[])).follow(
+                302,
+                false,
+                from,
+                offered(),
+                &[],
+                anyone,
+            ))
         };
         assert_eq!(follow(&[], &server()), Err(Unfollowed::Unauthorized));
         assert!(follow(&["10.0.0.0/8"], &server()).is_ok());
         // The twin: a server in a private network may redirect to a private address.
-        let inside = Target { host: Host::parse("10.9.9.9").unwrap(), ..server() };
+        let inside = Target {
+            host: Host::parse("10.9.9.9").unwrap(),
+            ..server()
+        };
         assert!(follow(&[], &inside).is_ok());
     }
 
@@ -510,24 +685,46 @@ mod tests {
     fn ps5_what_the_forwarding_trunk_may_not_call_is_not_called() {
         let offered = || vec![contact("198.51.100.7", 500)];
         let strict = policy(&[], &[]);
-        let follow =
-            |policy: &Redirect, forwards| policy.follow(302, false, &server(), offered(), &[], forwards);
+        let follow = |policy: &Redirect, forwards| {
+            policy.follow(302, false, &server(), offered(), &[], forwards)
+        };
         let anyone: Forwards<'_> = &|_, user| Some(plan(user));
-        assert_eq!(hosts(follow(&reauthorizes(strict.clone()), NOBODY)), Err(Unfollowed::Unauthorized));
-        assert_eq!(hosts(follow(&strict, anyone)), Err(Unfollowed::Untrusted), "the twin: `reject`");
+        assert_eq!(
+            hosts(follow(&reauthorizes(strict.clone()), NOBODY)),
+            Err(Unfollowed::Unauthorized)
+        );
+        assert_eq!(
+            hosts(follow(&strict, anyone)),
+            Err(Unfollowed::Untrusted),
+            "the twin: `reject`"
+        );
         // A gateway is not a trunk: without `reauthorize_as` the leg would have no payer.
-        let nobody = Redirect { reauthorize_as: None, ..reauthorizes(strict) };
-        let from = Target { party: plan("1").targets.remove(0).party, ..server() };
+        let nobody = Redirect {
+            reauthorize_as: None,
+            ..reauthorizes(strict)
+        };
+        let from = Target {
+            party: plan("1").targets.remove(0).party,
+            ..server()
+        };
         let followed = nobody.follow(302, false, &from, offered(), &[], anyone);
         assert_eq!(hosts(followed), Err(Unfollowed::Untrusted));
     }
 
     #[test]
     fn ps15_header_fields_of_a_contact_are_honoured_where_the_trunk_says_so() {
-        for (embedded_headers, expected) in [(EmbeddedHeaders::Honour, 1), (EmbeddedHeaders::Drop, 0)] {
-            let policy = Redirect { embedded_headers, ..policy(&["192.0.2.1"], &[]) };
+        for (embedded_headers, expected) in
+            [(EmbeddedHeaders::Honour, 1), (EmbeddedHeaders::Drop, 0)]
+        {
+            let policy = Redirect {
+                embedded_headers,
+                ..policy(&["192.0.2.1"], &[])
+            };
             let offered = vec![contact("192.0.2.1", 1000)];
-            let target = policy.follow(302, false, &server(), offered, &[], NOBODY).unwrap().remove(0);
+            let target = policy
+                .follow(302, false, &server(), offered, &[], NOBODY)
+                .unwrap()
+                .remove(0);
             assert_eq!(target.redirected.unwrap().headers.len(), expected);
         }
     }

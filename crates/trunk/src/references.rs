@@ -45,8 +45,18 @@ impl Resource {
                 settings(&mut found, &trunk.settings);
             }
             Resource::Gateway(gateway) => {
-                one(&mut found, Kind::Tenant, gateway.tenant.as_ref(), &["tenant"]);
-                one(&mut found, Kind::Tariff, gateway.tariff.as_ref(), &["tariff"]);
+                one(
+                    &mut found,
+                    Kind::Tenant,
+                    gateway.tenant.as_ref(),
+                    &["tenant"],
+                );
+                one(
+                    &mut found,
+                    Kind::Tariff,
+                    gateway.tariff.as_ref(),
+                    &["tariff"],
+                );
                 settings(&mut found, &gateway.settings);
             }
             Resource::Number(number) => {
@@ -64,12 +74,25 @@ impl Resource {
             Resource::Route(route) => {
                 one(&mut found, Kind::Tenant, route.tenant.as_ref(), &["tenant"]);
                 gateways(&mut found, &route.gateways);
-                one(&mut found, Kind::Schedule, route.during.as_ref(), &["during"]);
-                one(&mut found, Kind::Schedule, route.outside.as_ref(), &["outside"]);
+                one(
+                    &mut found,
+                    Kind::Schedule,
+                    route.during.as_ref(),
+                    &["during"],
+                );
+                one(
+                    &mut found,
+                    Kind::Schedule,
+                    route.outside.as_ref(),
+                    &["outside"],
+                );
             }
-            Resource::Schedule(schedule) => {
-                one(&mut found, Kind::Tenant, schedule.tenant.as_ref(), &["tenant"])
-            }
+            Resource::Schedule(schedule) => one(
+                &mut found,
+                Kind::Tenant,
+                schedule.tenant.as_ref(),
+                &["tenant"],
+            ),
             Resource::Region(_)
             | Resource::Tenant(_)
             | Resource::Tariff(_)
@@ -83,45 +106,81 @@ impl Resource {
 
 fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
     targets(found, &settings.delivery.targets, &["delivery", "targets"]);
-    targets(found, &settings.delivery.failover, &["delivery", "failover"]);
-    one(found, Kind::Trunk, settings.redirect.reauthorize_as.as_ref(), &["redirect", "reauthorize_as"]);
+    targets(
+        found,
+        &settings.delivery.failover,
+        &["delivery", "failover"],
+    );
+    one(
+        found,
+        Kind::Trunk,
+        settings.redirect.reauthorize_as.as_ref(),
+        &["redirect", "reauthorize_as"],
+    );
 }
 
 fn gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
     for (item, name) in gateways.iter().enumerate() {
         let (kind, name) = (Kind::Gateway, name.clone());
-        found.push(Reference { kind, name, path: vec!["gateways"], item: Some(item) });
+        found.push(Reference {
+            kind,
+            name,
+            path: vec!["gateways"],
+            item: Some(item),
+        });
     }
 }
 
 fn one(found: &mut Vec<Reference>, kind: Kind, name: Option<&Name>, path: &[&'static str]) {
     if let Some(name) = name {
-        found.push(Reference { kind, name: name.clone(), path: path.to_vec(), item: None });
+        found.push(Reference {
+            kind,
+            name: name.clone(),
+            path: path.to_vec(),
+            item: None,
+        });
     }
 }
 
 fn targets(found: &mut Vec<Reference>, targets: &[TargetSpec], path: &[&'static str]) {
     for (item, target) in targets.iter().enumerate() {
         for (kind, name) in target.names() {
-            found.push(Reference { kind, name: name.clone(), path: path.to_vec(), item: Some(item) });
+            found.push(Reference {
+                kind,
+                name: name.clone(),
+                path: path.to_vec(),
+                item: Some(item),
+            });
         }
     }
 }
 
 impl Resources {
     /// The resources that refer to this one, ignoring self-references.
-    pub fn mentions<'a>(&'a self, kind: Kind, name: &'a Name) -> impl Iterator<Item = ResourceRef> + 'a {
+    pub fn mentions<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a Name,
+    ) -> impl Iterator<Item = ResourceRef> + 'a {
         self.index.links.mentions(kind, name)
     }
 
     /// The flows whose steps name a resource.
-    pub fn flows_naming<'a>(&'a self, kind: Kind, name: &'a Name) -> impl Iterator<Item = &'a Name> {
+    pub fn flows_naming<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a Name,
+    ) -> impl Iterator<Item = &'a Name> {
         self.index.flows.naming(kind, name)
     }
 
     /// The flows that have [mistakes](Flow::mistakes), by name.
     pub fn broken_flows(&self) -> impl Iterator<Item = &Flow> {
-        self.index.flows.broken().into_iter().filter_map(|name| self.flows.get(name).map(|flow| &**flow))
+        self.index
+            .flows
+            .broken()
+            .into_iter()
+            .filter_map(|name| self.flows.get(name).map(|flow| &**flow))
     }
 
     /// Whether there is such a resource.
@@ -146,28 +205,53 @@ impl Resources {
     /// Checks what has changed since [`Resources::settle`].
     pub(crate) fn check(&self) -> Result<(), ApplyError> {
         if let Some((by, kind, name)) = self.index.links.dangling() {
-            return Err(ApplyError::Dangling { by, kind, name: name.to_string() });
+            return Err(ApplyError::Dangling {
+                by,
+                kind,
+                name: name.to_string(),
+            });
         }
         self.index.check_usernames()?;
         self.index.ranges.check()?;
-        if self.index.routing_changes.has_conflict(self) { self.check_ways() } else { Ok(()) }
+        if self.index.routing_changes.has_conflict(self) {
+            self.check_ways()
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether routes and prices leave no doubt where a call goes. It reads all routes, so that the error names the first conflict.
     pub(crate) fn check_ways(&self) -> Result<(), ApplyError> {
         let mut owners = BTreeMap::new();
         for route in self.routes.values() {
-            for gateway in route.gateways.iter().filter_map(|name| self.gateways.get(name)) {
-                if let Some(tenant) = gateway.tenant.as_ref().filter(|it| route.tenant.as_ref() != Some(it)) {
+            for gateway in route
+                .gateways
+                .iter()
+                .filter_map(|name| self.gateways.get(name))
+            {
+                if let Some(tenant) = gateway
+                    .tenant
+                    .as_ref()
+                    .filter(|it| route.tenant.as_ref() != Some(it))
+                {
                     let (route, gateway) = (route.name.clone(), gateway.name.clone());
-                    return Err(ApplyError::ForeignGateway { route, gateway, tenant: tenant.clone() });
+                    return Err(ApplyError::ForeignGateway {
+                        route,
+                        gateway,
+                        tenant: tenant.clone(),
+                    });
                 }
             }
             for prefix in route.beginnings() {
                 let first = owners.insert((route.scope(), prefix), &route.name);
                 if let Some(first) = first.filter(|first| **first != route.name) {
-                    let (prefix, first, second) = (prefix.to_owned(), first.clone(), route.name.clone());
-                    return Err(ApplyError::SharedPrefix { prefix, first, second });
+                    let (prefix, first, second) =
+                        (prefix.to_owned(), first.clone(), route.name.clone());
+                    return Err(ApplyError::SharedPrefix {
+                        prefix,
+                        first,
+                        second,
+                    });
                 }
             }
         }
@@ -180,20 +264,30 @@ impl Resources {
             .gateways
             .values()
             .filter_map(|it| Some((&it.name, &self.tariffs.get(it.tariff.as_ref()?)?.currency)));
-        let Some((first, currency)) = priced.next() else { return Ok(()) };
+        let Some((first, currency)) = priced.next() else {
+            return Ok(());
+        };
         match priced.find(|(_, other)| *other != currency) {
-            Some((second, _)) => Err(ApplyError::Currencies { first: first.clone(), second: second.clone() }),
+            Some((second, _)) => Err(ApplyError::Currencies {
+                first: first.clone(),
+                second: second.clone(),
+            }),
             None => Ok(()),
         }
     }
 
     /// Replaces each `password_stored = true` by the password that is stored.
-    pub(crate) fn keep_stored_passwords(&self, mut resource: Resource) -> Result<Resource, ApplyError> {
+    pub(crate) fn keep_stored_passwords(
+        &self,
+        mut resource: Resource,
+    ) -> Result<Resource, ApplyError> {
         let (kind, name) = (resource.kind(), resource.name().to_owned());
         let (accounts, stored): (&mut Vec<Account>, &[Account]) = match &mut resource {
             Resource::Trunk(trunk) => {
-                let stored =
-                    self.trunks.get(&trunk.name).map_or(&[][..], |old: &std::sync::Arc<Trunk>| &old.accounts);
+                let stored = self
+                    .trunks
+                    .get(&trunk.name)
+                    .map_or(&[][..], |old: &std::sync::Arc<Trunk>| &old.accounts);
                 (&mut trunk.accounts, stored)
             }
             Resource::Gateway(gateway) => {
@@ -205,7 +299,10 @@ impl Resources {
             }
             Resource::Sink(sink) => {
                 let stored = self.sinks.get(&sink.name);
-                for (key, secret) in sink.secrets_mut().filter(|(_, secret)| **secret == Secret::Keep) {
+                for (key, secret) in sink
+                    .secrets_mut()
+                    .filter(|(_, secret)| **secret == Secret::Keep)
+                {
                     let old = stored.and_then(|old| old.secrets().find(|(known, _)| *known == key));
                     let Some((_, old)) = old else {
                         return Err(ApplyError::NoStoredPassword {
@@ -228,7 +325,11 @@ impl Resources {
                 Some(old) => account.password = old.password.clone(),
                 None => {
                     let username = account.username.clone();
-                    return Err(ApplyError::NoStoredPassword { kind, name, username });
+                    return Err(ApplyError::NoStoredPassword {
+                        kind,
+                        name,
+                        username,
+                    });
                 }
             }
         }

@@ -21,7 +21,10 @@ impl Party {
         if resources.regions.is_empty() {
             return None;
         }
-        resources.regions.get(resources.trunks.get(self.trunk()?)?.region.as_ref()?).map(|region| &**region)
+        resources
+            .regions
+            .get(resources.trunks.get(self.trunk()?)?.region.as_ref()?)
+            .map(|region| &**region)
     }
 }
 
@@ -30,14 +33,24 @@ impl Ours<'_> {
     /// a region, accepts any address.
     pub fn outside_region(self, party: &Party, resources: &Resources) -> Option<String> {
         let region = party.region(resources)?;
-        let list = if !self.signalling.iter().any(|address| region.signalling.contains(address)) {
+        let list = if !self
+            .signalling
+            .iter()
+            .any(|address| region.signalling.contains(address))
+        {
             "signalling"
-        } else if self.media.is_some_and(|address| !region.media.contains(&address)) {
+        } else if self
+            .media
+            .is_some_and(|address| !region.media.contains(&address))
+        {
             "media"
         } else {
             return None;
         };
-        Some(format!("trunk.region: no {list} address of region {} is held here", region.name))
+        Some(format!(
+            "trunk.region: no {list} address of region {} is held here",
+            region.name
+        ))
     }
 }
 
@@ -62,12 +75,26 @@ mod tests {
         let check = |region: Region, signalling: &str, media: Option<&str>| {
             let mut resources = Resources::default();
             let free = Resource::Trunk(Box::new(Trunk::new(name("free"))));
-            let set = vec![Resource::Region(region), Resource::Trunk(Box::new(trunk.clone())), free];
+            let set = vec![
+                Resource::Region(region),
+                Resource::Trunk(Box::new(trunk.clone())),
+                free,
+            ];
             resources.apply(set).expect("all names exist");
             let signalling = [at(signalling)];
-            let ours = Ours { signalling: &signalling, media: media.map(at) };
-            let of =
-                |trunk| ours.outside_region(&Party::Trunk { name: name(trunk), account: None }, &resources);
+            let ours = Ours {
+                signalling: &signalling,
+                media: media.map(at),
+            };
+            let of = |trunk| {
+                ours.outside_region(
+                    &Party::Trunk {
+                        name: name(trunk),
+                        account: None,
+                    },
+                    &resources,
+                )
+            };
             assert_eq!(of("free"), None);
             of("office")
         };
@@ -75,10 +102,19 @@ mod tests {
         assert_eq!(check(eu(), "203.0.113.2", Some("203.0.113.9")), None);
         assert_eq!(check(eu(), "203.0.113.2", None), None);
         let signalling = "trunk.region: no signalling address of region eu is held here";
-        assert_eq!(check(eu(), "203.0.113.9", None).as_deref(), Some(signalling));
+        assert_eq!(
+            check(eu(), "203.0.113.9", None).as_deref(),
+            Some(signalling)
+        );
         let media = "trunk.region: no media address of region eu is held here";
-        assert_eq!(check(eu(), "203.0.113.2", Some("203.0.113.1")).as_deref(), Some(media));
+        assert_eq!(
+            check(eu(), "203.0.113.2", Some("203.0.113.1")).as_deref(),
+            Some(media)
+        );
         // No node can serve a region that publishes no address.
-        assert_eq!(check(region(&[], &[]), "203.0.113.2", None).as_deref(), Some(signalling));
+        assert_eq!(
+            check(region(&[], &[]), "203.0.113.2", None).as_deref(),
+            Some(signalling)
+        );
     }
 }

@@ -133,8 +133,11 @@ impl RegistrationClient {
         // Between three quarters and nine tenths of it: time for some attempts, and never all accounts at once. A tenth of a
         // minute would be time for one: there it is between a half and two thirds.
         let granted = u64::from(seconds) * 1_000;
-        let (least, spread) =
-            if seconds <= BRIEF_S { (granted / 2, granted / 6) } else { (granted * 3 / 4, granted * 3 / 20) };
+        let (least, spread) = if seconds <= BRIEF_S {
+            (granted / 2, granted / 6)
+        } else {
+            (granted * 3 / 4, granted * 3 / 20)
+        };
         let after = Duration::from_millis(least + self.rng.below(spread.max(1)));
         self.due = Some(now + after.max(REFRESH_MIN));
     }
@@ -157,10 +160,16 @@ impl RegistrationClient {
     /// It registers again soon; later and later with a carrier that closes each connection (RFC 5626 §4.5).
     fn disconnected(&mut self, now: Instant) {
         let ((base, longest), (count, at)) = (PASSING, self.disconnected);
-        let count = if now.since(at) > longest * 2 { 0 } else { count };
+        let count = if now.since(at) > longest * 2 {
+            0
+        } else {
+            count
+        };
         self.disconnected = (count.saturating_add(1), now);
         let half = base.saturating_mul(1 << count.min(16)).min(longest) / 2;
-        let jitter = self.rng.below(u64::try_from(half.as_millis()).unwrap_or(u64::MAX));
+        let jitter = self
+            .rng
+            .below(u64::try_from(half.as_millis()).unwrap_or(u64::MAX));
         let again = now + half + Duration::from_millis(jitter);
         self.due = self.due.map(|due| due.min(again));
     }
@@ -198,14 +207,33 @@ impl Machine for RegistrationClient {
                 if least > self.expires_s && least <= MIN_EXPIRES_MAX =>
             {
                 self.expires_s = least;
-                self.ask(Stage::Asking { answers: 0, raised: true }, least, false);
+                self.ask(
+                    Stage::Asking {
+                        answers: 0,
+                        raised: true,
+                    },
+                    least,
+                    false,
+                );
             }
             (Stage::Asking { .. }, Input::TooBrief(_)) => self.failed(now, 423, Duration::ZERO),
-            (Stage::Asking { .. }, Input::Refused { status, retry_after_s }) => {
-                self.failed(now, status, Duration::from_secs(retry_after_s.unwrap_or(0).into()));
+            (
+                Stage::Asking { .. },
+                Input::Refused {
+                    status,
+                    retry_after_s,
+                },
+            ) => {
+                self.failed(
+                    now,
+                    status,
+                    Duration::from_secs(retry_after_s.unwrap_or(0).into()),
+                );
             }
             (Stage::Asking { .. }, Input::Silent) => self.failed(now, 408, Duration::ZERO),
-            (Stage::Waiting, Input::Leave) => self.ask(Stage::Leaving { answered: false }, 0, false),
+            (Stage::Waiting, Input::Leave) => {
+                self.ask(Stage::Leaving { answered: false }, 0, false)
+            }
             (Stage::Leaving { answered: false }, Input::Challenged { .. }) => {
                 self.ask(Stage::Leaving { answered: true }, 0, true);
             }
@@ -218,9 +246,18 @@ impl Machine for RegistrationClient {
                 | Input::Silent,
             ) => self.gone(),
             (Stage::Waiting, Input::Disconnected) => self.disconnected(now),
-            (Stage::Waiting, Input::Refresh(within)) => self.due = self.due.map(|due| due.min(now + within)),
+            (Stage::Waiting, Input::Refresh(within)) => {
+                self.due = self.due.map(|due| due.min(now + within))
+            }
             (Stage::Asking { .. }, Input::Restart) => {
-                self.ask(Stage::Asking { answers: 0, raised: false }, self.expires_s, false);
+                self.ask(
+                    Stage::Asking {
+                        answers: 0,
+                        raised: false,
+                    },
+                    self.expires_s,
+                    false,
+                );
             }
             (_, Input::Disconnected | Input::Refresh(_) | Input::Restart) => {}
             // Its owner waits for the answer first.
@@ -240,7 +277,14 @@ impl Machine for RegistrationClient {
 
     fn handle_timeout(&mut self, now: Instant) {
         if self.stage == Stage::Waiting && self.due.is_some_and(|due| due <= now) {
-            self.ask(Stage::Asking { answers: 0, raised: false }, self.expires_s, false);
+            self.ask(
+                Stage::Asking {
+                    answers: 0,
+                    raised: false,
+                },
+                self.expires_s,
+                false,
+            );
         }
     }
 
@@ -278,7 +322,11 @@ mod tests {
     }
 
     /// Handles an input at a time. Returns the outputs and the delay until the next timeout.
-    fn after(registrar: &mut RegistrationClient, now: u64, input: Input) -> (Vec<Output>, Option<Duration>) {
+    fn after(
+        registrar: &mut RegistrationClient,
+        now: u64,
+        input: Input,
+    ) -> (Vec<Output>, Option<Duration>) {
         registrar.handle(at(now), input);
         let wait = registrar.poll_timeout().map(|due| due.since(at(now)));
         (drain(registrar), wait)
@@ -287,7 +335,10 @@ mod tests {
     /// When fifty that were granted together are refreshed, the first first.
     fn refreshed(granted_s: u32) -> Vec<Duration> {
         let refreshed = |seed| {
-            let mut registrar = RegistrationClient { rng: Rng::from_u64(seed), ..asking() };
+            let mut registrar = RegistrationClient {
+                rng: Rng::from_u64(seed),
+                ..asking()
+            };
             let (outputs, wait) = after(&mut registrar, 1, Input::Granted(granted_s));
             assert_eq!(outputs, [Output::Bound(granted_s)]);
             wait.expect("it is refreshed")
@@ -301,14 +352,20 @@ mod tests {
     #[test]
     fn a_brief_one_is_refreshed_while_there_is_time_to_repeat_it() {
         let waits = refreshed(60);
-        assert!(waits[0] >= Duration::from_secs(30) && waits[49] <= Duration::from_secs(40), "{waits:?}");
+        assert!(
+            waits[0] >= Duration::from_secs(30) && waits[49] <= Duration::from_secs(40),
+            "{waits:?}"
+        );
         assert_eq!(refreshed(1)[0], REFRESH_MIN);
     }
 
     #[test]
     fn it_is_refreshed_between_three_quarters_and_nine_tenths_of_its_time() {
         let waits = refreshed(600);
-        assert!(waits[0] >= Duration::from_secs(450) && waits[49] <= Duration::from_secs(540), "{waits:?}");
+        assert!(
+            waits[0] >= Duration::from_secs(450) && waits[49] <= Duration::from_secs(540),
+            "{waits:?}"
+        );
         // Fifty that were granted together do not come back together.
         assert!(waits[49] - waits[0] > Duration::from_secs(45), "{waits:?}");
     }
@@ -317,27 +374,51 @@ mod tests {
     fn a_challenge_is_answered_once_and_a_stale_nonce_once_more() {
         let mut registrar = asking();
         let challenged = |stale| Input::Challenged { stale };
-        assert_eq!(after(&mut registrar, 0, challenged(false)).0, [ask(3_600, true)]);
-        assert_eq!(after(&mut registrar, 0, challenged(true)).0, [ask(3_600, true)]);
-        assert_eq!(after(&mut registrar, 0, challenged(true)).0, [Output::Failed(401)]);
+        assert_eq!(
+            after(&mut registrar, 0, challenged(false)).0,
+            [ask(3_600, true)]
+        );
+        assert_eq!(
+            after(&mut registrar, 0, challenged(true)).0,
+            [ask(3_600, true)]
+        );
+        assert_eq!(
+            after(&mut registrar, 0, challenged(true)).0,
+            [Output::Failed(401)]
+        );
 
         let mut wrong = asking();
         after(&mut wrong, 0, challenged(false));
         let (outputs, wait) = after(&mut wrong, 0, challenged(false));
         // A wrong password waits for half a minute at least: carriers close accounts.
         assert_eq!(outputs, [Output::Failed(401)]);
-        assert!(wait.is_some_and(|wait| wait >= Duration::from_secs(30)), "{wait:?}");
+        assert!(
+            wait.is_some_and(|wait| wait >= Duration::from_secs(30)),
+            "{wait:?}"
+        );
     }
 
     #[test]
     fn a_registrar_that_wants_longer_gets_it_once() {
-        let mut registrar = RegistrationClient { expires_s: 60, ..asking() };
-        assert_eq!(after(&mut registrar, 0, Input::TooBrief(600)).0, [ask(600, false)]);
-        assert_eq!(after(&mut registrar, 0, Input::TooBrief(900)).0, [Output::Failed(423)]);
+        let mut registrar = RegistrationClient {
+            expires_s: 60,
+            ..asking()
+        };
+        assert_eq!(
+            after(&mut registrar, 0, Input::TooBrief(600)).0,
+            [ask(600, false)]
+        );
+        assert_eq!(
+            after(&mut registrar, 0, Input::TooBrief(900)).0,
+            [Output::Failed(423)]
+        );
         // It remembers what was wanted; one that wants less than it was offered makes no sense.
         registrar.handle_timeout(at(3_600));
         assert_eq!(drain(&mut registrar), [ask(600, false)]);
-        assert_eq!(after(&mut registrar, 3_600, Input::TooBrief(600)).0, [Output::Failed(423)]);
+        assert_eq!(
+            after(&mut registrar, 3_600, Input::TooBrief(600)).0,
+            [Output::Failed(423)]
+        );
     }
 
     #[test]
@@ -345,7 +426,16 @@ mod tests {
         let mut registrar = asking();
         let mut now = 0;
         // Half of 2, 4, 8, … seconds at least, and never more than five minutes.
-        for (least, most) in [(1, 2), (2, 4), (4, 8), (8, 16), (16, 32), (32, 64), (64, 128), (128, 256)] {
+        for (least, most) in [
+            (1, 2),
+            (2, 4),
+            (4, 8),
+            (8, 16),
+            (16, 32),
+            (32, 64),
+            (64, 128),
+            (128, 256),
+        ] {
             let (outputs, wait) = after(&mut registrar, now, Input::Silent);
             let wait = wait.expect("it tries again");
             assert_eq!(outputs, [Output::Failed(408)]);
@@ -356,8 +446,13 @@ mod tests {
             assert_eq!(drain(&mut registrar), [ask(3_600, false)]);
         }
         for _ in 0..20 {
-            let wait = after(&mut registrar, now, Input::Silent).1.expect("it tries again");
-            assert!(wait >= Duration::from_secs(128) && wait <= Duration::from_secs(300), "{wait:?}");
+            let wait = after(&mut registrar, now, Input::Silent)
+                .1
+                .expect("it tries again");
+            assert!(
+                wait >= Duration::from_secs(128) && wait <= Duration::from_secs(300),
+                "{wait:?}"
+            );
             now += 300;
             registrar.handle_timeout(at(now));
             drain(&mut registrar);
@@ -367,27 +462,50 @@ mod tests {
         now += 60;
         registrar.handle_timeout(at(now));
         drain(&mut registrar);
-        let wait = after(&mut registrar, now, Input::Silent).1.expect("it tries again");
+        let wait = after(&mut registrar, now, Input::Silent)
+            .1
+            .expect("it tries again");
         assert!(wait < Duration::from_secs(2), "{wait:?}");
     }
 
     #[test]
     fn retry_after_is_heeded_up_to_an_hour() {
-        let refused = |seconds| Input::Refused { status: 503, retry_after_s: Some(seconds) };
-        assert_eq!(after(&mut asking(), 0, refused(120)).1, Some(Duration::from_secs(120)));
-        assert_eq!(after(&mut asking(), 0, refused(1_000_000)).1, Some(Duration::from_secs(3_600)));
+        let refused = |seconds| Input::Refused {
+            status: 503,
+            retry_after_s: Some(seconds),
+        };
+        assert_eq!(
+            after(&mut asking(), 0, refused(120)).1,
+            Some(Duration::from_secs(120))
+        );
+        assert_eq!(
+            after(&mut asking(), 0, refused(1_000_000)).1,
+            Some(Duration::from_secs(3_600))
+        );
     }
 
     #[test]
     fn it_takes_its_leave_with_a_digest_if_need_be() {
         let mut registrar = asking();
         after(&mut registrar, 0, Input::Granted(60));
-        assert_eq!(after(&mut registrar, 1, Input::Leave), (vec![ask(0, false)], None));
-        assert_eq!(after(&mut registrar, 1, Input::Challenged { stale: false }).0, [ask(0, true)]);
-        assert_eq!(after(&mut registrar, 1, Input::Granted(0)), (vec![Output::Gone], None));
+        assert_eq!(
+            after(&mut registrar, 1, Input::Leave),
+            (vec![ask(0, false)], None)
+        );
+        assert_eq!(
+            after(&mut registrar, 1, Input::Challenged { stale: false }).0,
+            [ask(0, true)]
+        );
+        assert_eq!(
+            after(&mut registrar, 1, Input::Granted(0)),
+            (vec![Output::Gone], None)
+        );
         // And never comes back.
         registrar.handle_timeout(at(10_000));
-        assert_eq!((drain(&mut registrar), registrar.poll_timeout()), (vec![], None));
+        assert_eq!(
+            (drain(&mut registrar), registrar.poll_timeout()),
+            (vec![], None)
+        );
     }
 
     #[test]

@@ -81,7 +81,10 @@ impl Kind {
     /// The kind that a word names, singular or plural.
     pub fn parse(word: &str) -> Option<Kind> {
         use crate::words::Word as _;
-        Kind::ALL.iter().copied().find(|kind| kind.word() == word || kind.plural() == word)
+        Kind::ALL
+            .iter()
+            .copied()
+            .find(|kind| kind.word() == word || kind.plural() == word)
     }
 
     /// Whether there is only one such table, without a name.
@@ -166,17 +169,24 @@ impl Resource {
     /// The first key that is not at its default and that a cluster at this `apply_version` can't store.
     pub fn key_newer_than(&self, version: u32) -> Option<String> {
         if version < 14
-            && let Some(reference) = self.references().iter().find(|it| it.kind == Kind::Schedule)
+            && let Some(reference) = self
+                .references()
+                .iter()
+                .find(|it| it.kind == Kind::Schedule)
         {
             return Some(reference.path.join("."));
         }
         if version < 14 {
             let has_service = |list: &[TargetSpec]| list.iter().any(TargetSpec::is_service);
-            let in_delivery =
-                |it: &Settings| has_service(&it.delivery.targets) || has_service(&it.delivery.failover);
+            let in_delivery = |it: &Settings| {
+                has_service(&it.delivery.targets) || has_service(&it.delivery.failover)
+            };
             let is_new = |step: &Step| {
                 matches!(step, Step::Queue(_))
-                    || step.connects().iter().any(|connect| has_service(&connect.targets))
+                    || step
+                        .connects()
+                        .iter()
+                        .any(|connect| has_service(&connect.targets))
             };
             let is_new = match self {
                 Resource::Trunk(it) => in_delivery(&it.settings),
@@ -197,21 +207,27 @@ impl Resource {
             {
                 Some("account.auth_username".to_owned())
             }
-            Resource::Gateway(it) => {
-                it.key_newer_than(version).or_else(|| it.settings.key_newer_than(version))
-            }
+            Resource::Gateway(it) => it
+                .key_newer_than(version)
+                .or_else(|| it.settings.key_newer_than(version)),
             Resource::Trunk(it) => it.key_newer_than(version).or_else(|| {
                 if version < 14 {
-                    it.clone().with_implied_exchanged().settings.key_newer_than(version)
+                    it.clone()
+                        .with_implied_exchanged()
+                        .settings
+                        .key_newer_than(version)
                 } else {
                     it.settings.key_newer_than(version)
                 }
             }),
-            Resource::Number(it) if version < 14 && it.trunk.is_none() => Some("no trunk".to_owned()),
+            Resource::Number(it) if version < 14 && it.trunk.is_none() => {
+                Some("no trunk".to_owned())
+            }
             Resource::Number(it) => it.key_newer_than(version),
             Resource::Flow(flow)
                 if version < 15
-                    && (0..flow.steps.len()).any(|position| flow.max_length(position).is_some()) =>
+                    && (0..flow.steps.len())
+                        .any(|position| flow.max_length(position).is_some()) =>
             {
                 Some("queue.max_length".to_owned())
             }
@@ -222,7 +238,11 @@ impl Resource {
                     let is_too_fine = version < 14 && it.rates.iter().any(Rate::is_fine);
                     is_too_fine.then(|| "a price with more than six decimals".to_owned())
                 })
-                .or_else(|| it.rates.iter().find_map(|rate| rate.key_newer_than(version))),
+                .or_else(|| {
+                    it.rates
+                        .iter()
+                        .find_map(|rate| rate.key_newer_than(version))
+                }),
             Resource::Emergency(it) => it.key_newer_than(version),
             Resource::Cnam(it) => it.key_newer_than(version),
             Resource::Stir(it) => it.key_newer_than(version),
@@ -404,14 +424,21 @@ settings! {
 impl Gateway {
     /// A gateway with every value at its default.
     pub fn new(name: Name) -> Gateway {
-        Gateway { name, ..Gateway::default() }
+        Gateway {
+            name,
+            ..Gateway::default()
+        }
     }
 
     /// Whether an account of this name, as a URI's user part writes it, is registered with it.
     pub fn registers(&self, user: &str) -> bool {
         // Each byte of a name is written with three at most.
         let may_be = |account: &&Account| user.len() <= account.username.len() * 3;
-        let mut accounts = self.accounts.iter().filter(|_| self.register).filter(may_be);
+        let mut accounts = self
+            .accounts
+            .iter()
+            .filter(|_| self.register)
+            .filter(may_be);
         accounts.any(|account| account.username == *unescape(user))
     }
 }
@@ -482,7 +509,10 @@ settings! {
 impl Trunk {
     /// A trunk with every value at the `generic` profile's default.
     pub fn new(name: Name) -> Trunk {
-        Trunk { name, ..Trunk::default() }
+        Trunk {
+            name,
+            ..Trunk::default()
+        }
     }
 
     /// Exchanges the default and the profile's value of each setting that came with version 14 and that its profile sets.
@@ -490,7 +520,12 @@ impl Trunk {
     /// Earlier formats store none of these settings, and a trunk in such a format has the values of its profile.
     #[must_use]
     pub fn with_implied_exchanged(mut self) -> Trunk {
-        let Settings { access, limits, media, .. } = &mut self.settings;
+        let Settings {
+            access,
+            limits,
+            media,
+            ..
+        } = &mut self.settings;
         match self.profile.as_str() {
             "flowroute" => media.t38_9600 ^= true,
             "kwebbl" => {
@@ -567,12 +602,20 @@ impl Number {
 
     /// A single number of a trunk, with every other value at its default.
     pub fn new(e164: Name, trunk: Name) -> Number {
-        Number { e164, trunk: Some(trunk), ..Number::default() }
+        Number {
+            e164,
+            trunk: Some(trunk),
+            ..Number::default()
+        }
     }
 
     /// The entries that its calls are tried at, before the failover of its trunk.
     pub fn targets<'a>(&'a self, trunk: &'a Trunk) -> impl Iterator<Item = &'a TargetSpec> {
-        let delivery = if self.delivery.is_empty() { &trunk.delivery.targets } else { &self.delivery };
+        let delivery = if self.delivery.is_empty() {
+            &trunk.delivery.targets
+        } else {
+            &self.delivery
+        };
         self.forward.iter().chain(delivery)
     }
 
@@ -591,7 +634,8 @@ impl Number {
         if same(&self.e164, called) {
             return self.e164.clone();
         }
-        Name::new(&format!("+{}", called.trim_start_matches('+'))).unwrap_or_else(|_| self.e164.clone())
+        Name::new(&format!("+{}", called.trim_start_matches('+')))
+            .unwrap_or_else(|_| self.e164.clone())
     }
 
     /// Why it can't have the stored name that it has: its trunk shows stored names, and its kind has none.

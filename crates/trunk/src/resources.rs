@@ -15,7 +15,8 @@ use crate::name::Name;
 use crate::party::{Scope, Side};
 use crate::reject::Reject;
 use crate::resource::{
-    Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant, Trunk,
+    Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant,
+    Trunk,
 };
 use crate::route::Route;
 use crate::schedule::Schedule;
@@ -182,7 +183,9 @@ pub enum ApplyError {
         second: Name,
     },
     /// The cluster would be above one of its limits.
-    #[error("this would make {count} {what}, and a cluster holds at most {limit}: delete some first")]
+    #[error(
+        "this would make {count} {what}, and a cluster holds at most {limit}: delete some first"
+    )]
     TooMany {
         /// Trunks, numbers or rates.
         what: String,
@@ -192,7 +195,9 @@ pub enum ApplyError {
         limit: usize,
     },
     /// One resource is above the limit.
-    #[error("{kind} {name} is too large: it takes {bytes} bytes, and one resource may take {limit}")]
+    #[error(
+        "{kind} {name} is too large: it takes {bytes} bytes, and one resource may take {limit}"
+    )]
     TooLarge {
         /// The resource's kind.
         kind: Kind,
@@ -224,7 +229,9 @@ pub enum ApplyError {
         name: String,
     },
     /// Two blocks have a number in common.
-    #[error("the blocks of numbers that begin at {first} and at {second} overlap: change `last` of {first}")]
+    #[error(
+        "the blocks of numbers that begin at {first} and at {second} overlap: change `last` of {first}"
+    )]
     BlocksOverlap {
         /// The lower block.
         first: Name,
@@ -258,9 +265,17 @@ pub enum DeleteError {
 }
 
 fn list(mentions: &[ResourceRef]) -> String {
-    let all: Vec<String> =
-        mentions.iter().take(MENTIONS_MAX).map(|m| format!("{} {}", m.kind, m.name)).collect();
-    all.join(", ") + if mentions.len() > MENTIONS_MAX { " and others" } else { "" }
+    let all: Vec<String> = mentions
+        .iter()
+        .take(MENTIONS_MAX)
+        .map(|m| format!("{} {}", m.kind, m.name))
+        .collect();
+    all.join(", ")
+        + if mentions.len() > MENTIONS_MAX {
+            " and others"
+        } else {
+            ""
+        }
 }
 
 /// A refusal lists so many of the resources that name one.
@@ -308,7 +323,9 @@ impl Resources {
     /// Removes numbers, all or none.
     pub fn delete_numbers(&mut self, numbers: &[Name]) -> Result<(), DeleteError> {
         let mut next = self.clone();
-        numbers.iter().try_for_each(|number| next.remove_unless_named(Kind::Number, number))?;
+        numbers
+            .iter()
+            .try_for_each(|number| next.remove_unless_named(Kind::Number, number))?;
         next.version += 1;
         next.settle();
         *self = next;
@@ -319,7 +336,9 @@ impl Resources {
     pub fn change_by(&self, new: &Resource) -> Change {
         match self.get(new.kind(), new.name()) {
             None => Change::Created,
-            Some(old) if self.keep_stored(new.clone()).is_ok_and(|new| new == old) => Change::Unchanged,
+            Some(old) if self.keep_stored(new.clone()).is_ok_and(|new| new == old) => {
+                Change::Unchanged
+            }
             Some(_) => Change::Changed,
         }
     }
@@ -327,19 +346,52 @@ impl Resources {
     /// A copy of one resource.
     pub fn get(&self, kind: Kind, name: &str) -> Option<Resource> {
         match kind {
-            Kind::Region => self.regions.get(name).map(|it| Resource::Region((**it).clone())),
-            Kind::Tenant => self.tenants.get(name).map(|it| Resource::Tenant((**it).clone())),
-            Kind::Gateway => self.gateways.get(name).map(|it| Resource::Gateway(Box::new((**it).clone()))),
-            Kind::Trunk => self.trunks.get(name).map(|it| Resource::Trunk(Box::new((**it).clone()))),
-            Kind::Number => self.numbers.get(name).map(|it| Resource::Number((**it).clone())),
-            Kind::Flow => self.flows.get(name).map(|it| Resource::Flow((**it).clone())),
-            Kind::Tariff => self.tariffs.get(name).map(|it| Resource::Tariff((**it).clone())),
-            Kind::Emergency => self.emergency.as_ref().map(|it| Resource::Emergency((**it).clone())),
+            Kind::Region => self
+                .regions
+                .get(name)
+                .map(|it| Resource::Region((**it).clone())),
+            Kind::Tenant => self
+                .tenants
+                .get(name)
+                .map(|it| Resource::Tenant((**it).clone())),
+            Kind::Gateway => self
+                .gateways
+                .get(name)
+                .map(|it| Resource::Gateway(Box::new((**it).clone()))),
+            Kind::Trunk => self
+                .trunks
+                .get(name)
+                .map(|it| Resource::Trunk(Box::new((**it).clone()))),
+            Kind::Number => self
+                .numbers
+                .get(name)
+                .map(|it| Resource::Number((**it).clone())),
+            Kind::Flow => self
+                .flows
+                .get(name)
+                .map(|it| Resource::Flow((**it).clone())),
+            Kind::Tariff => self
+                .tariffs
+                .get(name)
+                .map(|it| Resource::Tariff((**it).clone())),
+            Kind::Emergency => self
+                .emergency
+                .as_ref()
+                .map(|it| Resource::Emergency((**it).clone())),
             Kind::Cnam => self.cnam.as_ref().map(|it| Resource::Cnam((**it).clone())),
             Kind::Stir => self.stir.as_ref().map(|it| Resource::Stir((**it).clone())),
-            Kind::Sink => self.sinks.get(name).map(|it| Resource::Sink(Box::new((**it).clone()))),
-            Kind::Route => self.routes.get(name).map(|it| Resource::Route((**it).clone())),
-            Kind::Schedule => self.schedules.get(name).map(|it| Resource::Schedule(Box::new((**it).clone()))),
+            Kind::Sink => self
+                .sinks
+                .get(name)
+                .map(|it| Resource::Sink(Box::new((**it).clone()))),
+            Kind::Route => self
+                .routes
+                .get(name)
+                .map(|it| Resource::Route((**it).clone())),
+            Kind::Schedule => self
+                .schedules
+                .get(name)
+                .map(|it| Resource::Schedule(Box::new((**it).clone()))),
         }
     }
 
@@ -349,7 +401,11 @@ impl Resources {
     }
 
     /// The resources of a kind that follow a name, copied as they are asked for.
-    pub fn each(self: Arc<Self>, kind: Kind, after: &str) -> impl Iterator<Item = Resource> + Send + use<> {
+    pub fn each(
+        self: Arc<Self>,
+        kind: Kind,
+        after: &str,
+    ) -> impl Iterator<Item = Resource> + Send + use<> {
         let mut after = after.to_owned();
         let pages = std::iter::from_fn(move || {
             let page = self.page(kind, &after, PAGE);
@@ -407,7 +463,11 @@ impl Resources {
     /// The tenant that a client means by an id or a name. A name that no tenant has means the last one that had it.
     pub fn find_tenant(&self, text: &str) -> Option<TenantId> {
         let id = TenantId::parse(text)?;
-        Some(if id.name().as_str() == text { self.last_tenant_id(id.name()) } else { id })
+        Some(if id.name().as_str() == text {
+            self.last_tenant_id(id.name())
+        } else {
+            id
+        })
     }
 
     /// A tenant that is not the first of its name, if there is one.
@@ -419,7 +479,10 @@ impl Resources {
     /// The owner that a trunk's look-up key is derived from. `None` while its first tenant has it, if that is the first of
     /// its name.
     pub fn lookup_key_owner(&self, trunk: &Trunk) -> Option<String> {
-        self.former_tenants.key_owner(&trunk.name, trunk.tenant.as_ref().map(|name| self.tenant_id(name)))
+        self.former_tenants.key_owner(
+            &trunk.name,
+            trunk.tenant.as_ref().map(|name| self.tenant_id(name)),
+        )
     }
 
     /// Which trunks and tenants are suspended.
@@ -429,14 +492,25 @@ impl Resources {
 
     /// The numbers of a trunk, in order.
     pub fn numbers_of(&self, trunk: &str) -> impl Iterator<Item = &Arc<Number>> {
-        self.index.links.numbers_of(trunk).into_iter().flatten().filter_map(|name| self.numbers.get(name))
+        self.index
+            .links
+            .numbers_of(trunk)
+            .into_iter()
+            .flatten()
+            .filter_map(|name| self.numbers.get(name))
     }
 
     /// The count of a trunk's numbers, with each number of its blocks.
     pub fn count_numbers_of(&self, trunk: &str) -> usize {
-        let within =
-            self.trunks.get(trunk).map_or(0, |it| self.index.ranges.count_within(&self.numbers, &it.name));
-        within + self.index.links.numbers_of(trunk).map_or(0, |numbers| numbers.len())
+        let within = self.trunks.get(trunk).map_or(0, |it| {
+            self.index.ranges.count_within(&self.numbers, &it.name)
+        });
+        within
+            + self
+                .index
+                .links
+                .numbers_of(trunk)
+                .map_or(0, |numbers| numbers.len())
     }
 
     /// Whether any trunk or gateway has `trace = "disk"`.
@@ -468,7 +542,11 @@ impl Resources {
     pub fn is_provider_peer(&self, trunk: &Name, target: &SipTarget) -> bool {
         match target.address() {
             Some(at) => self.index.targets.addresses.has(at, trunk),
-            None => self.index.targets.names.contains_key(&(target.peer(), trunk.clone())),
+            None => self
+                .index
+                .targets
+                .names
+                .contains_key(&(target.peer(), trunk.clone())),
         }
     }
 
@@ -480,12 +558,16 @@ impl Resources {
     /// The rejection of a call at this concurrency limit, with the owner's response settings.
     pub fn full(&self, scope: &Scope, side: Side) -> Reject {
         let settings = match scope {
-            Scope::Trunk(name) | Scope::PaidLegs(name) => self.trunks.get(name).map(|trunk| &trunk.settings),
+            Scope::Trunk(name) | Scope::PaidLegs(name) => {
+                self.trunks.get(name).map(|trunk| &trunk.settings)
+            }
             Scope::Gateway(name) => self.gateways.get(name).map(|gateway| &gateway.settings),
         };
         Reject::Full {
             scope: scope.clone(),
-            limit: settings.and_then(|it| it.limits.concurrent).unwrap_or_default(),
+            limit: settings
+                .and_then(|it| it.limits.concurrent)
+                .unwrap_or_default(),
             side,
             answers: settings.map(|it| it.answers.clone()).unwrap_or_default(),
         }
@@ -544,17 +626,25 @@ impl Resources {
         match kind {
             Kind::Region => page(&self.regions, after, limit, Resource::Region),
             Kind::Tenant => page(&self.tenants, after, limit, Resource::Tenant),
-            Kind::Gateway => page(&self.gateways, after, limit, |it| Resource::Gateway(Box::new(it))),
-            Kind::Trunk => page(&self.trunks, after, limit, |it| Resource::Trunk(Box::new(it))),
+            Kind::Gateway => page(&self.gateways, after, limit, |it| {
+                Resource::Gateway(Box::new(it))
+            }),
+            Kind::Trunk => page(&self.trunks, after, limit, |it| {
+                Resource::Trunk(Box::new(it))
+            }),
             Kind::Number => page(&self.numbers, after, limit, Resource::Number),
             Kind::Flow => page(&self.flows, after, limit, Resource::Flow),
             Kind::Tariff => page(&self.tariffs, after, limit, Resource::Tariff),
             Kind::Sink => page(&self.sinks, after, limit, |it| Resource::Sink(Box::new(it))),
             Kind::Route => page(&self.routes, after, limit, Resource::Route),
-            Kind::Schedule => page(&self.schedules, after, limit, |it| Resource::Schedule(Box::new(it))),
-            Kind::Emergency | Kind::Cnam | Kind::Stir => {
-                self.get(kind, "").into_iter().filter(|it| it.name() > after).collect()
-            }
+            Kind::Schedule => page(&self.schedules, after, limit, |it| {
+                Resource::Schedule(Box::new(it))
+            }),
+            Kind::Emergency | Kind::Cnam | Kind::Stir => self
+                .get(kind, "")
+                .into_iter()
+                .filter(|it| it.name() > after)
+                .collect(),
         }
     }
 
@@ -565,7 +655,11 @@ impl Resources {
             Some(old) if *old == resource => return Change::Unchanged,
             Some(old) => self.index.remove(
                 old,
-                Parties { trunks: &self.trunks, gateways: &self.gateways, routes: &self.routes },
+                Parties {
+                    trunks: &self.trunks,
+                    gateways: &self.gateways,
+                    routes: &self.routes,
+                },
             ),
             None => {}
         }
@@ -577,8 +671,14 @@ impl Resources {
             }
         }
         self.store(resource.clone());
-        self.index
-            .add(&resource, Parties { trunks: &self.trunks, gateways: &self.gateways, routes: &self.routes });
+        self.index.add(
+            &resource,
+            Parties {
+                trunks: &self.trunks,
+                gateways: &self.gateways,
+                routes: &self.routes,
+            },
+        );
         let mut flows = std::mem::take(&mut self.index.flows);
         flows.add(&resource, |kind, name| self.contains(kind, name));
         self.index.flows = flows;
@@ -587,7 +687,11 @@ impl Resources {
                 self.index.links.expect(reference);
             }
         }
-        if old.is_some() { Change::Changed } else { Change::Created }
+        if old.is_some() {
+            Change::Changed
+        } else {
+            Change::Created
+        }
     }
 
     pub(crate) fn add_rates(&mut self, tariff: &Name, rates: Vec<Rate>) {
@@ -600,7 +704,11 @@ impl Resources {
 
     pub(crate) fn add_history(&mut self, tariff: &Name, page: &crate::RateHistory) {
         if let Some(tariff) = self.tariffs.get_mut(tariff) {
-            Arc::make_mut(tariff).imports.get_or_insert_default().history.add_page(page);
+            Arc::make_mut(tariff)
+                .imports
+                .get_or_insert_default()
+                .history
+                .add_page(page);
         }
     }
 
@@ -615,14 +723,34 @@ impl Resources {
         self.keep_stored_passwords(resource)
     }
 
-    pub(crate) fn remove_unless_named(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {
-        let old = self.get(kind, name).ok_or_else(|| DeleteError::Unknown { kind, name: name.to_owned() })?;
-        let by: Vec<ResourceRef> = self.mentions(kind, &old.key()).take(MENTIONS_MAX + 1).collect();
+    pub(crate) fn remove_unless_named(
+        &mut self,
+        kind: Kind,
+        name: &str,
+    ) -> Result<(), DeleteError> {
+        let old = self.get(kind, name).ok_or_else(|| DeleteError::Unknown {
+            kind,
+            name: name.to_owned(),
+        })?;
+        let by: Vec<ResourceRef> = self
+            .mentions(kind, &old.key())
+            .take(MENTIONS_MAX + 1)
+            .collect();
         if !by.is_empty() {
-            return Err(DeleteError::Named { kind, name: name.to_owned(), by });
+            return Err(DeleteError::Named {
+                kind,
+                name: name.to_owned(),
+                by,
+            });
         }
-        self.index
-            .remove(&old, Parties { trunks: &self.trunks, gateways: &self.gateways, routes: &self.routes });
+        self.index.remove(
+            &old,
+            Parties {
+                trunks: &self.trunks,
+                gateways: &self.gateways,
+                routes: &self.routes,
+            },
+        );
         self.remove(kind, name);
         Ok(())
     }

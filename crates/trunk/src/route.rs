@@ -39,12 +39,19 @@ settings! {
 impl Route {
     /// A route with every value at its default.
     pub fn new(name: Name) -> Route {
-        Route { name, ..Route::default() }
+        Route {
+            name,
+            ..Route::default()
+        }
     }
 
     /// Whose calls it routes, and when. Two routes with the same scope can't share a prefix.
     pub fn scope(&self) -> [Option<&Name>; 3] {
-        [self.tenant.as_ref(), self.during.as_ref(), self.outside.as_ref()]
+        [
+            self.tenant.as_ref(),
+            self.during.as_ref(),
+            self.outside.as_ref(),
+        ]
     }
 
     /// Whether it depends on a schedule.
@@ -54,8 +61,13 @@ impl Route {
 
     /// Whether its schedules let it apply at this time.
     pub(crate) fn applies(&self, resources: &Resources, now: WallTime) -> bool {
-        self.during.iter().all(|it| crate::Schedule::holds(resources, it, true, now))
-            && self.outside.iter().all(|it| crate::Schedule::holds(resources, it, false, now))
+        self.during
+            .iter()
+            .all(|it| crate::Schedule::holds(resources, it, true, now))
+            && self
+                .outside
+                .iter()
+                .all(|it| crate::Schedule::holds(resources, it, false, now))
     }
 
     /// The route's prefixes. An empty prefix matches all numbers.

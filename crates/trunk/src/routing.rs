@@ -34,12 +34,21 @@ impl Resources {
     }
 
     /// As [`Resources::plan`], with the time, the caller ID and the accounts that are registered now.
-    pub fn plan_with(&self, party: &Party, called: &str, routing: Routing<'_>) -> Result<Plan, Reject> {
+    pub fn plan_with(
+        &self,
+        party: &Party,
+        called: &str,
+        routing: Routing<'_>,
+    ) -> Result<Plan, Reject> {
         match party {
             Party::Trunk { name, .. } => match self.trunks.get(name) {
-                Some(trunk) => {
-                    self.plan_from_trunk(party, trunk, called, self.gate().classify(trunk, called)?, routing)
-                }
+                Some(trunk) => self.plan_from_trunk(
+                    party,
+                    trunk,
+                    called,
+                    self.gate().classify(trunk, called)?,
+                    routing,
+                ),
                 None => Err(Reject::NotIdentified),
             },
             Party::Gateway { name } => match self.gateways.get(name) {
@@ -58,7 +67,10 @@ impl Resources {
         written: &str,
         routing: Routing<'_>,
     ) -> Result<Plan, Reject> {
-        let party = Party::Trunk { name: trunk.clone(), account: None };
+        let party = Party::Trunk {
+            name: trunk.clone(),
+            account: None,
+        };
         let forwarder = self.trunks.get(trunk).ok_or(Reject::NotIdentified)?;
         let called = self.gate().classify(forwarder, written)?;
         let mut plan = self.plan_from_trunk(&party, forwarder, written, called.clone(), routing)?;
@@ -66,14 +78,21 @@ impl Resources {
             plan.slots.clear();
         }
         // The redirect server chooses the number, so a carrier gets the call only if it has a price.
-        let tariff = forwarder.tariff.as_ref().and_then(|name| self.tariffs.get(name));
+        let tariff = forwarder
+            .tariff
+            .as_ref()
+            .and_then(|name| self.tariffs.get(name));
         if let Some(tariff) = tariff
             && tariff.rate(routing.billed_leg(&called)) == Charged::Unknown
             && !self.gate().is_exempt(forwarder, &called, routing)
         {
-            plan.targets.retain(|target| target.party.trunk().is_some() || target.forwarded.is_some());
+            plan.targets
+                .retain(|target| target.party.trunk().is_some() || target.forwarded.is_some());
             if plan.targets.is_empty() {
-                return Err(Reject::NoRate { tariff: tariff.name.clone(), called: plan.called });
+                return Err(Reject::NoRate {
+                    tariff: tariff.name.clone(),
+                    called: plan.called,
+                });
             }
         }
         Ok(plan)
@@ -121,11 +140,19 @@ impl Resources {
     pub fn owner_called(&self, caller: &Party, called: &str) -> Option<Party> {
         let number = match caller {
             Party::Trunk { name, .. } => {
-                DialPlan::new(self, self.trunks.get(name)?).target(called).hosted(self)?.0
+                DialPlan::new(self, self.trunks.get(name)?)
+                    .target(called)
+                    .hosted(self)?
+                    .0
             }
-            Party::Gateway { name } => self.number(&self.gateways.get(name)?.identity.number(called))?,
+            Party::Gateway { name } => {
+                self.number(&self.gateways.get(name)?.identity.number(called))?
+            }
         };
-        Some(Party::Trunk { name: number.trunk.clone()?, account: None })
+        Some(Party::Trunk {
+            name: number.trunk.clone()?,
+            account: None,
+        })
     }
 
     fn plan_from_gateway(
@@ -137,13 +164,19 @@ impl Resources {
     ) -> Result<Plan, Reject> {
         let value = number_called(called, &gateway.identity)?;
         let Some(number) = self.number(&value) else {
-            return Err(Reject::UnknownNumber { called: value, unmatched: gateway.delivery.unmatched });
+            return Err(Reject::UnknownNumber {
+                called: value,
+                unmatched: gateway.delivery.unmatched,
+            });
         };
         // A tenant's carrier knows no other tenant's numbers.
         if gateway.tenant.is_some()
             && gateway.tenant.as_ref() != self.trunk_of(number).and_then(|it| it.tenant.as_ref())
         {
-            return Err(Reject::UnknownNumber { called: value, unmatched: gateway.delivery.unmatched });
+            return Err(Reject::UnknownNumber {
+                called: value,
+                unmatched: gateway.delivery.unmatched,
+            });
         }
         let e164 = number.as_called(&value);
         let owner = self.owner(number, &e164)?;
@@ -152,7 +185,12 @@ impl Resources {
             direction: Direction::In,
             tenant: owner.tenant.clone(),
             slots: Vec::new(),
-            windows: owner.limits.count_incoming.then(|| owner.name.clone()).into_iter().collect(),
+            windows: owner
+                .limits
+                .count_incoming
+                .then(|| owner.name.clone())
+                .into_iter()
+                .collect(),
             targets: self.delivered(party, number, &e164, owner, routing)?,
             emergency: false,
             rating: None,
@@ -172,7 +210,10 @@ impl Resources {
             called: String::new(),
             direction: Direction::Out,
             tenant: trunk.tenant.clone(),
-            slots: vec![Slot { scope: Scope::Trunk(trunk.name.clone()), side: Side::Ingress }],
+            slots: vec![Slot {
+                scope: Scope::Trunk(trunk.name.clone()),
+                side: Side::Ingress,
+            }],
             windows: vec![trunk.name.clone()],
             targets: Vec::new(),
             emergency: called.kind == NumberKind::Emergency,
@@ -185,28 +226,39 @@ impl Resources {
         let queue = self.queue(trunk, &called);
         // A listed fallout number reaches the queue as it was dialled (FL20), even if its canonical form is a DID.
         let is_listed = queue.is_some() && trunk.destinations.is_fallout(&called.number);
-        let hosted = called.hosted(self).filter(|(_, form)| !is_listed || *form == called.number);
+        let hosted = called
+            .hosted(self)
+            .filter(|(_, form)| !is_listed || *form == called.number);
         let Some((number, form)) = hosted.or(queue) else {
             self.check_length(trunk, written, &called)?;
-            plan.targets =
-                self.gate().outgoing(trunk, &called, Via::Routes, routing)?.into_targets(usize::MAX);
+            plan.targets = self
+                .gate()
+                .outgoing(trunk, &called, Via::Routes, routing)?
+                .into_targets(usize::MAX);
             plan.rating = self.gate().rating(trunk, &called, routing);
             plan.called = called.number;
             return match (plan.targets.is_empty(), plan.emergency) {
                 (false, _) => Ok(plan),
-                (true, true) => Err(Reject::NoTarget { called: plan.called }),
-                (true, false) => {
-                    Err(Reject::UnknownNumber { called: plan.called, unmatched: trunk.delivery.unmatched })
-                }
+                (true, true) => Err(Reject::NoTarget {
+                    called: plan.called,
+                }),
+                (true, false) => Err(Reject::UnknownNumber {
+                    called: plan.called,
+                    unmatched: trunk.delivery.unmatched,
+                }),
             };
         };
         let e164 = number.as_called(form);
         let owner = self.owner(number, &e164)?;
         if owner.name != trunk.name {
-            let called = Called { canonical: Some(e164.to_string()), ..called.clone() };
+            let called = Called {
+                canonical: Some(e164.to_string()),
+                ..called.clone()
+            };
             trunk.destinations.check(&called)?;
             self.gate().check_hosted(trunk, owner, &called)?;
-            plan.windows.extend(owner.limits.count_incoming.then(|| owner.name.clone()));
+            plan.windows
+                .extend(owner.limits.count_incoming.then(|| owner.name.clone()));
         }
         let mut expansion = Expansion::new(self, party, routing);
         if hosted.is_some() {
@@ -223,16 +275,26 @@ impl Resources {
     /// The number of the queue that a fallout number of a trunk stands for: the first of its list that its tenant has.
     fn queue(&self, trunk: &Trunk, called: &Called) -> Option<(&Arc<Number>, &str)> {
         let rules = &trunk.destinations;
-        if called.kind == NumberKind::Emergency || !called.forms().any(|form| rules.is_fallout(form)) {
+        if called.kind == NumberKind::Emergency
+            || !called.forms().any(|form| rules.is_fallout(form))
+        {
             return None;
         }
-        let mut numbers = rules.fallout.iter().filter_map(|listed| self.number(listed));
+        let mut numbers = rules
+            .fallout
+            .iter()
+            .filter_map(|listed| self.number(listed));
         let number = numbers.find(|number| self.is_customers(trunk, number))?;
         Some((number, &number.e164))
     }
 
     /// Refuses an international number of others that has no length of its country, where the trunk must dial E.164.
-    pub(crate) fn check_length(&self, trunk: &Trunk, written: &str, called: &Called) -> Result<(), Reject> {
+    pub(crate) fn check_length(
+        &self,
+        trunk: &Trunk,
+        written: &str,
+        called: &Called,
+    ) -> Result<(), Reject> {
         if called.kind != NumberKind::Public {
             return Ok(());
         }
@@ -247,13 +309,21 @@ impl Resources {
         if trunk.identity.number_format == NumberFormat::Any || fits() || is_exempt() {
             return Ok(());
         }
-        Err(Reject::NumberLength { called: called.to_owned() })
+        Err(Reject::NumberLength {
+            called: called.to_owned(),
+        })
     }
 
     /// The trunk that takes the calls of a number.
     fn owner(&self, number: &Number, called: &Name) -> Result<&Arc<Trunk>, Reject> {
-        let owner = self.trunk_of(number).ok_or_else(|| Reject::Unassigned { called: called.to_string() })?;
-        self.suspensions().check(owner).map_err(|_| Reject::OutOfService { called: called.to_string() })?;
+        let owner = self.trunk_of(number).ok_or_else(|| Reject::Unassigned {
+            called: called.to_string(),
+        })?;
+        self.suspensions()
+            .check(owner)
+            .map_err(|_| Reject::OutOfService {
+                called: called.to_string(),
+            })?;
         Ok(owner)
     }
 
@@ -277,7 +347,9 @@ impl Resources {
         routed: Routed<'_>,
         draw: u64,
     ) -> Vec<Carried<'_>> {
-        self.index.carriers.carry(tenant, routed, self, &mut Draws(draw))
+        self.index
+            .carriers
+            .carry(tenant, routed, self, &mut Draws(draw))
     }
 }
 
@@ -299,7 +371,13 @@ pub struct Routing<'a> {
 impl<'a> Routing<'a> {
     /// The inputs for a call without a caller ID.
     pub const fn new(draw: u64, bindings: &'a dyn Bindings, now: WallTime) -> Routing<'a> {
-        Routing { draw, bindings, now, caller: "", lookups: crate::Lookups::NONE }
+        Routing {
+            draw,
+            bindings,
+            now,
+            caller: "",
+            lookups: crate::Lookups::NONE,
+        }
     }
 
     /// The same in 1970, with no account registered and no target down.
@@ -314,18 +392,33 @@ impl<'a> Routing<'a> {
 
     /// A leg to a carrier, as routes and tariffs see it. A routing number takes the place of a ported number.
     pub fn leg(self, called: &'a Called) -> Rated<'a> {
-        let to = self.lookups.routing_number(&called.number).unwrap_or(&called.number);
-        let canonical = self.lookups.canonical_routing_number(&called.number).or(called.canonical.as_deref());
-        Rated { canonical: canonical.filter(|canonical| *canonical != to), ..self.rated(to) }
+        let to = self
+            .lookups
+            .routing_number(&called.number)
+            .unwrap_or(&called.number);
+        let canonical = self
+            .lookups
+            .canonical_routing_number(&called.number)
+            .or(called.canonical.as_deref());
+        Rated {
+            canonical: canonical.filter(|canonical| *canonical != to),
+            ..self.rated(to)
+        }
     }
 
     /// The same as its CDR will be rated. While an older node is a member, no canonical number is stored.
     pub(crate) fn billed_leg(self, called: &'a Called) -> Rated<'a> {
-        let call = Rated { matching: self.bindings.matching(), ..self.leg(called) };
+        let call = Rated {
+            matching: self.bindings.matching(),
+            ..self.leg(called)
+        };
         if call.canonical.is_none() || self.bindings.has_ratings() {
             call
         } else {
-            Rated { canonical: None, ..call }
+            Rated {
+                canonical: None,
+                ..call
+            }
         }
     }
 }
@@ -334,14 +427,26 @@ impl<'a> Routing<'a> {
 pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
     let dialled = Dialled::read(written);
     match dialled {
-        Dialled::Nonsense => return Err(Reject::NoNumber { written: clipped(written) }),
-        Dialled::Service(called) => return Err(Reject::UnknownNumber { called, unmatched: 404 }),
+        Dialled::Nonsense => {
+            return Err(Reject::NoNumber {
+                written: clipped(written),
+            });
+        }
+        Dialled::Service(called) => {
+            return Err(Reject::UnknownNumber {
+                called,
+                unmatched: 404,
+            });
+        }
         Dialled::Number { .. } | Dialled::Name(_) => {}
     }
     let format = identity.number_format;
     in_format(&dialled.value(&identity.dial_prefixes), format)
         .map(|number| number.into_owned())
-        .ok_or(Reject::NumberForm { field: NumberField::RequestUri, format })
+        .ok_or(Reject::NumberForm {
+            field: NumberField::RequestUri,
+            format,
+        })
 }
 
 pub(crate) fn push_gateway(
@@ -351,19 +456,34 @@ pub(crate) fn push_gateway(
     urn: Option<&str>,
     routing: Routing<'_>,
 ) {
-    let slot = Slot { scope: Scope::Gateway(gateway.name.clone()), side: Side::Egress };
-    let led = |target| gateway.register.then(|| routing.bindings.led(&gateway.name, target)).flatten();
-    let mut ways: SmallVec<[_; 2]> = gateway.targets.iter().map(|target| (target, led(target))).collect();
+    let slot = Slot {
+        scope: Scope::Gateway(gateway.name.clone()),
+        side: Side::Egress,
+    };
+    let led = |target| {
+        gateway
+            .register
+            .then(|| routing.bindings.led(&gateway.name, target))
+            .flatten()
+    };
+    let mut ways: SmallVec<[_; 2]> = gateway
+        .targets
+        .iter()
+        .map(|target| (target, led(target)))
+        .collect();
     // Prefer targets at which we are registered; the others are fallbacks.
     ways.sort_by_key(|(_, registered)| registered.is_none());
     for (target, registered) in ways {
         if !gateway.access.ipv6 && matches!(target.host, Host::Ip(std::net::IpAddr::V6(_))) {
             continue;
         }
-        let party = Party::Gateway { name: gateway.name.clone() };
-        let mut one = gateway
-            .outbound
-            .address(Target { registered, ..at(target, party, user, vec![slot.clone()], false) });
+        let party = Party::Gateway {
+            name: gateway.name.clone(),
+        };
+        let mut one = gateway.outbound.address(Target {
+            registered,
+            ..at(target, party, user, vec![slot.clone()], false)
+        });
         if let Some(urn) = urn {
             urn.clone_into(&mut one.uri);
         }

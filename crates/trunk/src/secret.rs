@@ -90,7 +90,11 @@ mod tests {
         let hashed = given.clone().hashed("u", "r");
         let sealed = given.clone().sealed("g", "u", &Seal::new(b"key"));
         for secret in [&given, &hashed, &sealed] {
-            for text in [format!("{secret}"), format!("{secret:?}"), format!("{:#?}", Some(secret))] {
+            for text in [
+                format!("{secret}"),
+                format!("{secret:?}"),
+                format!("{:#?}", Some(secret)),
+            ] {
                 assert!(!text.contains("canary"), "{text}");
                 assert!(text.contains("***"), "{text}");
             }
@@ -102,7 +106,10 @@ mod tests {
         let given = Secret::given("canary-7f3a");
         assert_eq!(given.reveal(), Some("canary-7f3a"));
         let hashed = given.clone().hashed("u", "r");
-        assert_eq!((hashed.reveal(), hashed.ha1()), (None, Some(&Ha1::new("u", "r", "canary-7f3a"))));
+        assert_eq!(
+            (hashed.reveal(), hashed.ha1()),
+            (None, Some(&Ha1::new("u", "r", "canary-7f3a")))
+        );
         let sealed = given.sealed("g", "u", &Seal::new(b"key"));
         assert_eq!((sealed.reveal(), sealed.ha1()), (None, None));
         assert_eq!(Secret::Keep.hashed("u", "r"), Secret::Keep);

@@ -33,16 +33,27 @@ impl ServiceUrl {
         let (scheme, rest) = text.split_once("://")?;
         let scheme = Some(scheme.to_ascii_lowercase())
             .filter(|it| it.strip_suffix('s') == Some(plain) || it == plain)?;
-        let url = ServiceUrl { text: format!("{scheme}://{rest}"), is_restricted: false };
-        (text.len() <= URL_MAX && text.bytes().all(|byte| byte.is_ascii_graphic()) && url.host().is_some())
-            .then_some(url)
+        let url = ServiceUrl {
+            text: format!("{scheme}://{rest}"),
+            is_restricted: false,
+        };
+        (text.len() <= URL_MAX
+            && text.bytes().all(|byte| byte.is_ascii_graphic())
+            && url.host().is_some())
+        .then_some(url)
     }
 
     /// The scheme, the host with its port, and all that follows.
     fn parts(&self) -> (&str, &str, &str) {
         let (scheme, rest) = self.text.split_once("://").unwrap_or_default();
         let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        (scheme, authority.rsplit_once('@').map_or(authority, |(_, host)| host), rest)
+        (
+            scheme,
+            authority
+                .rsplit_once('@')
+                .map_or(authority, |(_, host)| host),
+            rest,
+        )
     }
 
     /// Its host.
@@ -59,19 +70,31 @@ impl ServiceUrl {
     pub fn requested(&self) -> String {
         let (scheme, host, rest) = self.parts();
         let resource = rest.split('#').next().unwrap_or_default();
-        format!("{scheme}://{host}/{}", resource.strip_prefix('/').unwrap_or(resource))
+        format!(
+            "{scheme}://{host}/{}",
+            resource.strip_prefix('/').unwrap_or(resource)
+        )
     }
 
     /// The URL for records and logs, without the user and the query, which may be secret.
     pub fn shown(&self) -> String {
         let (scheme, host, rest) = self.parts();
-        format!("{scheme}://{host}{}", rest.split(['?', '#']).next().unwrap_or_default())
+        format!(
+            "{scheme}://{host}{}",
+            rest.split(['?', '#']).next().unwrap_or_default()
+        )
     }
 
     /// The pairs `name=value&…` after a `#`, still percent-encoded.
     pub fn parameters(&self) -> impl Iterator<Item = (&str, &str)> {
-        let pairs = self.text.split_once('#').map_or("", |(_, pairs)| pairs).split('&');
-        pairs.filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+        let pairs = self
+            .text
+            .split_once('#')
+            .map_or("", |(_, pairs)| pairs)
+            .split('&');
+        pairs
+            .filter(|pair| !pair.is_empty())
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
     }
 }
 
@@ -111,9 +134,10 @@ impl ServiceAddress<'_> {
     /// Those in the delivery lists and the recorders of a resource. A flow lists its own in `tenant_addresses`.
     pub fn all_of(resource: &mut Resource) -> Vec<ServiceAddress<'_>> {
         let (lists, recorders) = match resource {
-            Resource::Number(number) => {
-                (vec![&mut number.rare.get_mut().forward, &mut number.delivery], None)
-            }
+            Resource::Number(number) => (
+                vec![&mut number.rare.get_mut().forward, &mut number.delivery],
+                None,
+            ),
             Resource::Trunk(trunk) => ServiceAddress::lists(&mut trunk.settings),
             Resource::Gateway(gateway) => ServiceAddress::lists(&mut gateway.settings),
             _ => return Vec::new(),
@@ -132,9 +156,14 @@ impl ServiceAddress<'_> {
         urls.chain(recorders).collect()
     }
 
-    fn lists(settings: &mut crate::Settings) -> (Vec<&mut Vec<TargetSpec>>, Option<&mut Vec<RecorderUri>>) {
+    fn lists(
+        settings: &mut crate::Settings,
+    ) -> (Vec<&mut Vec<TargetSpec>>, Option<&mut Vec<RecorderUri>>) {
         (
-            vec![&mut settings.delivery.targets, &mut settings.delivery.failover],
+            vec![
+                &mut settings.delivery.targets,
+                &mut settings.delivery.failover,
+            ],
             Some(&mut settings.recording.siprec),
         )
     }

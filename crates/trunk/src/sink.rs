@@ -131,23 +131,40 @@ impl Sink {
             return Some("alerts".to_owned());
         }
         let files = self.tls_files.as_ref().filter(|_| version < 14)?;
-        Some(if files.ca.is_some() { "ca" } else { "certificate" }.to_owned())
+        Some(
+            if files.ca.is_some() {
+                "ca"
+            } else {
+                "certificate"
+            }
+            .to_owned(),
+        )
     }
 
     /// The sink with `sslmode=verify-full` in place of `sslmode=require`, which had that meaning before version 14.
     /// `None` if it has no such parameter.
     pub fn with_require_as_verify_full(&self) -> Option<Sink> {
         let mut sink = self.clone();
-        let Destination::Postgres { connection, .. } = &mut sink.to else { return None };
+        let Destination::Postgres { connection, .. } = &mut sink.to else {
+            return None;
+        };
         // Only programs with libpq's meaning of `require` know this parameter.
         if connection.contains("sslrootcert") {
             return None;
         }
         let upgraded = |after_key: &str| {
-            let value = after_key.trim_start().strip_prefix('=')?.trim_start().trim_start_matches('\'');
-            value.starts_with("require").then(|| after_key.replacen("require", "verify-full", 1))
+            let value = after_key
+                .trim_start()
+                .strip_prefix('=')?
+                .trim_start()
+                .trim_start_matches('\'');
+            value
+                .starts_with("require")
+                .then(|| after_key.replacen("require", "verify-full", 1))
         };
-        let parts = connection.split("sslmode").map(|part| upgraded(part).unwrap_or_else(|| part.to_owned()));
+        let parts = connection
+            .split("sslmode")
+            .map(|part| upgraded(part).unwrap_or_else(|| part.to_owned()));
         *connection = parts.collect::<Vec<_>>().join("sslmode");
         (sink != *self).then_some(sink)
     }
@@ -155,25 +172,35 @@ impl Sink {
     /// Its passwords, each with the key that it is written under.
     pub fn secrets(&self) -> impl Iterator<Item = (&'static str, &Secret)> {
         let (password, secret) = match &self.to {
-            Destination::Http { password, secret, .. } => (password.as_ref(), secret.as_ref()),
+            Destination::Http {
+                password, secret, ..
+            } => (password.as_ref(), secret.as_ref()),
             Destination::Postgres { password, .. } | Destination::Kafka { password, .. } => {
                 (password.as_ref(), None)
             }
             Destination::Files { .. } => (None, None),
         };
-        password.map(|it| (PASSWORD, it)).into_iter().chain(secret.map(|it| (SECRET, it)))
+        password
+            .map(|it| (PASSWORD, it))
+            .into_iter()
+            .chain(secret.map(|it| (SECRET, it)))
     }
 
     /// The same, to be replaced.
     pub(crate) fn secrets_mut(&mut self) -> impl Iterator<Item = (&'static str, &mut Secret)> {
         let (password, secret) = match &mut self.to {
-            Destination::Http { password, secret, .. } => (password.as_mut(), secret.as_mut()),
+            Destination::Http {
+                password, secret, ..
+            } => (password.as_mut(), secret.as_mut()),
             Destination::Postgres { password, .. } | Destination::Kafka { password, .. } => {
                 (password.as_mut(), None)
             }
             Destination::Files { .. } => (None, None),
         };
-        password.map(|it| (PASSWORD, it)).into_iter().chain(secret.map(|it| (SECRET, it)))
+        password
+            .map(|it| (PASSWORD, it))
+            .into_iter()
+            .chain(secret.map(|it| (SECRET, it)))
     }
 
     /// Encrypts its passwords.
@@ -210,9 +237,19 @@ mod tests {
 
     fn hook(password: &str, secret: &str) -> Sink {
         let (password, secret) = (Some(Secret::given(password)), Some(Secret::given(secret)));
-        let to =
-            Destination::Http { url: "http://u@h/".to_owned(), format: BodyFormat::Lines, password, secret };
-        Sink { name: Name::new("s").expect("a name"), start: Start::First, to, tls_files: None, alerts: None }
+        let to = Destination::Http {
+            url: "http://u@h/".to_owned(),
+            format: BodyFormat::Lines,
+            password,
+            secret,
+        };
+        Sink {
+            name: Name::new("s").expect("a name"),
+            start: Start::First,
+            to,
+            tls_files: None,
+            alerts: None,
+        }
     }
 
     #[test]
@@ -231,7 +268,13 @@ mod tests {
     fn tls_files_need_a_cluster_whose_nodes_all_know_them() {
         let mut sink = hook("p", "s");
         assert_eq!(sink.key_newer_than(13), None);
-        sink.tls_files = Some(SinkTls { ca: Some("/ca.pem".to_owned()), ..SinkTls::default() });
-        assert_eq!((sink.key_newer_than(13).as_deref(), sink.key_newer_than(14)), (Some("ca"), None));
+        sink.tls_files = Some(SinkTls {
+            ca: Some("/ca.pem".to_owned()),
+            ..SinkTls::default()
+        });
+        assert_eq!(
+            (sink.key_newer_than(13).as_deref(), sink.key_newer_than(14)),
+            (Some("ca"), None)
+        );
     }
 }

@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
+const UNITS: [(&str, u64); 5] = [
+    ("d", 86_400_000),
+    ("h", 3_600_000),
+    ("m", 60_000),
+    ("s", 1000),
+    ("ms", 1),
+];
 
 /// Reads a time span: numbers with units, the greater ones first.
 pub fn parse(text: &str) -> Option<Duration> {
@@ -52,8 +58,13 @@ mod tests {
     #[test]
     fn spans_are_read_and_written() {
         let check = |text: &str, expected: Option<(u64, &str)>| {
-            let got = parse(text).map(|span| (u64::try_from(span.as_millis()).unwrap(), print(span)));
-            assert_eq!(got, expected.map(|(ms, print)| (ms, print.to_owned())), "{text}");
+            let got =
+                parse(text).map(|span| (u64::try_from(span.as_millis()).unwrap(), print(span)));
+            assert_eq!(
+                got,
+                expected.map(|(ms, print)| (ms, print.to_owned())),
+                "{text}"
+            );
         };
         check("60s", Some((60_000, "1m")));
         check("4h", Some((14_400_000, "4h")));

@@ -20,10 +20,21 @@ impl<'a> Suspensions<'a> {
             return Ok(());
         }
         if trunk.suspended {
-            return Err(Reject::Suspended { kind: Kind::Trunk, name: trunk.name.clone() });
+            return Err(Reject::Suspended {
+                kind: Kind::Trunk,
+                name: trunk.name.clone(),
+            });
         }
-        match trunk.tenant.as_ref().and_then(|name| self.0.tenants.get(name)).filter(|it| it.suspended) {
-            Some(tenant) => Err(Reject::Suspended { kind: Kind::Tenant, name: tenant.name.clone() }),
+        match trunk
+            .tenant
+            .as_ref()
+            .and_then(|name| self.0.tenants.get(name))
+            .filter(|it| it.suspended)
+        {
+            Some(tenant) => Err(Reject::Suspended {
+                kind: Kind::Tenant,
+                name: tenant.name.clone(),
+            }),
             None => Ok(()),
         }
     }
@@ -35,14 +46,22 @@ impl<'a> Suspensions<'a> {
 
     /// Whether the calls in progress of this trunk are to be ended.
     pub fn ends_calls_of(self, trunk: &Name) -> bool {
-        let Some(trunk) = self.0.trunks.get(trunk) else { return false };
+        let Some(trunk) = self.0.trunks.get(trunk) else {
+            return false;
+        };
         (trunk.suspended && trunk.hang_up)
-            || trunk.tenant.as_ref().is_some_and(|name| self.ends_calls_of_tenant(name))
+            || trunk
+                .tenant
+                .as_ref()
+                .is_some_and(|name| self.ends_calls_of_tenant(name))
     }
 
     /// Whether the calls in progress of this tenant are to be ended.
     pub fn ends_calls_of_tenant(self, tenant: &Name) -> bool {
-        self.0.tenants.get(tenant).is_some_and(|tenant| tenant.suspended && tenant.hang_up)
+        self.0
+            .tenants
+            .get(tenant)
+            .is_some_and(|tenant| tenant.suspended && tenant.hang_up)
     }
 }
 

@@ -25,7 +25,10 @@ pub enum Host {
 impl Host {
     /// Reads an address, a bracketed IPv6 address, or a DNS name.
     pub fn parse(text: &str) -> Option<Host> {
-        if let Some(inner) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        if let Some(inner) = text
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+        {
             return inner.parse().ok().map(|ip| Host::Ip(IpAddr::V6(ip)));
         }
         if let Ok(ip) = text.parse::<std::net::Ipv4Addr>() {
@@ -61,7 +64,9 @@ pub fn is_dns_name(text: &str) -> bool {
             && label.len() <= 63
             && !label.starts_with('-')
             && !label.ends_with('-')
-            && label.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
+            && label
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
     };
     !text.is_empty()
         && text.len() <= 253
@@ -112,34 +117,62 @@ impl SipTarget {
         if secure && transport == Some(Transport::Udp) {
             return Err(TargetError::Transport);
         }
-        Ok(SipTarget { user, host, port, transport, secure })
+        Ok(SipTarget {
+            user,
+            host,
+            port,
+            transport,
+            secure,
+        })
     }
 
     /// The target without its user part.
     pub fn peer(&self) -> SipTarget {
-        SipTarget { user: None, ..self.clone() }
+        SipTarget {
+            user: None,
+            ..self.clone()
+        }
     }
 
     /// A target without a user part at this host.
     pub fn at(host: Host, port: Option<u16>, transport: Transport) -> SipTarget {
         let transport = Some(transport).filter(|it| *it != Transport::Udp);
-        SipTarget { user: None, host, port, transport, secure: false }
+        SipTarget {
+            user: None,
+            host,
+            port,
+            transport,
+            secure: false,
+        }
     }
 
     /// A domain, for RFC 3263.
     pub fn of_domain(domain: &str) -> SipTarget {
         let host = Host::Name(domain.to_owned());
-        SipTarget { user: None, host, port: None, transport: None, secure: false }
+        SipTarget {
+            user: None,
+            host,
+            port: None,
+            transport: None,
+            secure: false,
+        }
     }
 
     /// The transport that requests to it use.
     pub fn transport(&self) -> Transport {
-        if self.secure { Transport::Tls } else { self.transport.unwrap_or(Transport::Udp) }
+        if self.secure {
+            Transport::Tls
+        } else {
+            self.transport.unwrap_or(Transport::Udp)
+        }
     }
 
     /// Its address and port, unless its host is a name.
     pub fn address(&self) -> Option<SocketAddr> {
-        Some(SocketAddr::new(self.host.ip()?, self.port.unwrap_or(self.transport().default_port())))
+        Some(SocketAddr::new(
+            self.host.ip()?,
+            self.port.unwrap_or(self.transport().default_port()),
+        ))
     }
 
     /// The Request-URI for a call to `user`, which is already escaped.
@@ -272,7 +305,11 @@ impl TargetSpec {
 
     /// The schedule on which it depends.
     pub fn schedule(&self) -> Option<&Name> {
-        if let TargetSpec::Scheduled(it) = self { Some(&it.schedule) } else { None }
+        if let TargetSpec::Scheduled(it) = self {
+            Some(&it.schedule)
+        } else {
+            None
+        }
     }
 
     /// The resources that it names. A `number:` may be a number of the PSTN, so it names none.
@@ -282,11 +319,16 @@ impl TargetSpec {
             TargetSpec::Trunk { name, .. } => Some((Kind::Trunk, name)),
             _ => None,
         };
-        self.schedule().map(|name| (Kind::Schedule, name)).into_iter().chain(target)
+        self.schedule()
+            .map(|name| (Kind::Schedule, name))
+            .into_iter()
+            .chain(target)
     }
 
     fn parse_plain(text: &str) -> Result<TargetSpec, TargetError> {
-        let Some((scheme, rest)) = text.split_once(':') else { return Err(TargetError::Spec) };
+        let Some((scheme, rest)) = text.split_once(':') else {
+            return Err(TargetError::Spec);
+        };
         match scheme {
             "account" => match rest {
                 "1" => Ok(TargetSpec::Account(1)),
@@ -301,9 +343,10 @@ impl TargetSpec {
             "lookup" => Ok(TargetSpec::Lookup(Box::new(ServiceUrl::of_lookup(rest)?))),
             "number" if is_user(rest) => Ok(TargetSpec::Number(rest.to_owned())),
             "trunk" => match rest.split_once(':') {
-                Some((name, user)) if is_user(user) => {
-                    Ok(TargetSpec::Trunk { name: Name::new(name)?, user: user.to_owned() })
-                }
+                Some((name, user)) if is_user(user) => Ok(TargetSpec::Trunk {
+                    name: Name::new(name)?,
+                    user: user.to_owned(),
+                }),
                 Some(_) => Err(TargetError::User),
                 None => Err(TargetError::TrunkUser),
             },
@@ -325,7 +368,13 @@ impl fmt::Display for TargetSpec {
             TargetSpec::Number(number) => write!(f, "number:{number}"),
             TargetSpec::Trunk { name, user } => write!(f, "trunk:{name}:{user}"),
             TargetSpec::Scheduled(it) => {
-                write!(f, "{} {} {}", it.target, if it.is_during { "during" } else { "outside" }, it.schedule)
+                write!(
+                    f,
+                    "{} {} {}",
+                    it.target,
+                    if it.is_during { "during" } else { "outside" },
+                    it.schedule
+                )
             }
         }
     }
@@ -424,6 +473,9 @@ pub fn is_user(text: &str) -> bool {
 /// `unreserved` and `user-unreserved` of RFC 3261 §25.1.
 pub(crate) fn is_user_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric()
-        || matches!(byte, b'-' | b'_' | b'.' | b'!' | b'~' | b'*' | b'\'' | b'(' | b')')
+        || matches!(
+            byte,
+            b'-' | b'_' | b'.' | b'!' | b'~' | b'*' | b'\'' | b'(' | b')'
+        )
         || matches!(byte, b'&' | b'=' | b'+' | b'$' | b',' | b';' | b'?' | b'/')
 }

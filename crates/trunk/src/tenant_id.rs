@@ -20,7 +20,10 @@ impl TenantId {
     }
 
     pub(crate) fn new(name: &Name, number: u32) -> TenantId {
-        TenantId { name: name.clone(), number }
+        TenantId {
+            name: name.clone(),
+            number,
+        }
     }
 
     /// Reads an id or its [key](TenantId::key).
@@ -32,7 +35,10 @@ impl TenantId {
         if number == 0 || number.to_string() != digits {
             return None;
         }
-        Some(TenantId { name: Name::new(name).ok()?, number })
+        Some(TenantId {
+            name: Name::new(name).ok()?,
+            number,
+        })
     }
 
     /// The tenant's name.
@@ -47,7 +53,11 @@ impl TenantId {
 
     /// What its journal, its usage and its recordings are stored under: the name alone for the first tenant, else the id.
     pub fn key(&self) -> Name {
-        if self.is_first() { self.name.clone() } else { Name::unchecked(&self.to_string()) }
+        if self.is_first() {
+            self.name.clone()
+        } else {
+            Name::unchecked(&self.to_string())
+        }
     }
 
     /// The key of an id that is given as text.
@@ -73,12 +83,26 @@ mod tests {
     fn the_first_tenant_is_stored_under_its_name() {
         let forms = |text| TenantId::parse(text).map(|id| (id.to_string(), id.key().to_string()));
         for text in ["bakery", "bakery@1"] {
-            assert_eq!(forms(text), Some(("bakery@1".to_owned(), "bakery".to_owned())));
+            assert_eq!(
+                forms(text),
+                Some(("bakery@1".to_owned(), "bakery".to_owned()))
+            );
         }
-        assert_eq!(forms("bakery@12"), Some(("bakery@12".to_owned(), "bakery@12".to_owned())));
-        for wrong in
-            ["", "@2", "bakery@", "bakery@0", "bakery@02", "bakery@+2", "bakery@2@3", "../a@2", "_provider"]
-        {
+        assert_eq!(
+            forms("bakery@12"),
+            Some(("bakery@12".to_owned(), "bakery@12".to_owned()))
+        );
+        for wrong in [
+            "",
+            "@2",
+            "bakery@",
+            "bakery@0",
+            "bakery@02",
+            "bakery@+2",
+            "bakery@2@3",
+            "../a@2",
+            "_provider",
+        ] {
             assert_eq!(forms(wrong), None, "{wrong}");
         }
     }

@@ -8,20 +8,38 @@ use crate::shell::{self, Failure, Run};
 /// Syntax of rules and queries, and `tests/monitoring/alerts.yml`. That their metrics exist is a scenario's business.
 pub fn check() -> Result<(), Failure> {
     let promtool = promtool()?;
-    Run::new(&promtool).args(["check", "rules", "deploy/alerts.yml"]).run()?;
-    Run::new(&promtool).args(["test", "rules", "tests/monitoring/alerts.yml"]).run()?;
-    let (from, to) = (shell::root().join("deploy/grafana.json"), shell::target().join("tools/dashboard.yml"));
-    let dashboard = fs::read_to_string(&from).map_err(|error| Failure::File { path: from, error })?;
-    fs::write(&to, as_rules(&dashboard)).map_err(|error| Failure::File { path: to.clone(), error })?;
-    Run::new(&promtool).args(["check", "rules"]).args([to]).run()
+    Run::new(&promtool)
+        .args(["check", "rules", "deploy/alerts.yml"])
+        .run()?;
+    Run::new(&promtool)
+        .args(["test", "rules", "tests/monitoring/alerts.yml"])
+        .run()?;
+    let (from, to) = (
+        shell::root().join("deploy/grafana.json"),
+        shell::target().join("tools/dashboard.yml"),
+    );
+    let dashboard =
+        fs::read_to_string(&from).map_err(|error| Failure::File { path: from, error })?;
+    fs::write(&to, as_rules(&dashboard)).map_err(|error| Failure::File {
+        path: to.clone(),
+        error,
+    })?;
+    Run::new(&promtool)
+        .args(["check", "rules"])
+        .args([to])
+        .run()
 }
 
 /// The queries of a dashboard as rules, since the tool reads no others. A string of JSON is one of YAML, too.
 fn as_rules(dashboard: &str) -> String {
     let mut rules = String::from("groups:\n- name: dashboard\n  rules:\n");
-    let queries = dashboard.lines().filter_map(|line| line.trim().strip_prefix("\"expr\": "));
+    let queries = dashboard
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("\"expr\": "));
     for (number, query) in queries.enumerate() {
-        let query = query.trim_end_matches(',').replace("$__rate_interval", "5m");
+        let query = query
+            .trim_end_matches(',')
+            .replace("$__rate_interval", "5m");
         let query = query.replace("$trunk", ".*").replace("$gateway", ".*");
         rules += &format!("  - record: query_{number}\n    expr: {query}\n");
     }
@@ -40,10 +58,19 @@ fn promtool() -> Result<PathBuf, Failure> {
     }
     if !shell::exists("apt-get") {
         let remedy = "Install Prometheus, which has it, then try again.".to_owned();
-        return Err(Failure::Missing { programs: vec!["promtool"], remedy });
+        return Err(Failure::Missing {
+            programs: vec!["promtool"],
+            remedy,
+        });
     }
-    fs::create_dir_all(&tools).map_err(|error| Failure::File { path: tools.clone(), error })?;
-    Run::new("sh").args(["-c", FETCH, "sh"]).args([tools]).run()?;
+    fs::create_dir_all(&tools).map_err(|error| Failure::File {
+        path: tools.clone(),
+        error,
+    })?;
+    Run::new("sh")
+        .args(["-c", FETCH, "sh"])
+        .args([tools])
+        .run()?;
     Ok(program)
 }
 
@@ -57,10 +84,12 @@ mod tests {
 
     #[test]
     fn each_query_of_a_dashboard_becomes_a_rule() {
-        let dashboard =
-            "{\n \"expr\": \"rate(a{trunk=~\\\"$trunk\\\"}[$__rate_interval])\",\n \"expr\": \"b\"\n}";
+        let dashboard = "{\n \"expr\": \"rate(a{trunk=~\\\"$trunk\\\"}[$__rate_interval])\",\n \"expr\": \"b\"\n}";
         let rules = as_rules(dashboard);
-        assert!(rules.contains("query_0\n    expr: \"rate(a{trunk=~\\\".*\\\"}[5m])\"\n"), "{rules}");
+        assert!(
+            rules.contains("query_0\n    expr: \"rate(a{trunk=~\\\".*\\\"}[5m])\"\n"),
+            "{rules}"
+        );
         assert!(rules.ends_with("query_1\n    expr: \"b\"\n"), "{rules}");
     }
 }

@@ -9,11 +9,15 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let program = match std::env::var_os("BANYAN_BIN") {
         Some(program) => program.into(),
         None => {
-            Run::cargo("build").args(["--profile", "dist", "--package", "banyan"]).run()?;
+            Run::cargo("build")
+                .args(["--profile", "dist", "--package", "banyan"])
+                .run()?;
             shell::target().join("dist/banyan")
         }
     };
-    Run::cargo("build").args(["--release", "--package", "tests", "--bin", "bench"]).run()?;
+    Run::cargo("build")
+        .args(["--release", "--package", "tests", "--bin", "bench"])
+        .run()?;
     Run::new(shell::target().join("release/bench"))
         .args(arguments)
         .env("BANYAN_BIN", program)

@@ -25,9 +25,15 @@ pub fn stages(filters: &[String]) -> Stages {
             .needs(BUILD_AND_PACKAGES)
     } else {
         let filter = filterset(filters);
-        stages.stage("tests", move || selected(&filter)).needs(BUILD_AND_PACKAGES)
+        stages
+            .stage("tests", move || selected(&filter))
+            .needs(BUILD_AND_PACKAGES)
     };
-    stages.stage("clippy", lint::clippy).needs(BUILD).stage("scripts", scripts::check).needs(PACKAGES)
+    stages
+        .stage("clippy", lint::clippy)
+        .needs(BUILD)
+        .stage("scripts", scripts::check)
+        .needs(PACKAGES)
 }
 
 /// Runs the tests of a filterset, one lane after the other, and fails if it selects none.
@@ -45,7 +51,12 @@ pub fn selected(filter: &str) -> Result<(), Failure> {
             None => lane.select(&runnable).ignore_default_filter(),
         };
         // The tests would inherit these anyway, but the command printed for a failed test must show them.
-        for key in ["BANYAN_PROVE", "BANYAN_RELEASE", "BANYAN_KERNEL", "BANYAN_PLANT"] {
+        for key in [
+            "BANYAN_PROVE",
+            "BANYAN_RELEASE",
+            "BANYAN_KERNEL",
+            "BANYAN_PLANT",
+        ] {
             if let Ok(value) = std::env::var(key) {
                 tests = tests.env(key, &value);
             }
@@ -54,7 +65,9 @@ pub fn selected(filter: &str) -> Result<(), Failure> {
     }
     Failure::combine(results)?;
     if !nextest::has_outcomes() {
-        return Err(Failure::NoTests { filter: filter.to_owned() });
+        return Err(Failure::NoTests {
+            filter: filter.to_owned(),
+        });
     }
     Ok(())
 }
@@ -62,9 +75,13 @@ pub fn selected(filter: &str) -> Result<(), Failure> {
 /// A word selects the crate of that name, or else the tests whose names contain it.
 pub fn filterset<S: AsRef<str>>(words: &[S]) -> String {
     let is_crate = |word: &str| {
-        ["crates", "."]
-            .iter()
-            .any(|parent| shell::root().join(parent).join(word).join("Cargo.toml").is_file())
+        ["crates", "."].iter().any(|parent| {
+            shell::root()
+                .join(parent)
+                .join(word)
+                .join("Cargo.toml")
+                .is_file()
+        })
     };
     let one = |word: &S| match word.as_ref() {
         word if is_crate(word) => format!("package(={word})"),
@@ -75,18 +92,26 @@ pub fn filterset<S: AsRef<str>>(words: &[S]) -> String {
 
 fn unit_tests_and_ladders() -> Result<(), Failure> {
     let quick = format!("not ({SLOW})");
-    Failure::combine([Lane::Unit.select(&quick).run(), Lane::Simulation.select(&quick).run()])
+    Failure::combine([
+        Lane::Unit.select(&quick).run(),
+        Lane::Simulation.select(&quick).run(),
+    ])
 }
 
 fn quick_timed_tests() -> Result<(), Failure> {
-    Lane::Timed.select(&format!("{SMOKE} | not ({SCENARIOS} | {SLOW})")).allow_empty().run()
+    Lane::Timed
+        .select(&format!("{SMOKE} | not ({SCENARIOS} | {SLOW})"))
+        .allow_empty()
+        .run()
 }
 
 fn seeds() -> Result<(), Failure> {
     nextest::build()?;
     let jobs = shell::cores().to_string();
     let program = shell::target().join(PROFILE).join("banyan-sim");
-    Run::new(program).args(["sweep", "--seeds", "1..9", "--jobs", &jobs]).run()
+    Run::new(program)
+        .args(["sweep", "--seeds", "1..9", "--jobs", &jobs])
+        .run()
 }
 
 /// The tests from outside that run whole clusters.

@@ -7,10 +7,20 @@ use crate::{package, packages};
 pub fn check() -> Result<(), Failure> {
     packages::containers()?;
     package::run(&[package::Kind::Image], Some(shell::banyan()))?;
-    let (made, folder) = (shell::target().join("package"), shell::target().join("compose"));
-    Run::new("sh").args(["-c", PREPARE, "sh"]).args([&made, &folder]).run()?;
+    let (made, folder) = (
+        shell::target().join("package"),
+        shell::target().join("compose"),
+    );
     Run::new("sh")
-        .args(["-eu".into(), shell::root().join("tests/install/compose.sh"), folder])
+        .args(["-c", PREPARE, "sh"])
+        .args([&made, &folder])
+        .run()?;
+    Run::new("sh")
+        .args([
+            "-eu".into(),
+            shell::root().join("tests/install/compose.sh"),
+            folder,
+        ])
         .env("PYTHONPATH", shell::target().join("tools/compose"))
         .run()
 }

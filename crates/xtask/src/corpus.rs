@@ -14,10 +14,14 @@ pub fn run(corpus: &Path) -> Result<(), Failure> {
 /// Compares the output of `banyan explain` for each message below `corpus` with the tables of `tests/torture`.
 pub fn check(corpus: &Path) -> Result<(), Failure> {
     // The whole workspace, as for the tests: what they have built serves here, too.
-    Run::cargo("build").args(["--profile", PROFILE, "--workspace", "--bin", "corpus"]).run()?;
+    Run::cargo("build")
+        .args(["--profile", PROFILE, "--workspace", "--bin", "corpus"])
+        .run()?;
     // Commands run at the root of the repository; the user may stand elsewhere.
-    let corpus =
-        std::path::absolute(corpus).map_err(|error| Failure::File { path: corpus.to_owned(), error })?;
+    let corpus = std::path::absolute(corpus).map_err(|error| Failure::File {
+        path: corpus.to_owned(),
+        error,
+    })?;
     Run::new(shell::target().join(PROFILE).join("corpus"))
         .args([corpus])
         .env("BANYAN_BIN", shell::banyan())

@@ -6,7 +6,11 @@ use crate::suite;
 /// Builds the node and hands the rest of the line to `banyan demo`.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     suite::product()?;
-    Run::new(shell::banyan()).args(["demo"]).args(arguments).speaks_for_itself().run()
+    Run::new(shell::banyan())
+        .args(["demo"])
+        .args(arguments)
+        .speaks_for_itself()
+        .run()
 }
 
 /// Regenerates docs/operate/console.png.
@@ -14,7 +18,11 @@ pub fn screenshot(minutes: u32) -> Result<(), Failure> {
     let modules = crate::packages::browser()?;
     suite::product()?;
     Run::new("node")
-        .args(["tests/browser/screenshot.mjs", "docs/operate/console.png", &minutes.to_string()])
+        .args([
+            "tests/browser/screenshot.mjs",
+            "docs/operate/console.png",
+            &minutes.to_string(),
+        ])
         .env("BANYAN_BIN", shell::banyan())
         .env("NODE_PATH", modules.join("node_modules"))
         .run()

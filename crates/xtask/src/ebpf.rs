@@ -10,13 +10,24 @@ pub fn build() -> Result<(), Failure> {
         ("llvm-strip", "llvm"),
         ("/usr/include/bpf/bpf_helpers.h", "libbpf-dev"),
     ])?;
-    Run::new("sh").args(["-c", BUILD, "sh"]).args([shell::root().join("crates/ebpf/bpf")]).run()
+    Run::new("sh")
+        .args(["-c", BUILD, "sh"])
+        .args([shell::root().join("crates/ebpf/bpf")])
+        .run()
 }
 
 /// Fails if the repository's object is not what its source gives.
 pub fn check() -> Result<(), Failure> {
     build()?;
-    Run::new("git").args(["diff", "--exit-code", "--stat", "--", "crates/ebpf/bpf/relay.o"]).run()
+    Run::new("git")
+        .args([
+            "diff",
+            "--exit-code",
+            "--stat",
+            "--",
+            "crates/ebpf/bpf/relay.o",
+        ])
+        .run()
 }
 
 const BUILD: &str = "set -e; cd \"$1\"; \

@@ -16,15 +16,25 @@ pub fn run(seconds: u32, wanted: &[String]) -> Result<(), Failure> {
     let folder = folder();
     let known = targets(&read(&folder.join("Cargo.toml"))?);
     if let Some(name) = wanted.iter().find(|name| !known.contains(name)) {
-        return Err(Failure::Unknown { what: "fuzz target", name: name.clone(), known });
+        return Err(Failure::Unknown {
+            what: "fuzz target",
+            name: name.clone(),
+            known,
+        });
     }
-    let chosen = if wanted.is_empty() { known } else { wanted.to_vec() };
+    let chosen = if wanted.is_empty() {
+        known
+    } else {
+        wanted.to_vec()
+    };
     build()?.run()?;
     let binaries = binaries()?;
     let at_once = std::thread::available_parallelism().map_or(1, usize::from);
     for batch in chosen.chunks(at_once) {
-        let running: Result<Vec<_>, _> =
-            batch.iter().map(|target| Fuzzing::start(&folder, &binaries, target, seconds)).collect();
+        let running: Result<Vec<_>, _> = batch
+            .iter()
+            .map(|target| Fuzzing::start(&folder, &binaries, target, seconds))
+            .collect();
         // Wait for all targets before reporting the first failure, so that none is left running.
         let outcomes: Vec<_> = running?.into_iter().map(Fuzzing::finish).collect();
         outcomes.into_iter().collect::<Result<(), _>>()?;
@@ -48,7 +58,10 @@ impl Fuzzing {
         let seeds = folder.join("seeds").join(target);
         let artifacts = folder.join("artifacts").join(target);
         for dir in [&corpus, &artifacts] {
-            fs::create_dir_all(dir).map_err(|error| Failure::File { path: dir.clone(), error })?;
+            fs::create_dir_all(dir).map_err(|error| Failure::File {
+                path: dir.clone(),
+                error,
+            })?;
         }
         let binary = binaries.join(target);
         let mut run = Run::new(&binary).args([&corpus]);
@@ -64,8 +77,14 @@ impl Fuzzing {
             format!("-artifact_prefix={}/", artifacts.display()),
         ]);
         let log = binaries.join(format!("{target}.log"));
-        let output = File::create(&log).map_err(|error| Failure::File { path: log.clone(), error })?;
-        let errors = output.try_clone().map_err(|error| Failure::File { path: log.clone(), error })?;
+        let output = File::create(&log).map_err(|error| Failure::File {
+            path: log.clone(),
+            error,
+        })?;
+        let errors = output.try_clone().map_err(|error| Failure::File {
+            path: log.clone(),
+            error,
+        })?;
         let line = run.line();
         println!("   $ {line}");
         let child = run
@@ -74,8 +93,18 @@ impl Fuzzing {
             .stdout(output)
             .stderr(errors)
             .spawn()
-            .map_err(|error| Failure::Unstarted { line: line.clone(), error })?;
-        Ok(Self { target: target.to_owned(), child, line, log, binary, artifacts })
+            .map_err(|error| Failure::Unstarted {
+                line: line.clone(),
+                error,
+            })?;
+        Ok(Self {
+            target: target.to_owned(),
+            child,
+            line,
+            log,
+            binary,
+            artifacts,
+        })
     }
 
     fn finish(mut self) -> Result<(), Failure> {
@@ -89,9 +118,15 @@ impl Fuzzing {
         println!("{}", lines[lines.len().saturating_sub(40)..].join("\n"));
         let artifact = log
             .lines()
-            .find_map(|line| line.split_once("Test unit written to ").map(|(_, path)| path.trim().to_owned()))
+            .find_map(|line| {
+                line.split_once("Test unit written to ")
+                    .map(|(_, path)| path.trim().to_owned())
+            })
             .unwrap_or_else(|| self.artifacts.join("*").display().to_string());
-        Err(Failure::Fuzz { target: self.target, replay: format!("{} {artifact}", self.binary.display()) })
+        Err(Failure::Fuzz {
+            target: self.target,
+            replay: format!("{} {artifact}", self.binary.display()),
+        })
     }
 }
 
@@ -100,7 +135,10 @@ impl Fuzzing {
     fn wait(&mut self) -> Result<ExitStatus, Failure> {
         for second in 1_u32.. {
             let ended = self.child.try_wait();
-            let ended = ended.map_err(|error| Failure::Unstarted { line: self.line.clone(), error })?;
+            let ended = ended.map_err(|error| Failure::Unstarted {
+                line: self.line.clone(),
+                error,
+            })?;
             if let Some(status) = ended {
                 return Ok(status);
             }
@@ -167,8 +205,12 @@ fn targets(manifest: &str) -> Vec<String> {
 
 /// The input count and rate from libFuzzer's final statistics.
 fn statistics(log: &str) -> String {
-    let of =
-        |key: &str| log.lines().find_map(|line| line.strip_prefix(key)).map_or("?", str::trim).to_owned();
+    let of = |key: &str| {
+        log.lines()
+            .find_map(|line| line.strip_prefix(key))
+            .map_or("?", str::trim)
+            .to_owned()
+    };
     format!(
         "{} inputs, {} a second",
         of("stat::number_of_executed_units:"),
@@ -178,11 +220,17 @@ fn statistics(log: &str) -> String {
 
 /// libFuzzer's last progress line, with the input count and coverage.
 fn progress(log: &str) -> &str {
-    log.lines().rev().find(|line| line.starts_with('#')).unwrap_or("no input yet")
+    log.lines()
+        .rev()
+        .find(|line| line.starts_with('#'))
+        .unwrap_or("no input yet")
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    let bytes = fs::read(path).map_err(|error| Failure::File { path: path.to_owned(), error })?;
+    let bytes = fs::read(path).map_err(|error| Failure::File {
+        path: path.to_owned(),
+        error,
+    })?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -203,7 +251,8 @@ mod tests {
 
     #[test]
     fn statistics_are_read_from_the_final_lines() {
-        let log = "#1 INITED\nstat::number_of_executed_units: 120\nstat::average_exec_per_sec:     60\n";
+        let log =
+            "#1 INITED\nstat::number_of_executed_units: 120\nstat::average_exec_per_sec:     60\n";
         assert_eq!(statistics(log), "120 inputs, 60 a second");
     }
 

@@ -13,17 +13,34 @@ pub fn check() -> Result<(), Failure> {
     let home = shell::target().join("install");
     let root = home.join("root");
     remove(&root)?;
-    fs::create_dir_all(&home).map_err(|error| Failure::File { path: home.clone(), error })?;
+    fs::create_dir_all(&home).map_err(|error| Failure::File {
+        path: home.clone(),
+        error,
+    })?;
     Run::new("mmdebstrap")
-        .args(["--quiet", "--variant=apt", "--include=systemd,dbus,init", "bookworm"])
+        .args([
+            "--quiet",
+            "--variant=apt",
+            "--include=systemd,dbus,init",
+            "bookworm",
+        ])
         .args([&root])
         .run()?;
     let made = shell::target().join("package");
-    let name = Run::new("sh").args(["-c", "cd \"$1\" && ls banyan_*.deb", "sh"]).args([&made]).read()?;
+    let name = Run::new("sh")
+        .args(["-c", "cd \"$1\" && ls banyan_*.deb", "sh"])
+        .args([&made])
+        .read()?;
     put(&made.join(name.trim()), &root.join("root/banyan.deb"))?;
     let scripts = shell::root().join("tests/install");
-    put(&scripts.join("first-call.sh"), &root.join("root/first-call.sh"))?;
-    put(&scripts.join("first-call.service"), &root.join("etc/systemd/system/first-call.service"))?;
+    put(
+        &scripts.join("first-call.sh"),
+        &root.join("root/first-call.sh"),
+    )?;
+    put(
+        &scripts.join("first-call.service"),
+        &root.join("etc/systemd/system/first-call.service"),
+    )?;
     Run::new("systemctl")
         .args(["--quiet", "--root"])
         .args([&root])
@@ -42,18 +59,30 @@ pub fn check() -> Result<(), Failure> {
         .args([&root])
         .run();
     let report = root.join("root/report");
-    print!("{}", fs::read_to_string(&report).map_err(|error| Failure::File { path: report, error })?);
+    print!(
+        "{}",
+        fs::read_to_string(&report).map_err(|error| Failure::File {
+            path: report,
+            error
+        })?
+    );
     booted?;
     remove(&root)
 }
 
 fn put(from: &Path, to: &Path) -> Result<(), Failure> {
-    fs::copy(from, to).map(drop).map_err(|error| Failure::File { path: from.to_owned(), error })
+    fs::copy(from, to).map(drop).map_err(|error| Failure::File {
+        path: from.to_owned(),
+        error,
+    })
 }
 
 fn remove(root: &Path) -> Result<(), Failure> {
     if root.exists() {
-        fs::remove_dir_all(root).map_err(|error| Failure::File { path: root.to_owned(), error })?;
+        fs::remove_dir_all(root).map_err(|error| Failure::File {
+            path: root.to_owned(),
+            error,
+        })?;
     }
     Ok(())
 }

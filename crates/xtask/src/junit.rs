@@ -15,13 +15,20 @@ pub struct Outcome {
 
 /// The tests of a report. Their output is escaped there, so a `<` always begins a tag.
 pub fn parse(report: &str) -> Vec<Outcome> {
-    report.split("<testcase").skip(1).filter_map(parse_case).collect()
+    report
+        .split("<testcase")
+        .skip(1)
+        .filter_map(parse_case)
+        .collect()
 }
 
 fn parse_case(case: &str) -> Option<Outcome> {
     let mut variables = Vec::new();
     if let Some((_, rest)) = case.split_once("BANYAN_SEED=") {
-        variables.push(("BANYAN_SEED", rest.chars().take_while(char::is_ascii_digit).collect()));
+        variables.push((
+            "BANYAN_SEED",
+            rest.chars().take_while(char::is_ascii_digit).collect(),
+        ));
     }
     Some(Outcome {
         name: attribute(case, "name")?,
@@ -32,9 +39,14 @@ fn parse_case(case: &str) -> Option<Outcome> {
 }
 
 fn failure(case: &str) -> Option<String> {
-    let (_, element) = case.split_once("<failure").or_else(|| case.split_once("<error"))?;
+    let (_, element) = case
+        .split_once("<failure")
+        .or_else(|| case.split_once("<error"))?;
     // nextest describes only the last panic, but the cause is often an earlier one in another thread.
-    let stderr = case.split_once("<system-err").map(|(_, element)| text(element)).unwrap_or_default();
+    let stderr = case
+        .split_once("<system-err")
+        .map(|(_, element)| text(element))
+        .unwrap_or_default();
     let panics = panics(&stderr);
     if !panics.is_empty() {
         return Some(panics.join("\n"));
@@ -47,13 +59,15 @@ fn failure(case: &str) -> Option<String> {
 /// Each panic in a test's standard error, without its backtrace.
 fn panics(stderr: &str) -> Vec<String> {
     let begins_panic = |line: &str| line.starts_with("thread '") && line.contains(" panicked at ");
-    let begins_backtrace =
-        |line: &str| line.starts_with("note: run with `RUST_BACKTRACE") || line == "stack backtrace:";
+    let begins_backtrace = |line: &str| {
+        line.starts_with("note: run with `RUST_BACKTRACE") || line == "stack backtrace:"
+    };
     let mut panics = Vec::new();
     let mut lines = stderr.lines().peekable();
     while let Some(first) = lines.find(|line| begins_panic(line)) {
         let mut message = vec![&first[first.find("panicked at ").unwrap_or(0)..]];
-        while let Some(line) = lines.next_if(|line| !begins_panic(line) && !begins_backtrace(line)) {
+        while let Some(line) = lines.next_if(|line| !begins_panic(line) && !begins_backtrace(line))
+        {
             message.push(line);
         }
         panics.push(shorten(&message));
@@ -125,19 +139,24 @@ stack backtrace:
     #[test]
     fn a_report_gives_each_test_with_its_time_and_result() {
         let outcomes = parse(REPORT);
-        let results: Vec<_> =
-            outcomes.iter().map(|test| (&*test.name, test.seconds, test.failure.is_none())).collect();
+        let results: Vec<_> = outcomes
+            .iter()
+            .map(|test| (&*test.name, test.seconds, test.failure.is_none()))
+            .collect();
         assert_eq!(
             results,
-            [("a::quick", 0.004, true), ("b::slow", 8.25, false), ("c::hangs", 600.0, false)]
+            [
+                ("a::quick", 0.004, true),
+                ("b::slow", 8.25, false),
+                ("c::hangs", 600.0, false)
+            ]
         );
     }
 
     #[test]
     fn a_failure_has_the_panics_of_all_threads_and_the_seed() {
         let test = &parse(REPORT)[1];
-        let expected =
-            "panicked at src/peer.rs:3:5:\nno \"ACK\" &lt;\npanicked at tests/b.rs:9:1:\nthe peer ends";
+        let expected = "panicked at src/peer.rs:3:5:\nno \"ACK\" &lt;\npanicked at tests/b.rs:9:1:\nthe peer ends";
         assert_eq!(test.failure.as_deref(), Some(expected));
         assert_eq!(test.variables, [("BANYAN_SEED", "42".to_owned())]);
     }
@@ -150,7 +169,15 @@ stack backtrace:
     #[test]
     fn long_messages_and_repeated_panics_are_shortened() {
         assert_eq!(shorten(&["x"; 25]), "x\n".repeat(20) + "(5 more lines)");
-        let stderr = "thread 'a' panicked at a.rs:1:1:\n".repeat(4) + "thread 'a' panicked at b.rs:2:2:\n";
-        assert_eq!(panics(&stderr), ["panicked at a.rs:1:1:", "(3 more panics)", "panicked at b.rs:2:2:"]);
+        let stderr =
+            "thread 'a' panicked at a.rs:1:1:\n".repeat(4) + "thread 'a' panicked at b.rs:2:2:\n";
+        assert_eq!(
+            panics(&stderr),
+            [
+                "panicked at a.rs:1:1:",
+                "(3 more panics)",
+                "panicked at b.rs:2:2:"
+            ]
+        );
     }
 }

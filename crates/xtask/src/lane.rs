@@ -19,7 +19,10 @@ impl Lane {
     /// The tests of this lane that `filter` selects, under the lane's nextest profile.
     pub fn select(self, filter: &str) -> Tests {
         let (profile, members) = match self {
-            Self::Unit => ("default", format!("not ({SIMULATION} | {SCENARIOS} | {TIMED})")),
+            Self::Unit => (
+                "default",
+                format!("not ({SIMULATION} | {SCENARIOS} | {TIMED})"),
+            ),
             Self::Simulation => ("simulation", format!("{SIMULATION} - {TIMED}")),
             Self::Scenarios => ("scenarios", format!("{SCENARIOS} - {TIMED}")),
             Self::Timed => ("timed", TIMED.to_owned()),
@@ -30,7 +33,11 @@ impl Lane {
     /// As [`Lane::select`], including the tests that the lane's profile leaves to `prove`.
     pub fn select_for_prove(self, filter: &str) -> Tests {
         let tests = self.select(filter).ignore_default_filter();
-        if self == Self::Scenarios { tests.profile("prove") } else { tests }
+        if self == Self::Scenarios {
+            tests.profile("prove")
+        } else {
+            tests
+        }
     }
 }
 

@@ -20,7 +20,9 @@ pub fn run() -> Result<(), Failure> {
 pub fn format() -> Result<(), Failure> {
     Run::cargo("fmt").args(["--all", "--check"]).run()?;
     // A workspace of its own.
-    Run::cargo("fmt").args(["--manifest-path", "tests/fuzz/Cargo.toml", "--check"]).run()
+    Run::cargo("fmt")
+        .args(["--manifest-path", "tests/fuzz/Cargo.toml", "--check"])
+        .run()
 }
 
 /// Clippy finds nothing, tests included.
@@ -54,5 +56,7 @@ pub fn docs() -> Result<(), Failure> {
 
 /// Licences, bans and sources of every dependency. The advisory database needs a network, so it is not checked here.
 pub fn deny() -> Result<(), Failure> {
-    Run::new(DENY.program()?).args(["check", "bans", "licenses", "sources"]).run()
+    Run::new(DENY.program()?)
+        .args(["check", "bans", "licenses", "sources"])
+        .run()
 }

@@ -41,7 +41,12 @@ use crate::stages::Stages;
 
 /// The commands of the project: build, try, test, prove, measure.
 #[derive(Debug, Parser)]
-#[command(name = "cargo xtask", bin_name = "cargo xtask", version, arg_required_else_help = true)]
+#[command(
+    name = "cargo xtask",
+    bin_name = "cargo xtask",
+    version,
+    arg_required_else_help = true
+)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -176,16 +181,30 @@ struct Selection {
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
         Command::Demo { arguments } => demo::run(&arguments),
-        Command::Check { filters, selection } => run_suite(check::stages(&filters), selection, Stages::run),
-        Command::Test { subject: Some(Subject::Requirements), .. } => requirements::run(),
-        Command::Test { subject: None, selection } => {
-            run_suite(suite::stages(suite::Length::Test, None), selection, Stages::run)
+        Command::Check { filters, selection } => {
+            run_suite(check::stages(&filters), selection, Stages::run)
         }
-        Command::Prove { selection, resume, corpus } => {
-            run_suite(suite::stages(suite::Length::Prove, corpus), selection, |stages| {
-                stages.run_recorded(resume)
-            })
-        }
+        Command::Test {
+            subject: Some(Subject::Requirements),
+            ..
+        } => requirements::run(),
+        Command::Test {
+            subject: None,
+            selection,
+        } => run_suite(
+            suite::stages(suite::Length::Test, None),
+            selection,
+            Stages::run,
+        ),
+        Command::Prove {
+            selection,
+            resume,
+            corpus,
+        } => run_suite(
+            suite::stages(suite::Length::Prove, corpus),
+            selection,
+            |stages| stages.run_recorded(resume),
+        ),
         Command::ExplainCorpus { corpus } => corpus::run(&corpus),
         Command::Bench { arguments } => bench::run(&arguments),
         Command::Fuzz { seconds, targets } => fuzz::run(seconds, &targets),
@@ -198,9 +217,11 @@ fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         // The command has already printed its error. Pass on its exit code (1, 2 or 3) for scripts.
-        Err(Failure::Ended { code: Some(code), quiet: true, .. }) => {
-            ExitCode::from(u8::try_from(code).unwrap_or(1))
-        }
+        Err(Failure::Ended {
+            code: Some(code),
+            quiet: true,
+            ..
+        }) => ExitCode::from(u8::try_from(code).unwrap_or(1)),
         Err(Failure::Reported) => ExitCode::FAILURE,
         Err(failure) => {
             eprintln!("\ncargo xtask: {failure}");

@@ -22,7 +22,10 @@ pub fn build() -> Result<(), Failure> {
     attempt_once(&SUCCEEDED, || compile().and_then(|()| list_binaries()))
 }
 
-fn attempt_once(succeeded: &OnceLock<bool>, build: fn() -> Result<(), Failure>) -> Result<(), Failure> {
+fn attempt_once(
+    succeeded: &OnceLock<bool>,
+    build: fn() -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let mut result = Err(Failure::EarlierBuild);
     let is_built = *succeeded.get_or_init(|| {
         result = build();
@@ -55,7 +58,9 @@ fn list_binaries() -> Result<(), Failure> {
 pub fn workspace(subcommand: &str) -> Run {
     let compiler = shell::root().join("crates/xtask/rustc");
     with_clippy(
-        Run::cargo(subcommand).args(["--profile", PROFILE, "--workspace"]).env("RUSTC_WRAPPER", compiler),
+        Run::cargo(subcommand)
+            .args(["--profile", PROFILE, "--workspace"])
+            .env("RUSTC_WRAPPER", compiler),
     )
 }
 
@@ -78,7 +83,10 @@ pub fn xtask_command() -> String {
 /// Every cargo that uses the build needs the same wrapper, or it builds the workspace again.
 fn with_clippy(run: Run) -> Run {
     if lints_in_build() {
-        run.env("RUSTC_WORKSPACE_WRAPPER", shell::root().join("crates/xtask/clippy-rustc"))
+        run.env(
+            "RUSTC_WORKSPACE_WRAPPER",
+            shell::root().join("crates/xtask/clippy-rustc"),
+        )
     } else {
         run
     }
@@ -97,7 +105,12 @@ pub struct Tests {
 impl Tests {
     /// The tests that a filterset selects, under a profile.
     pub fn new(profile: &'static str, filter: impl Into<String>) -> Tests {
-        Tests { profile, filter: filter.into(), options: Vec::new(), variables: Vec::new() }
+        Tests {
+            profile,
+            filter: filter.into(),
+            options: Vec::new(),
+            variables: Vec::new(),
+        }
     }
 
     /// Uses another profile.
@@ -130,7 +143,10 @@ impl Tests {
 
     /// Runs them, and keeps their results for [`take_outcomes`].
     pub fn run(&self) -> Result<(), Failure> {
-        let report = shell::root().join("target/nextest").join(self.profile).join("junit.xml");
+        let report = shell::root()
+            .join("target/nextest")
+            .join(self.profile)
+            .join("junit.xml");
         // An interrupted run or the museum may have left one.
         let _absent = fs::remove_file(&report);
         let result = self.command()?.run();
@@ -140,9 +156,12 @@ impl Tests {
         }
         reports::keep(&report, &reports::unused_xml_name(self.profile))?;
         match result {
-            Err(Failure::Ended { code: Some(TEST_RUN_FAILED), .. }) => {
-                Err(Failure::Tests { profile: self.profile })
-            }
+            Err(Failure::Ended {
+                code: Some(TEST_RUN_FAILED),
+                ..
+            }) => Err(Failure::Tests {
+                profile: self.profile,
+            }),
             other => other,
         }
     }
@@ -151,7 +170,12 @@ impl Tests {
     pub fn command(&self) -> Result<Run, Failure> {
         build()?;
         let mut run = nextest("run")?
-            .args(["--binaries-metadata".into(), binaries(), "--cargo-metadata".into(), packages()])
+            .args([
+                "--binaries-metadata".into(),
+                binaries(),
+                "--cargo-metadata".into(),
+                packages(),
+            ])
             .args(["--profile", self.profile, "--filterset", &self.filter])
             .args(&self.options)
             .env("BANYAN_BIN", shell::banyan());
@@ -196,8 +220,14 @@ mod tests {
     #[test]
     fn a_failed_build_is_not_attempted_again() {
         let succeeded = OnceLock::new();
-        assert!(matches!(attempt_once(&succeeded, || Run::new("false").run()), Err(Failure::Ended { .. })));
-        assert!(matches!(attempt_once(&succeeded, || Ok(())), Err(Failure::EarlierBuild)));
+        assert!(matches!(
+            attempt_once(&succeeded, || Run::new("false").run()),
+            Err(Failure::Ended { .. })
+        ));
+        assert!(matches!(
+            attempt_once(&succeeded, || Ok(())),
+            Err(Failure::EarlierBuild)
+        ));
     }
 
     #[test]

@@ -25,7 +25,10 @@ pub fn tests() -> Result<(), Failure> {
         ("faketime", "faketime"),
         ("pip3", "python3-pip"),
         ("tshark", "tshark"),
-        ("/usr/include/sofia-sip-1.12/sofia-sip/nua.h", "libsofia-sip-ua-dev"),
+        (
+            "/usr/include/sofia-sip-1.12/sofia-sip/nua.h",
+            "libsofia-sip-ua-dev",
+        ),
         ("pg_ctlcluster", "postgresql"),
         ("kcat", "kcat"),
         ("espeak-ng", "espeak-ng"),
@@ -41,9 +44,15 @@ pub fn tests() -> Result<(), Failure> {
 pub fn browser() -> Result<PathBuf, Failure> {
     ensure(&[
         ("chromium", "chromium"),
-        ("/usr/share/fonts/opentype/inter/Inter-Regular.otf", "fonts-inter"),
+        (
+            "/usr/share/fonts/opentype/inter/Inter-Regular.otf",
+            "fonts-inter",
+        ),
     ])?;
-    node_modules("tools/browser", &[("playwright-core", "1.64.1"), ("axe-core", "4.11.0")])
+    node_modules(
+        "tools/browser",
+        &[("playwright-core", "1.64.1"), ("axe-core", "4.11.0")],
+    )
 }
 
 /// PJSIP, Sippy's B2BUA and OpenTelemetry's schema, and what makes clients of the API, where `tests/src/stack.rs` looks for them.
@@ -55,7 +64,11 @@ fn python() -> Result<(), Failure> {
 }
 
 /// Python's modules in a folder of their own below `target`; gives that folder.
-pub fn modules(folder: &str, options: &[&str], wanted: &[(&str, &str)]) -> Result<PathBuf, Failure> {
+pub fn modules(
+    folder: &str,
+    options: &[&str],
+    wanted: &[(&str, &str)],
+) -> Result<PathBuf, Failure> {
     let modules = shell::target().join(folder);
     let is_there = |(name, version): &(&str, &str)| {
         let known = format!("{}-{version}.dist-info", name.replace('-', "_"));
@@ -65,9 +78,21 @@ pub fn modules(folder: &str, options: &[&str], wanted: &[(&str, &str)]) -> Resul
         return Ok(modules);
     }
     Run::new("python3")
-        .args(["-m", "pip", "install", "--quiet", "--upgrade", "--no-compile", "--root-user-action=ignore"])
+        .args([
+            "-m",
+            "pip",
+            "install",
+            "--quiet",
+            "--upgrade",
+            "--no-compile",
+            "--root-user-action=ignore",
+        ])
         .args(options)
-        .args(wanted.iter().map(|(name, version)| format!("{name}=={version}")))
+        .args(
+            wanted
+                .iter()
+                .map(|(name, version)| format!("{name}=={version}")),
+        )
         .args(["--target".as_ref(), modules.as_os_str()])
         .run()?;
     Ok(modules)
@@ -77,15 +102,27 @@ pub fn modules(folder: &str, options: &[&str], wanted: &[(&str, &str)]) -> Resul
 pub fn node_modules(folder: &str, wanted: &[(&str, &str)]) -> Result<PathBuf, Failure> {
     let folder = shell::target().join(folder);
     let is_there = |(name, version): &(&str, &str)| {
-        let manifest = std::fs::read_to_string(folder.join("node_modules").join(name).join("package.json"));
+        let manifest =
+            std::fs::read_to_string(folder.join("node_modules").join(name).join("package.json"));
         manifest.is_ok_and(|it| it.contains(&format!("\"version\": \"{version}\"")))
     };
     if !wanted.iter().all(is_there) {
         ensure(&[("npm", "npm")])?;
         Run::new("npm")
-            .args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--save-exact", "--prefix"])
+            .args([
+                "install",
+                "--ignore-scripts",
+                "--no-audit",
+                "--no-fund",
+                "--save-exact",
+                "--prefix",
+            ])
             .args([&folder])
-            .args(wanted.iter().map(|(name, version)| format!("{name}@{version}")))
+            .args(
+                wanted
+                    .iter()
+                    .map(|(name, version)| format!("{name}@{version}")),
+            )
             .run()?;
     }
     Ok(folder)
@@ -97,7 +134,10 @@ fn charts() -> Result<(), Failure> {
     if folder.join("helm").is_file() {
         return Ok(());
     }
-    Run::new("sh").args(["-c", CHARTS, "sh"]).args([folder]).run()
+    Run::new("sh")
+        .args(["-c", CHARTS, "sh"])
+        .args([folder])
+        .run()
 }
 
 /// The peers of the shipped hooks: BIRD, and AWS's client with a mock of its API. Also a SIPREC recorder, a voice bot
@@ -107,7 +147,10 @@ pub fn hook_peers() -> Result<(), Failure> {
         ("birdc", "bird2"),
         ("rtpengine", "rtpengine-daemon"),
         ("/etc/kamailio/tls.cfg", "kamailio-tls-modules"),
-        ("/usr/share/doc/kamailio-xml-modules/copyright", "kamailio-xml-modules"),
+        (
+            "/usr/share/doc/kamailio-xml-modules/copyright",
+            "kamailio-xml-modules",
+        ),
     ])?;
     let bot = [
         ("pipecat-ai", "1.15.0"),
@@ -117,7 +160,12 @@ pub fn hook_peers() -> Result<(), Failure> {
         ("twilio", "9.14.1"),
     ];
     modules("tools/pipecat", &[], &bot)?;
-    let wanted = [("awscli", "1.45.11"), ("moto", "5.2.7"), ("flask", "3.1.3"), ("flask-cors", "6.0.2")];
+    let wanted = [
+        ("awscli", "1.45.11"),
+        ("moto", "5.2.7"),
+        ("flask", "3.1.3"),
+        ("flask-cors", "6.0.2"),
+    ];
     modules("tools/aws", &[], &wanted)?;
     seaweedfs()
 }
@@ -129,16 +177,23 @@ fn seaweedfs() -> Result<(), Failure> {
         return Ok(());
     }
     if !shell::exists("micromamba") {
-        let remedy =
-            "Install SeaweedFS, or micromamba to get it from conda-forge, then try again.".to_owned();
-        return Err(Failure::Missing { programs: vec!["weed"], remedy });
+        let remedy = "Install SeaweedFS, or micromamba to get it from conda-forge, then try again."
+            .to_owned();
+        return Err(Failure::Missing {
+            programs: vec!["weed"],
+            remedy,
+        });
     }
     tools::from_conda_forge("seaweedfs", "4.18", &home)
 }
 
 /// The programs that the bench compares us with.
 pub fn bench() -> Result<(), Failure> {
-    ensure(&[("kamailio", "kamailio"), ("rtpengine", "rtpengine-daemon"), ("taskset", "util-linux")])
+    ensure(&[
+        ("kamailio", "kamailio"),
+        ("rtpengine", "rtpengine-daemon"),
+        ("taskset", "util-linux"),
+    ])
 }
 
 /// The tools that build packages.
@@ -147,18 +202,28 @@ pub fn packaging() -> Result<(), Failure> {
         ("dpkg-shlibdeps", "dpkg-dev"),
         ("objcopy", "binutils"),
         ("rpmbuild", "rpm"),
-        ("/usr/share/ca-certificates/mozilla/ISRG_Root_X1.crt", "ca-certificates"),
+        (
+            "/usr/share/ca-certificates/mozilla/ISRG_Root_X1.crt",
+            "ca-certificates",
+        ),
     ])
 }
 
 /// The tools that build a Debian system and boot it.
 pub fn fresh_systems() -> Result<(), Failure> {
-    ensure(&[("mmdebstrap", "mmdebstrap"), ("systemd-nspawn", "systemd-container")])
+    ensure(&[
+        ("mmdebstrap", "mmdebstrap"),
+        ("systemd-nspawn", "systemd-container"),
+    ])
 }
 
 /// The tools that run a compose file. Debian 12's podman-compose can't read fixed addresses.
 pub fn containers() -> Result<(), Failure> {
-    ensure(&[("podman", "podman"), ("openssl", "openssl"), ("pip3", "python3-pip")])?;
+    ensure(&[
+        ("podman", "podman"),
+        ("openssl", "openssl"),
+        ("pip3", "python3-pip"),
+    ])?;
     let modules = shell::target().join("tools/compose");
     if modules.join("podman_compose.py").is_file() {
         return Ok(());
@@ -179,7 +244,10 @@ pub fn containers() -> Result<(), Failure> {
 
 /// Installs the packages of missing programs, or reports the command that would.
 pub fn ensure(wanted: &[(&'static str, &'static str)]) -> Result<(), Failure> {
-    let missing: Vec<_> = wanted.iter().filter(|(program, _)| !shell::exists(program)).collect();
+    let missing: Vec<_> = wanted
+        .iter()
+        .filter(|(program, _)| !shell::exists(program))
+        .collect();
     let programs: Vec<_> = missing.iter().map(|(program, _)| *program).collect();
     let packages: Vec<_> = missing.iter().map(|(_, package)| *package).collect();
     if missing.is_empty() {
@@ -195,12 +263,19 @@ pub fn ensure(wanted: &[(&'static str, &'static str)]) -> Result<(), Failure> {
         return Err(Failure::Missing { programs, remedy });
     }
     if Run::new("id").args(["-u"]).read()?.trim() != "0" {
-        let remedy = format!("This is not root, so run: sudo apt-get install {}", packages.join(" "));
+        let remedy = format!(
+            "This is not root, so run: sudo apt-get install {}",
+            packages.join(" ")
+        );
         return Err(Failure::Missing { programs, remedy });
     }
     let apt = || Run::new("apt-get").env("DEBIAN_FRONTEND", "noninteractive");
-    let install =
-        || apt().args(["install", "--yes", "--quiet=2", "--no-install-recommends"]).args(&packages).run();
+    let install = || {
+        apt()
+            .args(["install", "--yes", "--quiet=2", "--no-install-recommends"])
+            .args(&packages)
+            .run()
+    };
     // The package lists of a fresh machine or container are empty or stale; a warm one needs no update.
     install().or_else(|_| {
         apt().args(["update", "--quiet=2"]).run()?;

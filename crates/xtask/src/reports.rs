@@ -31,10 +31,15 @@ pub fn keep(report: &Path, name: &str) -> Result<(), Failure> {
 /// The first name of the form `stem-N.xml` that is free.
 pub fn unused_xml_name(stem: &str) -> String {
     let mut names = (1..).map(|number| format!("{stem}-{number}.xml"));
-    names.find(|name| !folder().join(name).exists()).expect("a folder has a finite number of files")
+    names
+        .find(|name| !folder().join(name).exists())
+        .expect("a folder has a finite number of files")
 }
 
 /// Creates the folder if it is missing.
 pub fn create() -> Result<(), Failure> {
-    fs::create_dir_all(folder()).map_err(|error| Failure::File { path: folder(), error })
+    fs::create_dir_all(folder()).map_err(|error| Failure::File {
+        path: folder(),
+        error,
+    })
 }

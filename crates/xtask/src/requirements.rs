@@ -15,19 +15,35 @@ use crate::{check, nextest, reports};
 pub fn run() -> Result<(), Failure> {
     let (requirements, tests) = (requirements()?, all_tests()?);
     let wanted: Vec<&str> = tests.iter().map(|test| test.name.as_str()).collect();
-    println!("== {} tests are named for {} requirements", wanted.len(), requirements.len());
+    println!(
+        "== {} tests are named for {} requirements",
+        wanted.len(),
+        requirements.len()
+    );
     reports::clear()?;
     nextest::build()?;
     // The table shows each test that failed or did not run.
     let _failure = check::selected(&check::filterset(&wanted));
     let outcomes = nextest::take_outcomes();
     let results = results(&outcomes);
-    let rows: Vec<Row<'_>> = requirements.iter().map(|it| Row::of(it, &tests, &results)).collect();
+    let rows: Vec<Row<'_>> = requirements
+        .iter()
+        .map(|it| Row::of(it, &tests, &results))
+        .collect();
     print!("{}", report(&rows));
-    print!("{}", summary::failed_tests(&nextest::xtask_command(), &outcomes));
+    print!(
+        "{}",
+        summary::failed_tests(&nextest::xtask_command(), &outcomes)
+    );
     let unmet = rows.iter().filter(|row| row.verdict() == Verdict::Unmet);
     let unmet: Vec<&str> = unmet.map(|row| row.requirement.number.as_str()).collect();
-    if unmet.is_empty() { Ok(()) } else { Err(Failure::Unmet { numbers: unmet.join(" ") }) }
+    if unmet.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::Unmet {
+            numbers: unmet.join(" "),
+        })
+    }
 }
 
 /// A sentence of `tests/requirements.table`.
@@ -50,8 +66,13 @@ enum Level {
 
 impl Level {
     fn of(file: &Path) -> Level {
-        let folders = [("tests/ladders/providers", Level::Example), ("tests/scenarios", Level::Processes)];
-        let found = folders.iter().find(|(folder, _)| file.ancestors().any(|it| it.ends_with(folder)));
+        let folders = [
+            ("tests/ladders/providers", Level::Example),
+            ("tests/scenarios", Level::Processes),
+        ];
+        let found = folders
+            .iter()
+            .find(|(folder, _)| file.ancestors().any(|it| it.ends_with(folder)));
         found.map_or(Level::Unit, |(_, level)| *level)
     }
 
@@ -78,15 +99,27 @@ struct Test {
 }
 
 fn requirements() -> Result<Vec<Requirement>, Failure> {
-    Ok(parse(&read(&shell::root().join("tests/requirements.table"))?))
+    Ok(parse(&read(
+        &shell::root().join("tests/requirements.table"),
+    )?))
 }
 
 fn parse(text: &str) -> Vec<Requirement> {
     let mut all: Vec<Requirement> = Vec::new();
-    for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
         let (first, rest) = first_word(line);
-        let verdict = [("deviates:", Verdict::Deviating), ("untestable:", Verdict::Untestable)];
-        match (verdict.iter().find(|(word, _)| *word == first), all.last_mut()) {
+        let verdict = [
+            ("deviates:", Verdict::Deviating),
+            ("untestable:", Verdict::Untestable),
+        ];
+        match (
+            verdict.iter().find(|(word, _)| *word == first),
+            all.last_mut(),
+        ) {
             (Some((_, verdict)), Some(last)) => last.exception = Some((*verdict, rest.to_owned())),
             _ => {
                 let (kind, sentence) = first_word(rest);
@@ -134,14 +167,22 @@ fn all_tests() -> Result<Vec<Test>, Failure> {
 }
 
 fn search(folder: &Path, tests: &mut Vec<Test>) -> Result<(), Failure> {
-    let failed = |error: io::Error| Failure::File { path: folder.to_owned(), error };
+    let failed = |error: io::Error| Failure::File {
+        path: folder.to_owned(),
+        error,
+    };
     for entry in fs::read_dir(folder).map_err(failed)? {
         let path: PathBuf = entry.map_err(failed)?.path();
         if path.is_dir() && !path.ends_with("target") {
             search(&path, tests)?;
         } else if path.extension().is_some_and(|it| it == "rs") {
-            let named = tests_in(&read(&path)?).into_iter().filter(|name| !numbers(name).is_empty());
-            tests.extend(named.map(|name| Test { name, level: Level::of(&path) }));
+            let named = tests_in(&read(&path)?)
+                .into_iter()
+                .filter(|name| !numbers(name).is_empty());
+            tests.extend(named.map(|name| Test {
+                name,
+                level: Level::of(&path),
+            }));
         }
     }
     Ok(())
@@ -152,7 +193,10 @@ fn tests_in(source: &str) -> Vec<String> {
     let (mut names, mut is_test) = (Vec::new(), false);
     for line in source.lines().map(str::trim_start) {
         is_test |= line.starts_with("#[test]") || line.starts_with("#[tokio::test");
-        let function = line.strip_prefix("async ").unwrap_or(line).strip_prefix("fn ");
+        let function = line
+            .strip_prefix("async ")
+            .unwrap_or(line)
+            .strip_prefix("fn ");
         if let Some((name, _)) = function.and_then(|rest| rest.split_once('(')) {
             names.extend(std::mem::take(&mut is_test).then(|| name.to_owned()));
         }
@@ -161,13 +205,19 @@ fn tests_in(source: &str) -> Vec<String> {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| Failure::File { path: path.to_owned(), error })
+    fs::read_to_string(path).map_err(|error| Failure::File {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 /// The result of each test, by its name without modules.
 fn results(outcomes: &[Outcome]) -> BTreeMap<&str, &str> {
     let verdict = |it: &Outcome| if it.failure.is_none() { "ok" } else { "FAILED" };
-    outcomes.iter().filter_map(|it| Some((it.name.rsplit("::").next()?, verdict(it)))).collect()
+    outcomes
+        .iter()
+        .filter_map(|it| Some((it.name.rsplit("::").next()?, verdict(it))))
+        .collect()
 }
 
 /// A requirement with its tests and how each ended.
@@ -177,14 +227,35 @@ struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    fn of(requirement: &'a Requirement, tests: &'a [Test], results: &BTreeMap<&str, &'a str>) -> Row<'a> {
-        let own = tests.iter().filter(|test| numbers(&test.name).contains(&requirement.number));
-        let result = |test: &'a Test| (test, results.get(test.name.as_str()).copied().unwrap_or("not run"));
-        Row { requirement, tests: own.map(result).collect() }
+    fn of(
+        requirement: &'a Requirement,
+        tests: &'a [Test],
+        results: &BTreeMap<&str, &'a str>,
+    ) -> Row<'a> {
+        let own = tests
+            .iter()
+            .filter(|test| numbers(&test.name).contains(&requirement.number));
+        let result = |test: &'a Test| {
+            (
+                test,
+                results
+                    .get(test.name.as_str())
+                    .copied()
+                    .unwrap_or("not run"),
+            )
+        };
+        Row {
+            requirement,
+            tests: own.map(result).collect(),
+        }
     }
 
     fn has_its_level(&self) -> bool {
-        self.tests.iter().any(|(test, _)| self.requirement.needs.is_none_or(|level| level == test.level))
+        self.tests.iter().any(|(test, _)| {
+            self.requirement
+                .needs
+                .is_none_or(|level| level == test.level)
+        })
     }
 
     fn verdict(&self) -> Verdict {
@@ -198,15 +269,30 @@ impl<'a> Row<'a> {
     }
 
     fn text(&self) -> String {
-        let Requirement { number, sentence, exception, needs } = self.requirement;
+        let Requirement {
+            number,
+            sentence,
+            exception,
+            needs,
+        } = self.requirement;
         let mut text = format!("{number:<5} {sentence}\n");
         for (test, result) in &self.tests {
-            let _ = writeln!(text, "      {result}, {}: {}", test.level.words(), test.name);
+            let _ = writeln!(
+                text,
+                "      {result}, {}: {}",
+                test.level.words(),
+                test.name
+            );
         }
         match exception {
             Some((_, why)) => text += &format!("      because: {why}\n"),
             None if self.has_its_level() => {}
-            None => text += &format!("      MISSING: a test ({})\n", needs.map_or("any level", Level::words)),
+            None => {
+                text += &format!(
+                    "      MISSING: a test ({})\n",
+                    needs.map_or("any level", Level::words)
+                )
+            }
         }
         text
     }
@@ -222,7 +308,11 @@ fn report(rows: &[Row<'_>]) -> String {
     ];
     let (mut text, mut sizes) = (String::new(), Vec::new());
     for (verdict, name) in groups {
-        let group: Vec<String> = rows.iter().filter(|row| row.verdict() == verdict).map(Row::text).collect();
+        let group: Vec<String> = rows
+            .iter()
+            .filter(|row| row.verdict() == verdict)
+            .map(Row::text)
+            .collect();
         if !group.is_empty() {
             let _ = write!(text, "\n== {name}\n{}", group.concat());
         }
@@ -238,16 +328,33 @@ mod tests {
     /// Checks the table against the names and levels of all tests. `run` checks that they pass.
     #[test]
     fn every_requirement_has_a_test_of_its_level_or_says_why_not() {
-        let (requirements, tests) = (requirements().expect("the table"), all_tests().expect("the sources"));
+        let (requirements, tests) = (
+            requirements().expect("the table"),
+            all_tests().expect("the sources"),
+        );
         let known: Vec<String> = requirements.iter().map(|it| it.number.clone()).collect();
         let all = [("FL", 28), ("FR", 43), ("EX", 35), ("KW", 32), ("PS", 23)];
-        let all = all.iter().flat_map(|(document, last)| (1..=*last).map(move |n| format!("{document}{n}")));
+        let all = all
+            .iter()
+            .flat_map(|(document, last)| (1..=*last).map(move |n| format!("{document}{n}")));
         assert_eq!(known, all.collect::<Vec<_>>());
-        assert!(requirements.iter().filter(|it| it.exception.is_some()).count() <= 6);
+        assert!(
+            requirements
+                .iter()
+                .filter(|it| it.exception.is_some())
+                .count()
+                <= 6
+        );
         for number in tests.iter().flat_map(|test| numbers(&test.name)) {
-            assert!(known.contains(&number), "a test is named for {number}, which does not exist");
+            assert!(
+                known.contains(&number),
+                "a test is named for {number}, which does not exist"
+            );
         }
-        let passed = tests.iter().map(|test| (test.name.as_str(), "ok")).collect();
+        let passed = tests
+            .iter()
+            .map(|test| (test.name.as_str(), "ok"))
+            .collect();
         for row in requirements.iter().map(|it| Row::of(it, &tests, &passed)) {
             assert_ne!(row.verdict(), Verdict::Unmet, "{}", row.text());
         }
@@ -260,18 +367,31 @@ mod tests {
              KW9   tool   It counts.\nPS1   wire   It moves.\n  untestable: nobody moves\n",
         );
         let source = "#[test]\nfn kw06_it_does() {}\nfn kw6_helper() {}\n#[tokio::test]\nasync fn t1_kw7_kw8() {}\n#[test]\nfn kw9() {}\n";
-        let files =
-            ["tests/tests/ladders/providers/a.rs", "crates/a/src/lib.rs", "tests/tests/scenarios/a.rs"];
-        let test = |(name, file)| Test { name, level: Level::of(Path::new(file)) };
+        let files = [
+            "tests/tests/ladders/providers/a.rs",
+            "crates/a/src/lib.rs",
+            "tests/tests/scenarios/a.rs",
+        ];
+        let test = |(name, file)| Test {
+            name,
+            level: Level::of(Path::new(file)),
+        };
         let tests: Vec<Test> = tests_in(source).into_iter().zip(files).map(test).collect();
         let outcome = |(name, passed): (&str, bool)| Outcome {
             name: name.to_owned(),
             failure: (!passed).then(String::new),
             ..Outcome::default()
         };
-        let outcomes = [("a::kw06_it_does", true), ("t1_kw7_kw8", true), ("kw9", false)].map(outcome);
-        let rows: Vec<Row<'_>> =
-            requirements.iter().map(|it| Row::of(it, &tests, &results(&outcomes))).collect();
+        let outcomes = [
+            ("a::kw06_it_does", true),
+            ("t1_kw7_kw8", true),
+            ("kw9", false),
+        ]
+        .map(outcome);
+        let rows: Vec<Row<'_>> = requirements
+            .iter()
+            .map(|it| Row::of(it, &tests, &results(&outcomes)))
+            .collect();
         let expected = "
 == met
 KW6   It fails over.

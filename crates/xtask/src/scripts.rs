@@ -33,7 +33,9 @@ impl Language {
                 let text = text();
                 let words = text.lines().next()?.strip_prefix("#!")?.split_whitespace();
                 let mut programs = words.filter_map(|word| word.rsplit('/').next());
-                programs.find(|word| *word != "env" && !word.starts_with('-'))?.to_owned()
+                programs
+                    .find(|word| *word != "env" && !word.starts_with('-'))?
+                    .to_owned()
             }
         };
         match name.as_str() {
@@ -53,7 +55,11 @@ pub fn check() -> Result<(), Failure> {
     search(Path::new(""), &mut found)?;
     found.sort_by(|one, other| one.0.cmp(&other.0));
     for language in [Language::Shell, Language::Python, Language::JavaScript] {
-        let all: Vec<&Path> = found.iter().filter(|it| it.1 == language).map(|it| it.0.as_path()).collect();
+        let all: Vec<&Path> = found
+            .iter()
+            .filter(|it| it.1 == language)
+            .map(|it| it.0.as_path())
+            .collect();
         let sources: Vec<&Path> = all.iter().copied().filter(|path| !is_test(path)).collect();
         match language {
             _ if all.is_empty() => {}
@@ -66,17 +72,30 @@ pub fn check() -> Result<(), Failure> {
 }
 
 fn search(folder: &Path, found: &mut Vec<(PathBuf, Language)>) -> Result<(), Failure> {
-    let failed = |error| Failure::File { path: folder.to_owned(), error };
+    let failed = |error| Failure::File {
+        path: folder.to_owned(),
+        error,
+    };
     for entry in fs::read_dir(shell::root().join(folder)).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let (path, name) = (folder.join(entry.file_name()), entry.file_name().to_string_lossy().into_owned());
+        let (path, name) = (
+            folder.join(entry.file_name()),
+            entry.file_name().to_string_lossy().into_owned(),
+        );
         let kind = entry.file_type().map_err(failed)?;
         // Cargo, Python's tools and their like mark what they generate.
-        let is_generated = ["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|mark| entry.path().join(mark).exists());
-        if kind.is_dir() && !is_generated && !["target", "node_modules", ".git"].contains(&name.as_str()) {
+        let is_generated = ["CACHEDIR.TAG", "pyvenv.cfg"]
+            .iter()
+            .any(|mark| entry.path().join(mark).exists());
+        if kind.is_dir()
+            && !is_generated
+            && !["target", "node_modules", ".git"].contains(&name.as_str())
+        {
             search(&path, found)?;
         } else if kind.is_file() && !EXEMPT.iter().any(|exempt| path == Path::new(exempt)) {
-            let language = Language::of(&path, || fs::read_to_string(entry.path()).unwrap_or_default());
+            let language = Language::of(&path, || {
+                fs::read_to_string(entry.path()).unwrap_or_default()
+            });
             found.extend(language.map(|language| (path, language)));
         }
     }
@@ -94,13 +113,27 @@ fn shell_scripts(all: &[&Path]) -> Result<(), Failure> {
 }
 
 fn python(all: &[&Path], sources: &[&Path]) -> Result<(), Failure> {
-    let tools = packages::modules("tools/python-lint", &[], &[("ruff", "0.17.8"), ("mypy", "2.5.0")])?;
-    Run::new(tools.join("bin/ruff")).args(["check", "--no-cache"]).args(all).run()?;
+    let tools = packages::modules(
+        "tools/python-lint",
+        &[],
+        &[("ruff", "0.17.8"), ("mypy", "2.5.0")],
+    )?;
+    Run::new(tools.join("bin/ruff"))
+        .args(["check", "--no-cache"])
+        .args(all)
+        .run()?;
     if sources.is_empty() {
         return Ok(());
     }
     Run::new("python3")
-        .args(["-m", "mypy", "--strict", "--scripts-are-modules", "--explicit-package-bases", "--cache-dir"])
+        .args([
+            "-m",
+            "mypy",
+            "--strict",
+            "--scripts-are-modules",
+            "--explicit-package-bases",
+            "--cache-dir",
+        ])
         .args([tools.join("cache")])
         .args(sources)
         .env("PYTHONPATH", &tools)
@@ -111,15 +144,33 @@ fn javascript(all: &[&Path], sources: &[&Path]) -> Result<(), Failure> {
     let tools = packages::node_modules("tools/js-lint", &NODE_MODULES)?;
     // Beside the modules that it imports.
     let config = tools.join("eslint.config.mjs");
-    fs::write(&config, ESLINT).map_err(|error| Failure::File { path: config.clone(), error })?;
+    fs::write(&config, ESLINT).map_err(|error| Failure::File {
+        path: config.clone(),
+        error,
+    })?;
     let program = |name: &str| Run::new(tools.join("node_modules/.bin").join(name));
-    program("eslint").args(["--max-warnings", "0", "--config"]).args([config]).args(all).run()?;
-    let sources: Vec<&&Path> = sources.iter().filter(|path| path.extension().is_some()).collect();
+    program("eslint")
+        .args(["--max-warnings", "0", "--config"])
+        .args([config])
+        .args(all)
+        .run()?;
+    let sources: Vec<&&Path> = sources
+        .iter()
+        .filter(|path| path.extension().is_some())
+        .collect();
     if sources.is_empty() {
         return Ok(());
     }
     program("tsc")
-        .args(["--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck", "--jsx", "preserve"])
+        .args([
+            "--noEmit",
+            "--strict",
+            "--allowJs",
+            "--checkJs",
+            "--skipLibCheck",
+            "--jsx",
+            "preserve",
+        ])
         .args(["--target", "es2022", "--module", "preserve", "--typeRoots"])
         .args([tools.join("node_modules/@types")])
         .args(sources)
@@ -156,11 +207,19 @@ mod tests {
             ("a/b.py", "", Some(Language::Python)),
             ("a/b.tsx", "", Some(Language::JavaScript)),
             (".ci/run", "#!/bin/sh\nset -eu", Some(Language::Shell)),
-            ("tool", "#!/usr/bin/env -S python3 -u\n", Some(Language::Python)),
+            (
+                "tool",
+                "#!/usr/bin/env -S python3 -u\n",
+                Some(Language::Python),
+            ),
             ("LICENSE", "sh", None),
             ("main.rs", "#!/bin/sh", None),
         ] {
-            assert_eq!(Language::of(Path::new(path), || text.to_owned()), language, "{path}");
+            assert_eq!(
+                Language::of(Path::new(path), || text.to_owned()),
+                language,
+                "{path}"
+            );
         }
     }
 
@@ -168,16 +227,30 @@ mod tests {
     fn the_search_finds_scripts_and_leaves_out_the_exempt_ones_which_all_exist() {
         let mut found = Vec::new();
         search(Path::new(""), &mut found).expect("the repository can be read");
-        assert!(found.contains(&(".ci/run".into(), Language::Shell)), "{found:?}");
+        assert!(
+            found.contains(&(".ci/run".into(), Language::Shell)),
+            "{found:?}"
+        );
         for exempt in EXEMPT {
             assert!(shell::root().join(exempt).is_file(), "{exempt}");
-            assert!(found.iter().all(|(path, _)| path != Path::new(exempt)), "{exempt}");
+            assert!(
+                found.iter().all(|(path, _)| path != Path::new(exempt)),
+                "{exempt}"
+            );
         }
     }
 
     #[test]
     fn tests_are_known_by_their_folder_or_name() {
-        let paths = ["tests/peers/x.py", "web/form.test.ts", "tools/test_x.py", "web/latest.ts"];
-        assert_eq!(paths.map(|path| is_test(Path::new(path))), [true, true, true, false]);
+        let paths = [
+            "tests/peers/x.py",
+            "web/form.test.ts",
+            "tools/test_x.py",
+            "web/latest.ts",
+        ];
+        assert_eq!(
+            paths.map(|path| is_test(Path::new(path))),
+            [true, true, true, false]
+        );
     }
 }

@@ -17,14 +17,24 @@ pub fn sweep() -> Result<(), Failure> {
     shell::note(&format!("BANYAN_SEED={first} plays these seeds again"));
     let seeds = format!("{first}..{}", first.saturating_add(COUNT));
     Run::new(shell::target().join(PROFILE).join("banyan-sim"))
-        .args(["coverage", "--seeds", &seeds, "--jobs", &shell::cores().to_string()])
+        .args([
+            "coverage",
+            "--seeds",
+            &seeds,
+            "--jobs",
+            &shell::cores().to_string(),
+        ])
         .run()
 }
 
 /// Each second of the calendar has its own block of seeds.
 #[allow(clippy::disallowed_methods, reason = "each run needs other seeds")]
 fn new_seed() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() * COUNT
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
+        * COUNT
 }
 
 const COUNT: u64 = 300;

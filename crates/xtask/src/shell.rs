@@ -37,13 +37,15 @@ impl Run {
 
     /// Appends arguments.
     pub fn args<I: IntoIterator<Item = S>, S: AsRef<OsStr>>(mut self, arguments: I) -> Self {
-        self.arguments.extend(arguments.into_iter().map(|a| a.as_ref().to_owned()));
+        self.arguments
+            .extend(arguments.into_iter().map(|a| a.as_ref().to_owned()));
         self
     }
 
     /// Sets one variable for the command.
     pub fn env(mut self, key: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
-        self.environment.push((key.as_ref().to_owned(), value.as_ref().to_owned()));
+        self.environment
+            .push((key.as_ref().to_owned(), value.as_ref().to_owned()));
         self
     }
 
@@ -53,7 +55,11 @@ impl Run {
         let seconds = format!("{:.3}", limit.as_secs_f64().max(0.001));
         let mut arguments = vec!["--foreground".into(), seconds.into(), self.program];
         arguments.extend(self.arguments);
-        Self { program: "timeout".into(), arguments, ..self }
+        Self {
+            program: "timeout".into(),
+            arguments,
+            ..self
+        }
     }
 
     /// Passes on the command's exit code when it fails, without an error message of ours.
@@ -81,8 +87,11 @@ impl Run {
     /// # Errors
     /// When it can't be started or ends with anything but 0.
     pub fn read(&self) -> Result<String, Failure> {
-        let output =
-            self.command().stderr(Stdio::inherit()).output().map_err(|error| self.unstarted(error))?;
+        let output = self
+            .command()
+            .stderr(Stdio::inherit())
+            .output()
+            .map_err(|error| self.unstarted(error))?;
         self.judge(output.status)?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
@@ -92,23 +101,37 @@ impl Run {
     /// # Errors
     /// When it can't be started.
     pub fn code(&self) -> Result<Option<i32>, Failure> {
-        Ok(self.command().output().map_err(|error| self.unstarted(error))?.status.code())
+        Ok(self
+            .command()
+            .output()
+            .map_err(|error| self.unstarted(error))?
+            .status
+            .code())
     }
 
     /// The command as the standard library knows it.
     pub fn command(&self) -> Command {
         let is_idle = BACKGROUND.with_borrow(|it| it.as_ref().is_some_and(|it| it.is_idle));
-        let mut command = Command::new(if is_idle { OsStr::new("chrt") } else { &self.program });
+        let mut command = Command::new(if is_idle {
+            OsStr::new("chrt")
+        } else {
+            &self.program
+        });
         if is_idle {
             command.args(["--idle", "0"]).arg(&self.program);
         }
         command.args(&self.arguments).current_dir(root());
         // Remove the variables that our parent cargo set for this package. Build scripts read them (ring's does), so a
         // nested cargo would rebuild what a directly started one has built.
-        let ours = |key: &OsStr| OURS.iter().any(|prefix| key.to_string_lossy().starts_with(prefix));
-        std::env::vars_os().filter(|(key, _)| ours(key)).for_each(|(key, _)| {
-            command.env_remove(key);
-        });
+        let ours = |key: &OsStr| {
+            OURS.iter()
+                .any(|prefix| key.to_string_lossy().starts_with(prefix))
+        };
+        std::env::vars_os()
+            .filter(|(key, _)| ours(key))
+            .for_each(|(key, _)| {
+                command.env_remove(key);
+            });
         command.envs(self.environment.iter().map(|(key, value)| (key, value)));
         command
     }
@@ -124,7 +147,11 @@ impl Run {
         };
         let mut line = String::new();
         for (key, value) in &self.environment {
-            line.push_str(&format!("{}={} ", key.to_string_lossy(), quoted(&value.to_string_lossy())));
+            line.push_str(&format!(
+                "{}={} ",
+                key.to_string_lossy(),
+                quoted(&value.to_string_lossy())
+            ));
         }
         line.push_str(&shown);
         for argument in &self.arguments {
@@ -149,7 +176,10 @@ impl Run {
 
     /// The failure of a command that could not be started.
     pub fn unstarted(&self, error: io::Error) -> Failure {
-        Failure::Unstarted { line: self.line(), error }
+        Failure::Unstarted {
+            line: self.line(),
+            error,
+        }
     }
 }
 
@@ -192,13 +222,25 @@ pub enum Failure {
     /// The command could not be started.
     Unstarted { line: String, error: io::Error },
     /// The command ran and failed.
-    Ended { line: String, status: String, code: Option<i32>, quiet: bool },
+    Ended {
+        line: String,
+        status: String,
+        code: Option<i32>,
+        quiet: bool,
+    },
     /// A file of the repository could not be read or written.
     File { path: PathBuf, error: io::Error },
     /// A program that the stage needs is missing, and what to do about it.
-    Missing { programs: Vec<&'static str>, remedy: String },
+    Missing {
+        programs: Vec<&'static str>,
+        remedy: String,
+    },
     /// A name on the command line that we do not know.
-    Unknown { what: &'static str, name: String, known: Vec<String> },
+    Unknown {
+        what: &'static str,
+        name: String,
+        known: Vec<String>,
+    },
     /// A fuzz target found an input that breaks the code.
     Fuzz { target: String, replay: String },
     /// Requirements without a test that succeeds; the table has been printed.
@@ -238,15 +280,29 @@ impl fmt::Display for Failure {
             Self::Unstarted { line, error } => write!(f, "`{line}` could not be started: {error}"),
             Self::Ended { line, status, .. } => write!(f, "`{line}` ended with {status}"),
             Self::File { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::Missing { programs, remedy } => write!(f, "missing: {}. {remedy}", programs.join(", ")),
+            Self::Missing { programs, remedy } => {
+                write!(f, "missing: {}. {remedy}", programs.join(", "))
+            }
             Self::Unknown { what, name, known } => {
-                write!(f, "there is no {what} `{name}`; known are: {}", known.join(", "))
+                write!(
+                    f,
+                    "there is no {what} `{name}`; known are: {}",
+                    known.join(", ")
+                )
             }
             Self::Fuzz { target, replay } => {
-                write!(f, "fuzz target {target} found a crashing input; replay it with `{replay}`")
+                write!(
+                    f,
+                    "fuzz target {target} found a crashing input; replay it with `{replay}`"
+                )
             }
-            Self::Unmet { numbers } => write!(f, "without a test, or with one that failed: {numbers}"),
-            Self::Missed { bugs } => write!(f, "planted bugs were missed; rerun: cargo xtask museum {bugs}"),
+            Self::Unmet { numbers } => {
+                write!(f, "without a test, or with one that failed: {numbers}")
+            }
+            Self::Missed { bugs } => write!(
+                f,
+                "planted bugs were missed; rerun: cargo xtask museum {bugs}"
+            ),
             Self::NoBugs { filter } => {
                 write!(
                     f,
@@ -254,7 +310,10 @@ impl fmt::Display for Failure {
                 )
             }
             Self::NoTests { filter } => {
-                write!(f, "no test matches `{filter}`; give a crate or a part of a test's name")
+                write!(
+                    f,
+                    "no test matches `{filter}`; give a crate or a part of a test's name"
+                )
             }
             Self::Tests { profile } => write!(f, "tests failed (nextest profile `{profile}`)"),
             Self::EarlierBuild => f.write_str("the build has already failed"),
@@ -272,12 +331,16 @@ pub fn root() -> PathBuf {
     let manifest =
         std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
     let manifest = PathBuf::from(manifest);
-    manifest.ancestors().nth(2).map_or_else(|| PathBuf::from("."), Path::to_path_buf)
+    manifest
+        .ancestors()
+        .nth(2)
+        .map_or_else(|| PathBuf::from("."), Path::to_path_buf)
 }
 
 /// Cargo's target directory.
 pub fn target() -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
+    std::env::var_os("CARGO_TARGET_DIR")
+        .map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
 /// The node's binary in the profile that demo, tests and simulation share.
@@ -293,7 +356,9 @@ pub fn cores() -> usize {
 /// Whether a program can be found in the search path (and where Debian keeps its daemons).
 pub fn exists(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).chain(["/usr/sbin".into()]).any(|dir| dir.join(program).is_file())
+    std::env::split_paths(&path)
+        .chain(["/usr/sbin".into()])
+        .any(|dir| dir.join(program).is_file())
 }
 
 /// The current time.
@@ -332,9 +397,15 @@ mod tests {
 
     #[test]
     fn a_command_does_not_hear_of_our_package() {
-        assert!(std::env::var_os("CARGO_PKG_NAME").is_some(), "cargo says it to its tests");
+        assert!(
+            std::env::var_os("CARGO_PKG_NAME").is_some(),
+            "cargo says it to its tests"
+        );
         let heard = Run::new("env").read().expect("env runs");
-        assert!(heard.contains("PATH=") && !heard.contains("CARGO_PKG_"), "{heard}");
+        assert!(
+            heard.contains("PATH=") && !heard.contains("CARGO_PKG_"),
+            "{heard}"
+        );
     }
 
     #[test]
@@ -346,23 +417,35 @@ mod tests {
     #[test]
     fn a_command_in_the_background_writes_into_its_log_at_idle_priority() {
         let path = std::env::temp_dir().join(format!("banyan-xtask-{}", std::process::id()));
-        let background = Background { log: File::create(&path).expect("a file"), is_idle: true };
+        let background = Background {
+            log: File::create(&path).expect("a file"),
+            is_idle: true,
+        };
         let run = move || {
             background.enter();
             Run::new("sh").args(["-c", "chrt --pid $$ >&2"]).run()
         };
-        std::thread::spawn(run).join().expect("no panic").expect("chrt runs");
+        std::thread::spawn(run)
+            .join()
+            .expect("no panic")
+            .expect("chrt runs");
         let log = std::fs::read_to_string(&path).expect("the log");
         std::fs::remove_file(&path).expect("it is ours");
-        assert!(log.starts_with("   $ sh -c") && log.contains("SCHED_IDLE"), "{log}");
+        assert!(
+            log.starts_with("   $ sh -c") && log.contains("SCHED_IDLE"),
+            "{log}"
+        );
     }
 
     #[test]
     fn combined_steps_all_run_and_all_failures_are_kept() {
-        let steps =
-            ["exit 1", "exit 0", "exit 2"].iter().map(|script| Run::new("sh").args(["-c", script]).run());
+        let steps = ["exit 1", "exit 0", "exit 2"]
+            .iter()
+            .map(|script| Run::new("sh").args(["-c", script]).run());
         assert_eq!(
-            Failure::combine(steps).expect_err("two steps fail").to_string(),
+            Failure::combine(steps)
+                .expect_err("two steps fail")
+                .to_string(),
             "`sh -c 'exit 1'` ended with exit status: 1\n`sh -c 'exit 2'` ended with exit status: 2"
         );
     }
@@ -376,6 +459,11 @@ mod tests {
     #[test]
     fn a_missing_command_is_a_failure_and_not_a_panic() {
         let failure = Run::new("/nowhere/at-all").run().expect_err("no such file");
-        assert!(failure.to_string().starts_with("`/nowhere/at-all` could not be started"), "{failure}");
+        assert!(
+            failure
+                .to_string()
+                .starts_with("`/nowhere/at-all` could not be started"),
+            "{failure}"
+        );
     }
 }

@@ -19,7 +19,10 @@ pub struct Source {
 impl Source {
     /// The current state of the tree at `root`.
     pub fn read(root: &Path) -> Self {
-        Self::from_git(root).unwrap_or_else(|| Self { commit: "unknown".to_owned(), digest: None })
+        Self::from_git(root).unwrap_or_else(|| Self {
+            commit: "unknown".to_owned(),
+            digest: None,
+        })
     }
 
     /// Whether both are known to have the same files.
@@ -28,11 +31,22 @@ impl Source {
     }
 
     fn from_git(root: &Path) -> Option<Self> {
-        let mut commit = git(root, &["rev-parse", "--short=8", "HEAD"])?.trim().to_owned();
+        let mut commit = git(root, &["rev-parse", "--short=8", "HEAD"])?
+            .trim()
+            .to_owned();
         if !git(root, &["status", "--porcelain", "--untracked-files=normal"])?.is_empty() {
             commit.push_str("+dirty");
         }
-        let listing = git(root, &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?;
+        let listing = git(
+            root,
+            &[
+                "ls-files",
+                "-z",
+                "--cached",
+                "--others",
+                "--exclude-standard",
+            ],
+        )?;
         let mut names: Vec<&str> = listing.split_terminator('\0').collect();
         names.sort_unstable();
         let mut hasher = DefaultHasher::new();
@@ -45,14 +59,23 @@ impl Source {
             let is_executable = fs::metadata(&path).ok()?.permissions().mode() & 0o100 != 0;
             (name, is_executable, fs::read(&path).ok()?).hash(&mut hasher);
         }
-        Some(Self { commit, digest: Some(hasher.finish()) })
+        Some(Self {
+            commit,
+            digest: Some(hasher.finish()),
+        })
     }
 }
 
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {
-    let mut command = Run::new("git").args(["--no-optional-locks"]).args(arguments).command();
+    let mut command = Run::new("git")
+        .args(["--no-optional-locks"])
+        .args(arguments)
+        .command();
     // Within a git hook these would override `root`.
-    command.env_remove("GIT_DIR").env_remove("GIT_INDEX_FILE").env_remove("GIT_WORK_TREE");
+    command
+        .env_remove("GIT_DIR")
+        .env_remove("GIT_INDEX_FILE")
+        .env_remove("GIT_WORK_TREE");
     let output = command.current_dir(root).output().ok()?;
     if !output.status.success() {
         return None;

@@ -7,7 +7,8 @@ use crate::nextest::{self, Tests};
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::stages::{Action, Stages};
 use crate::{
-    alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, seeds, upgrade,
+    alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, seeds,
+    upgrade,
 };
 
 /// The length of the stages whose duration varies.
@@ -69,11 +70,17 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         .idle("simulation", move || simulation(length))
         .needs(BUILD_AND_PACKAGES)
         // Some unit tests use SIPp or kcat.
-        .stage("unit", || Lane::Unit.select(&format!("not {ARCHITECTURE}")).run())
+        .stage("unit", || {
+            Lane::Unit.select(&format!("not {ARCHITECTURE}")).run()
+        })
         .needs(BUILD_AND_PACKAGES)
         .idle(
             "docs-examples",
-            after_build(|| nextest::workspace("test").args(["--doc", "--no-fail-fast"]).run()),
+            after_build(|| {
+                nextest::workspace("test")
+                    .args(["--doc", "--no-fail-fast"])
+                    .run()
+            }),
         )
         .needs(BUILD)
         .idle("scripts", scripts::check)
@@ -84,10 +91,15 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         .stage("timed", move || real_time(Lane::Timed, length))
         .needs(BUILD_AND_PACKAGES);
     if let Some(corpus) = corpus {
-        stages = stages.stage("corpus", after_build(move || corpus::check(&corpus))).needs(BUILD);
+        stages = stages
+            .stage("corpus", after_build(move || corpus::check(&corpus)))
+            .needs(BUILD);
     }
     match length {
-        Length::Test => stages.on_request("docs", lint::docs).needs(BUILD).on_request("deny", lint::deny),
+        Length::Test => stages
+            .on_request("docs", lint::docs)
+            .needs(BUILD)
+            .on_request("deny", lint::deny),
         Length::Prove => append_prove_stages(stages),
     }
 }
@@ -101,7 +113,9 @@ fn append_prove_stages(stages: Stages) -> Stages {
         .stage("ebpf", ebpf::check)
         .stage("seeds", after_build(seeds::sweep))
         .needs(BUILD)
-        .stage("kernel", || in_both_lanes(|lane| lane.select(MEDIA).env("BANYAN_KERNEL", "on")))
+        .stage("kernel", || {
+            in_both_lanes(|lane| lane.select(MEDIA).env("BANYAN_KERNEL", "on"))
+        })
         .needs(BUILD_AND_PACKAGES)
         .stage("alerts", alerts::check)
         .stage("hooks", hooks)
@@ -112,7 +126,10 @@ fn append_prove_stages(stages: Stages) -> Stages {
         .needs(BUILD)
         .stage("compose", after_build(compose::check))
         .needs(BUILD)
-        .stage("upgrade", after_build(|| Failure::combine(upgrade::RELEASES.map(upgrade_from))))
+        .stage(
+            "upgrade",
+            after_build(|| Failure::combine(upgrade::RELEASES.map(upgrade_from))),
+        )
         .needs(BUILD_AND_PACKAGES)
         .stage("museum", museum::all)
         .needs(BUILD_AND_PACKAGES)
@@ -130,13 +147,20 @@ const FUZZ_SECONDS: u32 = 300;
 
 /// The node as users get it: alone, so that no feature of a test crate reaches it.
 pub fn product() -> Result<(), Failure> {
-    Run::cargo("build").args(["--profile", PROFILE, "--package", "banyan"]).run()
+    Run::cargo("build")
+        .args(["--profile", PROFILE, "--package", "banyan"])
+        .run()
 }
 
 fn simulation(length: Length) -> Result<(), Failure> {
     match length {
-        Length::Test => Lane::Simulation.select(&format!("not {LONG_SIMULATIONS}")).run(),
-        Length::Prove => Lane::Simulation.select_for_prove("all()").full_length().run(),
+        Length::Test => Lane::Simulation
+            .select(&format!("not {LONG_SIMULATIONS}"))
+            .run(),
+        Length::Prove => Lane::Simulation
+            .select_for_prove("all()")
+            .full_length()
+            .run(),
     }
 }
 
@@ -164,13 +188,18 @@ fn upgrade_from(release: &'static str) -> Result<(), Failure> {
         UPGRADE.to_owned()
     };
     in_both_lanes(|lane| {
-        lane.select_for_prove(&filter).full_length().env("BANYAN_RELEASE", &program.to_string_lossy())
+        lane.select_for_prove(&filter)
+            .full_length()
+            .env("BANYAN_RELEASE", &program.to_string_lossy())
     })
 }
 
 /// Runs a selection of scenarios, and then the timed ones among them, if any.
 fn in_both_lanes(select: impl Fn(Lane) -> Tests) -> Result<(), Failure> {
-    Failure::combine([select(Lane::Scenarios).run(), select(Lane::Timed).allow_empty().run()])
+    Failure::combine([
+        select(Lane::Scenarios).run(),
+        select(Lane::Timed).allow_empty().run(),
+    ])
 }
 
 #[cfg(test)]
@@ -190,7 +219,11 @@ mod tests {
     fn the_corpus_is_a_stage_only_where_there_is_one() {
         let only = ["corpus".to_owned()];
         assert!(stages(Length::Prove, None).select(&only, &[]).is_err());
-        assert!(stages(Length::Prove, Some("/nowhere".into())).select(&only, &[]).is_ok());
+        assert!(
+            stages(Length::Prove, Some("/nowhere".into()))
+                .select(&only, &[])
+                .is_ok()
+        );
     }
 
     #[test]

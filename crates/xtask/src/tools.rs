@@ -11,9 +11,15 @@ pub struct Tool {
 }
 
 /// Checks licences, bans and sources of dependencies.
-pub const DENY: Tool = Tool { name: "cargo-deny", version: "0.19.0" };
+pub const DENY: Tool = Tool {
+    name: "cargo-deny",
+    version: "0.19.0",
+};
 /// Runs tests.
-pub const NEXTEST: Tool = Tool { name: "cargo-nextest", version: "0.9.132" };
+pub const NEXTEST: Tool = Tool {
+    name: "cargo-nextest",
+    version: "0.9.132",
+};
 
 impl Tool {
     /// The program: the machine's if that is this version or a later one, else ours, which is installed if it is missing.
@@ -37,29 +43,52 @@ impl Tool {
         }
         // A debug build takes a third of the time, and is fast enough.
         Run::cargo("install")
-            .args(["--locked", "--debug", "--force", &format!("{name}@{version}"), "--root"])
+            .args([
+                "--locked",
+                "--debug",
+                "--force",
+                &format!("{name}@{version}"),
+                "--root",
+            ])
             .args([home])
             .env("CARGO_PROFILE_DEV_DEBUG", "0")
             .run()
     }
 
     fn is_recent(&self, program: &Path) -> bool {
-        let printed = Run::new(program).args(["--version"]).read().unwrap_or_default();
-        printed.split_whitespace().nth(1).is_some_and(|version| numbers(version) >= numbers(self.version))
+        let printed = Run::new(program)
+            .args(["--version"])
+            .read()
+            .unwrap_or_default();
+        printed
+            .split_whitespace()
+            .nth(1)
+            .is_some_and(|version| numbers(version) >= numbers(self.version))
     }
 }
 
 /// Installs a package of conda-forge below `home`, by micromamba.
 pub fn from_conda_forge(name: &str, version: &str, home: &Path) -> Result<(), Failure> {
     Run::new("micromamba")
-        .args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"])
+        .args([
+            "create",
+            "--yes",
+            "--quiet",
+            "--override-channels",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+        ])
         .args([home])
         .args([format!("{name}={version}")])
         .run()
 }
 
 fn numbers(version: &str) -> Vec<u32> {
-    version.split('.').map_while(|part| part.parse().ok()).collect()
+    version
+        .split('.')
+        .map_while(|part| part.parse().ok())
+        .collect()
 }
 
 #[cfg(test)]

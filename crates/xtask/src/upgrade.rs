@@ -17,17 +17,44 @@ pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
         return Ok(program);
     }
     let commit = format!("{release}^{{commit}}");
-    if Run::new("git").args(["rev-parse", "--quiet", "--verify", &commit]).read().is_err() {
-        let remedy = "This clone's history is shallow: `git fetch --unshallow`, then try again.".to_owned();
-        return Err(Failure::Missing { programs: vec![release], remedy });
+    if Run::new("git")
+        .args(["rev-parse", "--quiet", "--verify", &commit])
+        .read()
+        .is_err()
+    {
+        let remedy =
+            "This clone's history is shallow: `git fetch --unshallow`, then try again.".to_owned();
+        return Err(Failure::Missing {
+            programs: vec![release],
+            remedy,
+        });
     }
     let source = home.join("source");
-    fs::create_dir_all(&source).map_err(|error| Failure::File { path: source.clone(), error })?;
+    fs::create_dir_all(&source).map_err(|error| Failure::File {
+        path: source.clone(),
+        error,
+    })?;
     let archive = home.join("source.tar");
-    Run::new("git").args(["archive", "--output"]).args([&archive]).args([release]).run()?;
-    Run::new("tar").args(["-C"]).args([&source]).args(["-xf"]).args([&archive]).run()?;
+    Run::new("git")
+        .args(["archive", "--output"])
+        .args([&archive])
+        .args([release])
+        .run()?;
+    Run::new("tar")
+        .args(["-C"])
+        .args([&source])
+        .args(["-xf"])
+        .args([&archive])
+        .run()?;
     Run::cargo("build")
-        .args(["--profile", PROFILE, "--locked", "--package", "banyan", "--manifest-path"])
+        .args([
+            "--profile",
+            PROFILE,
+            "--locked",
+            "--package",
+            "banyan",
+            "--manifest-path",
+        ])
         .args([source.join("Cargo.toml")])
         .args(["--target-dir"])
         .args([home.join("target")])

@@ -84,16 +84,33 @@ impl Accounts {
         let from = Instant::ZERO + Duration::from_millis(1_000 + rng.below(20_000));
         let lasts = Duration::from_millis(500 + rng.below(TROUBLE_MAX.as_millis() as u64 - 500));
         // A foreign challenge must never mislead the node, so this fault does not end.
-        let lasts = if trouble == Trouble::Foreign { FOR_EVER } else { lasts };
+        let lasts = if trouble == Trouble::Foreign {
+            FOR_EVER
+        } else {
+            lasts
+        };
         let challenges = rng.below(2) == 0;
         let at_callees = rng.below(2) == 0;
         let desk = rng.below(3) > 0;
-        Accounts { count, expires_s, trouble, from, until: from + lasts, challenges, at_callees, desk }
+        Accounts {
+            count,
+            expires_s,
+            trouble,
+            from,
+            until: from + lasts,
+            challenges,
+            at_callees,
+            desk,
+        }
     }
 
     /// The registrar's fault at this time.
     pub fn trouble(&self, at: Instant) -> Trouble {
-        if self.from <= at && at < self.until { self.trouble } else { Trouble::None }
+        if self.from <= at && at < self.until {
+            self.trouble
+        } else {
+            Trouble::None
+        }
     }
 
     /// The time from which the registrar works normally.
@@ -110,10 +127,24 @@ impl fmt::Display for Accounts {
         let ms = |at: Instant| at.as_nanos() / 1_000_000;
         write!(f, "{} accounts for {} s", self.count, self.expires_s)?;
         if self.trouble != Trouble::None {
-            write!(f, ", registrar {:?} {}-{} ms", self.trouble, ms(self.from), ms(self.until))?;
+            write!(
+                f,
+                ", registrar {:?} {}-{} ms",
+                self.trouble,
+                ms(self.from),
+                ms(self.until)
+            )?;
         }
-        f.write_str(if self.challenges { ", callees challenge" } else { "" })?;
-        f.write_str(if self.at_callees { ", accounts at callees" } else { "" })?;
+        f.write_str(if self.challenges {
+            ", callees challenge"
+        } else {
+            ""
+        })?;
+        f.write_str(if self.at_callees {
+            ", accounts at callees"
+        } else {
+            ""
+        })?;
         f.write_str(if self.desk { ", a PBX registers" } else { "" })
     }
 }
@@ -137,9 +168,15 @@ pub fn settle(plan: &Plan, world: &World) -> Option<Settled> {
     let accounts = plan.variety.accounts?;
     let mut rng = Rng::from_u64(plan.seed ^ LIVES);
     let registrar = Registrar::open(accounts, world, rng.fork());
-    let desk = plan.desk().map(|place| Pbx::open(plan::callee(place).ip(), ways_in(plan), world, rng.fork()));
+    let desk = plan
+        .desk()
+        .map(|place| Pbx::open(plan::callee(place).ip(), ways_in(plan), world, rng.fork()));
     stranger::arrive(&ways_in(plan), world, rng);
-    Some(Settled { accounts, registrar, desk })
+    Some(Settled {
+        accounts,
+        registrar,
+        desk,
+    })
 }
 
 /// The cluster's SIP addresses.
@@ -159,9 +196,15 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
     // No call is routed through it.
     registrar.prefixes = vec!["+999".into()];
     registrar.register = true;
-    registrar.accounts = (1..=accounts.count).map(|account| given(&username(account))).collect();
+    registrar.accounts = (1..=accounts.count)
+        .map(|account| given(&username(account)))
+        .collect();
     registrar.settings.access.expires_max = accounts.expires_s;
-    registrar.settings.probe = Probe { interval: Duration::from_secs(4), down_after: 2, up_after: 2 };
+    registrar.settings.probe = Probe {
+        interval: Duration::from_secs(4),
+        down_after: 2,
+        up_after: 2,
+    };
     let mut all = vec![Resource::Gateway(Box::new(registrar))];
     if let Some(place) = plan.desk() {
         let mut desk = Trunk::new(Name::new("desk").expect("a name"));
@@ -174,11 +217,19 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
         desk.settings.media = plan.variety.gateway_media();
         let name = desk.name.clone();
         all.push(Resource::Trunk(Box::new(desk)));
-        all.extend(plan.calls.iter().filter(|call| is_desks(call.number)).map(|call| {
-            let e164 = Name::new(&format!("{PREFIX}{:07}", call.number)).expect("digits");
-            let (trunk, cnam) = (name.clone(), None);
-            Resource::Number(Number { cnam, ..Number::new(e164, trunk) })
-        }));
+        all.extend(
+            plan.calls
+                .iter()
+                .filter(|call| is_desks(call.number))
+                .map(|call| {
+                    let e164 = Name::new(&format!("{PREFIX}{:07}", call.number)).expect("digits");
+                    let (trunk, cnam) = (name.clone(), None);
+                    Resource::Number(Number {
+                        cnam,
+                        ..Number::new(e164, trunk)
+                    })
+                }),
+        );
     }
     all
 }
@@ -205,7 +256,11 @@ pub fn password(username: &str) -> String {
 /// Our account at a callee that requires credentials.
 pub fn guard(place: usize) -> peer::Guard {
     let username = at_callee(place);
-    peer::Guard { realm: format!("callee{place}.example"), password: password(&username), username }
+    peer::Guard {
+        realm: format!("callee{place}.example"),
+        password: password(&username),
+        username,
+    }
 }
 
 /// The name of our account at a callee.
@@ -235,7 +290,11 @@ pub fn stranger() -> SocketAddr {
 /// next wait is at most 8 s (`trunk::registrar`: from 2 s doubled, at least half of it). Homes are held 4 s after they
 /// could be. A late copy of a former owner's REGISTER may remove the binding until the next refresh: one expiry.
 pub fn settled(plan: &Plan, accounts: &Accounts) -> Instant {
-    let quiet = if plan.faults.is_empty() { FIRST } else { plan.calm };
+    let quiet = if plan.faults.is_empty() {
+        FIRST
+    } else {
+        plan.calm
+    };
     quiet.max(accounts.open()) + Duration::from_secs(20 + u64::from(accounts.expires_s))
 }
 
@@ -270,9 +329,16 @@ mod tests {
         assert!((70..130).contains(&drawn.len()), "{}", drawn.len());
         let any = |is: fn(&Trouble) -> bool| drawn.iter().any(|it| is(&it.trouble));
         assert!(any(|it| *it == Trouble::None) && any(|it| *it == Trouble::Silent));
-        assert!(any(|it| matches!(it, Trouble::Busy(_))) && any(|it| matches!(it, Trouble::Short(_))));
+        assert!(
+            any(|it| matches!(it, Trouble::Busy(_))) && any(|it| matches!(it, Trouble::Short(_)))
+        );
         assert!(any(|it| *it == Trouble::Foreign));
         let is_bounded = |it: &&Accounts| it.trouble != Trouble::Foreign;
-        assert!(drawn.iter().filter(is_bounded).all(|it| it.until.since(it.from) <= TROUBLE_MAX));
+        assert!(
+            drawn
+                .iter()
+                .filter(is_bounded)
+                .all(|it| it.until.since(it.from) <= TROUBLE_MAX)
+        );
     }
 }

@@ -45,11 +45,19 @@ impl Pbx {
             wire: world.wire.clone(),
             clock: world.clock.clone(),
             life: Life::of_peers(),
-            course: Mutex::new(Course { rng, cseq: 0, challenge: None, done: None }),
+            course: Mutex::new(Course {
+                rng,
+                cseq: 0,
+                challenge: None,
+                done: None,
+            }),
         });
         let receive = desk.clone();
         let handler = Arc::new(move |_: SocketAddr, bytes: &[u8]| receive.receive(bytes));
-        world.wire.attach(&desk.life, desk.from(), handler).expect("nobody else is there");
+        world
+            .wire
+            .attach(&desk.life, desk.from(), handler)
+            .expect("nobody else is there");
         desk.clone().ask_at(BEGINS);
         desk
     }
@@ -87,8 +95,14 @@ impl Pbx {
         let mut course = lock(&self.course);
         course.cseq += 1;
         let place = course.rng.below(self.doors.len() as u64) as usize;
-        let Some(door) = self.doors.get(place).copied() else { return };
-        let claim = course.challenge.take().map(|challenge| claim(&challenge)).unwrap_or_default();
+        let Some(door) = self.doors.get(place).copied() else {
+            return;
+        };
+        let claim = course
+            .challenge
+            .take()
+            .map(|challenge| claim(&challenge))
+            .unwrap_or_default();
         let bytes = self.register(course.cseq, &claim);
         drop(course);
         self.wire.send(&self.life, self.from(), door, bytes);
@@ -107,7 +121,8 @@ impl Pbx {
 
     fn receive(&self, bytes: &[u8]) {
         let mut course = lock(&self.course);
-        let Some(cseq) = header(bytes, "CSeq").and_then(|it| it.split_once(' ')?.0.parse::<u32>().ok())
+        let Some(cseq) =
+            header(bytes, "CSeq").and_then(|it| it.split_once(' ')?.0.parse::<u32>().ok())
         else {
             return;
         };
@@ -128,7 +143,11 @@ impl Pbx {
 fn claim(challenge: &str) -> String {
     let get = |name| field(challenge, name).unwrap_or_default();
     let (realm, nonce, uri) = (get("realm"), get("nonce"), "sip:sim.example");
-    let said = response((DESK, realm, &password(DESK)), ("REGISTER", uri), (nonce, "00000001", "desk"));
+    let said = response(
+        (DESK, realm, &password(DESK)),
+        ("REGISTER", uri),
+        (nonce, "00000001", "desk"),
+    );
     format!(
         "Authorization: Digest username=\"{DESK}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", algorithm=MD5, \
          response=\"{said}\", qop=auth, nc=00000001, cnonce=\"desk\"\r\n"

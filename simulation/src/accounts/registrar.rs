@@ -63,7 +63,11 @@ impl<'a> Asked<'a> {
         let expires = header(bytes, "Expires").and_then(|it| it.parse().ok());
         let contacts = headers(bytes, "Contact").map(|contact| {
             let (uri, rest) = contact.strip_prefix('<')?.split_once('>')?;
-            Some((uri, rest.split_once("expires=").and_then(|(_, it)| it.parse().ok())))
+            Some((
+                uri,
+                rest.split_once("expires=")
+                    .and_then(|(_, it)| it.parse().ok()),
+            ))
         });
         Some(Asked {
             username,
@@ -87,13 +91,20 @@ impl Registrar {
         });
         let receive = registrar.clone();
         let handler = Arc::new(move |from: SocketAddr, bytes: &[u8]| receive.receive(from, bytes));
-        world.wire.attach(&registrar.life, super::at(), handler).expect("nobody else is there");
+        world
+            .wire
+            .attach(&registrar.life, super::at(), handler)
+            .expect("nobody else is there");
         registrar
     }
 
     /// The bindings of an account that have not run out.
     pub fn bound(&self, username: &str, now: Instant) -> BTreeMap<String, Kept> {
-        let mut bound = lock(&self.books).bound.get(username).cloned().unwrap_or_default();
+        let mut bound = lock(&self.books)
+            .bound
+            .get(username)
+            .cloned()
+            .unwrap_or_default();
         bound.retain(|_, kept| kept.until > now);
         bound
     }
@@ -110,17 +121,23 @@ impl Registrar {
             _ => None,
         };
         if let Some(said) = said {
-            self.wire.send(&self.life, super::at(), from, said.into_bytes().into());
+            self.wire
+                .send(&self.life, super::at(), from, said.into_bytes().into());
         }
     }
 
     fn register(&self, now: Instant, trouble: Trouble, bytes: &[u8]) -> Option<String> {
         if let Trouble::Busy(seconds) = trouble {
-            return answer(bytes, "503 Service Unavailable", &format!("Retry-After: {seconds}\r\n"));
+            return answer(
+                bytes,
+                "503 Service Unavailable",
+                &format!("Retry-After: {seconds}\r\n"),
+            );
         }
         let asked = Asked::read(bytes)?;
         let mut books = lock(&self.books);
-        let is_right = header(bytes, "Authorization").is_some_and(|claim| books.takes(&asked, claim));
+        let is_right =
+            header(bytes, "Authorization").is_some_and(|claim| books.takes(&asked, claim));
         // Report a stale nonce at random, but never twice in a row.
         let again = is_right && books.stale.remove(asked.call_id);
         let is_stale = is_right && books.rng.below(8) == 0 && !again;
@@ -128,7 +145,11 @@ impl Registrar {
             books.stale.insert(asked.call_id.to_owned());
         }
         if !is_right || is_stale {
-            return answer(bytes, "401 Unauthorized", &books.challenge(&asked, trouble, is_stale));
+            return answer(
+                bytes,
+                "401 Unauthorized",
+                &books.challenge(&asked, trouble, is_stale),
+            );
         }
         books.series.insert(asked.call_id.to_owned());
         let granted = match trouble {
@@ -159,8 +180,13 @@ impl Books {
         let get = |name| field(claim, name).unwrap_or_default();
         let (username, nonce) = (get("username"), get("nonce"));
         let who = (username, REALM, &*password(username));
-        let expected = response(who, ("REGISTER", get("uri")), (nonce, get("nc"), get("cnonce")));
-        let is_ours = username == asked.username && get("realm") == REALM && self.nonces.contains(nonce);
+        let expected = response(
+            who,
+            ("REGISTER", get("uri")),
+            (nonce, get("nc"), get("cnonce")),
+        );
+        let is_ours =
+            username == asked.username && get("realm") == REALM && self.nonces.contains(nonce);
         is_ours && get("response") == expected
     }
 
@@ -174,7 +200,11 @@ impl Books {
         };
         // A client takes the first realm on its first challenge, so offer the foreign one only later.
         let misleads = trouble == Trouble::Foreign && self.series.contains(asked.call_id);
-        let foreign = if misleads { line(ELSEWHERE) } else { String::new() };
+        let foreign = if misleads {
+            line(ELSEWHERE)
+        } else {
+            String::new()
+        };
         let own = line(REALM);
         self.nonces.insert(nonce);
         foreign + &own
@@ -184,8 +214,11 @@ impl Books {
     fn bind(&mut self, now: Instant, asked: &Asked<'_>, at_most: u32) -> Option<String> {
         let bound = self.bound.entry(asked.username.to_owned()).or_default();
         bound.retain(|_, kept| kept.until > now);
-        let is_late =
-            |uri: &str| bound.get(uri).is_some_and(|it| it.call_id == asked.call_id && it.cseq > asked.cseq);
+        let is_late = |uri: &str| {
+            bound
+                .get(uri)
+                .is_some_and(|it| it.call_id == asked.call_id && it.cseq > asked.cseq)
+        };
         if asked.contacts.iter().any(|(uri, _)| is_late(uri)) {
             return None;
         }
@@ -194,13 +227,20 @@ impl Books {
                 0 => drop(bound.remove(*uri)),
                 wanted => {
                     let until = now + Duration::from_secs(wanted.min(at_most).into());
-                    let kept = Kept { until, call_id: asked.call_id.to_owned(), cseq: asked.cseq };
+                    let kept = Kept {
+                        until,
+                        call_id: asked.call_id.to_owned(),
+                        cseq: asked.cseq,
+                    };
                     bound.insert((*uri).to_owned(), kept);
                 }
             }
         }
         let line = |(uri, kept): (&String, &Kept)| {
-            format!("Contact: <{uri}>;expires={}\r\n", kept.until.since(now).as_secs())
+            format!(
+                "Contact: <{uri}>;expires={}\r\n",
+                kept.until.since(now).as_secs()
+            )
         };
         Some(bound.iter().map(line).collect())
     }
@@ -221,7 +261,13 @@ mod tests {
     }
 
     fn asked(cseq: u32, contacts: Vec<(&'static str, Option<u32>)>) -> Asked<'static> {
-        Asked { username: "acct-1", call_id: "c", cseq, expires_s: 20, contacts }
+        Asked {
+            username: "acct-1",
+            call_id: "c",
+            cseq,
+            expires_s: 20,
+            contacts,
+        }
     }
 
     #[test]
@@ -229,11 +275,17 @@ mod tests {
         let (mut books, now) = (books(), Instant::ZERO);
         let lines = books.bind(now, &asked(2, vec![("sip:a", None)]), u32::MAX);
         assert_eq!(lines.as_deref(), Some("Contact: <sip:a>;expires=20\r\n"));
-        assert_eq!(books.bind(now, &asked(1, vec![("sip:a", Some(0))]), u32::MAX), None);
+        assert_eq!(
+            books.bind(now, &asked(1, vec![("sip:a", Some(0))]), u32::MAX),
+            None
+        );
         let lines = books.bind(now, &asked(3, vec![("sip:b", None), ("sip:a", Some(0))]), 4);
         assert_eq!(lines.as_deref(), Some("Contact: <sip:b>;expires=4\r\n"));
         let later = now + Duration::from_secs(5);
-        assert_eq!(books.bind(later, &asked(4, vec![]), u32::MAX).as_deref(), Some(""));
+        assert_eq!(
+            books.bind(later, &asked(4, vec![]), u32::MAX).as_deref(),
+            Some("")
+        );
     }
 
     #[test]
@@ -241,11 +293,18 @@ mod tests {
         let mut books = books();
         let asks = asked(1, vec![]);
         let challenge = books.challenge(&asks, Trouble::Foreign, false);
-        assert!(!challenge.contains(ELSEWHERE), "nobody is misled at first: {challenge}");
-        let nonce = field(challenge.split_once(": ").expect("a line").1, "nonce").expect("it has one");
+        assert!(
+            !challenge.contains(ELSEWHERE),
+            "nobody is misled at first: {challenge}"
+        );
+        let nonce =
+            field(challenge.split_once(": ").expect("a line").1, "nonce").expect("it has one");
         let claim = |realm: &str, password: &str| {
-            let said =
-                response(("acct-1", realm, password), ("REGISTER", "sip:10.0.6.1"), (nonce, "00000001", "c"));
+            let said = response(
+                ("acct-1", realm, password),
+                ("REGISTER", "sip:10.0.6.1"),
+                (nonce, "00000001", "c"),
+            );
             format!(
                 "Digest username=\"acct-1\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"sip:10.0.6.1\", \
                  response=\"{said}\", qop=auth, nc=00000001, cnonce=\"c\""
@@ -255,6 +314,10 @@ mod tests {
         assert!(!books.takes(&asks, &claim(REALM, "another")));
         assert!(!books.takes(&asks, &claim(ELSEWHERE, &password("acct-1"))));
         books.series.insert("c".into());
-        assert!(books.challenge(&asks, Trouble::Foreign, false).contains(ELSEWHERE));
+        assert!(
+            books
+                .challenge(&asks, Trouble::Foreign, false)
+                .contains(ELSEWHERE)
+        );
     }
 }

@@ -18,7 +18,9 @@ pub(super) fn arrive(doors: &[SocketAddr], world: &World, mut rng: Rng) {
     let life = Life::of_peers();
     for number in 0..20 + rng.below(40) {
         let when = Instant::ZERO + Duration::from_millis(1_000 + rng.below(24_000));
-        let Some(door) = doors.get(rng.below(doors.len() as u64) as usize).copied() else { return };
+        let Some(door) = doors.get(rng.below(doors.len() as u64) as usize).copied() else {
+            return;
+        };
         let bytes = knock(number, door, &mut rng);
         let (wire, life) = (world.wire.clone(), life.clone());
         let sends = wire.clone();

@@ -8,7 +8,9 @@ use crate::sip_text::{header, headers};
 /// A field of a challenge or of its answer, without quotes.
 pub fn field<'a>(value: &'a str, name: &str) -> Option<&'a str> {
     let fields = value.strip_prefix("Digest ").unwrap_or(value).split(',');
-    let found = fields.filter_map(|it| it.trim().split_once('=')).find(|(it, _)| *it == name);
+    let found = fields
+        .filter_map(|it| it.trim().split_once('='))
+        .find(|(it, _)| *it == name);
     found.map(|(_, value)| value.trim_matches('"'))
 }
 
@@ -63,11 +65,17 @@ mod tests {
         let request = b"REGISTER sip:r SIP/2.0\r\nVia: SIP/2.0/UDP a;branch=b\r\nFrom: <sip:u@r>;tag=f\r\nTo: <sip:u@r>\r\n\
             Call-ID: c\r\nCSeq: 1 REGISTER\r\nAuthorization: Digest username=\"u\", nc=00000001\r\n\r\nTo: body";
         let claim = header(request, "authorization").expect("it is there");
-        assert_eq!((field(claim, "username"), field(claim, "nc")), (Some("u"), Some("00000001")));
+        assert_eq!(
+            (field(claim, "username"), field(claim, "nc")),
+            (Some("u"), Some("00000001"))
+        );
         assert_eq!(field(claim, "realm"), None);
         assert_eq!(headers(request, "To").count(), 1, "a body has no headers");
         let said = answer(request, "200 OK", "Expires: 5\r\n").expect("it can be answered");
-        assert!(said.starts_with("SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP a;branch=b\r\n"), "{said}");
+        assert!(
+            said.starts_with("SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP a;branch=b\r\n"),
+            "{said}"
+        );
         assert!(
             said.contains("To: <sip:u@r>;tag=registrar\r\n") && said.contains("Expires: 5\r\n"),
             "{said}"

@@ -74,7 +74,9 @@ impl Audio {
     pub(super) fn new(network: &dyn Network, local: SocketAddr, profile: Profile) -> Audio {
         Audio {
             profile,
-            socket: network.bind(local).expect("each dialog has a media port of its own"),
+            socket: network
+                .bind(local)
+                .expect("each dialog has a media port of its own"),
             version: 0,
             payload_types: BTreeMap::new(),
             described: Vec::new(),
@@ -101,8 +103,15 @@ impl Audio {
         self.version += 1;
         self.described = formats::read(media);
         let local = self.local();
-        let address = format!("IN {} {}", if local.is_ipv4() { "IP4" } else { "IP6" }, local.ip());
-        let mut sdp = format!("v=0\r\no=- 1 {} {address}\r\ns=-\r\nc={address}\r\nt=0 0\r\n", self.version);
+        let address = format!(
+            "IN {} {}",
+            if local.is_ipv4() { "IP4" } else { "IP6" },
+            local.ip()
+        );
+        let mut sdp = format!(
+            "v=0\r\no=- 1 {} {address}\r\ns=-\r\nc={address}\r\nt=0 0\r\n",
+            self.version
+        );
         for line in media.lines() {
             sdp += &line.replace("PORT", &local.port().to_string());
             sdp += "\r\n";
@@ -112,7 +121,10 @@ impl Audio {
 
     /// A description with these payload types, such as `8 101`.
     pub fn describe(&mut self, payload_types: &str) -> String {
-        let lines = self.lines(&formats::read(&format!("m=audio 0 RTP/AVP {payload_types}")), "1");
+        let lines = self.lines(
+            &formats::read(&format!("m=audio 0 RTP/AVP {payload_types}")),
+            "1",
+        );
         self.session(&lines)
     }
 
@@ -126,12 +138,18 @@ impl Audio {
             codecs => codecs,
         };
         let mut wanted: Vec<Format> = codecs.iter().copied().map(Format::Codec).collect();
-        for events in codecs.iter().map(|codec| Format::Events(codec.clock_rate())) {
+        for events in codecs
+            .iter()
+            .map(|codec| Format::Events(codec.clock_rate()))
+        {
             if !self.profile.lacks_events && !wanted.contains(&events) {
                 wanted.push(events);
             }
         }
-        let formats: Vec<_> = wanted.into_iter().map(|format| (self.payload_type(format), format)).collect();
+        let formats: Vec<_> = wanted
+            .into_iter()
+            .map(|format| (self.payload_type(format), format))
+            .collect();
         let lines = self.lines(&formats, "1") + direction(true, !self.profile.is_holding);
         self.session(&lines)
     }
@@ -150,7 +168,11 @@ impl Audio {
     /// Accepts one codec of an offer and its telephone events, or T.38 as it is offered (RFC 3264 §6).
     pub fn answer(&mut self, offer: &Message) -> String {
         if offer.formats().ends_with("t38") {
-            let options: Vec<&str> = offer.body().lines().filter(|line| line.starts_with("a=T38")).collect();
+            let options: Vec<&str> = offer
+                .body()
+                .lines()
+                .filter(|line| line.starts_with("a=T38"))
+                .collect();
             return self.session(&format!("m=image PORT udptl t38\n{}", options.join("\n")));
         }
         let tag = crypto(offer).map(|(tag, _)| tag);
@@ -165,14 +187,25 @@ impl Audio {
 
     /// Takes the other side's address, formats and key from a message with SDP.
     pub fn learn(&mut self, message: &Message) {
-        let Some(address) = message.media_address() else { return };
+        let Some(address) = message.media_address() else {
+            return;
+        };
         let receives = address.port() != 0 && allows(message, "a=sendonly");
-        self.remote = Some(RemoteStream { address, formats: formats::read(message.body()), receives });
+        self.remote = Some(RemoteStream {
+            address,
+            formats: formats::read(message.body()),
+            receives,
+        });
         self.agreed.clone_from(&self.described);
         if let Some((_, inline)) = crypto(message)
-            && self.receiver.as_ref().is_none_or(|(known, _)| known != inline)
-            && let Some(key) =
-                BASE64.decode(inline).ok().and_then(|key| SrtpKey::new(SrtpSuite::AesCm80, &key))
+            && self
+                .receiver
+                .as_ref()
+                .is_none_or(|(known, _)| known != inline)
+            && let Some(key) = BASE64
+                .decode(inline)
+                .ok()
+                .and_then(|key| SrtpKey::new(SrtpSuite::AesCm80, &key))
         {
             self.receiver = Some((inline.to_owned(), Receiver::new(key, Vec::new())));
         }
@@ -185,19 +218,29 @@ impl Audio {
 
     /// The formats that both sides have, with the payload types and in the order of the other side.
     pub fn common_formats(&self) -> impl Iterator<Item = (u8, Format)> {
-        let remote = self.remote.iter().flat_map(|remote| remote.formats.iter().copied());
+        let remote = self
+            .remote
+            .iter()
+            .flat_map(|remote| remote.formats.iter().copied());
         remote.filter(|(_, format)| self.agreed.iter().any(|(_, own)| own == format))
     }
 
     /// The format of a received payload type, if it has offered or agreed to receive that.
     pub fn received_format(&self, payload_type: u8) -> Option<Format> {
-        self.described.iter().chain(&self.agreed).find(|own| own.0 == payload_type).map(|own| own.1)
+        self.described
+            .iter()
+            .chain(&self.agreed)
+            .find(|own| own.0 == payload_type)
+            .map(|own| own.1)
     }
 
     /// Sends 20 ms in the other side's first format, unless `format` names another. An event's packets have its `start`.
     /// Returns the sequence number.
     pub fn send(&mut self, format: Option<u8>, payload: &[u8], start: Option<u16>) -> u16 {
-        let first = self.remote.as_ref().and_then(|remote| Some(remote.formats.first()?.0));
+        let first = self
+            .remote
+            .as_ref()
+            .and_then(|remote| Some(remote.formats.first()?.0));
         let timestamp = u32::from(start.unwrap_or(self.sequence + 1)) * 160;
         self.send_packet(format.or(first).unwrap_or_default(), timestamp, payload);
         self.sequence
@@ -219,19 +262,29 @@ impl Audio {
         packet.extend(u32::from(self.local().port()).to_be_bytes());
         packet.extend(payload);
         if let Some(sender) = &mut self.sender {
-            let Some(header) = read_rtp(&packet) else { return };
+            let Some(header) = read_rtp(&packet) else {
+                return;
+            };
             let length = packet.len();
             packet.resize(length + GROWTH_MAX, 0);
-            let length = sender.seal_rtp(&mut packet, length, &header).expect("it can be protected");
+            let length = sender
+                .seal_rtp(&mut packet, length, &header)
+                .expect("it can be protected");
             packet.truncate(length);
         }
-        self.socket.send(&[Outgoing { to, bytes: packet.into() }]);
+        self.socket.send(&[Outgoing {
+            to,
+            bytes: packet.into(),
+        }]);
     }
 
     /// The packets that have arrived since the last call. Those that fail SRTP's check are left out.
     pub fn receive(&mut self) -> Vec<Packet> {
         let datagrams = datagrams(self.socket.as_ref());
-        datagrams.into_iter().filter_map(|(source, bytes)| self.open(source, bytes)).collect()
+        datagrams
+            .into_iter()
+            .filter_map(|(source, bytes)| self.open(source, bytes))
+            .collect()
     }
 
     fn open(&mut self, source: SocketAddr, mut bytes: Vec<u8>) -> Option<Packet> {
@@ -255,17 +308,29 @@ impl Audio {
     fn select(&self, offer: &Message) -> Vec<(u8, Format)> {
         let offered = formats::read(offer.body());
         let codecs = &self.profile.codecs;
-        let is_accepted =
-            |format| codecs.is_empty() || codecs.iter().any(|codec| Format::Codec(*codec) == format);
-        let Some(&codec) = offered.iter().find(|(_, format)| is_accepted(*format)) else { return Vec::new() };
-        let rate = if let Format::Codec(codec) = codec.1 { codec.clock_rate() } else { 8_000 };
-        let events =
-            offered.iter().find(|(_, format)| *format == Format::Events(rate) && !self.profile.lacks_events);
+        let is_accepted = |format| {
+            codecs.is_empty() || codecs.iter().any(|codec| Format::Codec(*codec) == format)
+        };
+        let Some(&codec) = offered.iter().find(|(_, format)| is_accepted(*format)) else {
+            return Vec::new();
+        };
+        let rate = if let Format::Codec(codec) = codec.1 {
+            codec.clock_rate()
+        } else {
+            8_000
+        };
+        let events = offered
+            .iter()
+            .find(|(_, format)| *format == Format::Events(rate) && !self.profile.lacks_events);
         [codec].into_iter().chain(events.copied()).collect()
     }
 
     fn payload_type(&mut self, format: Format) -> u8 {
-        let mut known = self.agreed.iter().copied().chain(self.payload_types.clone());
+        let mut known = self
+            .agreed
+            .iter()
+            .copied()
+            .chain(self.payload_types.clone());
         if let Some((payload_type, _)) = known.find(|known| known.1 == format) {
             return payload_type;
         }
@@ -278,8 +343,15 @@ impl Audio {
 
     fn lines(&mut self, formats: &[(u8, Format)], crypto_tag: &str) -> String {
         self.payload_types.extend(formats.iter().copied());
-        let protocol = if self.sender.is_some() { "RTP/SAVP" } else { "RTP/AVP" };
-        let list: Vec<String> = formats.iter().map(|(payload_type, _)| payload_type.to_string()).collect();
+        let protocol = if self.sender.is_some() {
+            "RTP/SAVP"
+        } else {
+            "RTP/AVP"
+        };
+        let list: Vec<String> = formats
+            .iter()
+            .map(|(payload_type, _)| payload_type.to_string())
+            .collect();
         let mut lines = format!("m=audio PORT {protocol} {}\n", list.join(" "));
         for (payload_type, format) in formats {
             if let (96.., Some(encoding)) = (payload_type, format.encoding()) {
@@ -287,7 +359,11 @@ impl Audio {
             }
         }
         if self.sender.is_some() {
-            let _ = writeln!(lines, "a=crypto:{crypto_tag} {SUITE} inline:{}", BASE64.encode(self.key()));
+            let _ = writeln!(
+                lines,
+                "a=crypto:{crypto_tag} {SUITE} inline:{}",
+                BASE64.encode(self.key())
+            );
         }
         lines
     }
@@ -304,7 +380,10 @@ impl Audio {
 
 /// Whether a description has neither this direction nor `inactive`.
 fn allows(message: &Message, direction: &str) -> bool {
-    !message.body().lines().any(|line| line == direction || line == "a=inactive")
+    !message
+        .body()
+        .lines()
+        .any(|line| line == direction || line == "a=inactive")
 }
 
 const fn direction(sends: bool, receives: bool) -> &'static str {
@@ -318,7 +397,10 @@ const fn direction(sends: bool, receives: bool) -> &'static str {
 
 /// The tag and the key of a description's `a=crypto` for [`SUITE`].
 fn crypto(message: &Message) -> Option<(&str, &str)> {
-    let line = message.body().lines().find(|line| line.starts_with("a=crypto:") && line.contains(SUITE))?;
+    let line = message
+        .body()
+        .lines()
+        .find(|line| line.starts_with("a=crypto:") && line.contains(SUITE))?;
     let tag = line.strip_prefix("a=crypto:")?.split(' ').next()?;
     Some((tag, line.split_once("inline:")?.1.split(['|', ' ']).next()?))
 }

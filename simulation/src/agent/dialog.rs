@@ -92,8 +92,8 @@ impl Dialog {
 
     /// The value of a Replaces that names this dialog to its other side (RFC 3891 §6.1).
     pub fn replaces(&self) -> String {
-        let [to, from] =
-            [&self.remote, &self.local].map(|field| field.split_once(";tag=").unwrap_or_default().1);
+        let [to, from] = [&self.remote, &self.local]
+            .map(|field| field.split_once(";tag=").unwrap_or_default().1);
         format!("{};to-tag={to};from-tag={from}", self.call_id)
     }
 
@@ -109,7 +109,8 @@ impl Dialog {
 
     /// Whether a response is for the last request of its method.
     pub fn is_current(&self, response: &Message) -> bool {
-        self.last_sent(response.cseq().1).is_some_and(|request| request.cseq() == response.cseq())
+        self.last_sent(response.cseq().1)
+            .is_some_and(|request| request.cseq() == response.cseq())
     }
 
     pub(super) fn has_remote_tag(&self) -> bool {
@@ -118,14 +119,22 @@ impl Dialog {
 
     pub(super) fn request(&mut self, method: &str, via: String, contact: String) -> Text {
         let number = match (method, self.last_sent("INVITE")) {
-            ("CANCEL", Some(invite)) => return Text::hop_by_hop("CANCEL", invite, invite.header("To")),
+            ("CANCEL", Some(invite)) => {
+                return Text::hop_by_hop("CANCEL", invite, invite.header("To"));
+            }
             ("ACK", Some(invite)) => invite.cseq().0,
             _ => self.cseq + 1,
         };
         let mut text = Text::new(format!("{method} {} SIP/2.0", self.target));
         text.extend([via, "Max-Forwards: 70".to_owned()]);
-        text.extend([format!("From: {}", self.local), format!("To: {}", self.remote)]);
-        text.extend([format!("Call-ID: {}", self.call_id), format!("CSeq: {number} {method}")]);
+        text.extend([
+            format!("From: {}", self.local),
+            format!("To: {}", self.remote),
+        ]);
+        text.extend([
+            format!("Call-ID: {}", self.call_id),
+            format!("CSeq: {number} {method}"),
+        ]);
         if !["ACK", "BYE"].contains(&method) {
             text.extend([contact]);
         }
@@ -136,8 +145,15 @@ impl Dialog {
     }
 
     pub(super) fn response(&mut self, status: u16, contact: String) -> Text {
-        let request = self.open.last().expect("the script has taken a request that is still open");
-        let to = if status == 100 || request.has_to_tag() { request.header("To") } else { &self.local };
+        let request = self
+            .open
+            .last()
+            .expect("the script has taken a request that is still open");
+        let to = if status == 100 || request.has_to_tag() {
+            request.header("To")
+        } else {
+            &self.local
+        };
         let mut text = Text::response(status, request, to);
         if may_offer(request) && (101..300).contains(&status) {
             text.extend([contact]);
@@ -153,7 +169,10 @@ impl Dialog {
 
     /// Returns the message with its destination, and the received message that it replies to.
     pub(super) fn record_sent(&mut self, text: &Text) -> (Message, Option<Message>) {
-        let mut message = Message { text: text.to_string(), way: self.next_hop };
+        let mut message = Message {
+            text: text.to_string(),
+            way: self.next_hop,
+        };
         if let Some(status) = message.status() {
             let request = self.open.last().expect("a response has a request").clone();
             message.way = request.way;
@@ -182,7 +201,11 @@ impl Dialog {
 
     /// A retransmission may have come over a new connection, which then gets the response.
     pub(super) fn follow_retransmission(&mut self, request: &Message) {
-        for open in self.open.iter_mut().filter(|open| open.text == request.text) {
+        for open in self
+            .open
+            .iter_mut()
+            .filter(|open| open.text == request.text)
+        {
             open.way = request.way;
         }
     }
@@ -193,8 +216,9 @@ impl Dialog {
             self.retarget(&request);
         }
         // The ACK of a refusal has the branch of its INVITE (§17.1.1.3).
-        let is_its_invite =
-            |invite: &Message| invite.name() == "INVITE" && invite.header("Via") == request.header("Via");
+        let is_its_invite = |invite: &Message| {
+            invite.name() == "INVITE" && invite.header("Via") == request.header("Via")
+        };
         if request.name() == "ACK" && self.received.iter().any(is_its_invite) {
             self.is_refusal_acknowledged = true;
             return;
@@ -230,7 +254,9 @@ impl Dialog {
     }
 
     pub(super) fn request_of(&self, response: &Message) -> Option<&Message> {
-        self.sent.iter().rfind(|request| request.cseq() == response.cseq())
+        self.sent
+            .iter()
+            .rfind(|request| request.cseq() == response.cseq())
     }
 
     fn last_sent(&self, method: &str) -> Option<&Message> {
@@ -245,13 +271,21 @@ impl Dialog {
         }
         let host = contact.rsplit('@').next().unwrap_or_default();
         let host = host.trim_start_matches("sips:").trim_start_matches("sip:");
-        let port =
-            if contact.starts_with("sips:") || contact.contains("transport=tls") { 5061 } else { 5060 };
+        let port = if contact.starts_with("sips:") || contact.contains("transport=tls") {
+            5061
+        } else {
+            5060
+        };
         let host = host.split(';').next().unwrap_or_default();
-        let address = host.parse().or_else(|_| format!("{host}:{port}").parse()).ok();
+        let address = host
+            .parse()
+            .or_else(|_| format!("{host}:{port}").parse())
+            .ok();
         contact.clone_into(&mut self.target);
-        self.next_hop =
-            Remote { address: address.unwrap_or(message.way.address), connection: message.way.connection };
+        self.next_hop = Remote {
+            address: address.unwrap_or(message.way.address),
+            connection: message.way.connection,
+        };
     }
 }
 

@@ -18,8 +18,15 @@ pub fn credentials(
         opaque: None,
         stale: false,
     };
-    let answer =
-        auth::respond(username, password, &offered, method.as_bytes(), uri.as_bytes(), count, b"c0ffee");
+    let answer = auth::respond(
+        username,
+        password,
+        &offered,
+        method.as_bytes(),
+        uri.as_bytes(),
+        count,
+        b"c0ffee",
+    );
     let response = answer.expect("MD5 is offered").response;
     format!(
         "Digest username=\"{username}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", response=\"{}\", \
@@ -31,6 +38,8 @@ pub fn credentials(
 /// A field of a challenge, without quotes.
 fn field<'a>(line: &'a str, name: &str) -> &'a str {
     let fields = line.trim_start_matches("Digest ").split(", ");
-    let found = fields.into_iter().find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+    let found = fields
+        .into_iter()
+        .find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
     found.unwrap_or_default().trim_matches('"')
 }

@@ -16,23 +16,36 @@ pub enum Format {
 impl Format {
     /// The payload type that the agent prefers for it.
     pub(super) fn default_type(self) -> u8 {
-        KNOWN.iter().find(|known| known.1 == self).expect("the agent offers only formats that it knows").0
+        KNOWN
+            .iter()
+            .find(|known| known.1 == self)
+            .expect("the agent offers only formats that it knows")
+            .0
     }
 
     /// The format that the agent means by a payload type.
     pub(super) fn of_type(payload_type: u8) -> Format {
-        KNOWN.iter().find(|known| known.0 == payload_type).map_or(Format::Other, |known| known.1)
+        KNOWN
+            .iter()
+            .find(|known| known.0 == payload_type)
+            .map_or(Format::Other, |known| known.1)
     }
 
     /// Its encoding in `a=rtpmap`.
     pub(super) fn encoding(self) -> Option<&'static str> {
-        KNOWN.iter().find(|known| known.1 == self).map(|known| known.2)
+        KNOWN
+            .iter()
+            .find(|known| known.1 == self)
+            .map(|known| known.2)
     }
 }
 
 /// The payload types of the first stream of a description, in order.
 pub(super) fn read(sdp: &str) -> Vec<(u8, Format)> {
-    let line = sdp.lines().find(|line| line.starts_with("m=")).unwrap_or_default();
+    let line = sdp
+        .lines()
+        .find(|line| line.starts_with("m="))
+        .unwrap_or_default();
     let mut formats = Vec::new();
     for payload_type in line.split(' ').skip(3).filter_map(|word| word.parse().ok()) {
         let start = format!("a=rtpmap:{payload_type} ");

@@ -44,25 +44,46 @@ impl Link {
     pub(super) fn new(network: Arc<dyn Network>, transport: Transport, at: SocketAddr) -> Link {
         let is_udp = transport == Transport::Udp;
         let socket = is_udp.then(|| network.bind(at).expect("each peer has a port of its own"));
-        let listener = (!is_udp).then(|| network.listen(at).expect("each peer has a port of its own"));
-        Link { network, transport, at, socket, listener, connections: Vec::new() }
+        let listener =
+            (!is_udp).then(|| network.listen(at).expect("each peer has a port of its own"));
+        Link {
+            network,
+            transport,
+            at,
+            socket,
+            listener,
+            connections: Vec::new(),
+        }
     }
 
     /// Sends a message. Returns the connection that it takes, if any.
     pub(super) fn send(&mut self, way: Remote, text: &str) -> Option<usize> {
         if let Some(socket) = &self.socket {
-            socket.send(&[Outgoing { to: way.address, bytes: text.as_bytes().to_vec().into() }]);
+            socket.send(&[Outgoing {
+                to: way.address,
+                bytes: text.as_bytes().to_vec().into(),
+            }]);
             return None;
         }
         let is_open = |at: &usize| self.is_open(*at);
         let same_address =
             (0..self.connections.len()).filter(|at| self.connections[*at].remote == way.address);
-        let at = way.connection.into_iter().chain(same_address).find(is_open).unwrap_or_else(|| {
-            let connecting = self.network.dial(SocketAddr::new(self.at.ip(), 0), way.address);
-            self.connections.push(Connection::new(way.address, State::Connecting(connecting)));
-            self.connections.len() - 1
-        });
-        self.connections[at].output.extend_from_slice(text.as_bytes());
+        let at = way
+            .connection
+            .into_iter()
+            .chain(same_address)
+            .find(is_open)
+            .unwrap_or_else(|| {
+                let connecting = self
+                    .network
+                    .dial(SocketAddr::new(self.at.ip(), 0), way.address);
+                self.connections
+                    .push(Connection::new(way.address, State::Connecting(connecting)));
+                self.connections.len() - 1
+            });
+        self.connections[at]
+            .output
+            .extend_from_slice(text.as_bytes());
         Some(at)
     }
 
@@ -70,7 +91,9 @@ impl Link {
     pub(super) fn withdraw(&mut self, connection: usize, text: &str) {
         let Connection { state, output, .. } = &mut self.connections[connection];
         if matches!(state, State::Connecting(_))
-            && let Some(start) = output.windows(text.len()).position(|queued| queued == text.as_bytes())
+            && let Some(start) = output
+                .windows(text.len())
+                .position(|queued| queued == text.as_bytes())
         {
             output.drain(start..start + text.len());
         }
@@ -82,19 +105,37 @@ impl Link {
 
     /// Closes every connection.
     pub(super) fn disconnect(&mut self) {
-        self.connections.iter_mut().for_each(|connection| connection.state = State::Closed);
+        self.connections
+            .iter_mut()
+            .for_each(|connection| connection.state = State::Closed);
     }
 
     /// Writes what is queued, and gives the messages that have arrived.
     pub(super) fn poll(&mut self) -> Vec<Message> {
         let mut cx = Context::from_waker(Waker::noop());
-        let message = |bytes: &[u8], way| Message { text: String::from_utf8_lossy(bytes).into_owned(), way };
+        let message = |bytes: &[u8], way| Message {
+            text: String::from_utf8_lossy(bytes).into_owned(),
+            way,
+        };
         let mut messages = Vec::new();
-        for (address, bytes) in self.socket.iter().flat_map(|socket| datagrams(socket.as_ref())) {
-            messages.push(message(&bytes, Remote { address, connection: None }));
+        for (address, bytes) in self
+            .socket
+            .iter()
+            .flat_map(|socket| datagrams(socket.as_ref()))
+        {
+            messages.push(message(
+                &bytes,
+                Remote {
+                    address,
+                    connection: None,
+                },
+            ));
         }
-        while let Some(Poll::Ready(Ok(stream))) = self.listener.as_mut().map(|it| it.poll_accept(&mut cx)) {
-            self.connections.push(Connection::new(stream.remote(), State::Open(stream)));
+        while let Some(Poll::Ready(Ok(stream))) =
+            self.listener.as_mut().map(|it| it.poll_accept(&mut cx))
+        {
+            self.connections
+                .push(Connection::new(stream.remote(), State::Open(stream)));
         }
         for (at, connection) in self.connections.iter_mut().enumerate() {
             connection.poll(&mut cx);
@@ -102,7 +143,10 @@ impl Link {
                 let bytes: Vec<u8> = connection.input.drain(..length).collect();
                 messages.push(message(
                     bytes.trim_ascii_start(),
-                    Remote { address: connection.remote, connection: Some(at) },
+                    Remote {
+                        address: connection.remote,
+                        connection: Some(at),
+                    },
                 ));
             }
         }
@@ -114,7 +158,12 @@ impl Link {
 
 impl Connection {
     const fn new(remote: SocketAddr, state: State) -> Connection {
-        Connection { remote, state, input: Vec::new(), output: Vec::new() }
+        Connection {
+            remote,
+            state,
+            input: Vec::new(),
+            output: Vec::new(),
+        }
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) {
@@ -123,7 +172,9 @@ impl Connection {
         {
             self.state = connected.map_or(State::Closed, State::Open);
         }
-        let State::Open(stream) = &mut self.state else { return };
+        let State::Open(stream) = &mut self.state else {
+            return;
+        };
         while !self.output.is_empty()
             && let Poll::Ready(Ok(written @ 1..)) = stream.poll_write(cx, &self.output)
         {
@@ -144,5 +195,8 @@ impl Connection {
 pub(super) fn datagrams(socket: &dyn Datagrams) -> Vec<(SocketAddr, Vec<u8>)> {
     let (mut batch, mut cx) = (Batch::default(), Context::from_waker(Waker::noop()));
     while let Poll::Ready(Ok(())) = socket.poll_recv(&mut cx, &mut batch) {}
-    batch.iter().map(|(from, bytes)| (from, bytes.to_vec())).collect()
+    batch
+        .iter()
+        .map(|(from, bytes)| (from, bytes.to_vec()))
+        .collect()
 }

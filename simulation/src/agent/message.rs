@@ -15,7 +15,10 @@ pub struct Message {
 impl Message {
     /// Its method or its status code.
     pub fn name(&self) -> &str {
-        self.text.split(' ').nth(usize::from(self.is_response())).unwrap_or_default()
+        self.text
+            .split(' ')
+            .nth(usize::from(self.is_response()))
+            .unwrap_or_default()
     }
 
     /// The status code of a response.
@@ -65,7 +68,10 @@ impl Message {
 
     /// The URI between the angle brackets of a header field.
     pub fn uri_in(&self, name: &str) -> &str {
-        self.header(name).split(['<', '>']).nth(1).unwrap_or_default()
+        self.header(name)
+            .split(['<', '>'])
+            .nth(1)
+            .unwrap_or_default()
     }
 
     /// The values of a header field, in order.
@@ -76,7 +82,10 @@ impl Message {
             .skip(1)
             .take_while(|line| !line.is_empty())
             .filter_map(|line| line.split_once(':'));
-        fields.filter(|(it, _)| it.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim()).collect()
+        fields
+            .filter(|(it, _)| it.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value.trim())
+            .collect()
     }
 
     /// The first value of a header field; empty if there is none.
@@ -102,19 +111,33 @@ impl Message {
     }
 
     pub(super) fn media_address(&self) -> Option<SocketAddr> {
-        let address = self.sdp_line("c=").rsplit(' ').next().and_then(|it| it.parse().ok());
-        let port = self.sdp_line("m=").split(' ').nth(1).and_then(|it| it.parse().ok());
+        let address = self
+            .sdp_line("c=")
+            .rsplit(' ')
+            .next()
+            .and_then(|it| it.parse().ok());
+        let port = self
+            .sdp_line("m=")
+            .split(' ')
+            .nth(1)
+            .and_then(|it| it.parse().ok());
         Some(SocketAddr::new(address?, port?))
     }
 
     /// The protocol and formats of that stream, such as `RTP/AVP 8 101`.
     pub fn formats(&self) -> &str {
-        self.sdp_line("m=").splitn(3, ' ').nth(2).unwrap_or_default()
+        self.sdp_line("m=")
+            .splitn(3, ' ')
+            .nth(2)
+            .unwrap_or_default()
     }
 
     /// The rest of the first line of its body that begins so.
     pub fn sdp_line(&self, start: &str) -> &str {
-        self.body().lines().find_map(|line| line.strip_prefix(start)).unwrap_or_default()
+        self.body()
+            .lines()
+            .find_map(|line| line.strip_prefix(start))
+            .unwrap_or_default()
     }
 
     /// The header field that answers this challenge, as the first use of its nonce.
@@ -123,7 +146,10 @@ impl Message {
             "401" => ("WWW-Authenticate", "Authorization"),
             _ => ("Proxy-Authenticate", "Proxy-Authorization"),
         };
-        format!("{field}: {}", super::credentials(self.header(challenge), account, (method, uri), 1))
+        format!(
+            "{field}: {}",
+            super::credentials(self.header(challenge), account, (method, uri), 1)
+        )
     }
 
     /// Asserts that it contains a text.
@@ -156,6 +182,8 @@ fn user(uri: &str) -> &str {
 pub(super) fn framed(bytes: &[u8]) -> Option<usize> {
     let head = bytes.windows(4).position(|it| it == b"\r\n\r\n")? + 4;
     let text = String::from_utf8_lossy(&bytes[..head]);
-    let body = text.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse::<usize>().ok());
+    let body = text
+        .lines()
+        .find_map(|line| line.strip_prefix("Content-Length: ")?.parse::<usize>().ok());
     Some(head + body.unwrap_or(0)).filter(|length| *length <= bytes.len())
 }

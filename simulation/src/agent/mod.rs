@@ -109,7 +109,10 @@ impl Agent {
 
     /// Whether the connection of a received message is still open. True for a datagram.
     pub fn is_connected(&self, message: &Message) -> bool {
-        message.way.connection.is_none_or(|connection| self.link.is_open(connection))
+        message
+            .way
+            .connection
+            .is_none_or(|connection| self.link.is_open(connection))
     }
 
     /// Begins a dialog towards a user, and returns its index.
@@ -117,10 +120,18 @@ impl Agent {
         let id = self.unique();
         let target = format!("sip:{user}@{}", self.domain);
         let local = format!("<sip:{}@{}>;tag=f{id}", self.user, self.domain);
-        let next_hop = Remote { address: self.server, connection: None };
+        let next_hop = Remote {
+            address: self.server,
+            connection: None,
+        };
         let call_id = format!("{id}@{}", self.link.at.ip());
-        let dialog =
-            Dialog::new(call_id, [local, format!("<{target}>")], target, next_hop, self.open_audio());
+        let dialog = Dialog::new(
+            call_id,
+            [local, format!("<{target}>")],
+            target,
+            next_hop,
+            self.open_audio(),
+        );
         self.dialogs.push(dialog);
         self.dialogs.len() - 1
     }
@@ -164,7 +175,12 @@ impl Agent {
         if let Some(received) = answered {
             self.transactions.set_reply(&received, message.clone());
         }
-        self.log.push(format!("{} -> {}  {}", self.link.at, message.way.address, summary(&message)));
+        self.log.push(format!(
+            "{} -> {}  {}",
+            self.link.at,
+            message.way.address,
+            summary(&message)
+        ));
         self.transactions.send(self.now, &mut self.link, message);
     }
 
@@ -183,7 +199,12 @@ impl Agent {
         if kind == "OPTIONS" {
             self.last_probe = Some(message.clone());
         } else {
-            self.log.push(format!("{} <- {}  {}", self.link.at, message.way.address, summary(&message)));
+            self.log.push(format!(
+                "{} <- {}  {}",
+                self.link.at,
+                message.way.address,
+                summary(&message)
+            ));
         }
         if self.automatic.contains(&kind) {
             let tag = if message.has_to_tag() { "" } else { ";tag=o" };
@@ -206,17 +227,30 @@ impl Agent {
     fn receive_response(&mut self, index: usize, status: u16, response: Message) {
         if let Some(request) = self.dialogs[index].request_of(&response).cloned() {
             if request.name() == "INVITE" && status >= 300 {
-                self.reply(&response, &Text::hop_by_hop("ACK", &request, response.header("To")));
+                self.reply(
+                    &response,
+                    &Text::hop_by_hop("ACK", &request, response.header("To")),
+                );
             }
             let is_first = request.header("Authorization").is_empty()
                 && request.header("Proxy-Authorization").is_empty();
-            if let (401 | 407, true, Some((user, password))) = (status, is_first, self.account.clone()) {
+            if let (401 | 407, true, Some((user, password))) =
+                (status, is_first, self.account.clone())
+            {
                 // A retransmission may have got a challenge of its own.
                 if self.dialogs[index].complete(&response) {
                     let mut again = Text::of(&request);
                     again.set(&self.via());
-                    again.set(&format!("CSeq: {} {}", self.dialogs[index].cseq() + 1, request.name()));
-                    again.set(&response.credentials((&user, &password), request.name(), request.uri()));
+                    again.set(&format!(
+                        "CSeq: {} {}",
+                        self.dialogs[index].cseq() + 1,
+                        request.name()
+                    ));
+                    again.set(&response.credentials(
+                        (&user, &password),
+                        request.name(),
+                        request.uri(),
+                    ));
                     self.send(index, &again);
                 }
                 return;
@@ -226,15 +260,20 @@ impl Agent {
     }
 
     fn reply(&mut self, received: &Message, text: &Text) {
-        let reply = Message { text: text.to_string(), way: received.way };
+        let reply = Message {
+            text: text.to_string(),
+            way: received.way,
+        };
         self.link.send(reply.way, &reply.text);
         self.transactions.set_reply(received, reply);
     }
 
     /// Begins the dialog of a request that was received.
     fn accept(&mut self, request: &Message) -> usize {
-        let ends =
-            [format!("{};tag=t{}", request.header("To"), self.unique()), request.header("From").to_owned()];
+        let ends = [
+            format!("{};tag=t{}", request.header("To"), self.unique()),
+            request.header("From").to_owned(),
+        ];
         let call_id = request.header("Call-ID").to_owned();
         let dialog = Dialog::new(call_id, ends, String::new(), request.way, self.open_audio());
         self.new.push_back(self.dialogs.len());
@@ -244,7 +283,9 @@ impl Agent {
 
     fn find(&self, message: &Message) -> Option<usize> {
         let call_id = message.header("Call-ID");
-        self.dialogs.iter().position(|dialog| dialog.call_id() == call_id)
+        self.dialogs
+            .iter()
+            .position(|dialog| dialog.call_id() == call_id)
     }
 
     fn unique(&mut self) -> String {
@@ -255,22 +296,32 @@ impl Agent {
     fn via(&mut self) -> String {
         let transport = self.link.transport.word().to_ascii_uppercase();
         let branch = self.unique();
-        format!("Via: SIP/2.0/{transport} {};rport;branch=z9hG4bK{branch}", self.link.at)
+        format!(
+            "Via: SIP/2.0/{transport} {};rport;branch=z9hG4bK{branch}",
+            self.link.at
+        )
     }
 
     fn contact(&self) -> String {
         match self.link.transport {
             Transport::Udp => format!("Contact: <sip:{}@{}>", self.user, self.link.at),
-            other => format!("Contact: <sip:{}@{};transport={}>", self.user, self.link.at, other.word()),
+            other => format!(
+                "Contact: <sip:{}@{};transport={}>",
+                self.user,
+                self.link.at,
+                other.word()
+            ),
         }
     }
 }
 
 /// A line for the log, with the call's number if it has one.
 fn summary(message: &Message) -> String {
-    let call = crate::sip_text::number_in(message.text.as_bytes()).map(|number| format!("#{number}"));
-    let direction =
-        ["sendonly", "recvonly", "inactive"].into_iter().find(|word| message.body().contains(word));
+    let call =
+        crate::sip_text::number_in(message.text.as_bytes()).map(|number| format!("#{number}"));
+    let direction = ["sendonly", "recvonly", "inactive"]
+        .into_iter()
+        .find(|word| message.body().contains(word));
     let details = [
         message.formats(),
         direction.unwrap_or_default(),
@@ -279,8 +330,16 @@ fn summary(message: &Message) -> String {
         message.header("Reason"),
         call.as_deref().unwrap_or_default(),
     ];
-    let details: Vec<&str> = details.into_iter().filter(|detail| !detail.is_empty()).collect();
-    format!("{} [{}] {}", message.start(), message.header("CSeq"), details.join(" "))
+    let details: Vec<&str> = details
+        .into_iter()
+        .filter(|detail| !detail.is_empty())
+        .collect();
+    format!(
+        "{} [{}] {}",
+        message.start(),
+        message.header("CSeq"),
+        details.join(" ")
+    )
 }
 
 #[cfg(test)]
@@ -308,7 +367,12 @@ mod tests {
         let world = World::new(1);
         let (local, server) = (plan::caller(0), plan::sip_of(plan::home(0)));
         let agent_at = |index, address, other| {
-            Agent::new(index, world.peers().network, (Transport::Tcp, address), (plan::DOMAIN, other))
+            Agent::new(
+                index,
+                world.peers().network,
+                (Transport::Tcp, address),
+                (plan::DOMAIN, other),
+            )
         };
         let mut caller = agent_at(0, local, server);
         let mut proxy = agent_at(1, plan::callee(0), local);
@@ -317,12 +381,23 @@ mod tests {
         caller.send(dialog, &invite);
         pass(&world, [&mut caller, &mut proxy], 2).await;
 
-        let way = Remote { address: local, connection: None };
-        let invite = Message { text: invite.to_string(), way };
+        let way = Remote {
+            address: local,
+            connection: None,
+        };
+        let invite = Message {
+            text: invite.to_string(),
+            way,
+        };
         let refusal = Text::response(486, &invite, &format!("{};tag=1", invite.header("To")));
         proxy.link.send(way, &refusal.to_string());
         pass(&world, [&mut caller, &mut proxy], 2).await;
-        assert_eq!(caller.dialogs[dialog].take().and_then(|response| response.status()), Some(486));
+        assert_eq!(
+            caller.dialogs[dialog]
+                .take()
+                .and_then(|response| response.status()),
+            Some(486)
+        );
 
         // The SYN is sent again after 7 s.
         let mut callee = agent_at(2, server, local);

@@ -13,13 +13,26 @@ pub struct Text {
 
 impl Text {
     pub(super) const fn new(start: String) -> Text {
-        Text { start, fields: Vec::new(), body: String::new() }
+        Text {
+            start,
+            fields: Vec::new(),
+            body: String::new(),
+        }
     }
 
     pub(super) fn of(message: &Message) -> Text {
-        let fields =
-            message.text.lines().skip(1).take_while(|line| !line.is_empty()).map(str::to_owned).collect();
-        let mut text = Text { start: message.start().to_owned(), fields, body: message.body().to_owned() };
+        let fields = message
+            .text
+            .lines()
+            .skip(1)
+            .take_while(|line| !line.is_empty())
+            .map(str::to_owned)
+            .collect();
+        let mut text = Text {
+            start: message.start().to_owned(),
+            fields,
+            body: message.body().to_owned(),
+        };
         text.remove("Content-Length");
         text
     }
@@ -46,7 +59,11 @@ impl Text {
 
     fn copy(&mut self, from: &Message, names: &[&str]) {
         for name in names {
-            self.extend(from.headers(name).iter().map(|value| format!("{name}: {value}")));
+            self.extend(
+                from.headers(name)
+                    .iter()
+                    .map(|value| format!("{name}: {value}")),
+            );
         }
     }
 
@@ -63,17 +80,25 @@ impl Text {
 
     /// Removes the fields of a name.
     pub fn remove(&mut self, name: &str) {
-        self.fields.retain(|field| field.split(':').next() != Some(name));
+        self.fields
+            .retain(|field| field.split(':').next() != Some(name));
     }
 
     /// Sets the Request-URI.
     pub fn set_uri(&mut self, uri: &str) {
-        self.start = format!("{} {uri} SIP/2.0", self.start.split(' ').next().unwrap_or_default());
+        self.start = format!(
+            "{} {uri} SIP/2.0",
+            self.start.split(' ').next().unwrap_or_default()
+        );
     }
 
     /// Replaces a text wherever it stands.
     pub fn replace(&mut self, old: &str, new: &str) {
-        for part in self.fields.iter_mut().chain([&mut self.start, &mut self.body]) {
+        for part in self
+            .fields
+            .iter_mut()
+            .chain([&mut self.start, &mut self.body])
+        {
             *part = part.replace(old, new);
         }
     }
@@ -90,7 +115,16 @@ impl Text {
 
 impl fmt::Display for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Text { start, fields, body } = self;
-        write!(f, "{start}\r\n{}\r\nContent-Length: {}\r\n\r\n{body}", fields.join("\r\n"), body.len())
+        let Text {
+            start,
+            fields,
+            body,
+        } = self;
+        write!(
+            f,
+            "{start}\r\n{}\r\nContent-Length: {}\r\n\r\n{body}",
+            fields.join("\r\n"),
+            body.len()
+        )
     }
 }

@@ -49,17 +49,26 @@ impl Transactions {
 
     /// Retransmits what is due. Returns the messages that have timed out.
     pub(super) fn poll(&mut self, now: Instant, link: &mut Link) -> Vec<Message> {
-        let expired = self.pending.extract_if(.., |pending| pending.end <= now && !pending.is_proceeding);
+        let expired = self
+            .pending
+            .extract_if(.., |pending| pending.end <= now && !pending.is_proceeding);
         let expired: Vec<Message> = expired.map(|pending| pending.message).collect();
         // The transaction of a response that was never acknowledged is over, and does not repeat it (§17.2.1).
         for response in expired.iter().filter(|message| message.is_response()) {
             for reply in self.seen.values_mut() {
-                if reply.as_ref().is_some_and(|reply| reply.text == response.text) {
+                if reply
+                    .as_ref()
+                    .is_some_and(|reply| reply.text == response.text)
+                {
                     *reply = None;
                 }
             }
         }
-        for pending in self.pending.iter_mut().filter(|pending| pending.next <= now && now < pending.end) {
+        for pending in self
+            .pending
+            .iter_mut()
+            .filter(|pending| pending.next <= now && now < pending.end)
+        {
             pending.interval = (pending.interval * 2).min(T2);
             pending.next = now + pending.interval;
             let is_repeated = match pending.connection {
@@ -94,7 +103,10 @@ impl Transactions {
 
     /// Ends the retransmissions that a received message replies to.
     pub(super) fn complete(&mut self, link: &mut Link, received: &Message) {
-        for completed in self.pending.extract_if(.., |pending| pending.receive(received)) {
+        for completed in self
+            .pending
+            .extract_if(.., |pending| pending.receive(received))
+        {
             // The reply may have come on a connection of the other side, while ours is still being established.
             if let Some(connection) = completed.connection {
                 link.withdraw(connection, &completed.message.text);
@@ -126,11 +138,23 @@ impl Pending {
 
 /// What the retransmissions of a message have in common (§17.2.3).
 fn key(message: &Message) -> String {
-    if message.status().is_some_and(|status| !(200..300).contains(&status)) {
+    if message
+        .status()
+        .is_some_and(|status| !(200..300).contains(&status))
+    {
         return message.text.clone();
     }
-    let branch = message.header("Via").split(';').find(|parameter| parameter.starts_with("branch="));
-    [message.name(), branch.unwrap_or_default(), message.header("Call-ID"), message.header("CSeq")].join(" ")
+    let branch = message
+        .header("Via")
+        .split(';')
+        .find(|parameter| parameter.starts_with("branch="));
+    [
+        message.name(),
+        branch.unwrap_or_default(),
+        message.header("Call-ID"),
+        message.header("CSeq"),
+    ]
+    .join(" ")
 }
 
 /// RFC 3261 §17.1.1.1.

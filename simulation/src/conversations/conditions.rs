@@ -40,19 +40,30 @@ impl Conditions {
         let mut cluster = Vec::new();
         let mut is_serving = true;
         for id in members.up() {
-            let Some(node) = members.handle(id).filter(|node| node.is_ready()) else { continue };
+            let Some(node) = members.handle(id).filter(|node| node.is_ready()) else {
+                continue;
+            };
             let epochs = node.cluster().read(|state| {
                 if state.version().keeps_calendar() {
                     self.calendar_since.get_or_insert(now + RECOVERY);
                 }
-                is_serving &=
-                    state.homes().all(|(_, home)| home.floating().is_none() || home.holder.is_some());
+                is_serving &= state
+                    .homes()
+                    .all(|(_, home)| home.floating().is_none() || home.holder.is_some());
                 state.homes().map(|(_, home)| home.epoch.0).sum()
             });
             let life = members.life(id).map_or(0, |life| life.number());
-            cluster.push((id, life, node.cluster().status().leader.map(|leader| leader.0), epochs));
+            cluster.push((
+                id,
+                life,
+                node.cluster().status().leader.map(|leader| leader.0),
+                epochs,
+            ));
         }
-        let has_begun = self.faults.iter().any(|fault| fault.from <= now && !is_harmless(fault));
+        let has_begun = self
+            .faults
+            .iter()
+            .any(|fault| fault.from <= now && !is_harmless(fault));
         let has_changed = cluster != self.cluster || cluster.is_empty() || !is_serving;
         if has_begun && has_changed || self.faults.iter().any(|fault| disturbs(fault, now)) {
             self.fault_at = Some(now);
@@ -70,40 +81,56 @@ impl Conditions {
 
     /// Whether a fault of one of these kinds lasted at some time of an interval.
     pub fn had_fault(&self, kinds: &[Kind], from: Instant, until: Instant) -> bool {
-        self.faults
-            .iter()
-            .any(|fault| kinds.contains(&fault.kind) && fault.from <= until && from <= end_of(fault))
+        self.faults.iter().any(|fault| {
+            kinds.contains(&fault.kind) && fault.from <= until && from <= end_of(fault)
+        })
     }
 
     /// The end of the long outage that explains why a transaction has timed out at this time.
     pub fn outage_of_timeout(&self, at: Instant) -> Option<Instant> {
-        self.faults.iter().find(|fault| fault.explains_timeout(at)).map(|fault| fault.until)
+        self.faults
+            .iter()
+            .find(|fault| fault.explains_timeout(at))
+            .map(|fault| fault.until)
     }
 
     /// Whether a call that began at this time is timed by wall clocks, and one of those has been set.
     pub fn is_timed_by_wrong_clock(&self, began: Instant) -> bool {
         self.calendar_since.is_none_or(|since| began < since)
-            && self.faults.iter().any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
+            && self
+                .faults
+                .iter()
+                .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
     }
 
     /// Whether nothing worse than the death of nodes happened in an interval, or shortly before it.
     pub fn had_only_deaths(&self, from: Instant, until: Instant) -> bool {
-        let mut faults =
-            self.faults.iter().filter(|fault| fault.from <= until && from <= end_of(fault) + RECOVERY);
-        faults.all(|fault| is_harmless(fault) || matches!(fault.kind, Kind::Crash | Kind::CrashAtSync))
+        let mut faults = self
+            .faults
+            .iter()
+            .filter(|fault| fault.from <= until && from <= end_of(fault) + RECOVERY);
+        faults.all(|fault| {
+            is_harmless(fault) || matches!(fault.kind, Kind::Crash | Kind::CrashAtSync)
+        })
     }
 
     /// The health of a service; `None` stands for the recorders.
     pub fn health(&self, service: Option<Service>, now: Instant) -> Health {
-        let is_now =
-            |outage: &&Outage| outage.service == service && (outage.from..outage.until).contains(&now);
-        self.outages.iter().find(is_now).map_or(Health::Good, |outage| outage.health)
+        let is_now = |outage: &&Outage| {
+            outage.service == service && (outage.from..outage.until).contains(&now)
+        };
+        self.outages
+            .iter()
+            .find(is_now)
+            .map_or(Health::Good, |outage| outage.health)
     }
 
     /// Whether a service failed or hung at some time of an interval. Slowness excuses nothing.
     pub fn had_outage(&self, service: Option<Service>, from: Instant, until: Instant) -> bool {
-        let mut outages =
-            self.outages.iter().filter(|outage| matches!(outage.health, Health::Failing | Health::Hanging));
+        let mut outages = self
+            .outages
+            .iter()
+            .filter(|outage| matches!(outage.health, Health::Failing | Health::Hanging));
         outages.any(|outage| {
             outage.service == service && outage.from <= until && from <= outage.until + RECOVERY
         })
@@ -119,7 +146,9 @@ impl Conditions {
 
     /// Whether a node, the leader or a home changed in an interval, or in the recovery after it.
     pub fn has_cluster_changed(&self, from: Instant, until: Instant) -> bool {
-        self.changes.iter().any(|at| (from..=until + RECOVERY).contains(at))
+        self.changes
+            .iter()
+            .any(|at| (from..=until + RECOVERY).contains(at))
     }
 }
 

@@ -79,18 +79,30 @@ impl Conversations {
     pub fn new(plan: &Plan, world: &World) -> Conversations {
         let mut tenants = Vec::new();
         for (index, script) in plan.tenants.iter().enumerate() {
-            let hosts = Hosts { index, script: script.clone() };
+            let hosts = Hosts {
+                index,
+                script: script.clone(),
+            };
             resources::publish(&hosts, &world.services);
-            tenants.push(Tenant::new(hosts, &world.peers().network, plan.deployment.stir));
+            tenants.push(Tenant::new(
+                hosts,
+                &world.peers().network,
+                plan.deployment.stir,
+            ));
         }
         if plan.deployment.stir {
-            for (address, body) in deployment::stir::files().into_iter().chain(deployment::stir::pages()) {
+            for (address, body) in deployment::stir::files()
+                .into_iter()
+                .chain(deployment::stir::pages())
+            {
                 world.services.put_page(&address, &body);
             }
         }
         Conversations {
             tenants,
-            neighbours: plan.neighbours.map(|server| Neighbours::new(plan, server, world.peers().network)),
+            neighbours: plan
+                .neighbours
+                .map(|server| Neighbours::new(plan, server, world.peers().network)),
             conditions: Conditions::new(plan),
             deployment: plan.deployment,
             is_upgraded: false,
@@ -102,7 +114,8 @@ impl Conversations {
     /// Whether all have ended, or none can begin.
     pub fn are_over(&self) -> bool {
         !self.is_upgraded
-            || (self.tenants.iter().all(Tenant::is_over) && self.neighbours.iter().all(Neighbours::is_over))
+            || (self.tenants.iter().all(Tenant::is_over)
+                && self.neighbours.iter().all(Neighbours::is_over))
     }
 
     /// Does what is due. It must be called every few milliseconds.
@@ -115,16 +128,27 @@ impl Conversations {
         if is_audio_due {
             self.conditions.observe(now, members);
             for service in [Service::Storage, Service::Streams, Service::Lookups] {
-                world.services.set_health(service, self.conditions.health(Some(service), now));
+                world
+                    .services
+                    .set_health(service, self.conditions.health(Some(service), now));
             }
         }
         if !self.is_upgraded {
-            self.is_upgraded =
-                members.alive().iter().any(|node| node.cluster().read(State::apply_version) == APPLY_VERSION);
+            self.is_upgraded = members
+                .alive()
+                .iter()
+                .any(|node| node.cluster().read(State::apply_version) == APPLY_VERSION);
             return;
         }
-        while let Some(stream) = world.services.accept_stream().map(|peer| Stream::new(now, peer)) {
-            let mut all = self.tenants.iter_mut().flat_map(|tenant| &mut tenant.conversations);
+        while let Some(stream) = world
+            .services
+            .accept_stream()
+            .map(|peer| Stream::new(now, peer))
+        {
+            let mut all = self
+                .tenants
+                .iter_mut()
+                .flat_map(|tenant| &mut tenant.conversations);
             let owner = all
                 .find(|conversation| conversation.id() == stream.number.conversation)
                 .expect("its URL names one");
@@ -160,14 +184,25 @@ impl Conversations {
 
     /// Judges the records and recordings once the world is quiet, and reports all violations and exceptions.
     pub fn judge(&mut self, world: &World, members: &Members, oracle: &Oracle) -> Vec<Played> {
-        for (at, found) in self.neighbours.iter().flat_map(|neighbours| &neighbours.violations) {
+        for (at, found) in self
+            .neighbours
+            .iter()
+            .flat_map(|neighbours| &neighbours.violations)
+        {
             oracle.found(*at, neighbours::APART, found.clone());
         }
-        for (at, found) in self.neighbours.iter().flat_map(|neighbours| &neighbours.month_closing.violations)
+        for (at, found) in self
+            .neighbours
+            .iter()
+            .flat_map(|neighbours| &neighbours.month_closing.violations)
         {
             oracle.found(*at, neighbours::closing::NUMBERED, found.clone());
         }
-        if self.neighbours.as_ref().is_some_and(|neighbours| !neighbours.is_over()) {
+        if self
+            .neighbours
+            .as_ref()
+            .is_some_and(|neighbours| !neighbours.is_over())
+        {
             oracle.found(
                 world.clock.now(),
                 oracle::REQUESTS,
@@ -177,19 +212,31 @@ impl Conversations {
         if self.tenants.is_empty() {
             return Vec::new();
         }
-        let written = members
-            .alive()
-            .into_iter()
-            .flat_map(|node| node.cluster().cdrs(&CdrFilter::default()).unwrap_or_default());
-        let records: BTreeMap<_, _> = written.map(|record| (record["seq"].as_u64(), record)).collect();
+        let written = members.alive().into_iter().flat_map(|node| {
+            node.cluster()
+                .cdrs(&CdrFilter::default())
+                .unwrap_or_default()
+        });
+        let records: BTreeMap<_, _> = written
+            .map(|record| (record["seq"].as_u64(), record))
+            .collect();
         let records: Vec<_> = records.into_values().collect();
         let files = world.services.recordings();
         let tick = Tick::new(world, members, &self.conditions, self.deployment);
         for tenant in &mut self.tenants {
             tenant.judge_records(&tick, &records, &files);
         }
-        let Deployment { kernel_relay, stir, sinks, .. } = self.deployment;
-        let of_world = [(kernel_relay, Feature::Kernel), (stir, Feature::Stir), (sinks, Feature::Sinks)];
+        let Deployment {
+            kernel_relay,
+            stir,
+            sinks,
+            ..
+        } = self.deployment;
+        let of_world = [
+            (kernel_relay, Feature::Kernel),
+            (stir, Feature::Stir),
+            (sinks, Feature::Sinks),
+        ];
         let mut played = Vec::new();
         for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
             let (number, verdict) = (conversation.call_number(), &conversation.verdict);
@@ -198,12 +245,19 @@ impl Conversations {
             }
             // A call with a corrupted message is counted as an exception. Pauses and balances hold for it too.
             for (at, clause, found) in &verdict.violations {
-                if !world.effects.is_forged(number) || [oracle::PAUSED, oracle::BALANCE].contains(clause) {
+                if !world.effects.is_forged(number)
+                    || [oracle::PAUSED, oracle::BALANCE].contains(clause)
+                {
                     oracle.found(*at, clause, format!("call #{number}: {found}"));
                 }
             }
             let mut features = verdict.features.clone();
-            features.0.extend(of_world.iter().filter(|(is_on, _)| *is_on).map(|(_, feature)| feature));
+            features.0.extend(
+                of_world
+                    .iter()
+                    .filter(|(is_on, _)| *is_on)
+                    .map(|(_, feature)| feature),
+            );
             if features.has(Feature::Direct) {
                 features.0.remove(&Feature::Kernel);
             }
@@ -243,7 +297,9 @@ pub(crate) fn is_name(name: &str) -> bool {
 
 /// Whether a message is from or for a party of conversations.
 pub(crate) fn is_party(hop: Hop) -> bool {
-    [hop.from, hop.to].iter().any(|address| deployment::host_of(address.ip()).is_some())
+    [hop.from, hop.to]
+        .iter()
+        .any(|address| deployment::host_of(address.ip()).is_some())
 }
 
 /// Whether a periodic task is due. If so, it is scheduled again at a fixed rate.

@@ -35,15 +35,28 @@ pub(crate) enum Party {
 
 impl Number {
     pub const fn new(conversation: u8, party: Party, route: usize) -> Number {
-        Number { conversation, party, route }
+        Number {
+            conversation,
+            party,
+            route,
+        }
     }
 
     /// The first number in a text.
     pub fn find(text: &str) -> Option<Number> {
         let conversation = conversation_of(number_in(text.as_bytes())?)?;
-        let mut digits = text.split_once(PREFIX)?.1.chars().skip(7).map(|digit| digit.to_digit(10));
+        let mut digits = text
+            .split_once(PREFIX)?
+            .1
+            .chars()
+            .skip(7)
+            .map(|digit| digit.to_digit(10));
         let party = *PARTIES.get(digits.next()?? as usize)?;
-        Some(Number { conversation, party, route: digits.next()?? as usize })
+        Some(Number {
+            conversation,
+            party,
+            route: digits.next()?? as usize,
+        })
     }
 
     /// What all numbers of one kind of party of a conversation begin with.
@@ -59,7 +72,12 @@ impl Number {
 
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", Number::prefix(self.conversation, self.party), self.route)
+        write!(
+            f,
+            "{}{}",
+            Number::prefix(self.conversation, self.party),
+            self.route
+        )
     }
 }
 

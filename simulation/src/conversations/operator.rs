@@ -39,15 +39,24 @@ pub(super) struct Change {
 impl Operator {
     pub fn new(hosts: &Hosts, has_stir: bool) -> Operator {
         let name = hosts.name();
-        let stir = if has_stir { crate::deployment::stir::toml() } else { String::new() };
-        let mut requests =
-            VecDeque::from([request("POST", "/v1/apply", resources::file(hosts, false) + &stir)]);
+        let stir = if has_stir {
+            crate::deployment::stir::toml()
+        } else {
+            String::new()
+        };
+        let mut requests = VecDeque::from([request(
+            "POST",
+            "/v1/apply",
+            resources::file(hosts, false) + &stir,
+        )]);
         if hosts.has(Feature::Prepaid) {
-            let payment = json!({ "id": "1", "amount": resources::amount(PAYMENT), "currency": "EUR" });
+            let payment =
+                json!({ "id": "1", "amount": resources::amount(PAYMENT), "currency": "EUR" });
             requests.push_back(request("POST", format!("/v1/balances/{name}"), payment));
         }
         if hosts.has(Feature::TenantToken) {
-            let token = json!({ "name": format!("{name}-{SERIAL}"), "role": "admin", "tenant": name });
+            let token =
+                json!({ "name": format!("{name}-{SERIAL}"), "role": "admin", "tenant": name });
             requests.push_back(request("POST", "/v1/tokens", token));
         }
         Operator {
@@ -71,8 +80,15 @@ impl Operator {
 
     /// Whether one of these changes may have been in effect at some time since `since`.
     pub fn may_have_applied(&self, actions: &[Feature], since: Instant) -> bool {
-        let mut changes = self.changes.iter().filter(|change| actions.contains(&change.action));
-        changes.any(|change| change.finished.is_none_or(|finished| since < finished + SPREADS))
+        let mut changes = self
+            .changes
+            .iter()
+            .filter(|change| actions.contains(&change.action));
+        changes.any(|change| {
+            change
+                .finished
+                .is_none_or(|finished| since < finished + SPREADS)
+        })
     }
 
     /// The change that certainly forbids new legs to carriers now, and since when it does.
@@ -87,17 +103,32 @@ impl Operator {
 
     pub fn begin(&mut self, now: Instant, hosts: &Hosts, action: Feature) {
         assert!(self.is_idle(), "one change at a time");
-        self.changes.push(Change { action, requested: now, confirmed: None, revoked: None, finished: None });
+        self.changes.push(Change {
+            action,
+            requested: now,
+            confirmed: None,
+            revoked: None,
+            finished: None,
+        });
         let name = hosts.name();
-        let is_repriced = self.changes.iter().any(|change| change.action == Feature::Reprice);
+        let is_repriced = self
+            .changes
+            .iter()
+            .any(|change| change.action == Feature::Reprice);
         let apply = request("POST", "/v1/apply", resources::file(hosts, is_repriced));
         let post = |path: String| vec![request("POST", path, "")];
-        let entry =
-            |method| vec![request(method, format!("/v1/blocklists/destinations/%2B3130*?tenant={name}"), "")];
+        let entry = |method| {
+            vec![request(
+                method,
+                format!("/v1/blocklists/destinations/%2B3130*?tenant={name}"),
+                "",
+            )]
+        };
         let (requests, undo) = match action {
-            Feature::Suspend => {
-                (post(format!("/v1/tenants/{name}/suspend")), post(format!("/v1/tenants/{name}/resume")))
-            }
+            Feature::Suspend => (
+                post(format!("/v1/tenants/{name}/suspend")),
+                post(format!("/v1/tenants/{name}/resume")),
+            ),
             Feature::SuspendHangUp => (
                 post(format!("/v1/trunks/{name}/suspend?hang_up=true")),
                 post(format!("/v1/trunks/{name}/resume")),
@@ -120,20 +151,32 @@ impl Operator {
             return None;
         }
         // The secret of a token whose response was lost can't be had again, so each attempt makes another.
-        let numbered = || Request { body: next.body.replace(SERIAL, &self.sent.to_string()), ..next.clone() };
-        let response =
-            self.call.get_or_insert_with(|| ApiCall::new(numbered(), self.sent)).poll(now, members)?;
+        let numbered = || Request {
+            body: next.body.replace(SERIAL, &self.sent.to_string()),
+            ..next.clone()
+        };
+        let response = self
+            .call
+            .get_or_insert_with(|| ApiCall::new(numbered(), self.sent))
+            .poll(now, members)?;
         self.call = None;
         self.sent += 1;
         let is_deleted = next.method == "DELETE" && response.status == 404 && is_calm;
         if response.status >= 300 && !is_deleted {
             self.retry_at = now + SPREADS;
             // This node may not have applied the change before.
-            let before = self.changes.iter().filter_map(|change| change.finished).max();
+            let before = self
+                .changes
+                .iter()
+                .filter_map(|change| change.finished)
+                .max();
             if response.status == 404 && before.is_some_and(|finished| now < finished + SPREADS) {
                 return None;
             }
-            return Some(format!("{} {} gets {} {}", next.method, next.path, response.status, response.body));
+            return Some(format!(
+                "{} {} gets {} {}",
+                next.method, next.path, response.status, response.body
+            ));
         }
         if let Some(secret) =
             serde_json::from_str::<Value>(&response.body).unwrap_or_default()["secret"].as_str()
@@ -149,7 +192,9 @@ impl Operator {
 
     /// Takes the last change to its next state. It is revoked only in calm, when no earlier attempt can still take effect.
     fn advance(&mut self, now: Instant, is_calm: bool) {
-        let Some(change) = self.changes.last_mut() else { return };
+        let Some(change) = self.changes.last_mut() else {
+            return;
+        };
         let confirmed = *change.confirmed.get_or_insert(now);
         if self.undo.is_empty() {
             change.finished.get_or_insert(now);
@@ -164,11 +209,19 @@ fn deletions(hosts: &Hosts) -> Vec<Request> {
     let numbers = Delivery::all(hosts)
         .map(|delivery| delivery.number.to_string())
         .chain([resources::main_number(hosts)]);
-    let mut paths: Vec<String> = numbers.map(|number| format!("/v1/numbers/{number}")).collect();
-    paths.extend(Delivery::all(hosts).filter_map(|delivery| Some(format!("/v1/flows/{}", delivery.flow()?))));
+    let mut paths: Vec<String> = numbers
+        .map(|number| format!("/v1/numbers/{number}"))
+        .collect();
+    paths.extend(
+        Delivery::all(hosts).filter_map(|delivery| Some(format!("/v1/flows/{}", delivery.flow()?))),
+    );
     paths.push(format!("/v1/trunks/{}", hosts.name()));
     // Until the trunk is gone too, its calls to the deleted numbers would go to a public gateway.
-    let mut requests = vec![request("POST", format!("/v1/trunks/{}/suspend", hosts.name()), "")];
+    let mut requests = vec![request(
+        "POST",
+        format!("/v1/trunks/{}/suspend", hosts.name()),
+        "",
+    )];
     requests.extend(paths.into_iter().map(|path| request("DELETE", path, "")));
     requests
 }

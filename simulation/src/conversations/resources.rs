@@ -33,7 +33,11 @@ impl<'a> Delivery<'a> {
         route: usize,
         features: &'a Features,
     ) -> Delivery<'a> {
-        Delivery { hosts, number: Number::new(conversation, Party::Staff, route), features }
+        Delivery {
+            hosts,
+            number: Number::new(conversation, Party::Staff, route),
+            features,
+        }
     }
 
     /// The name of its flow, if it needs one.
@@ -44,7 +48,11 @@ impl<'a> Delivery<'a> {
 
     /// The number that a telephone dials for it.
     pub fn dialled(&self) -> Number {
-        self.number_of(if self.features.has(Feature::External) { Party::External } else { Party::Staff })
+        self.number_of(if self.features.has(Feature::External) {
+            Party::External
+        } else {
+            Party::Staff
+        })
     }
 
     /// The target that the API is given for it.
@@ -59,20 +67,26 @@ impl<'a> Delivery<'a> {
     /// take the caller leaves the account to the API's target.
     pub fn calls_account(&self) -> bool {
         let mut scripts = self.hosts.script.conversations.iter();
-        let script =
-            scripts.find(|script| script.id == self.number.conversation).expect("it is the tenant's");
+        let script = scripts
+            .find(|script| script.id == self.number.conversation)
+            .expect("it is the tenant's");
         self.hosts.is_registered()
-            && !self.features.has_any(&[Feature::Forward, Feature::Redirect, Feature::External])
+            && !self
+                .features
+                .has_any(&[Feature::Forward, Feature::Redirect, Feature::External])
             && !(self.flow().is_some() && script.has_api_transfer_after(self.number.route))
     }
 
     fn lookup(&self) -> Option<String> {
-        let has_lookup = self.features.has_any(&[Feature::Lookup, Feature::LookupFails]);
+        let has_lookup = self
+            .features
+            .has_any(&[Feature::Lookup, Feature::LookupFails]);
         has_lookup.then(|| format!("https://crm.example.com/{}", self.number))
     }
 
     fn targets(&self) -> Vec<String> {
-        self.flow().map_or_else(|| self.hunt(), |flow| vec![format!("flow:{flow}")])
+        self.flow()
+            .map_or_else(|| self.hunt(), |flow| vec![format!("flow:{flow}")])
     }
 
     /// The person, behind the targets that don't take the call.
@@ -80,7 +94,11 @@ impl<'a> Delivery<'a> {
         let has = |feature| self.features.has(feature);
         let mut targets = Vec::new();
         if has(Feature::Schedule) {
-            targets.push(format!("{} outside {}", self.at_pbx(Party::Forbidden), self.hosts.name()));
+            targets.push(format!(
+                "{} outside {}",
+                self.at_pbx(Party::Forbidden),
+                self.hosts.name()
+            ));
         }
         if has(Feature::Failover) {
             targets.push(self.at_pbx(Party::Broken));
@@ -90,7 +108,8 @@ impl<'a> Delivery<'a> {
         }
         if has(Feature::Forward) {
             targets.extend(
-                [Party::Forbidden, Party::External].map(|party| format!("number:{}", self.number_of(party))),
+                [Party::Forbidden, Party::External]
+                    .map(|party| format!("number:{}", self.number_of(party))),
             );
         } else if has(Feature::Redirect) {
             targets.push(self.at_pbx(Party::Moved));
@@ -112,20 +131,33 @@ impl<'a> Delivery<'a> {
             steps += "{ play = 'first.wav' }, { play = 'second.wav' }, { gather = { timeout = '60s', '1' = 'next' } }, ";
         }
         if has(Feature::Bot) || has(Feature::BotFails) {
-            steps += &format!("{{ connect = 'stream:wss://bot.example.com/{}' }}, ", self.number);
+            steps += &format!(
+                "{{ connect = 'stream:wss://bot.example.com/{}' }}, ",
+                self.number
+            );
         }
         let hunt = self.hunt();
         let queue = "queue = { music = 'music.wav', retry = '1s'";
         let last = if has(Feature::Overflow) {
-            let agent = self.at_pbx(if has(Feature::Absent) { Party::Absent } else { Party::Busy });
+            let agent = self.at_pbx(if has(Feature::Absent) {
+                Party::Absent
+            } else {
+                Party::Busy
+            });
             format!(
                 "{queue}, targets = ['{agent}'], max_wait = '{}s', overflow = {hunt:?} }}",
                 WAIT_MAX.as_secs()
             )
         } else if has(Feature::Queue) {
-            format!("{queue}, targets = {hunt:?}, ring = '{}s' }}", RING.as_secs())
+            format!(
+                "{queue}, targets = {hunt:?}, ring = '{}s' }}",
+                RING.as_secs()
+            )
         } else {
-            format!("connect = {{ targets = {hunt:?}, ring = '{}s' }}", RING.as_secs())
+            format!(
+                "connect = {{ targets = {hunt:?}, ring = '{}s' }}",
+                RING.as_secs()
+            )
         };
         format!("[{steps}{{ {last} }}, {{ hangup = {{}} }}]")
     }
@@ -133,7 +165,9 @@ impl<'a> Delivery<'a> {
     fn toml(&self) -> String {
         let lookup = self.lookup().map(|url| format!("lookup:{url}"));
         let delivery: Vec<String> = lookup.into_iter().chain(self.targets()).collect();
-        let flow = self.flow().map(|flow| format!("[[flow]]\nname = '{flow}'\nsteps = {}\n", self.steps()));
+        let flow = self
+            .flow()
+            .map(|flow| format!("[[flow]]\nname = '{flow}'\nsteps = {}\n", self.steps()));
         let number = format!(
             "[[number]]\ne164 = '{}'\ntrunk = '{}'\ndelivery = {delivery:?}\n",
             self.number,
@@ -143,11 +177,15 @@ impl<'a> Delivery<'a> {
     }
 
     const fn number_of(&self, party: Party) -> Number {
-        Number { party, ..self.number }
+        Number {
+            party,
+            ..self.number
+        }
     }
 
     fn at_pbx(&self, party: Party) -> String {
-        self.hosts.uri(Device::Pbx, &self.number_of(party).to_string())
+        self.hosts
+            .uri(Device::Pbx, &self.number_of(party).to_string())
     }
 }
 
@@ -165,25 +203,41 @@ pub(super) fn file(hosts: &Hosts, is_repriced: bool) -> String {
     }
     text += &tariff(hosts, is_repriced);
     text += &trunk(hosts);
-    text += &gateway(hosts, [Device::Carrier, Device::BrokenCarrier], &[Party::Customer]);
+    text += &gateway(
+        hosts,
+        [Device::Carrier, Device::BrokenCarrier],
+        &[Party::Customer],
+    );
     text += &gateway(
         hosts,
         [Device::SecondCarrier, Device::BrokenSecondCarrier],
         &[Party::External, Party::Forbidden],
     );
-    text + &Delivery::all(hosts).map(|delivery| delivery.toml()).collect::<String>()
+    text + &Delivery::all(hosts)
+        .map(|delivery| delivery.toml())
+        .collect::<String>()
 }
 
 /// Publishes the prompts, and the answers of a tenant's look-ups.
 pub(super) fn publish(hosts: &Hosts, services: &Services) {
-    let menu = |first: u8| [first, first + 1].map(|part| Tone::Menu(part).samples(MENU_PART)).concat();
+    let menu = |first: u8| {
+        [first, first + 1]
+            .map(|part| Tone::Menu(part).samples(MENU_PART))
+            .concat()
+    };
     services.put_prompt("first.wav", menu(0));
     services.put_prompt("second.wav", menu(2));
     services.put_prompt("music.wav", Tone::Music.samples(Duration::from_secs(2)));
-    services.put_prompt("prompt.wav", Tone::Prompt.samples(Duration::from_millis(600)));
+    services.put_prompt(
+        "prompt.wav",
+        Tone::Prompt.samples(Duration::from_millis(600)),
+    );
     for delivery in Delivery::all(hosts).filter(|delivery| delivery.features.has(Feature::Lookup)) {
         let answer = serde_json::json!({ "targets": delivery.targets() });
-        services.put_page(&delivery.lookup().expect("it has a look-up"), &answer.to_string());
+        services.put_page(
+            &delivery.lookup().expect("it has a look-up"),
+            &answer.to_string(),
+        );
     }
 }
 
@@ -211,7 +265,11 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
         rates.push(rate("+31", Rate::Incoming));
     }
     for party in [Party::Customer, Party::External] {
-        rates.extend(prefixes(hosts, &[party]).iter().map(|prefix| rate(prefix, Rate::Outgoing)));
+        rates.extend(
+            prefixes(hosts, &[party])
+                .iter()
+                .map(|prefix| rate(prefix, Rate::Outgoing)),
+        );
         rates.push(rate(&Number::ported(party), Rate::Ported));
     }
     format!(
@@ -225,16 +283,22 @@ fn trunk(hosts: &Hosts) -> String {
     let name = hosts.name();
     let number = main_number(hosts);
     // A tenant's token may name only the flows that this number has.
-    let flows: Vec<String> =
-        Delivery::all(hosts).filter_map(|delivery| Some(format!("flow:{}", delivery.flow()?))).collect();
-    let networks = [Device::Pbx, Device::SecondBinding].map(|device| hosts.address(device).ip().to_string());
+    let flows: Vec<String> = Delivery::all(hosts)
+        .filter_map(|delivery| Some(format!("flow:{}", delivery.flow()?)))
+        .collect();
+    let networks =
+        [Device::Pbx, Device::SecondBinding].map(|device| hosts.address(device).ip().to_string());
     let mut text = format!(
         "[[number]]\ne164 = '{number}'\ntrunk = '{name}'\ndelivery = {flows:?}\n\
          [[trunk]]\nname = '{name}'\ntenant = '{name}'\ntariff = '{name}'\ndefault_caller_id = '{number}'\n\
          access.networks = {networks:?}\nredirect = {{ follow = true, trusted = {networks:?} }}\n\
          destinations.deny_prefixes = {:?}\nlimits.concurrent = {}\n",
         prefixes(hosts, &[Party::Forbidden]),
-        if hosts.has(Feature::OneChannel) { 1 } else { 50 },
+        if hosts.has(Feature::OneChannel) {
+            1
+        } else {
+            50
+        },
     );
     if let Some(limit) = hosts.script.paid_legs {
         text += &format!("limits.paid_legs = {limit}\n");
@@ -246,8 +310,14 @@ fn trunk(hosts: &Hosts) -> String {
         (&[Feature::Direct], "media.mode = 'direct'"),
         (&[Feature::Digest], "access.auth = ['digest']"),
         (&[Feature::Bindings], "access.bindings = 2"),
-        (&[Feature::Digest, Feature::Registered, Feature::Bindings], &account),
-        (&[Feature::File, Feature::Required], "recording.file = 'wav'"),
+        (
+            &[Feature::Digest, Feature::Registered, Feature::Bindings],
+            &account,
+        ),
+        (
+            &[Feature::File, Feature::Required],
+            "recording.file = 'wav'",
+        ),
         (&[Feature::Required], "recording.required = true"),
         (&[Feature::Siprec], &recorder),
         (&[Feature::PassRefer], "transfer.mode = 'pass'"),
@@ -274,13 +344,20 @@ fn gateway(hosts: &Hosts, [device, broken]: [Device; 2], parties: &[Party]) -> S
         "[[route]]\nname = '{name}'\ntenant = '{tenant}'\nprefixes = {prefixes:?}\ngateways = ['{name}']\n"
     );
     if features.has(Feature::Portability) {
-        route += &format!("portability.servers = ['{}']\n", hosts.uri(Device::Portability, ""));
+        route += &format!(
+            "portability.servers = ['{}']\n",
+            hosts.uri(Device::Portability, "")
+        );
     }
     if device == Device::Carrier {
         prefixes.push("112".to_owned());
     }
     let address = hosts.address(device).ip();
-    let mode = if hosts.has(Feature::Direct) { "direct" } else { "anchored" };
+    let mode = if hosts.has(Feature::Direct) {
+        "direct"
+    } else {
+        "anchored"
+    };
     format!(
         "{route}[[gateway]]\nname = '{name}'\ntenant = '{tenant}'\ntargets = {targets:?}\nprefixes = {prefixes:?}\n\
          networks = ['{address}']\noutbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{}",
@@ -311,7 +388,13 @@ fn party_settings(features: &Features) -> String {
 
 fn prefixes(hosts: &Hosts, parties: &[Party]) -> Vec<String> {
     let scripts = hosts.script.conversations.iter();
-    scripts.flat_map(|script| parties.iter().map(|party| Number::prefix(script.id, *party))).collect()
+    scripts
+        .flat_map(|script| {
+            parties
+                .iter()
+                .map(|party| Number::prefix(script.id, *party))
+        })
+        .collect()
 }
 
 /// The length of each of a menu's four tones.

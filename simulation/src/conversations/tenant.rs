@@ -49,7 +49,13 @@ struct Shared {
 impl Tenant {
     pub fn new(hosts: Hosts, network: &Arc<dyn env::Network>, has_stir: bool) -> Tenant {
         Tenant {
-            conversations: hosts.script.conversations.iter().cloned().map(Conversation::new).collect(),
+            conversations: hosts
+                .script
+                .conversations
+                .iter()
+                .cloned()
+                .map(Conversation::new)
+                .collect(),
             shared: Shared {
                 devices: Devices::new(&hosts, network),
                 operator: Operator::new(&hosts, has_stir),
@@ -74,11 +80,17 @@ impl Tenant {
     /// Lets the operator and all devices do what is due.
     pub fn poll(&mut self, tick: &Tick<'_>) {
         let is_calm = tick.conditions.is_calm(tick.now);
-        if let (Some(refusal), true) = (self.shared.operator.poll(tick.now, tick.members, is_calm), is_calm) {
+        if let (Some(refusal), true) = (
+            self.shared.operator.poll(tick.now, tick.members, is_calm),
+            is_calm,
+        ) {
             self.fail(REQUESTS, refusal);
         }
         self.poll_recorder(tick);
-        for device in Device::ALL.into_iter().filter(|device| *device != Device::Recorder) {
+        for device in Device::ALL
+            .into_iter()
+            .filter(|device| *device != Device::Recorder)
+        {
             for line in self.shared.devices[device].poll(tick.now) {
                 tracing::debug!("{line}");
             }
@@ -99,7 +111,12 @@ impl Tenant {
                 let scope = Scope::PaidLegs(self.name());
                 state.usage(&scope).concurrent + state.shards().lent(&scope) >= limit
             };
-            if tick.members.alive().iter().any(|node| node.cluster().read(is_full)) {
+            if tick
+                .members
+                .alive()
+                .iter()
+                .any(|node| node.cluster().read(is_full))
+            {
                 self.shared.paid_legs_full = Some(tick.now);
             }
         }
@@ -117,7 +134,10 @@ impl Tenant {
     pub fn exchange_audio(&mut self, tick: &Tick<'_>) {
         self.recorder.receive_audio(tick.now);
         for conversation in &mut self.conversations {
-            conversation::exchange_audio(conversation, &mut self.shared.context(tick, conversation.id()));
+            conversation::exchange_audio(
+                conversation,
+                &mut self.shared.context(tick, conversation.id()),
+            );
         }
     }
 
@@ -130,8 +150,10 @@ impl Tenant {
         }
         self.clear_corrupted_calls(tick);
         let unmet = Vec::from_iter(self.expected_channels(tick));
-        if let Some(overdue) =
-            self.deadlines.update(tick.now, tick.conditions.is_calm(tick.now), unmet).cloned()
+        if let Some(overdue) = self
+            .deadlines
+            .update(tick.now, tick.conditions.is_calm(tick.now), unmet)
+            .cloned()
         {
             self.fail(overdue.clause, overdue.text);
         }
@@ -139,8 +161,14 @@ impl Tenant {
 
     /// Ends the conversations that have not ended by themselves.
     pub fn abandon(&mut self, tick: &Tick<'_>) {
-        for conversation in self.conversations.iter_mut().filter(|conversation| !conversation.is_over()) {
-            conversation.verdict.fail(REQUESTS, "its script does not come to an end".to_owned());
+        for conversation in self
+            .conversations
+            .iter_mut()
+            .filter(|conversation| !conversation.is_over())
+        {
+            conversation
+                .verdict
+                .fail(REQUESTS, "its script does not come to an end".to_owned());
             conversation.abandon(&mut self.shared.context(tick, conversation.id()));
         }
     }
@@ -167,13 +195,19 @@ impl Tenant {
             .map(|record| millionths(&record["amount"]))
             .sum();
         if self.shared.hosts.has(Feature::Cap) && spent > CAP as i64 {
-            self.fail(BALANCE, format!("{spent} millionths are spent, and the cap is {CAP}"));
+            self.fail(
+                BALANCE,
+                format!("{spent} millionths are spent, and the cap is {CAP}"),
+            );
         }
         if !self.shared.hosts.has(Feature::Prepaid) || !self.shared.operator.has_created_tenant() {
             return;
         }
         for node in tick.members.alive() {
-            let balance = node.cluster().read(|state| state.balance(&name).cloned()).unwrap_or_default();
+            let balance = node
+                .cluster()
+                .read(|state| state.balance(&name).cloned())
+                .unwrap_or_default();
             if (balance.money.0, balance.reserved.0) != (PAYMENT as i64 - spent, 0) {
                 self.fail(
                     BALANCE,
@@ -188,10 +222,13 @@ impl Tenant {
 
     /// A call whose BYE was corrupted may stay in a queue. The operator ends it when all conversations are over.
     fn clear_corrupted_calls(&mut self, tick: &Tick<'_>) {
-        let is_corrupted = |conversation: &Conversation| tick.effects.is_forged(conversation.call_number());
+        let is_corrupted =
+            |conversation: &Conversation| tick.effects.is_forged(conversation.call_number());
         if self.is_over() && !self.is_cleared && self.conversations.iter().any(is_corrupted) {
             self.is_cleared = true;
-            self.shared.operator.begin(tick.now, &self.shared.hosts, Feature::SuspendHangUp);
+            self.shared
+                .operator
+                .begin(tick.now, &self.shared.hosts, Feature::SuspendHangUp);
         }
     }
 
@@ -202,10 +239,17 @@ impl Tenant {
             .iter()
             .map(|conversation| conversation::channels(conversation, tick.now))
             .collect::<Option<_>>()?;
-        let range = bounds.iter().map(|bound| bound.0).sum()..=bounds.iter().map(|bound| bound.1).sum();
+        let range =
+            bounds.iter().map(|bound| bound.0).sum()..=bounds.iter().map(|bound| bound.1).sum();
         let scope = Scope::Trunk(self.name());
-        let node = tick.members.alive().into_iter().max_by_key(|node| node.cluster().applied())?;
-        let used = node.cluster().read(|state| state.slots().filter(|(known, ..)| **known == scope).count());
+        let node = tick
+            .members
+            .alive()
+            .into_iter()
+            .max_by_key(|node| node.cluster().applied())?;
+        let used = node
+            .cluster()
+            .read(|state| state.slots().filter(|(known, ..)| **known == scope).count());
         let text = || format!("its trunk uses {used} channels, not {range:?}");
         (!range.contains(&used)).then(|| Expectation {
             clause: CHANNELS,
@@ -230,10 +274,9 @@ impl Tenant {
         }
         let called = Number::find(message.uri()).or_else(|| Number::find(message.header("To")));
         let named = called.or_else(|| Number::find(message.text()));
-        let conversation = self
-            .conversations
-            .iter_mut()
-            .find(|conversation| named.is_some_and(|number| number.conversation == conversation.id()));
+        let conversation = self.conversations.iter_mut().find(|conversation| {
+            named.is_some_and(|number| number.conversation == conversation.id())
+        });
         let agent = &mut self.shared.devices[device];
         match (device, conversation, called) {
             _ if message.status().is_some() || message.name() == "ACK" => {}
@@ -262,25 +305,31 @@ impl Tenant {
 
     /// Keeps the devices of the account registered. Returns whether the PBX can be called.
     fn register(&mut self, tick: &Tick<'_>) -> bool {
-        let Shared { hosts, devices, operator, .. } = &mut self.shared;
+        let Shared {
+            hosts,
+            devices,
+            operator,
+            ..
+        } = &mut self.shared;
         let count = usize::from(hosts.is_registered()) + usize::from(hosts.has(Feature::Bindings));
         if count == 0 || self.conversations.iter().all(Conversation::is_over) {
             return true;
         }
-        let is_recreated = operator
-            .changes
-            .last()
-            .is_some_and(|change| change.action == Feature::Delete && change.finished == Some(tick.now));
+        let is_recreated = operator.changes.last().is_some_and(|change| {
+            change.action == Feature::Delete && change.finished == Some(tick.now)
+        });
         let first = hosts.script.conversations[0].servers[0];
         let periods = tick.now.since(Instant::ZERO).as_secs() / 15;
-        if periods >= 2 && plan::node_at(first).is_some() && !self.registrations[0].is_registered() {
+        if periods >= 2 && plan::node_at(first).is_some() && !self.registrations[0].is_registered()
+        {
             self.other_registrar = Some(1 + periods % 3);
         }
         for (registration, device) in self.registrations.iter_mut().zip(REGISTRANTS).take(count) {
             if is_recreated {
                 registration.restart();
             }
-            devices[device].server = hosts.server(device, self.other_registrar.map_or(first, plan::node));
+            devices[device].server =
+                hosts.server(device, self.other_registrar.map_or(first, plan::node));
             registration.poll(tick.now, &mut devices[device], &hosts.name());
         }
         self.registrations[0].is_registered()

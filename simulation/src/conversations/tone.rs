@@ -33,10 +33,15 @@ pub(crate) enum Speaker {
 impl Tone {
     /// 20 ms in so many samples. They can be repeated, since all frequencies are multiples of 50 Hz.
     pub fn frame(self, samples: usize) -> Vec<i16> {
-        let hertz =
-            TONES.iter().find(|(tone, _)| *tone == self).expect("a world has at most eight conversations").1;
+        let hertz = TONES
+            .iter()
+            .find(|(tone, _)| *tone == self)
+            .expect("a world has at most eight conversations")
+            .1;
         let rate = samples as f32 * 50.0;
-        (0..samples).map(|index| ((TAU * hertz * index as f32 / rate).sin() * LEVEL) as i16).collect()
+        (0..samples)
+            .map(|index| ((TAU * hertz * index as f32 / rate).sin() * LEVEL) as i16)
+            .collect()
     }
 
     /// So long a time of it at 8 kHz.
@@ -105,12 +110,24 @@ impl Detector {
 
     /// The tone that it receives now. A key press is no interruption.
     pub fn current(&self, now: Instant) -> Option<Tone> {
-        self.last.filter(|(_, at)| now.since(*at) < RECENT).map(|(tone, _)| tone)
+        self.last
+            .filter(|(_, at)| now.since(*at) < RECENT)
+            .map(|(tone, _)| tone)
     }
 
     fn count(&mut self, now: Instant, sound: Sound) {
-        self.run = (sound, if sound == self.run.0 { self.run.1 + 1 } else { 1 });
-        self.key = self.key.filter(|(_, frames)| *frames < 3).map(|(key, frames)| (key, frames + 1));
+        self.run = (
+            sound,
+            if sound == self.run.0 {
+                self.run.1 + 1
+            } else {
+                1
+            },
+        );
+        self.key = self
+            .key
+            .filter(|(_, frames)| *frames < 3)
+            .map(|(key, frames)| (key, frames + 1));
         match self.run {
             (Sound::Tone(index), 3..) => {
                 *self.frames.entry(TONES[index].0).or_default() += 1;
@@ -138,18 +155,26 @@ fn classify(frame: &[i16], previous: Sound) -> Sound {
     {
         return previous;
     }
-    let strong = |group: [f32; 4]| group.iter().position(|hertz| share(*hertz) > SHARE_MIN / 2.5);
+    let strong = |group: [f32; 4]| {
+        group
+            .iter()
+            .position(|hertz| share(*hertz) > SHARE_MIN / 2.5)
+    };
     if let (Some(row), Some(column)) = (strong(ROWS), strong(COLUMNS)) {
         return Sound::Key(char::from(KEYPAD.as_bytes()[row * 4 + column]));
     }
-    TONES.iter().position(|(_, hertz)| share(*hertz) > SHARE_MIN).map_or(Sound::Other, Sound::Tone)
+    TONES
+        .iter()
+        .position(|(_, hertz)| share(*hertz) > SHARE_MIN)
+        .map_or(Sound::Other, Sound::Tone)
 }
 
 /// Goertzel's algorithm.
 fn power(frame: &[i16], hertz: f32) -> f32 {
     let coefficient = 2.0 * (TAU * hertz / 8_000.0).cos();
-    let step =
-        |(last, before): (f32, f32), sample: &i16| (f32::from(*sample) - before + coefficient * last, last);
+    let step = |(last, before): (f32, f32), sample: &i16| {
+        (f32::from(*sample) - before + coefficient * last, last)
+    };
     let (last, before) = frame.iter().fold((0.0, 0.0), step);
     last * last + before * before - coefficient * last * before
 }
@@ -164,9 +189,16 @@ static TONES: LazyLock<Vec<(Tone, f32)>> = LazyLock::new(|| {
         Speaker::Bot,
         Speaker::Secret,
     ];
-    let voices = (0..8).flat_map(|conversation| speakers.map(|speaker| Tone::Voice(conversation, speaker)));
-    let tones = (0..4).map(Tone::Menu).chain([Tone::Music, Tone::Prompt]).chain(voices);
-    tones.enumerate().map(|(index, tone)| (tone, 550.0 + 50.0 * index as f32)).collect()
+    let voices =
+        (0..8).flat_map(|conversation| speakers.map(|speaker| Tone::Voice(conversation, speaker)));
+    let tones = (0..4)
+        .map(Tone::Menu)
+        .chain([Tone::Music, Tone::Prompt])
+        .chain(voices);
+    tones
+        .enumerate()
+        .map(|(index, tone)| (tone, 550.0 + 50.0 * index as f32))
+        .collect()
 });
 
 /// The samples of 20 ms at 8 kHz.
@@ -201,19 +233,33 @@ mod tests {
                     decoder.decode(&payload, &mut samples);
                 }
                 let mut detector = Detector::default();
-                detector.push(Instant::ZERO, samples.into_iter().step_by(rate.per_ms() / 8));
-                assert_eq!(detector.frames.into_keys().collect::<Vec<_>>(), [tone], "{codec:?}");
+                detector.push(
+                    Instant::ZERO,
+                    samples.into_iter().step_by(rate.per_ms() / 8),
+                );
+                assert_eq!(
+                    detector.frames.into_keys().collect::<Vec<_>>(),
+                    [tone],
+                    "{codec:?}"
+                );
             }
         }
     }
 
     #[test]
     fn two_presses_are_two_keys_and_mixed_speakers_are_no_tone() {
-        let press: Vec<i16> = (0..5).flat_map(|nth| key_frame('#', nth)).chain([0; 500]).collect();
-        let [music, prompt] = [Tone::Music, Tone::Prompt].map(|tone| tone.samples(Duration::from_secs(1)));
+        let press: Vec<i16> = (0..5)
+            .flat_map(|nth| key_frame('#', nth))
+            .chain([0; 500])
+            .collect();
+        let [music, prompt] =
+            [Tone::Music, Tone::Prompt].map(|tone| tone.samples(Duration::from_secs(1)));
         let mut detector = Detector::default();
         detector.push(Instant::ZERO, press.repeat(2));
-        detector.push(Instant::ZERO, music.iter().zip(prompt).map(|(one, other)| one + other));
+        detector.push(
+            Instant::ZERO,
+            music.iter().zip(prompt).map(|(one, other)| one + other),
+        );
         assert_eq!(detector.keys, ['#', '#']);
         assert_eq!(detector.current(Instant::ZERO), None);
     }

@@ -58,7 +58,13 @@ impl Deployment {
     /// The same without the features that [`crate::plan::OLD_PROGRAM`] lacks.
     #[must_use]
     pub const fn for_old_program(self) -> Deployment {
-        Deployment { ipv6: false, second_interface: false, nat: false, kernel_relay: false, ..self }
+        Deployment {
+            ipv6: false,
+            second_interface: false,
+            nat: false,
+            kernel_relay: false,
+            ..self
+        }
     }
 
     /// Whether parties in this network can reach the cluster.
@@ -73,22 +79,34 @@ impl Deployment {
 
     /// The networks from which parties can reach the cluster.
     pub fn networks(self) -> Vec<Network> {
-        Network::ALL.into_iter().filter(|network| self.has(*network)).collect()
+        Network::ALL
+            .into_iter()
+            .filter(|network| self.has(*network))
+            .collect()
     }
 
     /// All addresses that the node or home with this primary address binds.
     pub fn bound(self, address: IpAddr) -> Vec<IpAddr> {
-        let networks = self.networks().into_iter().filter(|network| *network != Network::Public);
+        let networks = self
+            .networks()
+            .into_iter()
+            .filter(|network| *network != Network::Public);
         networks.map(|network| network.server(address)).collect()
     }
 
     /// Adds the features to the configuration of a node that has only primary addresses.
     pub(crate) fn configure(self, config: &mut NodeConfig) {
         let own = config.media;
-        let ports: Vec<_> = config.listen.iter().map(|(transport, at)| (*transport, at.port())).collect();
+        let ports: Vec<_> = config
+            .listen
+            .iter()
+            .map(|(transport, at)| (*transport, at.port()))
+            .collect();
         config.interfaces = self.interfaces(None, own, &ports);
         for home in &config.floating {
-            config.interfaces.extend(self.interfaces(Some(&home.name), home.address, &home.sip));
+            config
+                .interfaces
+                .extend(self.interfaces(Some(&home.name), home.address, &home.sip));
         }
         if self.nat {
             let network = behind_nat(own);
@@ -96,7 +114,9 @@ impl Deployment {
             config.media_advertise = network.media_advertise;
             config.local_networks = network.local_networks;
             for home in &config.floating {
-                config.home_networks.insert(home.name.clone(), behind_nat(home.address));
+                config
+                    .home_networks
+                    .insert(home.name.clone(), behind_nat(home.address));
             }
         }
         config.tls = self.tls.then(tls::modelled);
@@ -112,7 +132,9 @@ impl Deployment {
     ) -> Vec<InterfaceConfig> {
         let mut interfaces = Vec::new();
         for network in self.networks() {
-            let Some(name) = network.interface() else { continue };
+            let Some(name) = network.interface() else {
+                continue;
+            };
             let bound = network.server(address);
             interfaces.push(InterfaceConfig {
                 name: Some(Name::new(name).expect("a valid name")),

@@ -9,7 +9,16 @@ use super::Deployment;
 
 /// A network in which a party can be.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    serde::Serialize,
+    serde::Deserialize,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Network {
@@ -26,7 +35,12 @@ pub enum Network {
 
 impl Network {
     /// All networks.
-    pub const ALL: [Network; 4] = [Network::Local, Network::Second, Network::Ipv6, Network::Public];
+    pub const ALL: [Network; 4] = [
+        Network::Local,
+        Network::Second,
+        Network::Ipv6,
+        Network::Public,
+    ];
 
     /// The network of an address. An IPv4 address outside the other networks is routed as a local one.
     pub const fn of(ip: IpAddr) -> Network {
@@ -74,7 +88,11 @@ impl Network {
 impl Deployment {
     /// The source and the destination of a packet as its receiver sees them, or `None` if it has no route.
     /// The NAT keeps ports, and does not loop packets back.
-    pub(crate) fn route(self, from: SocketAddr, to: SocketAddr) -> Option<(SocketAddr, SocketAddr)> {
+    pub(crate) fn route(
+        self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> Option<(SocketAddr, SocketAddr)> {
         let translated =
             |network: Network, at: SocketAddr| SocketAddr::new(network.server(at.ip()), at.port());
         let from_server = is_server(from.ip());
@@ -111,12 +129,18 @@ pub fn is_server(ip: IpAddr) -> bool {
 
 /// The primary address of the node or home that has this address. Other addresses are unchanged.
 pub fn primary(ip: IpAddr) -> IpAddr {
-    if is_server(ip) { Network::Local.server(ip) } else { ip }
+    if is_server(ip) {
+        Network::Local.server(ip)
+    } else {
+        ip
+    }
 }
 
 /// The host for which [`Network::peer`] gives this address.
 pub fn host_of(ip: IpAddr) -> Option<u16> {
-    suffix(ip)?.checked_sub(FIRST_HOST).filter(|host| *host < HOSTS)
+    suffix(ip)?
+        .checked_sub(FIRST_HOST)
+        .filter(|host| *host < HOSTS)
 }
 
 /// The last two bytes of an address, if it is in one of the networks.
@@ -140,12 +164,20 @@ mod tests {
     fn an_address_has_the_same_owner_in_every_network() {
         for network in Network::ALL {
             let home = network.server(plan::home(1));
-            assert_eq!((primary(home), host_of(home), plan::node_at(home)), (plan::home(1), None, None));
+            assert_eq!(
+                (primary(home), host_of(home), plan::node_at(home)),
+                (plan::home(1), None, None)
+            );
             assert_eq!(plan::node_at(network.server(plan::node(3))), Some(3));
             for host in [0, 257, 513, 1_025, 2_305, HOSTS - 1] {
                 let ip = network.peer(host);
-                assert_eq!((Network::of(ip), host_of(ip), primary(ip)), (network, Some(host), ip));
-                assert!(plan::node_at(ip).is_none() && !plan::is_peer(ip) && !plan::is_stranger(ip));
+                assert_eq!(
+                    (Network::of(ip), host_of(ip), primary(ip)),
+                    (network, Some(host), ip)
+                );
+                assert!(
+                    plan::node_at(ip).is_none() && !plan::is_peer(ip) && !plan::is_stranger(ip)
+                );
             }
         }
     }
@@ -153,10 +185,21 @@ mod tests {
     #[test]
     fn a_packet_stays_in_its_network_or_passes_the_nat() {
         let at = |ip: &str| plan::sip_of(ip.parse().expect("an address"));
-        let deployment = Deployment { nat: true, ..Deployment::default() };
+        let deployment = Deployment {
+            nat: true,
+            ..Deployment::default()
+        };
         for (from, to, expected) in [
-            ("198.51.64.1", "198.51.9.1", Some(("198.51.64.1", "10.0.9.1"))),
-            ("10.0.9.1", "198.51.64.1", Some(("198.51.9.1", "198.51.64.1"))),
+            (
+                "198.51.64.1",
+                "198.51.9.1",
+                Some(("198.51.64.1", "10.0.9.1")),
+            ),
+            (
+                "10.0.9.1",
+                "198.51.64.1",
+                Some(("198.51.9.1", "198.51.64.1")),
+            ),
             ("172.16.0.1", "10.0.0.2", Some(("172.16.0.1", "10.0.0.2"))),
             ("198.51.64.1", "10.0.9.1", None),
             ("10.0.0.1", "198.51.9.1", None),
@@ -166,8 +209,15 @@ mod tests {
             ("10.0.9.1", "2001:db8::901", None),
         ] {
             let expected = expected.map(|(from, to)| (at(from), at(to)));
-            assert_eq!(deployment.route(at(from), at(to)), expected, "{from} to {to}");
+            assert_eq!(
+                deployment.route(at(from), at(to)),
+                expected,
+                "{from} to {to}"
+            );
         }
-        assert_eq!(Deployment::default().route(at("198.51.64.1"), at("198.51.9.1")), None);
+        assert_eq!(
+            Deployment::default().route(at("198.51.64.1"), at("198.51.9.1")),
+            None
+        );
     }
 }

@@ -4,7 +4,9 @@ use std::sync::{Arc, LazyLock};
 
 use machine::WallTime;
 use passport::{Attestation, Authorities, Claims, Signer};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, IsCa, KeyPair,
+};
 
 /// The resource that makes nodes sign calls.
 pub fn toml() -> String {
@@ -27,8 +29,13 @@ pub fn pages() -> Vec<(String, String)> {
 /// The value of a carrier's Identity header, with attestation A, for a call between two E.164 numbers.
 pub fn identity(from: &str, to: &str, time: WallTime) -> String {
     let signer = Signer::new(PKI.carrier.key.as_bytes(), CARRIER_URL).expect("a key on P-256");
-    let claims =
-        Claims { attestation: Attestation::A, orig: from, dest: to, iat: time.0 / 1_000, origid: ORIGIN };
+    let claims = Claims {
+        attestation: Attestation::A,
+        orig: from,
+        dest: to,
+        iat: time.0 / 1_000,
+        origid: ORIGIN,
+    };
     signer.sign(&claims).expect("entropy is available")
 }
 
@@ -52,7 +59,8 @@ struct Credentials {
 /// Made at the first use, from the entropy of the process's one world.
 static PKI: LazyLock<Pki> = LazyLock::new(|| {
     let params = params("CA", IsCa::Ca(BasicConstraints::Unconstrained));
-    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a CA");
+    let ca =
+        CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a CA");
     Pki {
         authorities: Arc::new(Authorities::read(ca.pem().as_bytes()).expect("a CA")),
         cluster: issue(&ca, "cluster"),
@@ -70,9 +78,17 @@ fn params(name: &str, is_ca: IsCa) -> CertificateParams {
 fn issue(ca: &CertifiedIssuer<'_, KeyPair>, name: &str) -> Credentials {
     let key = KeyPair::generate().expect("a key");
     let mut params = params(name, IsCa::ExplicitNoCa);
-    params.custom_extensions.push(CustomExtension::from_oid_content(TN_AUTH_LIST, PROVIDER_CODE.to_vec()));
+    params
+        .custom_extensions
+        .push(CustomExtension::from_oid_content(
+            TN_AUTH_LIST,
+            PROVIDER_CODE.to_vec(),
+        ));
     let certificate = params.signed_by(&key, ca).expect("a certificate").pem();
-    Credentials { key: key.serialize_pem(), certificate }
+    Credentials {
+        key: key.serialize_pem(),
+        certificate,
+    }
 }
 
 const KEY_FILE: &str = "/etc/banyan/stir.pem";
@@ -93,14 +109,17 @@ mod tests {
     #[test]
     fn a_signature_is_valid_and_follows_from_the_seed() {
         let now = WallTime(1_767_225_600_000);
-        let certificate = Certificate::read(pages()[1].1.as_bytes(), &authorities(), now).expect("trusted");
+        let certificate =
+            Certificate::read(pages()[1].1.as_bytes(), &authorities(), now).expect("trusted");
         let signed = |seed| {
             crate::entropy::seed_system_call(seed);
             identity("+12025550100", "+12025550101", now)
         };
         assert_eq!(signed(1), signed(1));
         assert_ne!(signed(1), signed(2));
-        let token = Token::read(signed(1).as_ref()).expect("well formed").expect("a SHAKEN token");
+        let token = Token::read(signed(1).as_ref())
+            .expect("well formed")
+            .expect("a SHAKEN token");
         assert_eq!(token.is_signed_by(&certificate, now), Ok(()));
     }
 }

@@ -18,7 +18,8 @@ pub(super) fn modelled() -> Tls {
     let key = own.signing_key.serialize_pem().into_bytes();
     let files = TlsFiles::new(certificate.clone(), key, Authorities::File(certificate));
     let (clock, _) = VirtualClock::running().expect("nodes are configured inside a world");
-    Tls::with_handshake(&files, Arc::new(clock), Box::new(PlainText)).expect("a certificate and its key")
+    Tls::with_handshake(&files, Arc::new(clock), Box::new(PlainText))
+        .expect("a certificate and its key")
 }
 
 struct PlainText;

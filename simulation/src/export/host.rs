@@ -21,7 +21,11 @@ pub(super) struct VirtualHost {
 
 impl VirtualHost {
     pub(super) fn new(spawn: VirtualSpawn, sink: Arc<Mutex<MemorySink>>) -> VirtualHost {
-        VirtualHost { spawn, sink, wake: Arc::default() }
+        VirtualHost {
+            spawn,
+            sink,
+            wake: Arc::default(),
+        }
     }
 }
 
@@ -32,7 +36,10 @@ impl Host for VirtualHost {
 
     fn spawn(&self, _name: String, work: BoxFuture<'static, ()>) -> io::Result<Box<dyn Worker>> {
         let is_finished = Arc::new(AtomicBool::new(false));
-        let worker = VirtualWorker { is_finished: is_finished.clone(), wake: self.wake.clone() };
+        let worker = VirtualWorker {
+            is_finished: is_finished.clone(),
+            wake: self.wake.clone(),
+        };
         let task = async move {
             work.await;
             is_finished.store(true, Ordering::Relaxed);

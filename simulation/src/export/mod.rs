@@ -64,17 +64,31 @@ impl Export {
     fn start(&mut self, members: &Members, node: &NodeHandle) {
         let id = node.cluster().node().0;
         let (life, clock) = members.life(id).zip(members.clock(id)).expect("a member");
-        if self.started.get(&id).is_some_and(|started| Arc::ptr_eq(started, life)) {
+        if self
+            .started
+            .get(&id)
+            .is_some_and(|started| Arc::ptr_eq(started, life))
+        {
             return;
         }
         self.started.insert(id, life.clone());
-        let spawn = VirtualSpawn { clock: clock.clone(), life: life.clone() };
+        let spawn = VirtualSpawn {
+            clock: clock.clone(),
+            life: life.clone(),
+        };
         let host = VirtualHost::new(spawn.clone(), self.sink.clone());
-        spawn.spawn("sinks", Box::pin(Keeper::new(node.clone(), Arc::new(host)).run(Arc::default())));
+        spawn.spawn(
+            "sinks",
+            Box::pin(Keeper::new(node.clone(), Arc::new(host)).run(Arc::default())),
+        );
     }
 
     fn delivered(&self, node: &NodeHandle) -> u64 {
-        node.cluster().read(|state| state.sink(&self.name).map_or(0, |progress| progress.delivered))
+        node.cluster().read(|state| {
+            state
+                .sink(&self.name)
+                .map_or(0, |progress| progress.delivered)
+        })
     }
 
     /// What keeps the export from being complete.
@@ -96,9 +110,13 @@ impl Export {
         let sink = lock(&self.sink);
         // I-29 reports files that are unreadable or incomplete.
         let written = node.cluster().cdrs(&CdrFilter::default()).ok()?;
-        let differing =
-            written.iter().find(|cdr| cdr["seq"].as_u64().and_then(|seq| sink.get(seq)) != Some(cdr))?;
-        Some(format!("the sink does not have CDR {} as the cluster has it", differing["seq"]))
+        let differing = written
+            .iter()
+            .find(|cdr| cdr["seq"].as_u64().and_then(|seq| sink.get(seq)) != Some(cdr))?;
+        Some(format!(
+            "the sink does not have CDR {} as the cluster has it",
+            differing["seq"]
+        ))
     }
 }
 
@@ -123,8 +141,19 @@ pub(crate) async fn judge(site: &mut Site<'_>) {
 /// The sink as a resource.
 pub(crate) fn resource() -> Resource {
     let url = "https://billing.example.net/calls".to_owned();
-    let to = Destination::Http { url, format: BodyFormat::Lines, password: None, secret: None };
-    Resource::Sink(Box::new(Sink { name: name(), start: Start::First, to, tls_files: None, alerts: None }))
+    let to = Destination::Http {
+        url,
+        format: BodyFormat::Lines,
+        password: None,
+        secret: None,
+    };
+    Resource::Sink(Box::new(Sink {
+        name: name(),
+        start: Start::First,
+        to,
+        tls_files: None,
+        alerts: None,
+    }))
 }
 
 fn name() -> Name {

@@ -95,7 +95,10 @@ impl MemorySink {
             Outcome::Slow => Duration::from_millis(200 + self.rng.below(2_000)),
             _ => Duration::from_millis(1 + self.rng.below(20)),
         };
-        self.trace.note(now, &format!("sink: {records} records of node {node}: {outcome:?}"));
+        self.trace.note(
+            now,
+            &format!("sink: {records} records of node {node}: {outcome:?}"),
+        );
         (outcome, one_way)
     }
 
@@ -105,14 +108,18 @@ impl MemorySink {
         for record in records {
             let seq = seq_of(record);
             if seq <= previous {
-                self.violation
-                    .get_or_insert(format!("node {node} sends CDR {seq} after it has delivered {previous}"));
+                self.violation.get_or_insert(format!(
+                    "node {node} sends CDR {seq} after it has delivered {previous}"
+                ));
             } else if seq == self.newest() + 1 {
                 self.records.push(record.clone());
             } else if self.get(seq) != Some(record) {
                 let found = match self.get(seq) {
                     Some(first) => format!("node {node} sends {record}, which was {first}"),
-                    None => format!("node {node} sends CDR {seq}, and the sink's last is {}", self.newest()),
+                    None => format!(
+                        "node {node} sends CDR {seq}, and the sink's last is {}",
+                        self.newest()
+                    ),
                 };
                 self.violation.get_or_insert(found);
             }
@@ -133,13 +140,19 @@ pub(super) struct MemoryClient {
 impl MemoryClient {
     pub(super) fn open(sink: Arc<Mutex<MemorySink>>, node: u64) -> MemoryClient {
         lock(&sink).clients += 1;
-        MemoryClient { sink, node, acknowledged: 0, limit: None }
+        MemoryClient {
+            sink,
+            node,
+            acknowledged: 0,
+            limit: None,
+        }
     }
 
     /// Sends JSON lines; a probe has none.
     async fn request(&mut self, lines: &[u8]) -> Result<(), String> {
-        let records: Result<Vec<Value>, _> =
-            serde_json::Deserializer::from_slice(lines).into_iter().collect();
+        let records: Result<Vec<Value>, _> = serde_json::Deserializer::from_slice(lines)
+            .into_iter()
+            .collect();
         let records = records.map_err(|error| error.to_string())?;
         let (outcome, one_way) = lock(&self.sink).draw(self.node, records.len());
         tokio::time::sleep(one_way).await;
@@ -151,7 +164,9 @@ impl MemoryClient {
         lock(&self.sink).store(self.node, self.acknowledged, &records[..stored]);
         tokio::time::sleep(one_way).await;
         self.limit = match outcome {
-            Outcome::RetryAfter if !records.is_empty() => Some(Limit::Pause(Duration::from_secs(3))),
+            Outcome::RetryAfter if !records.is_empty() => {
+                Some(Limit::Pause(Duration::from_secs(3)))
+            }
             Outcome::TooLarge => Some(Limit::Size(lines.len())),
             _ => None,
         };
@@ -164,7 +179,11 @@ impl MemoryClient {
 }
 
 impl Client for MemoryClient {
-    fn deliver<'a>(&'a mut self, batch: &'a Batch, _now: WallTime) -> BoxFuture<'a, Result<(), String>> {
+    fn deliver<'a>(
+        &'a mut self,
+        batch: &'a Batch,
+        _now: WallTime,
+    ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(self.request(batch.as_lines()))
     }
 

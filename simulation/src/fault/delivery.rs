@@ -47,7 +47,9 @@ impl Delivery {
 
     /// Whether the network withheld a message of a second fork at some time of an interval.
     pub(super) fn was_fork_in_transit(&self, from: Instant, until: Instant) -> bool {
-        self.fork_transits.iter().any(|(sent, arrived)| *sent <= until && from <= *arrived)
+        self.fork_transits
+            .iter()
+            .any(|(sent, arrived)| *sent <= until && from <= *arrived)
     }
 
     /// The sum of the delays, including the waits for retransmissions.
@@ -79,18 +81,28 @@ mod tests {
             let mut delivery = Delivery::default();
             delivery.lose(at(0), answer.as_bytes());
             delivery.deliver(at(500), answer.as_bytes(), Duration::ZERO);
-            assert_eq!(delivery.was_fork_in_transit(at(ended - 200), at(ended)), expected, "{tag} {ended}");
+            assert_eq!(
+                delivery.was_fork_in_transit(at(ended - 200), at(ended)),
+                expected,
+                "{tag} {ended}"
+            );
         }
     }
 
     #[test]
     fn only_a_copy_of_the_same_message_repairs_a_loss() {
-        for (copy, after_ms, is_harmed, is_late) in
-            [(b"BYE", 1_500, false, false), (b"BYE", 3_500, false, true), (b"ACK", 500, true, false)]
-        {
+        for (copy, after_ms, is_harmed, is_late) in [
+            (b"BYE", 1_500, false, false),
+            (b"BYE", 3_500, false, true),
+            (b"ACK", 500, true, false),
+        ] {
             let mut delivery = Delivery::default();
             delivery.lose(Instant::ZERO, b"BYE");
-            delivery.deliver(Instant::ZERO + Duration::from_millis(after_ms), copy, Duration::ZERO);
+            delivery.deliver(
+                Instant::ZERO + Duration::from_millis(after_ms),
+                copy,
+                Duration::ZERO,
+            );
             assert_eq!(
                 (delivery.is_harmed(), delivery.is_late()),
                 (is_harmed, is_late),

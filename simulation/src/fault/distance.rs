@@ -21,8 +21,20 @@ pub(super) fn far_apart(plan: &Plan) -> Vec<Fault> {
     let round_trip_us = 60_000 + rng.below(90_001) as i64;
     let dies = FIRST + Duration::from_millis(1_000 + rng.below(3_000));
     vec![
-        Fault { kind: Kind::FarApart, from: FIRST, until: CALM, who: Who::All, amount: round_trip_us },
-        Fault { kind: Kind::Crash, from: dies, until: CALM, who: Who::Leader, amount: 0 },
+        Fault {
+            kind: Kind::FarApart,
+            from: FIRST,
+            until: CALM,
+            who: Who::All,
+            amount: round_trip_us,
+        },
+        Fault {
+            kind: Kind::Crash,
+            from: dies,
+            until: CALM,
+            who: Who::Leader,
+            amount: 0,
+        },
     ]
 }
 
@@ -30,11 +42,21 @@ pub(super) fn far_apart(plan: &Plan) -> Vec<Fault> {
 pub(super) fn rebindings(plan: &Plan, is_wanted: bool) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ SALT);
     let is_plain = plan.variety.tcp == 0 && plan.variety.manners.is_empty() && !plan.has_passwords;
-    let count = if is_plain && (is_wanted || rng.below(8) == 0) { 1 + rng.below(3) } else { 0 };
+    let count = if is_plain && (is_wanted || rng.below(8) == 0) {
+        1 + rng.below(3)
+    } else {
+        0
+    };
     let rebinding = |_| {
         let at = FIRST + Duration::from_millis(rng.below(CALM.since(FIRST).as_millis() as u64));
         let who = Who::Peer(rng.below(plan.callers.len() as u64) as usize);
-        Fault { kind: Kind::NatRebinding, from: at, until: at, who, amount: 0 }
+        Fault {
+            kind: Kind::NatRebinding,
+            from: at,
+            until: at,
+            who,
+            amount: 0,
+        }
     };
     (0..count).map(rebinding).collect()
 }
@@ -46,8 +68,20 @@ pub(super) fn begin(site: &mut Site<'_>, fault: &Fault) {
         return site.world.wire.rebind(plan::caller(caller));
     }
     let half = Duration::from_micros(fault.amount.unsigned_abs() / 2);
-    pairs(site).for_each(|(a, b)| site.world.links.slow(a, b, Latency { min: half * 9 / 10, max: half }));
-    set_pace(site, Some((Duration::from_millis(40), Duration::from_millis(100))));
+    pairs(site).for_each(|(a, b)| {
+        site.world.links.slow(
+            a,
+            b,
+            Latency {
+                min: half * 9 / 10,
+                max: half,
+            },
+        )
+    });
+    set_pace(
+        site,
+        Some((Duration::from_millis(40), Duration::from_millis(100))),
+    );
 }
 
 /// Links and disks are quick again.
@@ -62,5 +96,7 @@ fn pairs(site: &Site<'_>) -> impl Iterator<Item = (u64, u64)> + use<> {
 }
 
 fn set_pace(site: &Site<'_>, pace: Option<(Duration, Duration)>) {
-    (1..=site.plan.nodes).filter_map(|node| site.members.disk(node)).for_each(|disk| disk.set_pace(pace));
+    (1..=site.plan.nodes)
+        .filter_map(|node| site.members.disk(node))
+        .for_each(|disk| disk.set_pace(pace));
 }

@@ -80,7 +80,11 @@ impl Effects {
 
     /// Records that a check was skipped or relaxed for a call, which is then not judged in full.
     pub fn except(&self, call_number: u32, exception: Exception) {
-        self.lock().exceptions.entry(call_number).or_default().insert(exception);
+        self.lock()
+            .exceptions
+            .entry(call_number)
+            .or_default()
+            .insert(exception);
     }
 
     /// Records the exception, if there is one. Returns whether there is.
@@ -93,12 +97,17 @@ impl Effects {
 
     /// The exception for a call whose messages did not arrive, by harm or because their address was lost.
     pub fn harm_or_adoption(&self, number: u32) -> Option<Exception> {
-        self.harm_to(number).or(self.adoption(number).and(Some(Exception::FixedHomeLost)))
+        self.harm_to(number)
+            .or(self.adoption(number).and(Some(Exception::FixedHomeLost)))
     }
 
     /// The exceptions that were made for a call.
     pub fn exceptions(&self, call_number: u32) -> BTreeSet<Exception> {
-        self.lock().exceptions.get(&call_number).cloned().unwrap_or_default()
+        self.lock()
+            .exceptions
+            .get(&call_number)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// A fault has affected this datagram. [`Effects::transmitted`] takes the result.
@@ -110,7 +119,10 @@ impl Effects {
             if kind == Kind::Corruption {
                 done.corrupted.insert(number);
                 // The checks of messages skip the call from here on.
-                done.exceptions.entry(number).or_default().insert(Exception::CorruptedMessage);
+                done.exceptions
+                    .entry(number)
+                    .or_default()
+                    .insert(Exception::CorruptedMessage);
             }
         }
     }
@@ -121,7 +133,9 @@ impl Effects {
         if delay.is_some() && done.affected.is_empty() {
             return;
         }
-        let Some(number) = number_in(bytes) else { return };
+        let Some(number) = number_in(bytes) else {
+            return;
+        };
         // Nothing retransmits an unreliable 1xx without SDP, and a caller needs none.
         let is_optional = bytes.starts_with(b"SIP/2.0 1")
             && bytes.ends_with(b"\r\n\r\n")
@@ -156,8 +170,8 @@ impl Effects {
     /// Whether a peer's BYE was lost with its connection, and nothing keeps the cluster from finding that out.
     pub fn must_find_hang_up(&self, number: u32) -> bool {
         let done = self.lock();
-        let is_harmed =
-            done.affected.get(&number).is_some_and(Delivery::is_harmed) || done.corrupted.contains(&number);
+        let is_harmed = done.affected.get(&number).is_some_and(Delivery::is_harmed)
+            || done.corrupted.contains(&number);
         done.lost_byes.contains(&number)
             && !is_harmed
             && !done.unheard.contains_key(&number)
@@ -171,7 +185,10 @@ impl Effects {
 
     /// Whether that has happened to a peer between these times.
     pub fn was_refused(&self, peer: IpAddr, from: Instant, until: Instant) -> bool {
-        self.lock().refusals.iter().any(|(at, refused)| *refused == peer && (from..=until).contains(at))
+        self.lock()
+            .refusals
+            .iter()
+            .any(|(at, refused)| *refused == peer && (from..=until).contains(at))
     }
 
     /// A connection has ended while a request of a call on it had no final response.
@@ -238,12 +255,19 @@ impl Effects {
         if done.disconnected.contains(&number) {
             return Some(Exception::ConnectionLost);
         }
-        done.affected.get(&number)?.is_harmed().then_some(Exception::HarmedMessage)
+        done.affected
+            .get(&number)?
+            .is_harmed()
+            .then_some(Exception::HarmedMessage)
     }
 
     /// The exception for a call with a message so late that a target may have been given up, if it has one.
     pub fn lateness(&self, number: u32) -> Option<Exception> {
-        self.lock().affected.get(&number)?.is_late().then_some(Exception::LateMessage)
+        self.lock()
+            .affected
+            .get(&number)?
+            .is_late()
+            .then_some(Exception::LateMessage)
     }
 
     /// Whether a fault of the network has affected any message of a call, with or without harm.
@@ -256,12 +280,18 @@ impl Effects {
 
     /// The time that the messages of a call have lost in the network. Checks add it to their deadlines.
     pub fn delay(&self, number: u32) -> Duration {
-        self.lock().affected.get(&number).map_or(Duration::ZERO, Delivery::total_delay)
+        self.lock()
+            .affected
+            .get(&number)
+            .map_or(Duration::ZERO, Delivery::total_delay)
     }
 
     /// Whether the network withheld a message of a callee's second fork at some time of an interval.
     pub fn was_fork_in_transit(&self, number: u32, from: Instant, until: Instant) -> bool {
-        self.lock().affected.get(&number).is_some_and(|delivery| delivery.was_fork_in_transit(from, until))
+        self.lock()
+            .affected
+            .get(&number)
+            .is_some_and(|delivery| delivery.was_fork_in_transit(from, until))
     }
 
     /// Records that a call got no address for a target, or a wrong one. It counts only after a DNS fault.
@@ -305,20 +335,27 @@ impl Effects {
     /// Whether at some time between these a node took no calls, or had just begun to.
     pub fn took_none(&self, node: u64, from: Instant, until: Instant) -> bool {
         let done = self.lock();
-        done.idle.get(&node).is_some_and(|times| overlaps(times, from, until))
+        done.idle
+            .get(&node)
+            .is_some_and(|times| overlaps(times, from, until))
     }
 
     /// Whether a node took no calls at exactly this moment.
     pub fn took_none_at(&self, node: u64, at: Instant) -> bool {
         let done = self.lock();
-        done.idle
-            .get(&node)
-            .is_some_and(|times| times.iter().any(|(from, until)| (*from..=*until).contains(&at)))
+        done.idle.get(&node).is_some_and(|times| {
+            times
+                .iter()
+                .any(|(from, until)| (*from..=*until).contains(&at))
+        })
     }
 
     /// Whether at some time between these any node took no calls, or had just begun to.
     pub fn any_took_none(&self, from: Instant, until: Instant) -> bool {
-        self.lock().idle.values().any(|times| overlaps(times, from, until))
+        self.lock()
+            .idle
+            .values()
+            .any(|times| overlaps(times, from, until))
     }
 
     /// Whether any call was adopted.
@@ -329,8 +366,18 @@ impl Effects {
     /// Records an adoption. A call that was ringing at any of its adoptions keeps counting as unanswered.
     pub fn adopt(&self, number: u32, adoption: Adoption) {
         let mut done = self.lock();
-        let answered = done.adopted.get(&number).is_none_or(|before| before.answered) && adoption.answered;
-        done.adopted.insert(number, Adoption { answered, ..adoption });
+        let answered = done
+            .adopted
+            .get(&number)
+            .is_none_or(|before| before.answered)
+            && adoption.answered;
+        done.adopted.insert(
+            number,
+            Adoption {
+                answered,
+                ..adoption
+            },
+        );
     }
 
     /// The last adoption of a call.
@@ -361,7 +408,9 @@ fn extend(times: &mut Vec<(Instant, Instant)>, at: Instant) {
 }
 
 fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool {
-    times.iter().any(|(lost, found)| *lost <= until && from <= *found + GAP)
+    times
+        .iter()
+        .any(|(lost, found)| *lost <= until && from <= *found + GAP)
 }
 
 /// An election, and the first lease after it.

@@ -64,7 +64,11 @@ pub struct Site<'a> {
 /// The completion of an asynchronous action.
 pub(super) enum Done {
     /// A node has started, or could not.
-    Started { node: u64, life: u64, outcome: Result<NodeHandle, StartError> },
+    Started {
+        node: u64,
+        life: u64,
+        outcome: Result<NodeHandle, StartError>,
+    },
     /// A node has ended in order, for this reason.
     Ended { node: u64, life: u64, kind: Kind },
     /// It is time to try to start a node.
@@ -113,7 +117,9 @@ fn agenda(faults: &[Fault]) -> Vec<(Instant, usize, Due)> {
             Kind::TcpReset => Duration::from_millis(fault.amount.unsigned_abs()),
             _ => continue,
         };
-        let steps = (1..).map(|n: u32| (n, fault.from + every * n)).take_while(|(_, at)| *at < fault.until);
+        let steps = (1..)
+            .map(|n: u32| (n, fault.from + every * n))
+            .take_while(|(_, at)| *at < fault.until);
         due.extend(steps.map(|(n, at)| (at, place, Due::Step(u64::from(n)))));
     }
     due
@@ -129,7 +135,8 @@ impl<'a> Site<'a> {
     ) -> Site<'a> {
         let rng = world.rng();
         let (works, met, armed) = (FuturesUnordered::new(), BTreeMap::new(), Vec::new());
-        let (before, older, copies, errand) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new(), None);
+        let (before, older, copies, errand) =
+            (BTreeMap::new(), BTreeSet::new(), BTreeMap::new(), None);
         let (stopping, looks) = (BTreeSet::new(), 0);
         Site {
             conversations: Conversations::new(plan, world),
@@ -156,7 +163,11 @@ impl<'a> Site<'a> {
     pub async fn pass(&mut self, until: Instant) {
         let clock = self.world.clock.clone();
         while clock.now() < until {
-            let look = if self.armed.is_empty() { LOOK } else { LOOK / 5 };
+            let look = if self.armed.is_empty() {
+                LOOK
+            } else {
+                LOOK / 5
+            };
             let next = until.min(clock.now() + look);
             let done = tokio::select! {
                 biased;
@@ -176,21 +187,44 @@ impl<'a> Site<'a> {
             if let Some(backup) = &mut self.backup {
                 backup.step(clock.now(), self.members);
             }
-            let (nodes, up, waiting) = (self.members.alive(), self.members.up(), self.members.waiting());
+            let (nodes, up, waiting) = (
+                self.members.alive(),
+                self.members.up(),
+                self.members.waiting(),
+            );
             let (at, links) = (clock.now(), &*self.world.links);
-            self.oracle.look(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });
+            self.oracle.look(&View {
+                at,
+                nodes: &nodes,
+                moved: &nodes,
+                up: &up,
+                waiting: &waiting,
+                links,
+            });
         }
     }
 
     fn done(&mut self, done: Done) {
         match done {
-            Done::Started { node, life, outcome: Ok(handle) } => {
+            Done::Started {
+                node,
+                life,
+                outcome: Ok(handle),
+            } => {
                 if self.members.started(node, life, handle) {
                     self.has_started(node);
                 }
             }
-            Done::Started { node, life, outcome: Err(error) } => {
-                if self.members.life(node).is_some_and(|now| now.number() == life) {
+            Done::Started {
+                node,
+                life,
+                outcome: Err(error),
+            } => {
+                if self
+                    .members
+                    .life(node)
+                    .is_some_and(|now| now.number() == life)
+                {
                     let what = format!("node {node} does not start: {error}");
                     self.world.trace.note(self.world.clock.now(), &what);
                     if !self.does_not_start(node, &error) {
@@ -200,7 +234,11 @@ impl<'a> Site<'a> {
                 }
             }
             Done::Ended { node, life, kind } => {
-                if self.members.life(node).is_some_and(|now| now.number() == life && !now.is_over()) {
+                if self
+                    .members
+                    .life(node)
+                    .is_some_and(|now| now.number() == life && !now.is_over())
+                {
                     self.members.kill(self.world, node);
                     self.world.effects.count(kind);
                     self.start(node);
@@ -225,7 +263,10 @@ impl<'a> Site<'a> {
         for handle in self.members.alive() {
             if let Health::Failed(why) = handle.cluster().health() {
                 let node = handle.cluster().node().0;
-                self.world.trace.note(self.world.clock.now(), &format!("node {node} has failed: {why}"));
+                self.world.trace.note(
+                    self.world.clock.now(),
+                    &format!("node {node} has failed: {why}"),
+                );
                 self.members.kill(self.world, node);
                 self.again(node);
             }
@@ -242,9 +283,17 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn start(&mut self, node: u64) {
-        let Some(starting) = self.members.start(self.world, node) else { return };
+        let Some(starting) = self.members.start(self.world, node) else {
+            return;
+        };
         let life = self.members.life(node).map_or(0, |life| life.number());
-        self.works.push(Box::pin(async move { Done::Started { node, life, outcome: starting.await } }));
+        self.works.push(Box::pin(async move {
+            Done::Started {
+                node,
+                life,
+                outcome: starting.await,
+            }
+        }));
     }
 
     pub(super) fn kill(&mut self, kind: Kind, node: u64) -> bool {
@@ -265,7 +314,10 @@ impl<'a> Site<'a> {
             let kind = self.plan.faults[place].kind;
             let is_due = |node: &u64| match kind {
                 Kind::ShardCrashAtInvite => shards::lets_a_call_in(self, *node),
-                _ => self.members.disk(*node).is_some_and(|disk| disk.waiting(env::Lane::Log) > 0),
+                _ => self
+                    .members
+                    .disk(*node)
+                    .is_some_and(|disk| disk.waiting(env::Lane::Log) > 0),
             };
             if nodes.first().is_some_and(is_due) {
                 self.met_all(place, kind, nodes);
@@ -281,7 +333,9 @@ impl<'a> Site<'a> {
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         let one = match fault.who {
             Who::Node(node) => Some(node),
-            Who::Leader => newest.and_then(|node| node.cluster().status().leader).map(|node| node.0),
+            Who::Leader => newest
+                .and_then(|node| node.cluster().status().leader)
+                .map(|node| node.0),
             Who::Holder => newest.and_then(holder),
             Who::All | Who::Peer(_) => None,
         };
@@ -318,14 +372,19 @@ impl<'a> Site<'a> {
             }
             Kind::LongOutage => sites::switch_off(self, place),
             Kind::DeadLink => sites::break_service_links(self, place, victims),
-            Kind::Restart => victims.into_iter().for_each(|node| self.end_in_order(node, Kind::Restart)),
+            Kind::Restart => victims
+                .into_iter()
+                .for_each(|node| self.end_in_order(node, Kind::Restart)),
             Kind::ShortPause | Kind::LongPause => self.halt(place, victims),
             Kind::ClockDrift => self.world.effects.count(fault.kind),
             Kind::ClockJump => self.set_clock(fault, victim),
             Kind::SlowDisk | Kind::DiskFull => self.spoil_disk(place, fault, victims),
             Kind::DrainAndResume => {
                 if let Some(node) = victim {
-                    self.ask(Command::Drain { node: call::NodeId(node), until: DrainedUntil::Resume });
+                    self.ask(Command::Drain {
+                        node: call::NodeId(node),
+                        until: DrainedUntil::Resume,
+                    });
                     self.met.insert(place, vec![node]);
                     self.world.effects.count(fault.kind);
                 }
@@ -333,7 +392,11 @@ impl<'a> Site<'a> {
             Kind::LimitLowered => self.lower_limit(fault),
             Kind::Reapplication => self.step(place, fault, 0),
             Kind::Overload => self.overload(fault),
-            Kind::Isolation | Kind::LeaderDeposed | Kind::OneWay | Kind::Flapping | Kind::SlowLink => {
+            Kind::Isolation
+            | Kind::LeaderDeposed
+            | Kind::OneWay
+            | Kind::Flapping
+            | Kind::SlowLink => {
                 self.cut(place, fault, victim);
             }
             Kind::MemberAdded
@@ -343,7 +406,11 @@ impl<'a> Site<'a> {
             | Kind::BitFlip
             | Kind::RollingUpgrade
             | Kind::OldProgram => self.operate(place, fault, victim),
-            Kind::DiskWiped | Kind::IdReused | Kind::WrongRemoved | Kind::CopyRestored | Kind::ClockWrong => {
+            Kind::DiskWiped
+            | Kind::IdReused
+            | Kind::WrongRemoved
+            | Kind::CopyRestored
+            | Kind::ClockWrong => {
                 self.err(place, fault, victim);
             }
             Kind::FsyncError | Kind::ReadError | Kind::GuardDead | Kind::GuardMute => {
@@ -360,7 +427,9 @@ impl<'a> Site<'a> {
             | Kind::DnsFlip
             | Kind::DnsNxdomain => self.unsettle(place, fault),
             Kind::ShardSplit | Kind::ShardCrash | Kind::ShardCrashAtInvite | Kind::ShardMoved => {
-                victims.into_iter().for_each(|node| shards::begin(self, place, fault, node))
+                victims
+                    .into_iter()
+                    .for_each(|node| shards::begin(self, place, fault, node))
             }
             // A torn write is what a crash leaves; what peers do follows from their plans.
             _ => {}
@@ -371,7 +440,9 @@ impl<'a> Site<'a> {
     fn overload(&self, fault: &Fault) {
         let calls = self.plan.calls.iter();
         let extra = calls.filter(|it| it.extra && fault.from <= it.at && it.at < fault.until);
-        self.world.effects.count_many(fault.kind, extra.count() as u64);
+        self.world
+            .effects
+            .count_many(fault.kind, extra.count() as u64);
     }
 
     /// The trunk's limit is set below what is in use.
@@ -394,13 +465,20 @@ impl<'a> Site<'a> {
                 let front = PacketFault::Late(Duration::from_micros(fault.amount.unsigned_abs()));
                 self.world.wire.set_weather(place, Some(front));
             }
-            Kind::Mtu => self.world.wire.set_weather(place, Some(PacketFault::Mtu(fault.amount as usize))),
+            Kind::Mtu => self
+                .world
+                .wire
+                .set_weather(place, Some(PacketFault::Mtu(fault.amount as usize))),
             Kind::PeerCut => {
                 let Who::Peer(peer) = fault.who else { return };
-                self.world.wire.set_weather(place, Some(PacketFault::Cut(self.peer(peer))));
+                self.world
+                    .wire
+                    .set_weather(place, Some(PacketFault::Cut(self.peer(peer))));
             }
             Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => {
-                self.world.names.set(place, Some((fault.kind, fault.amount as usize)));
+                self.world
+                    .names
+                    .set(place, Some((fault.kind, fault.amount as usize)));
             }
             _ => {}
         }
@@ -415,7 +493,11 @@ impl<'a> Site<'a> {
             }
             (Kind::Flapping, Some(&[a, b])) => {
                 // Odd steps heal what the beginning, or the step before, has cut.
-                let turn = if step % 2 == 1 { crate::Links::heal } else { crate::Links::cut };
+                let turn = if step % 2 == 1 {
+                    crate::Links::heal
+                } else {
+                    crate::Links::cut
+                };
                 turn(&self.world.links, a, b);
                 turn(&self.world.links, b, a);
                 self.before.insert(place, step % 2);
@@ -447,10 +529,15 @@ impl<'a> Site<'a> {
             }
             Kind::LongOutage => sites::switch_on(self, &met),
             Kind::DeadLink => sites::restore_service_links(self, &met),
-            Kind::ShortPause | Kind::LongPause => self.go_on(fault.kind, met, before.unwrap_or_default()),
-            Kind::SlowDisk | Kind::DiskFull => self.mend_disk(fault, met, before.unwrap_or_default()),
+            Kind::ShortPause | Kind::LongPause => {
+                self.go_on(fault.kind, met, before.unwrap_or_default())
+            }
+            Kind::SlowDisk | Kind::DiskFull => {
+                self.mend_disk(fault, met, before.unwrap_or_default())
+            }
             Kind::DrainAndResume => {
-                met.into_iter().for_each(|node| self.ask(Command::Resume(call::NodeId(node))));
+                met.into_iter()
+                    .for_each(|node| self.ask(Command::Resume(call::NodeId(node))));
             }
             Kind::LimitLowered => self.put(None),
             Kind::FarApart => super::distance::end(self),
@@ -459,9 +546,15 @@ impl<'a> Site<'a> {
             Kind::OldProgram => met.into_iter().for_each(|node| self.upgrade_again(node)),
             Kind::CopyRestored => self.put_copy_back(place),
             Kind::GuardDead | Kind::GuardMute => met.into_iter().for_each(|node| self.start(node)),
-            Kind::FsyncError | Kind::ReadError => self.mend_machine(fault, met, before.unwrap_or_default()),
+            Kind::FsyncError | Kind::ReadError => {
+                self.mend_machine(fault, met, before.unwrap_or_default())
+            }
             Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => self.world.names.set(place, None),
-            Kind::Isolation | Kind::LeaderDeposed | Kind::OneWay | Kind::Flapping | Kind::SlowLink => {
+            Kind::Isolation
+            | Kind::LeaderDeposed
+            | Kind::OneWay
+            | Kind::Flapping
+            | Kind::SlowLink => {
                 self.mend_links(fault, &met, before.unwrap_or_default());
             }
             _ => {}
@@ -481,13 +574,20 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn met_all(&mut self, place: usize, kind: Kind, nodes: Vec<u64>) {
-        let met: Vec<u64> = nodes.into_iter().filter(|node| self.kill(kind, *node)).collect();
+        let met: Vec<u64> = nodes
+            .into_iter()
+            .filter(|node| self.kill(kind, *node))
+            .collect();
         self.met.insert(place, met);
     }
 
     pub(super) fn end_in_order(&mut self, node: u64, kind: Kind) {
-        let Some(handle) = self.members.handle(node).cloned() else { return };
-        let Some(lives) = self.members.life(node).cloned() else { return };
+        let Some(handle) = self.members.handle(node).cloned() else {
+            return;
+        };
+        let Some(lives) = self.members.life(node).cloned() else {
+            return;
+        };
         self.stopping.insert((node, lives.number()));
         self.works.push(Box::pin(async move {
             let mut ends = std::pin::pin!(async {
@@ -495,14 +595,27 @@ impl<'a> Site<'a> {
                 handle.stop().await;
             });
             // If the process dies meanwhile, abandon its shutdown.
-            poll_fn(|cx| if lives.is_over() { Poll::Ready(()) } else { ends.as_mut().poll(cx) }).await;
-            Done::Ended { node, life: lives.number(), kind }
+            poll_fn(|cx| {
+                if lives.is_over() {
+                    Poll::Ready(())
+                } else {
+                    ends.as_mut().poll(cx)
+                }
+            })
+            .await;
+            Done::Ended {
+                node,
+                life: lives.number(),
+                kind,
+            }
         }));
     }
 
     fn halt(&mut self, place: usize, nodes: Vec<u64>) {
         for node in &nodes {
-            let Some(life) = self.members.life(*node).filter(|life| !life.is_over()) else { continue };
+            let Some(life) = self.members.life(*node).filter(|life| !life.is_over()) else {
+                continue;
+            };
             life.halt();
             self.before.insert(place, life.number());
             self.cut_off(*node, crate::Links::cut);
@@ -514,7 +627,10 @@ impl<'a> Site<'a> {
         for node in nodes {
             self.cut_off(node, crate::Links::heal);
             // If another pause of the same life is still on, the first to end ends both.
-            let life = self.members.life(node).filter(|life| life.number() == number && life.is_halted());
+            let life = self
+                .members
+                .life(node)
+                .filter(|life| life.number() == number && life.is_halted());
             if let Some(life) = life
                 && life.go_on() > 0
             {
@@ -525,7 +641,12 @@ impl<'a> Site<'a> {
 
     /// Cuts, or heals, all links of a node.
     fn cut_off(&self, node: u64, turn: fn(&std::sync::Arc<crate::Links>, u64, u64)) {
-        for other in self.members.ids().into_iter().filter(|other| *other != node) {
+        for other in self
+            .members
+            .ids()
+            .into_iter()
+            .filter(|other| *other != node)
+        {
             turn(&self.world.links, node, other);
             turn(&self.world.links, other, node);
         }
@@ -568,7 +689,9 @@ impl<'a> Site<'a> {
             }
             (Kind::LeaderDeposed, &[node]) => {
                 self.cut_off(node, crate::Links::heal);
-                let leads = |it: &NodeHandle| it.cluster().node().0 != node && it.cluster().leads().is_some();
+                let leads = |it: &NodeHandle| {
+                    it.cluster().node().0 != node && it.cluster().leads().is_some()
+                };
                 if self.members.alive().iter().any(leads) {
                     self.world.effects.count(fault.kind);
                 }
@@ -590,7 +713,9 @@ impl<'a> Site<'a> {
     }
 
     fn spoil_disk(&mut self, place: usize, fault: &Fault, nodes: Vec<u64>) {
-        let Some(disk) = nodes.first().and_then(|node| self.members.disk(*node)) else { return };
+        let Some(disk) = nodes.first().and_then(|node| self.members.disk(*node)) else {
+            return;
+        };
         let counts = disk.counts();
         if fault.kind == Kind::DiskFull {
             disk.set_full(true);
@@ -603,7 +728,9 @@ impl<'a> Site<'a> {
     }
 
     fn mend_disk(&mut self, fault: &Fault, nodes: Vec<u64>, before: u64) {
-        let Some(disk) = nodes.first().and_then(|node| self.members.disk(*node)) else { return };
+        let Some(disk) = nodes.first().and_then(|node| self.members.disk(*node)) else {
+            return;
+        };
         let counts = disk.counts();
         let now = if fault.kind == Kind::DiskFull {
             disk.set_full(false);
@@ -612,7 +739,9 @@ impl<'a> Site<'a> {
             disk.set_pace(None);
             counts.performed
         };
-        self.world.effects.count_many(fault.kind, now.saturating_sub(before));
+        self.world
+            .effects
+            .count_many(fault.kind, now.saturating_sub(before));
     }
 
     /// A machine's disk, or its guard, does not do what it should.
@@ -657,7 +786,9 @@ impl<'a> Site<'a> {
                 disk.set_unreadable(false);
                 disk.counts().unread
             };
-            self.world.effects.count_many(fault.kind, now.saturating_sub(before));
+            self.world
+                .effects
+                .count_many(fault.kind, now.saturating_sub(before));
         }
     }
 
@@ -677,14 +808,20 @@ impl<'a> Site<'a> {
         {
             self.works.push(Box::pin(async move {
                 // The deck may or may not be loaded: both are valid.
-                drop(node.cluster().put(vec![crate::invariants::deck(place as u64)]).await);
+                drop(
+                    node.cluster()
+                        .put(vec![crate::invariants::deck(place as u64)])
+                        .await,
+                );
                 Done::Asked
             }));
         }
     }
 
     fn put(&mut self, limit: Option<u32>) {
-        let Some(handle) = self.members.alive().into_iter().next() else { return };
+        let Some(handle) = self.members.alive().into_iter().next() else {
+            return;
+        };
         let resources = self.plan.resources(limit);
         self.works.push(Box::pin(async move {
             // A proposal with an unknown outcome may or may not be committed: both are valid.
@@ -694,7 +831,9 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn ask(&mut self, command: Command) {
-        let Some(handle) = self.members.alive().into_iter().next() else { return };
+        let Some(handle) = self.members.alive().into_iter().next() else {
+            return;
+        };
         self.works.push(Box::pin(async move {
             drop(handle.cluster().proposer().ask(command).await);
             Done::Asked
@@ -705,7 +844,9 @@ impl<'a> Site<'a> {
     fn used(&self) -> u32 {
         let alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-        newest.map_or(0, |node| node.cluster().read(|state| state.call_counts().all()) as u32)
+        newest.map_or(0, |node| {
+            node.cluster().read(|state| state.call_counts().all()) as u32
+        })
     }
 
     fn peer(&self, place: usize) -> IpAddr {
@@ -719,14 +860,24 @@ impl<'a> Site<'a> {
     /// could never hand over its homes.
     pub fn resume_drained(&mut self) {
         let drained = |state: &cluster::State| -> Vec<call::NodeId> {
-            state.nodes().filter(|(_, node)| node.drained.is_some()).map(|(id, _)| id).collect()
+            state
+                .nodes()
+                .filter(|(_, node)| node.drained.is_some())
+                .map(|(id, _)| id)
+                .collect()
         };
         let first = self.members.alive().into_iter().next();
-        let mut drained = first.map(|node| node.cluster().read(drained)).unwrap_or_default();
+        let mut drained = first
+            .map(|node| node.cluster().read(drained))
+            .unwrap_or_default();
         drained.retain(|id| {
-            self.members.life(id.0).is_none_or(|life| !self.stopping.contains(&(id.0, life.number())))
+            self.members
+                .life(id.0)
+                .is_none_or(|life| !self.stopping.contains(&(id.0, life.number())))
         });
-        drained.into_iter().for_each(|node| self.ask(Command::Resume(node)));
+        drained
+            .into_iter()
+            .for_each(|node| self.ask(Command::Resume(node)));
     }
 
     /// Ends all faults: heals links, repairs disks, and restarts all nodes that are down.
@@ -737,7 +888,9 @@ impl<'a> Site<'a> {
                 disk.set_full(false);
                 disk.set_pace(None);
                 disk.set_unreadable(false);
-                LANES.into_iter().for_each(|lane| disk.fail_next(lane, None));
+                LANES
+                    .into_iter()
+                    .for_each(|lane| disk.fail_next(lane, None));
             }
             if let Some(life) = self.members.life(node) {
                 life.go_on();
@@ -752,7 +905,9 @@ impl<'a> Site<'a> {
 /// Who holds the first home, as a node knows.
 fn holder(node: &NodeHandle) -> Option<u64> {
     node.cluster().read(|state| {
-        let floating = state.homes().find_map(|(_, home)| home.floating().and(home.holder));
+        let floating = state
+            .homes()
+            .find_map(|(_, home)| home.floating().and(home.holder));
         let held = floating.or_else(|| state.homes().find_map(|(_, home)| home.holder));
         held.map(|node| node.0)
     })

@@ -12,7 +12,9 @@ use crate::disk::MemDisk;
 impl Site<'_> {
     /// Injects an operator mistake on a running node.
     pub(super) fn err(&mut self, place: usize, fault: &Fault, victim: Option<u64>) {
-        let Some(node) = victim.filter(|node| self.members.handle(*node).is_some()) else { return };
+        let Some(node) = victim.filter(|node| self.members.handle(*node).is_some()) else {
+            return;
+        };
         match fault.kind {
             Kind::ClockWrong => {
                 self.set_clock(fault, victim);
@@ -49,7 +51,11 @@ impl Site<'_> {
 
     /// Follows the advice in a waiting node's status; polls until there is some.
     pub(super) fn take_advice(&mut self, node: u64) {
-        let said = self.members.config(node).map(|config| config.waiting.words()).unwrap_or_default();
+        let said = self
+            .members
+            .config(node)
+            .map(|config| config.waiting.words())
+            .unwrap_or_default();
         let next = said.split_once("set id = ").and_then(|(_, rest)| {
             let digits = rest.split(|it: char| !it.is_ascii_digit()).next()?;
             digits.parse().ok()
@@ -72,16 +78,31 @@ impl Site<'_> {
 
     /// Replaces a node's disk with an earlier copy.
     pub(super) fn put_copy_back(&mut self, place: usize) {
-        let Some((node, copy)) = self.copies.remove(&place) else { return };
-        let Some(at) = self.members.config(node).map(|config| config.media) else { return };
+        let Some((node, copy)) = self.copies.remove(&place) else {
+            return;
+        };
+        let Some(at) = self.members.config(node).map(|config| config.media) else {
+            return;
+        };
         if self.errand.is_some() || self.members.is_held(node) || !self.are_others_current(node) {
             return;
         }
         self.members.kill(self.world, node);
-        if self.members.disk(node).is_some_and(|disk| disk.put_back(&copy)) {
+        if self
+            .members
+            .disk(node)
+            .is_some_and(|disk| disk.put_back(&copy))
+        {
             let steps = [Step::Verdict, Step::Force, Step::SetUp, Step::Join].into();
             let heir = self.free_id();
-            self.errand = Some(OperatorTask { kind: Kind::CopyRestored, node, heir, at, wrong: None, steps });
+            self.errand = Some(OperatorTask {
+                kind: Kind::CopyRestored,
+                node,
+                heir,
+                at,
+                wrong: None,
+                steps,
+            });
         }
         self.start(node);
     }
@@ -89,15 +110,25 @@ impl Site<'_> {
     /// Whether every other node runs and has nearly the whole log. An older copy and a node that lags can be a majority that
     /// lacks committed entries, which no node of it can detect.
     fn are_others_current(&self, node: u64) -> bool {
-        let newest = self.members.alive().iter().map(|node| node.cluster().applied()).max().unwrap_or(0);
+        let newest = self
+            .members
+            .alive()
+            .iter()
+            .map(|node| node.cluster().applied())
+            .max()
+            .unwrap_or(0);
         let up = self.members.up();
-        self.members.ids().into_iter().filter(|other| *other != node).all(|other| {
-            up.contains(&other)
-                && self
-                    .members
-                    .handle(other)
-                    .is_some_and(|other| other.cluster().applied() + IN_TRANSIT >= newest)
-        })
+        self.members
+            .ids()
+            .into_iter()
+            .filter(|other| *other != node)
+            .all(|other| {
+                up.contains(&other)
+                    && self
+                        .members
+                        .handle(other)
+                        .is_some_and(|other| other.cluster().applied() + IN_TRANSIT >= newest)
+            })
     }
 
     /// Whether a node refuses to start with the required error that its disk is an older copy.
@@ -125,7 +156,9 @@ impl Site<'_> {
     }
 
     fn is_about(&self, node: u64, step: Step) -> bool {
-        self.errand.as_ref().is_some_and(|errand| errand.node == node && errand.steps.front() == Some(&step))
+        self.errand
+            .as_ref()
+            .is_some_and(|errand| errand.node == node && errand.steps.front() == Some(&step))
     }
 
     /// Reports that the cluster mistook one disk for another.
@@ -139,14 +172,22 @@ impl Site<'_> {
         let mut alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         let misses = |newest: &NodeHandle| {
-            newest.cluster().read(|state| state.node(call::NodeId(dead)).is_none_or(|node| !node.alive))
+            newest.cluster().read(|state| {
+                state
+                    .node(call::NodeId(dead))
+                    .is_none_or(|node| !node.alive)
+            })
         };
         if alive.len() < 2 || !newest.is_some_and(misses) {
             return self.ask_again("nobody misses it yet");
         }
         let named = self.errand.as_ref().and_then(|errand| errand.wrong);
         // Repeat the same order even if its node has died meanwhile: it may be half done.
-        let drawn = || alive[self.rng.below(alive.len() as u64) as usize].cluster().node();
+        let drawn = || {
+            alive[self.rng.below(alive.len() as u64) as usize]
+                .cluster()
+                .node()
+        };
         let wrong = named.map_or_else(drawn, call::NodeId);
         alive.retain(|node| node.cluster().node() != wrong);
         let asked = alive.swap_remove(self.rng.below(alive.len() as u64) as usize);
@@ -176,10 +217,19 @@ impl Site<'_> {
     /// Whether the node that was named by mistake has left the state but is still a member. Only the same order, given
     /// again, completes that.
     pub(super) fn is_half_removed(&self) -> bool {
-        let Some(wrong) = self.errand.as_ref().and_then(|errand| errand.wrong).map(call::NodeId) else {
+        let Some(wrong) = self
+            .errand
+            .as_ref()
+            .and_then(|errand| errand.wrong)
+            .map(call::NodeId)
+        else {
             return false;
         };
-        let newest = self.members.alive().into_iter().max_by_key(|node| node.cluster().applied());
+        let newest = self
+            .members
+            .alive()
+            .into_iter()
+            .max_by_key(|node| node.cluster().applied());
         newest.is_some_and(|newest| {
             newest.cluster().read(|state| state.node(wrong).is_none()) && !is_gone(&newest, wrong)
         })
@@ -188,7 +238,9 @@ impl Site<'_> {
     /// Handles the node that was named by mistake: it keeps serving, or its machine is taken away. `is_told`: the order
     /// succeeded, whether or not the running nodes know that.
     pub(super) fn see_what_was_removed(&mut self, is_told: bool) {
-        let Some(wrong) = self.errand.as_mut().and_then(|errand| errand.wrong.take()) else { return };
+        let Some(wrong) = self.errand.as_mut().and_then(|errand| errand.wrong.take()) else {
+            return;
+        };
         self.world.effects.count(Kind::WrongRemoved);
         let alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());

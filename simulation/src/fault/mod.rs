@@ -150,31 +150,71 @@ pub enum Kind {
 }
 
 use Kind::{
-    BitFlip, Cancel, ClockDrift, ClockJump, ClockWrong, CopyRestored, Corruption, Crash, CrashAtSync,
-    CrashOfTwo, DeadLink, Delay, DiskFull, DiskLost, DiskWiped, DnsEmpty, DnsFlip, DnsNxdomain,
-    DrainAndResume, Duplication, FarApart, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute,
-    IdReused, Isolation, LateAnswer, LeaderDeposed, LimitLowered, LongOutage, LongPause, Loss, LostAck,
-    MemberAdded, MemberRemoved, Mtu, NatRebinding, OldProgram, OneWay, Overload, PeerCut, PowerCut,
-    ReadError, Reapplication, Refusal, Reinvite, Reordering, Restart, RollingUpgrade, ShardCrash,
-    ShardCrashAtInvite, ShardMoved, ShardSplit, ShortPause, SlowDisk, SlowLink, TcpHalfOpen, TcpReset,
-    TornWrite, WrongRemoved,
+    BitFlip, Cancel, ClockDrift, ClockJump, ClockWrong, CopyRestored, Corruption, Crash,
+    CrashAtSync, CrashOfTwo, DeadLink, Delay, DiskFull, DiskLost, DiskWiped, DnsEmpty, DnsFlip,
+    DnsNxdomain, DrainAndResume, Duplication, FarApart, Flapping, ForcedRemoval, FsyncError, Glare,
+    GuardDead, GuardMute, IdReused, Isolation, LateAnswer, LeaderDeposed, LimitLowered, LongOutage,
+    LongPause, Loss, LostAck, MemberAdded, MemberRemoved, Mtu, NatRebinding, OldProgram, OneWay,
+    Overload, PeerCut, PowerCut, ReadError, Reapplication, Refusal, Reinvite, Reordering, Restart,
+    RollingUpgrade, ShardCrash, ShardCrashAtInvite, ShardMoved, ShardSplit, ShortPause, SlowDisk,
+    SlowLink, TcpHalfOpen, TcpReset, TornWrite, WrongRemoved,
 };
 
 /// Each kind in its order, with its name and what it does.
 static CATALOGUE: [(Kind, &str, &str); 63] = [
     (Loss, "loss", "1-30 % of SIP datagrams are lost"),
-    (Duplication, "duplication", "1-30 % of SIP datagrams come twice"),
-    (Reordering, "reordering", "5-50 % of SIP datagrams are up to 200 ms late"),
+    (
+        Duplication,
+        "duplication",
+        "1-30 % of SIP datagrams come twice",
+    ),
+    (
+        Reordering,
+        "reordering",
+        "5-50 % of SIP datagrams are up to 200 ms late",
+    ),
     (Delay, "delay", "every SIP datagram is up to 50 ms-5 s late"),
-    (Corruption, "corruption", "1-10 % of SIP datagrams have a byte changed"),
+    (
+        Corruption,
+        "corruption",
+        "1-10 % of SIP datagrams have a byte changed",
+    ),
     (Mtu, "mtu", "SIP datagrams beyond 500-900 bytes are lost"),
-    (PeerCut, "peer-cut", "a caller or callee is cut off for 0.1-8 s"),
-    (TcpReset, "tcp-reset", "connections of a peer, or of all, are reset, now and then"),
-    (TcpHalfOpen, "tcp-half-open", "a peer loses its connections, and nodes are not told for 20 s"),
-    (Isolation, "isolation", "a node and the others do not hear each other for 0.1-10 s"),
-    (OneWay, "one-way", "one node does not hear another for 0.1-10 s"),
-    (Flapping, "flapping", "a link between nodes breaks and heals every 20-400 ms"),
-    (SlowLink, "slow-link", "frames between two nodes take up to 20 ms-1 s"),
+    (
+        PeerCut,
+        "peer-cut",
+        "a caller or callee is cut off for 0.1-8 s",
+    ),
+    (
+        TcpReset,
+        "tcp-reset",
+        "connections of a peer, or of all, are reset, now and then",
+    ),
+    (
+        TcpHalfOpen,
+        "tcp-half-open",
+        "a peer loses its connections, and nodes are not told for 20 s",
+    ),
+    (
+        Isolation,
+        "isolation",
+        "a node and the others do not hear each other for 0.1-10 s",
+    ),
+    (
+        OneWay,
+        "one-way",
+        "one node does not hear another for 0.1-10 s",
+    ),
+    (
+        Flapping,
+        "flapping",
+        "a link between nodes breaks and heals every 20-400 ms",
+    ),
+    (
+        SlowLink,
+        "slow-link",
+        "frames between two nodes take up to 20 ms-1 s",
+    ),
     (
         FarApart,
         "far-apart",
@@ -185,49 +225,197 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
         "nat-rebinding",
         "the NAT of a caller gives its SIP another port, and drops what comes to the old one",
     ),
-    (DeadLink, "dead-link", "a node's link for SIP and media passes nothing for 0.5-12 s"),
-    (Crash, "crash", "a process dies without a word; back after 0.2-8 s"),
-    (CrashAtSync, "crash-at-sync", "a process dies while a write of its log is under way"),
-    (TornWrite, "torn-write", "of the write that a crash met, a part is on disk"),
-    (CrashOfTwo, "crash-of-two", "two processes die within 50 ms: no quorum for 0.2-6 s"),
-    (PowerCut, "power-cut", "all processes die within 50 ms; back after 0.2-5 s"),
-    (LongOutage, "long-outage", "all processes die after the other faults; back after 35-125 s"),
-    (ShortPause, "short-pause", "a process stands still for 10-200 ms"),
-    (LongPause, "long-pause", "a process stands still for 0.25-12 s, and goes on"),
-    (Restart, "restart", "a process is told to stop, ends in order, and is started again"),
-    (DrainAndResume, "drain-resume", "a node is drained, and resumed after 0.5-6 s"),
+    (
+        DeadLink,
+        "dead-link",
+        "a node's link for SIP and media passes nothing for 0.5-12 s",
+    ),
+    (
+        Crash,
+        "crash",
+        "a process dies without a word; back after 0.2-8 s",
+    ),
+    (
+        CrashAtSync,
+        "crash-at-sync",
+        "a process dies while a write of its log is under way",
+    ),
+    (
+        TornWrite,
+        "torn-write",
+        "of the write that a crash met, a part is on disk",
+    ),
+    (
+        CrashOfTwo,
+        "crash-of-two",
+        "two processes die within 50 ms: no quorum for 0.2-6 s",
+    ),
+    (
+        PowerCut,
+        "power-cut",
+        "all processes die within 50 ms; back after 0.2-5 s",
+    ),
+    (
+        LongOutage,
+        "long-outage",
+        "all processes die after the other faults; back after 35-125 s",
+    ),
+    (
+        ShortPause,
+        "short-pause",
+        "a process stands still for 10-200 ms",
+    ),
+    (
+        LongPause,
+        "long-pause",
+        "a process stands still for 0.25-12 s, and goes on",
+    ),
+    (
+        Restart,
+        "restart",
+        "a process is told to stop, ends in order, and is started again",
+    ),
+    (
+        DrainAndResume,
+        "drain-resume",
+        "a node is drained, and resumed after 0.5-6 s",
+    ),
     (SlowDisk, "slow-disk", "a node's writes take 5-80 ms"),
-    (DiskFull, "disk-full", "a node's disk takes no more for 0.2-6 s"),
-    (ClockJump, "clock-jump", "civil time of a node jumps by up to an hour, either way"),
-    (ClockDrift, "clock-drift", "a node's clocks run up to 1 % wrong all the time"),
-    (LeaderDeposed, "leader-deposed", "the leader is cut off until another leads"),
-    (LimitLowered, "limit-lowered", "the trunk's limit is set below what is in use"),
-    (Reapplication, "reapplication", "all resources are put in place again every second"),
-    (Overload, "overload", "ten times the planned calls for 0.5-2 s"),
-    (MemberAdded, "member-added", "a fresh node joins, and may go again"),
-    (MemberRemoved, "member-removed", "a node is drained and removed, and joins as a new one"),
-    (ForcedRemoval, "forced-removal", "a node dies, is removed by force, and joins as a new one"),
-    (DiskLost, "disk-lost", "a node loses its disk, is removed by force and joins anew"),
-    (BitFlip, "bit-flip", "a bit of a dead node's log flips; it refuses to start and is replaced"),
-    (FsyncError, "fsync-error", "a node's disk fails amid a write, of the log or of CDR files"),
-    (ReadError, "read-error", "a node's disk can't be read for 0.2-4 s, as it runs or as it starts"),
-    (GuardDead, "guard-dead", "a guard is killed, alone or with its server: addresses linger 3 s"),
-    (GuardMute, "guard-mute", "a process dies, its guard takes the addresses off, its word is lost"),
+    (
+        DiskFull,
+        "disk-full",
+        "a node's disk takes no more for 0.2-6 s",
+    ),
+    (
+        ClockJump,
+        "clock-jump",
+        "civil time of a node jumps by up to an hour, either way",
+    ),
+    (
+        ClockDrift,
+        "clock-drift",
+        "a node's clocks run up to 1 % wrong all the time",
+    ),
+    (
+        LeaderDeposed,
+        "leader-deposed",
+        "the leader is cut off until another leads",
+    ),
+    (
+        LimitLowered,
+        "limit-lowered",
+        "the trunk's limit is set below what is in use",
+    ),
+    (
+        Reapplication,
+        "reapplication",
+        "all resources are put in place again every second",
+    ),
+    (
+        Overload,
+        "overload",
+        "ten times the planned calls for 0.5-2 s",
+    ),
+    (
+        MemberAdded,
+        "member-added",
+        "a fresh node joins, and may go again",
+    ),
+    (
+        MemberRemoved,
+        "member-removed",
+        "a node is drained and removed, and joins as a new one",
+    ),
+    (
+        ForcedRemoval,
+        "forced-removal",
+        "a node dies, is removed by force, and joins as a new one",
+    ),
+    (
+        DiskLost,
+        "disk-lost",
+        "a node loses its disk, is removed by force and joins anew",
+    ),
+    (
+        BitFlip,
+        "bit-flip",
+        "a bit of a dead node's log flips; it refuses to start and is replaced",
+    ),
+    (
+        FsyncError,
+        "fsync-error",
+        "a node's disk fails amid a write, of the log or of CDR files",
+    ),
+    (
+        ReadError,
+        "read-error",
+        "a node's disk can't be read for 0.2-4 s, as it runs or as it starts",
+    ),
+    (
+        GuardDead,
+        "guard-dead",
+        "a guard is killed, alone or with its server: addresses linger 3 s",
+    ),
+    (
+        GuardMute,
+        "guard-mute",
+        "a process dies, its guard takes the addresses off, its word is lost",
+    ),
     (
         RollingUpgrade,
         "rolling-upgrade",
         "nodes that know the last version of commands are upgraded one by one",
     ),
-    (OldProgram, "old-program", "a node comes back with an older program: taken among such, else refused"),
-    (DnsEmpty, "dns-empty", "a callee's name has no address for 0.5-12 s"),
-    (DnsFlip, "dns-flip", "a callee's name leads to a dead host first, every second time"),
-    (DnsNxdomain, "dns-nxdomain", "no name has an address, and that is found out after up to 1.5 s"),
-    (DiskWiped, "disk-wiped", "a disk is wiped, and its node started with its old file and id"),
-    (IdReused, "id-reused", "a new machine gets the id of a node that was removed"),
-    (WrongRemoved, "wrong-removed", "a node is dead, and one that lives is ordered to be removed"),
-    (CopyRestored, "copy-restored", "a data directory is put back as it was 1-14 s before"),
-    (ClockWrong, "clock-wrong", "civil time of a node is wrong by hours or weeks from then on"),
-    (ShardSplit, "shard-split", "links inside a shard, or between it and the others, are cut"),
+    (
+        OldProgram,
+        "old-program",
+        "a node comes back with an older program: taken among such, else refused",
+    ),
+    (
+        DnsEmpty,
+        "dns-empty",
+        "a callee's name has no address for 0.5-12 s",
+    ),
+    (
+        DnsFlip,
+        "dns-flip",
+        "a callee's name leads to a dead host first, every second time",
+    ),
+    (
+        DnsNxdomain,
+        "dns-nxdomain",
+        "no name has an address, and that is found out after up to 1.5 s",
+    ),
+    (
+        DiskWiped,
+        "disk-wiped",
+        "a disk is wiped, and its node started with its old file and id",
+    ),
+    (
+        IdReused,
+        "id-reused",
+        "a new machine gets the id of a node that was removed",
+    ),
+    (
+        WrongRemoved,
+        "wrong-removed",
+        "a node is dead, and one that lives is ordered to be removed",
+    ),
+    (
+        CopyRestored,
+        "copy-restored",
+        "a data directory is put back as it was 1-14 s before",
+    ),
+    (
+        ClockWrong,
+        "clock-wrong",
+        "civil time of a node is wrong by hours or weeks from then on",
+    ),
+    (
+        ShardSplit,
+        "shard-split",
+        "links inside a shard, or between it and the others, are cut",
+    ),
     (
         ShardCrash,
         "shard-crash",
@@ -238,13 +426,29 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
         "shard-crash-at-invite",
         "most of a shard dies as it lets a call in; back after 4-9 s",
     ),
-    (ShardMoved, "shard-moved", "a shard is closed while it has calls, and another founded"),
-    (Cancel, "cancel", "callers give up while it rings, or as it is answered"),
-    (LateAnswer, "late-answer", "callees answer a CANCEL by a 200 to the INVITE"),
+    (
+        ShardMoved,
+        "shard-moved",
+        "a shard is closed while it has calls, and another founded",
+    ),
+    (
+        Cancel,
+        "cancel",
+        "callers give up while it rings, or as it is answered",
+    ),
+    (
+        LateAnswer,
+        "late-answer",
+        "callees answer a CANCEL by a 200 to the INVITE",
+    ),
     (LostAck, "lost-ack", "callers lose the first ACK"),
     (Glare, "glare", "both ends hang up at once"),
     (Refusal, "refusal", "callees refuse"),
-    (Reinvite, "reinvite", "callers send a re-INVITE amid the call"),
+    (
+        Reinvite,
+        "reinvite",
+        "callers send a re-INVITE amid the call",
+    ),
 ];
 
 impl Kind {
@@ -292,7 +496,10 @@ impl Kind {
 
     /// Whether an operator makes it by mistake.
     pub const fn is_mistake(self) -> bool {
-        matches!(self, DiskWiped | IdReused | WrongRemoved | CopyRestored | ClockWrong)
+        matches!(
+            self,
+            DiskWiped | IdReused | WrongRemoved | CopyRestored | ClockWrong
+        )
     }
 
     /// Whether it needs callees that are known by name.
@@ -307,7 +514,10 @@ impl Kind {
 
     /// Whether it happens only where there are shards.
     pub const fn needs_shards(self) -> bool {
-        matches!(self, ShardSplit | ShardCrash | ShardCrashAtInvite | ShardMoved)
+        matches!(
+            self,
+            ShardSplit | ShardCrash | ShardCrashAtInvite | ShardMoved
+        )
     }
 
     /// Its name.
@@ -372,7 +582,11 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |at: Instant| at.as_nanos() / 1_000_000;
         let (from, until) = (ms(self.from), ms(self.until));
-        write!(f, "{} {from}-{until} ms {:?} {}", self.kind, self.who, self.amount)
+        write!(
+            f,
+            "{} {from}-{until} ms {:?} {}",
+            self.kind, self.who, self.amount
+        )
     }
 }
 

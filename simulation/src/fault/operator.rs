@@ -57,7 +57,9 @@ impl Site<'_> {
             return;
         }
         let heir = self.free_id();
-        let at = victim.and_then(|node| self.members.config(node)).map_or(plan::node(heir), |it| it.media);
+        let at = victim
+            .and_then(|node| self.members.config(node))
+            .map_or(plan::node(heir), |it| it.media);
         let known = victim.filter(|node| self.members.ids().contains(node));
         let (node, steps) = match (fault.kind, known) {
             (Kind::MemberAdded, _) => {
@@ -68,11 +70,17 @@ impl Site<'_> {
                 (heir, vec![SetUp, Join])
             }
             (Kind::MemberRemoved, Some(node)) => (node, vec![Remove, SetUp, Join]),
-            (Kind::ForcedRemoval | Kind::DiskLost | Kind::IdReused | Kind::WrongRemoved, Some(node)) => {
+            (
+                Kind::ForcedRemoval | Kind::DiskLost | Kind::IdReused | Kind::WrongRemoved,
+                Some(node),
+            ) => {
                 self.members.kill(self.world, node);
                 self.members.hold(node, true);
                 let wrong = (fault.kind == Kind::WrongRemoved).then_some(Wrong);
-                (node, wrong.into_iter().chain([Force, SetUp, Join]).collect())
+                (
+                    node,
+                    wrong.into_iter().chain([Force, SetUp, Join]).collect(),
+                )
             }
             (Kind::DiskWiped, Some(node)) => {
                 self.wipe(node);
@@ -88,10 +96,25 @@ impl Site<'_> {
             }
             _ => return,
         };
-        let at = if fault.kind == Kind::MemberAdded { plan::node(heir) } else { at };
-        let heir = if fault.kind == Kind::IdReused { node } else { heir };
+        let at = if fault.kind == Kind::MemberAdded {
+            plan::node(heir)
+        } else {
+            at
+        };
+        let heir = if fault.kind == Kind::IdReused {
+            node
+        } else {
+            heir
+        };
         let wrong = None;
-        self.errand = Some(OperatorTask { kind: fault.kind, node, heir, at, wrong, steps: steps.into() });
+        self.errand = Some(OperatorTask {
+            kind: fault.kind,
+            node,
+            heir,
+            at,
+            wrong,
+            steps: steps.into(),
+        });
         self.go_about();
     }
 
@@ -99,8 +122,14 @@ impl Site<'_> {
     pub(super) fn send_away(&mut self, node: u64) {
         if self.errand.is_none() && self.members.ids().contains(&node) {
             let (kind, steps) = (Kind::MemberRemoved, [Step::Remove].into());
-            self.errand =
-                Some(OperatorTask { kind, node, heir: node, at: plan::node(node), wrong: None, steps });
+            self.errand = Some(OperatorTask {
+                kind,
+                node,
+                heir: node,
+                at: plan::node(node),
+                wrong: None,
+                steps,
+            });
             self.go_about();
         }
     }
@@ -108,19 +137,30 @@ impl Site<'_> {
     /// The next id that no node ever had.
     pub(super) fn free_id(&self) -> u64 {
         let alive = self.members.alive();
-        let lived = alive.iter().filter_map(|node| node.cluster().read(cluster::State::last_id));
+        let lived = alive
+            .iter()
+            .filter_map(|node| node.cluster().read(cluster::State::last_id));
         let last = lived.map(|id| id.0).chain(self.members.ids()).max();
         1 + last.unwrap_or_default().max(self.plan.nodes)
     }
 
     /// A bit of a log flips.
     fn flip(&mut self, node: u64) -> bool {
-        let Some(disk) = self.members.disk(node) else { return false };
+        let Some(disk) = self.members.disk(node) else {
+            return false;
+        };
         let files = disk.list().unwrap_or_default();
-        let logs: Vec<String> =
-            files.into_iter().map(|file| file.name).filter(|name| name.starts_with("log-")).collect();
-        let Some(file) = logs.get(self.rng.below(logs.len().max(1) as u64) as usize) else { return false };
-        let Some((file, at)) = disk.flip(file, &mut self.rng) else { return false };
+        let logs: Vec<String> = files
+            .into_iter()
+            .map(|file| file.name)
+            .filter(|name| name.starts_with("log-"))
+            .collect();
+        let Some(file) = logs.get(self.rng.below(logs.len().max(1) as u64) as usize) else {
+            return false;
+        };
+        let Some((file, at)) = disk.flip(file, &mut self.rng) else {
+            return false;
+        };
         let what = format!("a bit of node {node}'s {file} flips at byte {at}");
         self.world.trace.note(self.world.clock.now(), &what);
         true
@@ -159,7 +199,9 @@ impl Site<'_> {
             count => Some(others.swap_remove(self.rng.below(count) as usize)),
         };
         let alive = self.members.alive();
-        let newest = alive.into_iter().max_by_key(|node| node.cluster().applied());
+        let newest = alive
+            .into_iter()
+            .max_by_key(|node| node.cluster().applied());
         let (leaving, clock) = (self.members.handle(node).cloned(), self.world.clock.clone());
         self.works.push(Box::pin(async move {
             let granted = match &asked {
@@ -208,7 +250,11 @@ impl Site<'_> {
             return self.done_with();
         }
         // The cluster refuses an id that was used before: join with another one.
-        if step == Some(Step::Join) && granted.as_ref().is_err_and(|why| why.contains("was used before")) {
+        if step == Some(Step::Join)
+            && granted
+                .as_ref()
+                .is_err_and(|why| why.contains("was used before"))
+        {
             if heir == node {
                 self.world.effects.count(kind);
             }
@@ -252,10 +298,12 @@ impl Site<'_> {
 
     /// A node has started, of whatever program.
     pub(super) fn has_started(&mut self, node: u64) {
-        let flipped =
-            |errand: &OperatorTask| errand.node == node && errand.steps.front() == Some(&Step::Refusal);
+        let flipped = |errand: &OperatorTask| {
+            errand.node == node && errand.steps.front() == Some(&Step::Refusal)
+        };
         if self.errand.as_ref().is_some_and(flipped) {
-            let found = format!("node {node} starts, and a bit of its log is another than it wrote");
+            let found =
+                format!("node {node} starts, and a bit of its log is another than it wrote");
             self.oracle.found(self.world.clock.now(), DAMAGED, found);
             self.errand = None;
         }
@@ -268,8 +316,9 @@ impl Site<'_> {
     /// Handles a failed start. Returns whether the failure was expected and is handled.
     pub(super) fn does_not_start(&mut self, node: u64, error: &StartError) -> bool {
         let said = error.to_string();
-        let flipped =
-            |errand: &OperatorTask| errand.node == node && errand.steps.front() == Some(&Step::Refusal);
+        let flipped = |errand: &OperatorTask| {
+            errand.node == node && errand.steps.front() == Some(&Step::Refusal)
+        };
         if self.errand.as_ref().is_some_and(flipped) && said.contains("damaged") {
             if !said.contains("banyan node join") {
                 let found = format!("node {node} does not say what to do: {said}");
@@ -285,7 +334,10 @@ impl Site<'_> {
             return true;
         }
         let too_old = |error: &StartError| {
-            matches!(error, StartError::Cluster(cluster::OpenError::Refused(Refused::TooOld { .. })))
+            matches!(
+                error,
+                StartError::Cluster(cluster::OpenError::Refused(Refused::TooOld { .. }))
+            )
         };
         if too_old(error) && self.older.remove(&node) {
             self.world.effects.count(Kind::OldProgram);
@@ -296,8 +348,16 @@ impl Site<'_> {
 
     /// Gracefully stops the next node that runs the older program, to restart it with the newer one.
     pub(super) fn upgrade(&mut self) {
-        let is_old = |node: &u64| self.members.config(*node).is_some_and(|it| it.supports < APPLY_VERSION);
-        let next = self.members.up().into_iter().find(|node| is_old(node) && !self.older.contains(node));
+        let is_old = |node: &u64| {
+            self.members
+                .config(*node)
+                .is_some_and(|it| it.supports < APPLY_VERSION)
+        };
+        let next = self
+            .members
+            .up()
+            .into_iter()
+            .find(|node| is_old(node) && !self.older.contains(node));
         if let Some(node) = next.filter(|node| self.members.handle(*node).is_some()) {
             self.members.set_program(node, APPLY_VERSION);
             self.end_in_order(node, Kind::RollingUpgrade);
@@ -348,7 +408,8 @@ async fn granted(
     match done {
         Ok(()) => {}
         // An earlier attempt succeeded unconfirmed. Otherwise the asked node may not know that node yet.
-        Err(MemberError::Unknown(_)) if step != Step::Join && newest.is_some_and(|it| is_gone(&it, id)) => {}
+        Err(MemberError::Unknown(_))
+            if step != Step::Join && newest.is_some_and(|it| is_gone(&it, id)) => {}
         Err(error) => return Err(error.to_string()),
     }
     if let (Step::Remove, Some(leaving)) = (step, leaving) {
@@ -360,7 +421,12 @@ async fn granted(
 
 /// Whether a node is no member, as far as this one knows.
 pub(super) fn is_gone(newest: &NodeHandle, node: NodeId) -> bool {
-    let is_member = newest.cluster().status().members.iter().any(|member| member.node == node);
+    let is_member = newest
+        .cluster()
+        .status()
+        .members
+        .iter()
+        .any(|member| member.node == node);
     !is_member && newest.cluster().read(|state| state.node(node).is_none())
 }
 

@@ -42,14 +42,25 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     let (drawn, rare): (u64, &[Kind]) = match Mood::of(plan) {
         Mood::Stormy => (1 + rng.below(TROUBLES_MAX), &[]),
         Mood::Calm => (1 + rng.below(CALM_TROUBLES_MAX), &[]),
-        Mood::Orders => (0, std::slice::from_ref(&ORDERS[(plan.seed / 14 % 3) as usize])),
-        Mood::Rare => (0, if (plan.seed / 7).is_multiple_of(2) { RARE[0] } else { RARE[1] }),
+        Mood::Orders => (
+            0,
+            std::slice::from_ref(&ORDERS[(plan.seed / 14 % 3) as usize]),
+        ),
+        Mood::Rare => (
+            0,
+            if (plan.seed / 7).is_multiple_of(2) {
+                RARE[0]
+            } else {
+                RARE[1]
+            },
+        ),
     };
     for _ in 0..drawn {
         let kind = kind(rng);
         trouble(rng, plan, kind, &mut faults);
     }
-    rare.iter().for_each(|kind| trouble(rng, plan, *kind, &mut faults));
+    rare.iter()
+        .for_each(|kind| trouble(rng, plan, *kind, &mut faults));
     faults.extend(of_streams(plan));
     faults.extend(mistakes(plan));
     faults.extend(distance::rebindings(plan, false));
@@ -73,7 +84,11 @@ pub fn draw_only(rng: &mut Rng, plan: &Plan, kind: Kind) -> Vec<Fault> {
         faults = distance::rebindings(plan, true);
     } else if !kind.is_way() {
         // A torn write is what a crash may leave.
-        let kind = if kind == Kind::TornWrite { Kind::CrashAtSync } else { kind };
+        let kind = if kind == Kind::TornWrite {
+            Kind::CrashAtSync
+        } else {
+            kind
+        };
         trouble(rng, plan, kind, &mut faults);
     }
     faults.sort_by_key(|fault| (fault.from, fault.kind));
@@ -147,13 +162,20 @@ const fn weight(kind: Kind) -> u64 {
 const fn repeats_max(kind: Kind) -> u64 {
     match kind {
         Kind::LongOutage => 1,
-        Kind::Overload | Kind::Reapplication | Kind::PowerCut | Kind::ShardCrashAtInvite | Kind::DeadLink => {
-            2
-        }
+        Kind::Overload
+        | Kind::Reapplication
+        | Kind::PowerCut
+        | Kind::ShardCrashAtInvite
+        | Kind::DeadLink => 2,
         Kind::DiskWiped | Kind::IdReused | Kind::WrongRemoved | Kind::CopyRestored => 2,
         Kind::ClockDrift | Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => 3,
         Kind::ShortPause | Kind::ClockJump | Kind::OldProgram | Kind::Restart => 8,
-        Kind::Loss | Kind::Duplication | Kind::Reordering | Kind::Delay | Kind::Corruption | Kind::Mtu => 3,
+        Kind::Loss
+        | Kind::Duplication
+        | Kind::Reordering
+        | Kind::Delay
+        | Kind::Corruption
+        | Kind::Mtu => 3,
         _ => 6,
     }
 }
@@ -180,12 +202,27 @@ fn of_streams(plan: &Plan) -> Vec<Fault> {
     };
     let peers = (plan.callers.len() + plan.callees.len()) as u64;
     let faults = (0..count).map(|_| {
-        let kind = if rng.below(3) == 0 { Kind::TcpReset } else { Kind::TcpHalfOpen };
-        let from = FIRST + Duration::from_millis(rng.below(CALM.since(FIRST).as_millis() as u64 - 1_000));
+        let kind = if rng.below(3) == 0 {
+            Kind::TcpReset
+        } else {
+            Kind::TcpHalfOpen
+        };
+        let from =
+            FIRST + Duration::from_millis(rng.below(CALM.since(FIRST).as_millis() as u64 - 1_000));
         let until = (from + Duration::from_millis(rng.below(6_000))).min(CALM);
         let hits_all = rng.below(3) == 0 || plan.variety.tcp == 0;
-        let who = if hits_all { Who::All } else { Who::Peer(rng.below(peers) as usize) };
-        Fault { kind, from, until, who, amount: 300 + rng.below(3_000) as i64 }
+        let who = if hits_all {
+            Who::All
+        } else {
+            Who::Peer(rng.below(peers) as usize)
+        };
+        Fault {
+            kind,
+            from,
+            until,
+            who,
+            amount: 300 + rng.below(3_000) as i64,
+        }
     });
     faults.collect()
 }
@@ -212,8 +249,12 @@ fn mistakes(plan: &Plan) -> Vec<Fault> {
 /// Draws shard faults, if the world has shards, from a separate random stream.
 fn of_shards(plan: &Plan) -> Vec<Fault> {
     let (mut rng, mut faults) = (Rng::from_u64(plan.seed ^ SHARDS), Vec::new());
-    let kinds =
-        [(Kind::ShardMoved, 2), (Kind::ShardSplit, 2), (Kind::ShardCrash, 4), (Kind::ShardCrashAtInvite, 8)];
+    let kinds = [
+        (Kind::ShardMoved, 2),
+        (Kind::ShardSplit, 2),
+        (Kind::ShardCrash, 4),
+        (Kind::ShardCrashAtInvite, 8),
+    ];
     for (kind, one_of) in kinds {
         let fits = kind == Kind::ShardMoved || Mood::of(plan) != Mood::Orders;
         if plan.shard_size > 0 && fits && rng.below(one_of) == 0 {
@@ -243,7 +284,13 @@ fn fault(rng: &mut Rng, plan: &Plan, kind: Kind, from: Instant) -> Fault {
         Kind::LongOutage => (CALM, CALM + lasting),
         _ => (from, (from + lasting).min(CALM)),
     };
-    Fault { kind, from, until, who: who(kind, rng, plan), amount: amount(kind, rng, plan) }
+    Fault {
+        kind,
+        from,
+        until,
+        who: who(kind, rng, plan),
+        amount: amount(kind, rng, plan),
+    }
 }
 
 /// The minimum and maximum duration of a fault.
@@ -276,7 +323,9 @@ const fn lasts_ms(kind: Kind) -> (u64, u64) {
 
 fn who(kind: Kind, rng: &mut Rng, plan: &Plan) -> Who {
     match kind {
-        Kind::PeerCut => Who::Peer(rng.below((plan.callers.len() + plan.callees.len()) as u64) as usize),
+        Kind::PeerCut => {
+            Who::Peer(rng.below((plan.callers.len() + plan.callees.len()) as u64) as usize)
+        }
         Kind::LeaderDeposed => Who::Leader,
         Kind::ClockDrift => Who::Node(1 + rng.below(plan.nodes)),
         Kind::DeadLink if rng.below(2) == 0 => Who::Holder,
@@ -340,7 +389,9 @@ fn amount(kind: Kind, rng: &mut Rng, plan: &Plan) -> i64 {
         // Hours either way, up to four weeks.
         Kind::ClockWrong => (within(2, 1_344) - 672) * 3_600_000,
         Kind::ClockDrift => within(0, 20_000) - 10_000,
-        Kind::ShardSplit | Kind::ShardCrash | Kind::ShardCrashAtInvite | Kind::LimitLowered => within(0, 3),
+        Kind::ShardSplit | Kind::ShardCrash | Kind::ShardCrashAtInvite | Kind::LimitLowered => {
+            within(0, 3)
+        }
         Kind::FsyncError | Kind::ReadError | Kind::GuardDead => within(0, 1),
         Kind::DnsEmpty | Kind::DnsFlip => within(0, plan.callees.len() as u64 - 1),
         _ => 0,

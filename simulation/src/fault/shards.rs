@@ -13,12 +13,27 @@ use crate::Links;
 
 /// A fault begins, if its victim has a shard.
 pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u64) {
-    let newest = site.members.alive().into_iter().max_by_key(|node| node.cluster().applied());
+    let newest = site
+        .members
+        .alive()
+        .into_iter()
+        .max_by_key(|node| node.cluster().applied());
     let of_victim = |state: &cluster::State| {
         let id = state.shards().used_by(NodeId(victim))?;
-        Some((id, state.shards().get(id)?.replicas.iter().map(|it| it.0).collect::<Vec<_>>()))
+        Some((
+            id,
+            state
+                .shards()
+                .get(id)?
+                .replicas
+                .iter()
+                .map(|it| it.0)
+                .collect::<Vec<_>>(),
+        ))
     };
-    let Some((shard, mut inside)) = newest.and_then(|node| node.cluster().read(of_victim)) else { return };
+    let Some((shard, mut inside)) = newest.and_then(|node| node.cluster().read(of_victim)) else {
+        return;
+    };
     // The first node mostly leads, and the last one lags: a crash may leave either.
     let is_crash = matches!(fault.kind, Kind::ShardCrash | Kind::ShardCrashAtInvite);
     if is_crash && fault.amount & 2 != 0 {
@@ -37,11 +52,14 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
         return site.ask(Command::Shard(Box::new(ShardCommand::Close(shard))));
     }
     // The victim or all of its shard, from the others of it or from everybody else.
-    let near = inside.iter().filter(|node| fault.amount & 1 == 0 || **node == victim);
+    let near = inside
+        .iter()
+        .filter(|node| fault.amount & 1 == 0 || **node == victim);
     let mut far = site.members.ids();
     far.retain(|node| inside.contains(node) == (fault.amount & 2 == 0));
-    let pairs: Vec<u64> =
-        near.flat_map(|a| far.iter().filter(move |b| a != *b).flat_map(|b| [*a, *b])).collect();
+    let pairs: Vec<u64> = near
+        .flat_map(|a| far.iter().filter(move |b| a != *b).flat_map(|b| [*a, *b]))
+        .collect();
     turn(&site.world.links, &pairs, Links::cut);
     site.met.insert(place, pairs);
 }
@@ -49,13 +67,24 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
 /// Whether a node was just called, and has written something to a shard's log that it has not applied.
 pub(super) fn lets_a_call_in(site: &Site<'_>, id: u64) -> bool {
     let now = site.world.clock.now();
-    let Some(node) = site.members.alive().into_iter().find(|it| it.cluster().node().0 == id) else {
+    let Some(node) = site
+        .members
+        .alive()
+        .into_iter()
+        .find(|it| it.cluster().node().0 == id)
+    else {
         return false;
     };
-    let mut lately = site.plan.calls.iter().filter(|call| call.at <= now && now.since(call.at) < ADMISSION);
+    let mut lately = site
+        .plan
+        .calls
+        .iter()
+        .filter(|call| call.at <= now && now.since(call.at) < ADMISSION);
     let is_called = lately.any(|call| node.addresses().iter().any(|(_, at)| at.ip() == call.to));
     let mut has_written = false;
-    node.cluster().shards().read(|_, (applied, durable), _| has_written |= durable > applied + 1);
+    node.cluster()
+        .shards()
+        .read(|_, (applied, durable), _| has_written |= durable > applied + 1);
     is_called && has_written
 }
 

@@ -15,7 +15,10 @@ struct Net {
 }
 
 fn at(node: u64) -> Peer {
-    Peer { node, at: SocketAddr::from(([10, 0, 0, node as u8], 7000)) }
+    Peer {
+        node,
+        at: SocketAddr::from(([10, 0, 0, node as u8], 7000)),
+    }
 }
 
 impl Net {
@@ -23,12 +26,24 @@ impl Net {
         let mut rng = Rng::from_u64(seed);
         let clock = Arc::new(VirtualClock::start());
         let trace = Arc::new(Trace::default());
-        let latency = Latency { min: Duration::from_micros(200), max: Duration::from_millis(3) };
+        let latency = Latency {
+            min: Duration::from_micros(200),
+            max: Duration::from_millis(3),
+        };
         let guards = Arc::new(Guards::new(clock.clone(), []));
-        let wire = Wire::new(clock.clone(), trace.clone(), (latency, Arc::default(), guards), rng.fork());
+        let wire = Wire::new(
+            clock.clone(),
+            trace.clone(),
+            (latency, Arc::default(), guards),
+            rng.fork(),
+        );
         tokio::spawn(wire.clone().run());
         let links = Links::new(wire, clock.clone(), trace.clone(), DETECT, rng);
-        Net { links, clock, trace }
+        Net {
+            links,
+            clock,
+            trace,
+        }
     }
 
     fn open(&self, node: u64, peers: &[u64]) -> Arc<MemoryFrames> {
@@ -57,8 +72,11 @@ impl Net {
 /// Runs in virtual time, for several seeds.
 fn worlds<F: Future<Output = ()>>(test: impl Fn(u64) -> F) {
     for seed in 1..=20 {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .unwrap();
         runtime.block_on(test(seed));
     }
 }
@@ -76,7 +94,9 @@ async fn next(node: &MemoryFrames) -> LinkEvent {
         events.rev().for_each(|event| inbox.push_front((event, 0)));
         Poll::Ready(first.unwrap())
     });
-    tokio::time::timeout(Duration::from_secs(60), come).await.expect("nothing has come")
+    tokio::time::timeout(Duration::from_secs(60), come)
+        .await
+        .expect("nothing has come")
 }
 
 /// All events received so far.
@@ -91,7 +111,11 @@ async fn all(node: &MemoryFrames) -> Vec<LinkEvent> {
 }
 
 fn frame(from: u64, purpose: Purpose, byte: u8) -> LinkEvent {
-    LinkEvent::Frame { from, purpose, bytes: vec![byte] }
+    LinkEvent::Frame {
+        from,
+        purpose,
+        bytes: vec![byte],
+    }
 }
 
 #[test]
@@ -107,9 +131,16 @@ fn frames_of_a_purpose_keep_their_order() {
         net.pass(IDLE).await;
         let seen = all(&nodes[1]).await;
         for purpose in Purpose::ALL {
-            let mine =
-                seen.iter().filter(|it| matches!(it, LinkEvent::Frame { purpose: p, .. } if *p == purpose));
-            assert!(mine.eq((0..50).map(|n| frame(1, purpose, n)).collect::<Vec<_>>().iter()), "{purpose:?}");
+            let mine = seen
+                .iter()
+                .filter(|it| matches!(it, LinkEvent::Frame { purpose: p, .. } if *p == purpose));
+            assert!(
+                mine.eq((0..50)
+                    .map(|n| frame(1, purpose, n))
+                    .collect::<Vec<_>>()
+                    .iter()),
+                "{purpose:?}"
+            );
         }
         assert_eq!(seen.len(), 250);
     });
@@ -202,7 +233,10 @@ fn a_node_that_dies_is_down_after_a_silence_and_its_handle_is_dead() {
         assert!(!nodes[0].send(2, Purpose::Raft, vec![1]) && !nodes[0].is_up(2));
         nodes[0].set_peers(&[at(2)]);
         net.pass(IDLE * 5).await;
-        assert_eq!((all(&nodes[0]).await, all(&nodes[1]).await), (vec![], vec![]));
+        assert_eq!(
+            (all(&nodes[0]).await, all(&nodes[1]).await),
+            (vec![], vec![])
+        );
     });
 }
 
@@ -213,7 +247,10 @@ fn a_node_that_returns_is_linked_anew_and_its_past_is_silent() {
             let net = Net::new(seed);
             let nodes = net.linked(2).await;
             let (past, other_node) = (&nodes[mortal as usize - 1], &nodes[other as usize - 1]);
-            assert!(other_node.send(mortal, Purpose::Raft, vec![1]), "never read");
+            assert!(
+                other_node.send(mortal, Purpose::Raft, vec![1]),
+                "never read"
+            );
             net.links.kill(mortal);
             let again = net.open(mortal, &[other]);
             assert_eq!(next(other_node).await, LinkEvent::Down(mortal));
@@ -250,10 +287,17 @@ fn both_must_count_the_other_among_their_peers_at_its_address() {
         assert_eq!(next(&one).await, LinkEvent::Up(2));
         two.set_peers(&[]);
         net.pass(IDLE / 2).await;
-        assert_eq!(all(&one).await, [LinkEvent::Down(2)], "it was told, and need not wait for a silence");
+        assert_eq!(
+            all(&one).await,
+            [LinkEvent::Down(2)],
+            "it was told, and need not wait for a silence"
+        );
         two.set_peers(&[at(1)]);
         assert_eq!(next(&one).await, LinkEvent::Up(2));
-        one.set_peers(&[Peer { at: at(9).at, ..at(2) }]);
+        one.set_peers(&[Peer {
+            at: at(9).at,
+            ..at(2)
+        }]);
         assert_eq!(next(&one).await, LinkEvent::Down(2));
         net.pass(IDLE * 3).await;
         assert_eq!(all(&one).await, []);
@@ -296,7 +340,10 @@ fn what_nobody_reads_is_bounded() {
         assert_eq!((0..).take_while(|_| send()).count(), 4);
         net.pass(IDLE * 3).await;
         assert!(!send(), "arrived, and still unread");
-        assert!(nodes[0].send(2, Purpose::Raft, vec![1]), "another purpose has room");
+        assert!(
+            nodes[0].send(2, Purpose::Raft, vec![1]),
+            "another purpose has room"
+        );
         assert_eq!(all(&nodes[1]).await.len(), 4);
         assert!(send());
         assert!(!nodes[0].send(2, Purpose::Query, vec![0; FRAME_MAX + 1]));
@@ -307,8 +354,11 @@ fn what_nobody_reads_is_bounded() {
 #[test]
 fn a_seed_gives_one_trace() {
     let run = |seed| {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let net = Net::new(seed);
             let mut nodes = net.linked(3).await;
@@ -327,7 +377,10 @@ fn a_seed_gives_one_trace() {
         })
     };
     let first = run(7);
-    assert!(first.lines().count() > 50 && first.contains(" down@"), "{first}");
+    assert!(
+        first.lines().count() > 50 && first.contains(" down@"),
+        "{first}"
+    );
     assert_eq!(first, run(7));
     assert_ne!(first, run(8));
 }

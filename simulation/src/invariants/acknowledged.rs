@@ -51,15 +51,29 @@ fn lives(state: &State, number: u32) -> bool {
 impl Acknowledged {
     /// Creates the check for a run with these faults.
     pub fn new(faults: &[Fault], effects: Arc<Effects>) -> Acknowledged {
-        let befalls_peers = |kind: Kind| kind.is_way() || matches!(kind, Kind::Loss | Kind::Duplication);
-        let troubles = faults.iter().filter(|fault| !befalls_peers(fault.kind)).copied().collect();
+        let befalls_peers =
+            |kind: Kind| kind.is_way() || matches!(kind, Kind::Loss | Kind::Duplication);
+        let troubles = faults
+            .iter()
+            .filter(|fault| !befalls_peers(fault.kind))
+            .copied()
+            .collect();
         let (waits, early) = (BTreeMap::new(), BTreeMap::new());
-        Acknowledged { effects, troubles, waits, early, pracks: BTreeMap::new(), settled: BTreeMap::new() }
+        Acknowledged {
+            effects,
+            troubles,
+            waits,
+            early,
+            pracks: BTreeMap::new(),
+            settled: BTreeMap::new(),
+        }
     }
 
     /// Whether a node had a fault in this interval or shortly before it.
     fn is_troubled(&self, from: Instant, until: Instant) -> bool {
-        self.troubles.iter().any(|fault| fault.from <= until && from <= fault.until + SETTLES)
+        self.troubles
+            .iter()
+            .any(|fault| fault.from <= until && from <= fault.until + SETTLES)
     }
 
     /// The exception for a final response that gets no ACK, if any.
@@ -68,8 +82,9 @@ impl Acknowledged {
             return Some(Exception::CorruptedMessage);
         }
         // Adoptions are tracked only for the calls of the plan's callers.
-        let was_away =
-            |node| sent.is_of_conversation() && self.effects.took_none(node, Instant::ZERO, sent.at);
+        let was_away = |node| {
+            sent.is_of_conversation() && self.effects.took_none(node, Instant::ZERO, sent.at)
+        };
         let is_lost = self.effects.adoption(number).is_some()
             || crate::plan::node_at(sent.to.ip()).is_some_and(was_away);
         is_lost.then_some(Exception::FixedHomeLost)
@@ -83,12 +98,17 @@ impl Acknowledged {
     /// fault affected a node or this call.
     fn progresses(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
         header(sent.bytes, "RSeq")?;
-        let since = *self.early.entry(message.call_id.to_owned()).or_insert(sent.at);
+        let since = *self
+            .early
+            .entry(message.call_id.to_owned())
+            .or_insert(sent.at);
         let number = message.number?;
         if sent.at.since(since) <= EARLY_PATIENCE + self.effects.delay(number) {
             return None;
         }
-        let troubled = self.is_troubled(since, sent.at).then_some(Exception::DelayedByFault);
+        let troubled = self
+            .is_troubled(since, sent.at)
+            .then_some(Exception::DelayedByFault);
         let exception = self.effects.harm_or_adoption(number).or(troubled);
         let rings = |node: &node::NodeHandle| {
             let phase = |state: &State| record_of(state, number).map(|record| record.phase.clone());
@@ -100,7 +120,10 @@ impl Acknowledged {
 
     /// Handles a node's response to a caller's PRACK, which completes the 18x it named (RFC 3262 §3).
     fn settles(&mut self, message: &SipText<'_>) {
-        if let Some((_, rack)) = self.pracks.get(message.call_id).filter(|(cseq, _)| *cseq == message.cseq.0)
+        if let Some((_, rack)) = self
+            .pracks
+            .get(message.call_id)
+            .filter(|(cseq, _)| *cseq == message.cseq.0)
         {
             let rseq = rack.split(' ').next().unwrap_or_default().to_owned();
             self.settled.insert(message.call_id.to_owned(), (rseq, 0));
@@ -110,17 +133,30 @@ impl Acknowledged {
     /// Checks an 18x sent to a caller. One retransmission may cross the PRACK.
     fn comes_again(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
         let rseq = header(sent.bytes, "RSeq")?;
-        let (_, copies) =
-            self.settled.get_mut(message.call_id).filter(|(settled, _)| settled.as_str() == rseq)?;
+        let (_, copies) = self
+            .settled
+            .get_mut(message.call_id)
+            .filter(|(settled, _)| settled.as_str() == rseq)?;
         *copies += 1;
         let number = message.number.filter(|_| *copies > 1)?;
-        let exempt = self.effects.excuses(number, self.effects.harm_or_adoption(number));
-        (!exempt).then(|| format!("call #{number}: {} hears an 18x again that it has acknowledged", sent.to))
+        let exempt = self
+            .effects
+            .excuses(number, self.effects.harm_or_adoption(number));
+        (!exempt).then(|| {
+            format!(
+                "call #{number}: {} hears an 18x again that it has acknowledged",
+                sent.to
+            )
+        })
     }
 
     /// Records a callee's retransmitted 2xx. Returns its wait for the ACK, if that exceeds `PATIENCE`.
     fn repeats(&mut self, at: Instant, message: &SipText<'_>) -> Option<Duration> {
-        let calm = self.troubles.iter().map(|fault| fault.until).fold(CALM, Instant::max);
+        let calm = self
+            .troubles
+            .iter()
+            .map(|fault| fault.until)
+            .fold(CALM, Instant::max);
         if at < calm + SETTLES {
             return None;
         }
@@ -172,11 +208,19 @@ impl Invariant for Acknowledged {
                         _ => lives(state, number),
                     })
                 };
-                let is_owed = sent.nodes.iter().all(|node| node.is_ready() && stands(node));
-                (is_owed && !self.effects.excuses(number, self.exception(number, sent))).then(|| {
-                    let ms = waited.as_millis();
-                    format!("call #{number}: {} has repeated its answer for {ms} ms", sent.from)
-                })
+                let is_owed = sent
+                    .nodes
+                    .iter()
+                    .all(|node| node.is_ready() && stands(node));
+                (is_owed && !self.effects.excuses(number, self.exception(number, sent))).then(
+                    || {
+                        let ms = waited.as_millis();
+                        format!(
+                            "call #{number}: {} has repeated its answer for {ms} ms",
+                            sent.from
+                        )
+                    },
+                )
             }
             _ => None,
         }
@@ -197,14 +241,28 @@ mod tests {
     #[test]
     fn i14_an_answer_that_is_repeated_for_long_and_never_acknowledged_is_found() {
         let (start, cseq) = (Start::Response(200), (1, "INVITE"));
-        let answer =
-            SipText { start, call_id: "c", cseq, from_tag: "f", to_tag: "t", branch: "b", number: None };
+        let answer = SipText {
+            start,
+            call_id: "c",
+            cseq,
+            from_tag: "f",
+            to_tag: "t",
+            branch: "b",
+            number: None,
+        };
         let mut acknowledged = Acknowledged::new(&[], Arc::default());
         let after = |ms| CALM + SETTLES + Duration::from_millis(ms);
         assert_eq!(acknowledged.repeats(CALM, &answer), None);
         assert_eq!(acknowledged.repeats(after(0), &answer), None);
-        assert_eq!(acknowledged.repeats(after(500), &answer), None, "its ACK may be on its way");
-        assert_eq!(acknowledged.repeats(after(4_500), &answer), Some(Duration::from_millis(4_500)));
+        assert_eq!(
+            acknowledged.repeats(after(500), &answer),
+            None,
+            "its ACK may be on its way"
+        );
+        assert_eq!(
+            acknowledged.repeats(after(4_500), &answer),
+            Some(Duration::from_millis(4_500))
+        );
         acknowledged.is_acknowledged(&answer);
         assert_eq!(acknowledged.repeats(after(8_500), &answer), None);
     }

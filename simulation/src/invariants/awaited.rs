@@ -24,7 +24,10 @@ pub struct CallsAwaited {
 
 impl Default for CallsAwaited {
     fn default() -> CallsAwaited {
-        CallsAwaited { open: Lasting::new(DETECT), first_seen: BTreeMap::new() }
+        CallsAwaited {
+            open: Lasting::new(DETECT),
+            first_seen: BTreeMap::new(),
+        }
     }
 }
 
@@ -35,7 +38,11 @@ impl Invariant for CallsAwaited {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let mut early = Vec::new();
-        for handle in view.nodes.iter().filter(|it| view.up.contains(&it.cluster().node().0)) {
+        for handle in view
+            .nodes
+            .iter()
+            .filter(|it| view.up.contains(&it.cluster().node().0))
+        {
             for (home, claimed_at, address) in awaiting(handle) {
                 let since = *self.first_seen.entry((home, claimed_at)).or_insert(view.at);
                 let is_open = handle.addresses().iter().any(|(_, at)| at.ip() == address);
@@ -54,9 +61,12 @@ fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
     let (node, now) = (handle.cluster().node(), handle.cluster().time());
     let mut claimed: Vec<_> = handle.cluster().read(|state| {
         let held = state.homes().filter(|(_, home)| home.holder == Some(node));
-        let claimed = held
-            .filter_map(|(id, home)| Some((id, state.shards().claimed_at(id)?, home.floating()?.address)));
-        claimed.filter(|(_, at, _)| now.since(*at) < DETECT * PATIENCE).collect()
+        let claimed = held.filter_map(|(id, home)| {
+            Some((id, state.shards().claimed_at(id)?, home.floating()?.address))
+        });
+        claimed
+            .filter(|(_, at, _)| now.since(*at) < DETECT * PATIENCE)
+            .collect()
     });
     claimed.retain(|(home, ..)| !has_every_record(handle, *home));
     claimed
@@ -64,8 +74,13 @@ fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
 
 /// Whether a node has read the records of all calls that shards have frozen of a home.
 fn has_every_record(handle: &NodeHandle, home: HomeId) -> bool {
-    let (shards, live) = (handle.cluster().shards(), handle.cluster().read(State::live));
-    let epoch = handle.cluster().read(|state| state.home(home).map(|it| it.epoch));
+    let (shards, live) = (
+        handle.cluster().shards(),
+        handle.cluster().read(State::live),
+    );
+    let epoch = handle
+        .cluster()
+        .read(|state| state.home(home).map(|it| it.epoch));
     let is_missing = |call: LiveCall<'_>| matches!(call, LiveCall::Summary(it) if it.home == home && Some(it.epoch) < epoch && shards.record(it.id).is_none());
     shards.has_read_frozen_calls(home) && !live.iter().any(is_missing)
 }

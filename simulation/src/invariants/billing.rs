@@ -9,10 +9,21 @@ use super::{Invariant, View};
 pub struct NoNegativeBill;
 
 fn wrong(cdr: &Cdr) -> Option<String> {
-    let times = [Some(cdr.started_at), cdr.ringing_at, cdr.answered_at, Some(cdr.ended_at)];
+    let times = [
+        Some(cdr.started_at),
+        cdr.ringing_at,
+        cdr.answered_at,
+        Some(cdr.ended_at),
+    ];
     let known: Vec<_> = times.into_iter().flatten().collect();
     let falls = known.windows(2).any(|pair| pair[0] > pair[1]);
-    falls.then(|| format!("call {} has times {:?}", cdr.id, known.iter().map(|at| at.0).collect::<Vec<_>>()))
+    falls.then(|| {
+        format!(
+            "call {} has times {:?}",
+            cdr.id,
+            known.iter().map(|at| at.0).collect::<Vec<_>>()
+        )
+    })
 }
 
 impl Invariant for NoNegativeBill {
@@ -21,8 +32,9 @@ impl Invariant for NoNegativeBill {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved
-            .iter()
-            .find_map(|node| node.cluster().read(|state| state.cdrs().find_map(|(_, cdr)| wrong(cdr))))
+        view.moved.iter().find_map(|node| {
+            node.cluster()
+                .read(|state| state.cdrs().find_map(|(_, cdr)| wrong(cdr)))
+        })
     }
 }

@@ -26,8 +26,11 @@ impl Bound {
 
     fn has(&self, state: &State) -> bool {
         let contact = self.desk.contact();
-        Name::new("desk")
-            .is_ok_and(|name| state.binding(&name, 1).is_some_and(|it| it.place.contact == contact))
+        Name::new("desk").is_ok_and(|name| {
+            state
+                .binding(&name, 1)
+                .is_some_and(|it| it.place.contact == contact)
+        })
     }
 }
 
@@ -45,7 +48,10 @@ impl Invariant for Bound {
             if node.cluster().read(|state| self.has(state)) {
                 self.since = Some(self.since.map_or(applied, |since| since.min(applied)));
             } else if self.since.is_some_and(|since| applied > since) {
-                return Some(format!("node {} has no binding at {applied}", node.cluster().node()));
+                return Some(format!(
+                    "node {} has no binding at {applied}",
+                    node.cluster().node()
+                ));
             }
         }
         (self.desk.done().is_some() && self.since.is_none())

@@ -27,13 +27,18 @@ pub struct OneCdrPerCall {
 impl OneCdrPerCall {
     /// Creates the check.
     pub fn new(effects: Arc<Effects>) -> OneCdrPerCall {
-        OneCdrPerCall { effects, ..OneCdrPerCall::default() }
+        OneCdrPerCall {
+            effects,
+            ..OneCdrPerCall::default()
+        }
     }
 
     fn made(&mut self, number: u64, call: CallId) -> Option<String> {
         let known = *self.by_number.entry(number).or_insert(call);
         if known != call {
-            return Some(format!("CDR {number} is of call {call} on one node and of {known} on another"));
+            return Some(format!(
+                "CDR {number} is of call {call} on one node and of {known} on another"
+            ));
         }
         let first = *self.by_call.entry(call).or_insert(number);
         (first != number).then(|| format!("call {call} has CDRs {first} and {number}"))
@@ -50,17 +55,31 @@ impl Invariant for OneCdrPerCall {
             let own = in_shards(node);
             node.cluster().shards().read(|shard, _, copy| {
                 for record in own.iter().filter(|record| copy.call(record.id).is_some()) {
-                    self.of_shards.insert(record.id, (shard, number_in(record.admit.facts.to.as_bytes())));
+                    self.of_shards.insert(
+                        record.id,
+                        (shard, number_in(record.admit.facts.to.as_bytes())),
+                    );
                 }
             });
             node.cluster().read(|state| {
                 self.admitted.extend(state.live().iter().map(LiveCall::id));
-                self.lost
-                    .extend(state.shards().iter().filter(|(_, it)| it.lost_at.is_some()).map(|(id, _)| id));
-                let twice = state.cdrs().find_map(|(number, cdr)| self.made(number, cdr.id));
+                self.lost.extend(
+                    state
+                        .shards()
+                        .iter()
+                        .filter(|(_, it)| it.lost_at.is_some())
+                        .map(|(id, _)| id),
+                );
+                let twice = state
+                    .cdrs()
+                    .find_map(|(number, cdr)| self.made(number, cdr.id));
                 let early = || {
-                    let early = state.cdrs().find(|(_, cdr)| state.live_call(cdr.id).is_some());
-                    early.map(|(number, cdr)| format!("CDR {number} is of call {}, which lives", cdr.id))
+                    let early = state
+                        .cdrs()
+                        .find(|(_, cdr)| state.live_call(cdr.id).is_some());
+                    early.map(|(number, cdr)| {
+                        format!("CDR {number} is of call {}, which lives", cdr.id)
+                    })
                 };
                 twice.or_else(early)
             })
@@ -82,19 +101,33 @@ impl Invariant for OneCdrPerCall {
         }
         view.moved.iter().find_map(|node| {
             for (number, cdr) in unseen_cdrs(node, |number| self.by_number.contains_key(&number)) {
-                let call = cdr["id"].as_str().and_then(|id| CallId::from_hex(id.as_bytes()));
+                let call = cdr["id"]
+                    .as_str()
+                    .and_then(|id| CallId::from_hex(id.as_bytes()));
                 if let Some(twice) = call.and_then(|call| self.made(number, call)) {
                     return Some(twice);
                 }
             }
             let (made, live) = node.cluster().read(|state| {
-                (state.cdrs_made(), state.live().iter().map(LiveCall::id).collect::<BTreeSet<_>>())
+                (
+                    state.cdrs_made(),
+                    state
+                        .live()
+                        .iter()
+                        .map(LiveCall::id)
+                        .collect::<BTreeSet<_>>(),
+                )
             });
             if made != self.by_number.len() as u64 {
-                return Some(format!("{made} CDRs were made, {} were seen", self.by_number.len()));
+                return Some(format!(
+                    "{made} CDRs were made, {} were seen",
+                    self.by_number.len()
+                ));
             }
-            let without =
-                self.admitted.iter().find(|id| !live.contains(id) && !self.by_call.contains_key(id));
+            let without = self
+                .admitted
+                .iter()
+                .find(|id| !live.contains(id) && !self.by_call.contains_key(id));
             without.map(|call| format!("call {call} was admitted, ended, and has no CDR"))
         })
     }

@@ -18,7 +18,9 @@ pub struct OneClaimant;
 fn held(node: &NodeHandle) -> BTreeMap<HomeId, Epoch> {
     let id = node.cluster().node();
     node.cluster().read(|state| {
-        let held = state.homes().filter(|(_, home)| home.holder == Some(id) && home.floating().is_some());
+        let held = state
+            .homes()
+            .filter(|(_, home)| home.holder == Some(id) && home.floating().is_some());
         held.map(|(home, state)| (home, state.epoch)).collect()
     })
 }
@@ -34,12 +36,20 @@ impl Invariant for OneClaimant {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let may = |node: &&NodeHandle| view.up.contains(&node.cluster().node().0) && node.is_ready();
-        let claims: Vec<_> = view.nodes.iter().filter(may).map(|node| (node, held(node))).collect();
+        let may =
+            |node: &&NodeHandle| view.up.contains(&node.cluster().node().0) && node.is_ready();
+        let claims: Vec<_> = view
+            .nodes
+            .iter()
+            .filter(may)
+            .map(|node| (node, held(node)))
+            .collect();
         claims.iter().find_map(|(newer, theirs)| {
             claims.iter().find_map(|(older, its)| {
                 let id = older.cluster().node();
-                let home = its.iter().find(|(home, epoch)| theirs.get(home).is_some_and(|it| it > epoch))?;
+                let home = its
+                    .iter()
+                    .find(|(home, epoch)| theirs.get(home).is_some_and(|it| it > epoch))?;
                 let wrong = newer.cluster().read(|state| is_evicted(state, id));
                 wrong.then(|| {
                     format!(

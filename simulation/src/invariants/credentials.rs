@@ -24,19 +24,32 @@ impl NoLeak {
     /// Watches the accounts of a plan.
     pub fn new(plan: &Plan, accounts: &Accounts) -> NoLeak {
         let registered: Vec<String> = (1..=accounts.count).map(accounts::username).collect();
-        let mut owners: BTreeMap<String, IpAddr> =
-            registered.iter().map(|name| (name.clone(), accounts::at().ip())).collect();
+        let mut owners: BTreeMap<String, IpAddr> = registered
+            .iter()
+            .map(|name| (name.clone(), accounts::at().ip()))
+            .collect();
         if plan.has_accounts_at_callees() {
             let callees = 0..plan.gateways();
-            owners.extend(callees.map(|place| (accounts::at_callee(place), plan::callee(place).ip())));
+            owners.extend(
+                callees.map(|place| (accounts::at_callee(place), plan::callee(place).ip())),
+            );
         }
-        NoLeak { owners, registered, redirected: BTreeSet::new() }
+        NoLeak {
+            owners,
+            registered,
+            redirected: BTreeSet::new(),
+        }
     }
 
     /// Whether the account's own callee has redirected this call, and `to` is in the network that gateways trust.
     fn follows_redirect(&self, number: Option<u32>, to: IpAddr, proof: &str) -> bool {
-        let owner = field(proof, "username").and_then(|username| self.owners.get(username)).copied();
-        plan::is_callee(to) && number.zip(owner).is_some_and(|key| self.redirected.contains(&key))
+        let owner = field(proof, "username")
+            .and_then(|username| self.owners.get(username))
+            .copied();
+        plan::is_callee(to)
+            && number
+                .zip(owner)
+                .is_some_and(|key| self.redirected.contains(&key))
     }
 
     /// Checks credentials that are sent to an address, and returns the violation, if any.
@@ -45,7 +58,11 @@ impl NoLeak {
         let realm = field(proof, "realm").unwrap_or_default();
         // The name of a callee may lead there: a successor looks it up anew, and it is that gateway's target then.
         let is_its_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
-        if !self.owners.get(username).is_some_and(|at| *at == to || is_its_name(at)) {
+        if !self
+            .owners
+            .get(username)
+            .is_some_and(|at| *at == to || is_its_name(at))
+        {
             return Some(format!("{to} learns of {username}"));
         }
         let is_foreign = realm != REALM && self.registered.iter().any(|name| name == username);
@@ -66,12 +83,17 @@ impl Invariant for NoLeak {
             }
             return None;
         }
-        if sent.bytes.windows(CANARY.len()).any(|window| window == CANARY.as_bytes()) {
+        if sent
+            .bytes
+            .windows(CANARY.len())
+            .any(|window| window == CANARY.as_bytes())
+        {
             return Some(format!("{} is told a password", sent.to));
         }
         let number = sent.message?.number;
-        let proofs =
-            ["Authorization", "Proxy-Authorization"].into_iter().flat_map(|name| headers(sent.bytes, name));
+        let proofs = ["Authorization", "Proxy-Authorization"]
+            .into_iter()
+            .flat_map(|name| headers(sent.bytes, name));
         proofs
             .filter(|proof| !self.follows_redirect(number, sent.to.ip(), proof))
             .find_map(|proof| self.leaks(sent.to.ip(), proof))
@@ -86,13 +108,30 @@ mod tests {
     fn i35_a_proof_that_goes_astray_or_is_for_another_realm_is_found() {
         let ip = |last: u8| IpAddr::from([10, 0, 4, last]);
         let owners = [("acct-1".to_owned(), ip(1)), ("callee-0".to_owned(), ip(2))].into();
-        let no_leak = NoLeak { owners, registered: vec!["acct-1".into()], redirected: BTreeSet::new() };
-        let proof =
-            |username: &str, realm: &str| format!("Digest username=\"{username}\", realm=\"{realm}\"");
+        let no_leak = NoLeak {
+            owners,
+            registered: vec!["acct-1".into()],
+            redirected: BTreeSet::new(),
+        };
+        let proof = |username: &str, realm: &str| {
+            format!("Digest username=\"{username}\", realm=\"{realm}\"")
+        };
         assert_eq!(no_leak.leaks(ip(1), &proof("acct-1", REALM)), None);
-        assert!(no_leak.leaks(ip(1), &proof("acct-1", "elsewhere.example")).is_some());
+        assert!(
+            no_leak
+                .leaks(ip(1), &proof("acct-1", "elsewhere.example"))
+                .is_some()
+        );
         assert!(no_leak.leaks(ip(2), &proof("acct-1", REALM)).is_some());
-        assert_eq!(no_leak.leaks(ip(2), &proof("callee-0", "elsewhere.example")), None);
-        assert!(no_leak.leaks(ip(1), &proof("desk-1", "sim.example")).is_some(), "nobody proves a trunk's");
+        assert_eq!(
+            no_leak.leaks(ip(2), &proof("callee-0", "elsewhere.example")),
+            None
+        );
+        assert!(
+            no_leak
+                .leaks(ip(1), &proof("desk-1", "sim.example"))
+                .is_some(),
+            "nobody proves a trunk's"
+        );
     }
 }

@@ -29,13 +29,16 @@ impl LeavesDeadLink {
         let is_dead_link = |fault: &Fault| fault.kind == Kind::DeadLink;
         // The kinds before `Isolation` affect only the packets of calls.
         let is_other = |fault: &&Fault| fault.kind >= Kind::Isolation && !is_dead_link(fault);
-        plan.faults.iter().any(is_dead_link).then(|| LeavesDeadLink {
-            wire,
-            other_faults: plan.faults.iter().filter(is_other).copied().collect(),
-            dead_at: BTreeMap::new(),
-            unsupported_at: BTreeMap::new(),
-            next: Instant::ZERO,
-        })
+        plan.faults
+            .iter()
+            .any(is_dead_link)
+            .then(|| LeavesDeadLink {
+                wire,
+                other_faults: plan.faults.iter().filter(is_other).copied().collect(),
+                dead_at: BTreeMap::new(),
+                unsupported_at: BTreeMap::new(),
+                next: Instant::ZERO,
+            })
     }
 
     fn keeps_home(&mut self, view: &View<'_>, node: &NodeHandle) -> Option<String> {
@@ -57,20 +60,24 @@ impl LeavesDeadLink {
             return None;
         }
         let holds = node.cluster().read(|state| {
-            state.homes().any(|(_, home)| home.floating().is_some() && home.holder == Some(id))
+            state
+                .homes()
+                .any(|(_, home)| home.floating().is_some() && home.holder == Some(id))
         });
         holds.then(|| format!("node {id} keeps a home {LEAVES_WITHIN:?} after its link has died"))
     }
 
     fn blames_wrongly(&mut self, at: Instant, node: &NodeHandle) -> Option<String> {
         let id = node.cluster().node();
-        if self.wire.has_dead_link(id.0) || self.wire.has_any_dead_link() && self.dead_at.contains_key(&id.0)
+        if self.wire.has_dead_link(id.0)
+            || self.wire.has_any_dead_link() && self.dead_at.contains_key(&id.0)
         {
             self.dead_at.insert(id.0, at);
         }
         let problems = node.problems().remove(&id)?;
-        let blames =
-            problems.iter().any(|problem| problem.aspect == Aspect::Reachability && problem.stops_calls());
+        let blames = problems
+            .iter()
+            .any(|problem| problem.aspect == Aspect::Reachability && problem.stops_calls());
         // Only a reply ends the verdict, and another fault may delay that.
         let may_still_blame = self.dead_at.get(&id.0).is_some_and(|dead_at| {
             let delays = |fault: &Fault| fault.from <= at && at <= fault.until + SETTLES * 3;
@@ -92,7 +99,9 @@ impl Invariant for LeavesDeadLink {
         self.next = view.at + EVERY;
         let mut found = None;
         for node in view.nodes {
-            found = found.or(self.keeps_home(view, node)).or(self.blames_wrongly(view.at, node));
+            found = found
+                .or(self.keeps_home(view, node))
+                .or(self.blames_wrongly(view.at, node));
         }
         found
     }

@@ -33,8 +33,13 @@ impl NobodyIsDeaf {
 
 /// Whether a reason for not serving is valid even though a serving leader is reachable.
 fn holds(reason: &str) -> bool {
-    !["the node starts", "the log has failed", "no majority of the nodes can be reached", ""]
-        .contains(&reason)
+    ![
+        "the node starts",
+        "the log has failed",
+        "no majority of the nodes can be reached",
+        "",
+    ]
+    .contains(&reason)
 }
 
 impl Invariant for NobodyIsDeaf {
@@ -51,13 +56,21 @@ impl Invariant for NobodyIsDeaf {
             |id: u64| leading.is_some_and(|it| it.read(|state| state.node(NodeId(id)).is_none()));
         self.since.retain(|node, _| view.up.contains(node));
         view.up.iter().find_map(|id| {
-            let hears = leader.is_some_and(|leader| leader == *id || view.links.is_link_healthy(*id, leader));
-            let node = view.nodes.iter().find(|node| node.cluster().node().0 == *id);
+            let hears = leader
+                .is_some_and(|leader| leader == *id || view.links.is_link_healthy(*id, leader));
+            let node = view
+                .nodes
+                .iter()
+                .find(|node| node.cluster().node().0 == *id);
             let said = match node {
                 _ if is_stranger(*id) => None,
                 Some(node) if node.is_ready() => None,
                 Some(node) => Some(node.why_not_ready()),
-                None => view.waiting.iter().find(|(waits, _)| waits == id).map(|(_, words)| words.as_str()),
+                None => view
+                    .waiting
+                    .iter()
+                    .find(|(waits, _)| waits == id)
+                    .map(|(_, words)| words.as_str()),
             };
             self.sees(view.at, *id, said.filter(|reason| hears && !holds(reason)))
         })
@@ -75,7 +88,11 @@ mod tests {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut deaf = NobodyIsDeaf::default();
         assert_eq!(deaf.sees(at(0), 1, Some("")), None);
-        assert_eq!(deaf.sees(at(4_000), 1, None), None, "it serves for a moment");
+        assert_eq!(
+            deaf.sees(at(4_000), 1, None),
+            None,
+            "it serves for a moment"
+        );
         assert_eq!(deaf.sees(at(4_010), 1, Some("")), None);
         assert_eq!(deaf.sees(at(9_000), 1, Some("")), None);
         assert!(deaf.sees(at(9_020), 1, Some("")).is_some());

@@ -17,7 +17,10 @@ pub fn deck(price: u64) -> Resource {
         setup: Money(0).into(),
         ..Default::default()
     };
-    let (name, rates) = (Name::new(NAME).expect("a word"), (0..RATES).map(rate).collect());
+    let (name, rates) = (
+        Name::new(NAME).expect("a word"),
+        (0..RATES).map(rate).collect(),
+    );
     Resource::Tariff(Tariff {
         name,
         currency: "USD".to_owned(),
@@ -38,10 +41,21 @@ impl Invariant for DeckIsWhole {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            let deck = node.cluster().read(|state| state.resources().tariffs.get(NAME).cloned())?;
-            let price = |n: usize| deck.rates.get(&format!("+1{n:09}"), false).map(|it| it.per_minute);
-            (deck.rates.len() != RATES || price(0) != price(RATES - 1))
-                .then(|| format!("node {} has {} rates of the deck", node.cluster().node(), deck.rates.len()))
+            let deck = node
+                .cluster()
+                .read(|state| state.resources().tariffs.get(NAME).cloned())?;
+            let price = |n: usize| {
+                deck.rates
+                    .get(&format!("+1{n:09}"), false)
+                    .map(|it| it.per_minute)
+            };
+            (deck.rates.len() != RATES || price(0) != price(RATES - 1)).then(|| {
+                format!(
+                    "node {} has {} rates of the deck",
+                    node.cluster().node(),
+                    deck.rates.len()
+                )
+            })
         })
     }
 }

@@ -14,7 +14,9 @@ impl EqualDigests {
     fn compare(&mut self, node: u64, index: u64, digest: u64) -> Option<String> {
         let (other, known) = *self.seen.entry(index).or_insert((node, digest));
         (known != digest).then(|| {
-            format!("at index {index}, node {node} has {digest:016x} and node {other} had {known:016x}")
+            format!(
+                "at index {index}, node {node} has {digest:016x} and node {other} had {known:016x}"
+            )
         })
     }
 }
@@ -29,8 +31,13 @@ impl Invariant for EqualDigests {
             let cluster = node.cluster();
             let index = cluster.applied();
             // Before its first entry, a new life has what its last snapshot held.
-            (index > 0)
-                .then(|| self.compare(cluster.node().0, index, cluster.read(cluster::State::digest)))?
+            (index > 0).then(|| {
+                self.compare(
+                    cluster.node().0,
+                    index,
+                    cluster.read(cluster::State::digest),
+                )
+            })?
         })
     }
 
@@ -43,7 +50,11 @@ impl Invariant for EqualDigests {
             .iter()
             .map(|node| {
                 let cluster = node.cluster();
-                (cluster.node().0, cluster.applied(), cluster.read(cluster::State::full_digest))
+                (
+                    cluster.node().0,
+                    cluster.applied(),
+                    cluster.read(cluster::State::full_digest),
+                )
             })
             .collect();
         let mut at: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
@@ -51,7 +62,9 @@ impl Invariant for EqualDigests {
         full.into_iter().find_map(|(node, index, digest)| {
             let (first, known) = *at.entry(index).or_insert((node, digest));
             (known != digest).then(|| {
-                format!("node {first} ends at {index} with {known:016x}, node {node} with {digest:016x}")
+                format!(
+                    "node {first} ends at {index} with {known:016x}, node {node} with {digest:016x}"
+                )
             })
         })
     }

@@ -39,7 +39,10 @@ impl LiveFirst {
         let mut places = record.admit.plan.targets.iter().filter_map(place);
         let down = places.find(|it| self.knew(it, asked) == Some(true))?;
         let up = places.find(|it| self.knew(it, asked) == Some(false))?;
-        Some(format!("call {} tries {down}, which is down, before {up}", record.id))
+        Some(format!(
+            "call {} tries {down}, which is down, before {up}",
+            record.id
+        ))
     }
 }
 
@@ -49,7 +52,9 @@ impl Invariant for LiveFirst {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent.message.filter(|message| message.start == Start::Request("INVITE"))?;
+        let message = sent
+            .message
+            .filter(|message| message.start == Start::Request("INVITE"))?;
         if is_caller(sent.from.ip()) {
             self.asked.entry(message.number?).or_insert(sent.at);
         }
@@ -82,8 +87,10 @@ impl LiveFirst {
     /// Records the target states on which all replicas agree now.
     fn agree(&mut self, view: &View<'_>) {
         for (target, (known, since)) in &mut self.known {
-            let mut says =
-                view.nodes.iter().map(|node| node.cluster().read(|state| state.down(target).is_some()));
+            let mut says = view
+                .nodes
+                .iter()
+                .map(|node| node.cluster().read(|state| state.down(target).is_some()));
             let first = says.next();
             let agreed = first.filter(|first| says.all(|other| other == *first));
             if agreed != *known {

@@ -23,10 +23,24 @@ pub struct DrainedIsEmpty {
 
 /// The nodes that are drained and hold floating homes that another node could take.
 fn laden(state: &State) -> Vec<u64> {
-    let takes = |but| state.nodes().any(|(id, node)| id != but && node.alive && node.drained.is_none());
-    let holds = |id| state.homes().any(|(_, home)| home.floating().is_some() && home.holder == Some(id));
-    let drained = state.nodes().filter(|(_, node)| node.alive && node.drained.is_some());
-    drained.map(|(id, _)| id).filter(|id| takes(*id) && holds(*id)).map(|id| id.0).collect()
+    let takes = |but| {
+        state
+            .nodes()
+            .any(|(id, node)| id != but && node.alive && node.drained.is_none())
+    };
+    let holds = |id| {
+        state
+            .homes()
+            .any(|(_, home)| home.floating().is_some() && home.holder == Some(id))
+    };
+    let drained = state
+        .nodes()
+        .filter(|(_, node)| node.alive && node.drained.is_some());
+    drained
+        .map(|(id, _)| id)
+        .filter(|id| takes(*id) && holds(*id))
+        .map(|id| id.0)
+        .collect()
 }
 
 impl DrainedIsEmpty {
@@ -35,8 +49,13 @@ impl DrainedIsEmpty {
         self.since.retain(|node, _| laden.contains(node));
         laden.iter().find_map(|node| {
             let since = *self.since.entry(*node).or_insert(at);
-            let ringing = if self.with_streams.contains(node) { RINGING_MAX } else { Duration::ZERO };
-            (at.since(since) > PATIENCE + ringing).then(|| format!("node {node} is drained and keeps a home"))
+            let ringing = if self.with_streams.contains(node) {
+                RINGING_MAX
+            } else {
+                Duration::ZERO
+            };
+            (at.since(since) > PATIENCE + ringing)
+                .then(|| format!("node {node} is drained and keeps a home"))
         })
     }
 }
@@ -47,25 +66,42 @@ impl Invariant for DrainedIsEmpty {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        if sent.line.is_some() && sent.message.is_some_and(|message| message.cseq.1 == "INVITE") {
+        if sent.line.is_some()
+            && sent
+                .message
+                .is_some_and(|message| message.cseq.1 == "INVITE")
+        {
             self.with_streams.insert(sent.life.node());
         }
         None
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let joined = |node: &u64| view.up.iter().all(|it| it == node || view.links.are_joined(*node, *it));
-        let newest = view.nodes.iter().max_by_key(|node| node.cluster().applied())?;
+        let joined = |node: &u64| {
+            view.up
+                .iter()
+                .all(|it| it == node || view.links.are_joined(*node, *it))
+        };
+        let newest = view
+            .nodes
+            .iter()
+            .max_by_key(|node| node.cluster().applied())?;
         let all = newest.cluster().status().members.len();
         let behind = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
         if !view.nodes.iter().any(behind) {
             self.equal = Some(view.at);
         }
         // On slow links some replica always lags, and a home moves slowly.
-        let quick = self.equal.is_some_and(|equal| view.at.since(equal) < LAG_MAX);
+        let quick = self
+            .equal
+            .is_some_and(|equal| view.at.since(equal) < LAG_MAX);
         let undisturbed =
             quick && view.nodes.len() == all && view.up.len() == all && view.up.iter().all(joined);
-        let laden = if undisturbed { newest.cluster().read(laden) } else { Vec::new() };
+        let laden = if undisturbed {
+            newest.cluster().read(laden)
+        } else {
+            Vec::new()
+        };
         self.are_laden(view.at, &laden)
     }
 }

@@ -22,7 +22,10 @@ fn may_be_on_disks(voters: usize, without: usize) -> bool {
 impl OnDisks {
     /// Creates the check for a plan.
     pub fn new(plan: &Plan) -> OnDisks {
-        OnDisks { watches: !disks_forget(plan), newest: 0 }
+        OnDisks {
+            watches: !disks_forget(plan),
+            newest: 0,
+        }
     }
 }
 
@@ -41,7 +44,10 @@ impl Invariant for OnDisks {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let newest = view.moved.iter().max_by_key(|node| node.cluster().applied())?;
+        let newest = view
+            .moved
+            .iter()
+            .max_by_key(|node| node.cluster().applied())?;
         let status = newest.cluster().status();
         if !self.watches || status.applied <= self.newest {
             return None;

@@ -96,7 +96,9 @@ impl Promise {
                 Known::Rings(attempts) | Known::GivenUp(attempts) | Known::Answered(attempts),
             ) => count <= attempts,
             (Promise::Invite(_), Known::Nothing) => false,
-            (Promise::Answer | Promise::Ack | Promise::Cancel, known) => !matches!(known, Known::Rings(_)),
+            (Promise::Answer | Promise::Ack | Promise::Cancel, known) => {
+                !matches!(known, Known::Rings(_))
+            }
             (Promise::Refusal, known) => !matches!(known, Known::Rings(_) | Known::GivenUp(_)),
             (Promise::Bye, known) => !matches!(known, Known::Answered(_)),
         }
@@ -106,16 +108,29 @@ impl Promise {
 /// The state of a call in a node's replica of the main group, or else in the shard that carries it.
 fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
     let is_current = |it: &CallRecord| {
-        node.cluster().read(|state| state.home(it.home).is_some_and(|home| home.epoch <= it.epoch))
+        node.cluster().read(|state| {
+            state
+                .home(it.home)
+                .is_some_and(|home| home.epoch <= it.epoch)
+        })
     };
-    let in_shard =
-        || nodes.iter().flat_map(in_shards).find(|it| number_of(it) == Some(number) && is_current(it));
-    let Some(record) = node.cluster().read(|state| record_of(state, number).cloned()).or_else(in_shard)
+    let in_shard = || {
+        nodes
+            .iter()
+            .flat_map(in_shards)
+            .find(|it| number_of(it) == Some(number) && is_current(it))
+    };
+    let Some(record) = node
+        .cluster()
+        .read(|state| record_of(state, number).cloned())
+        .or_else(in_shard)
     else {
         return Known::Nothing;
     };
     match &record.phase {
-        Phase::Ringing { cancelled: true, .. } => Known::GivenUp(record.attempts.len()),
+        Phase::Ringing {
+            cancelled: true, ..
+        } => Known::GivenUp(record.attempts.len()),
         Phase::Ringing { .. } => Known::Rings(record.attempts.len()),
         Phase::Answered { .. } => Known::Answered(record.attempts.len()),
     }
@@ -142,7 +157,10 @@ impl NothingEarly {
 
     /// The same, for nodes that may keep floating addresses.
     pub fn keeping(self, keeps_floating: bool) -> NothingEarly {
-        NothingEarly { keeps_floating, ..self }
+        NothingEarly {
+            keeps_floating,
+            ..self
+        }
     }
 
     /// The commitment that a message implies, if any.
@@ -159,11 +177,18 @@ impl NothingEarly {
                 Some(promise)
             }
             (Start::Request("ACK"), _) if to_callee => {
-                let refusal = self.invites.get(message.call_id).is_some_and(|it| it.contains(message.branch));
+                let refusal = self
+                    .invites
+                    .get(message.call_id)
+                    .is_some_and(|it| it.contains(message.branch));
                 // A callee that was abandoned as unresponsive, and answers while the next one rings, gets ACK and BYE
                 // (RFC 3261 §13.2.2.4). Under packet loss there need not be a next one.
                 let next = message.number.and_then(|number| self.newest.get(&number));
-                let next = if planted("abandoned-callee-unexcused") { None } else { next };
+                let next = if planted("abandoned-callee-unexcused") {
+                    None
+                } else {
+                    next
+                };
                 let given_up = next.is_some_and(|call_id| call_id != message.call_id);
                 (!refusal && !given_up).then_some(Promise::Ack)
             }
@@ -197,23 +222,32 @@ impl NothingEarly {
     /// The exception for a message that no replica supports, if any.
     fn exception(&self, promise: Promise, number: u32, sent: &Sent<'_>) -> Option<Exception> {
         // Without a majority, a node carries emergency calls on its own address without a commit.
-        if self.variety.is_emergency(number) && (self.keeps_floating || node_at(sent.from.ip()).is_some()) {
+        if self.variety.is_emergency(number)
+            && (self.keeps_floating || node_at(sent.from.ip()).is_some())
+        {
             return Some(Exception::EmergencyWithoutMajority);
         }
-        let record = sent.node(sent.life.node())?.cluster().read(|state| record_of(state, number).cloned());
+        let record = sent
+            .node(sent.life.node())?
+            .cluster()
+            .read(|state| record_of(state, number).cloned());
         if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
             return Some(Exception::NodeStarting);
         }
         match promise {
             // A caller that waited this long for a commit is refused.
-            Promise::Refusal => {
-                (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE).then_some(Exception::Unavailable)
-            }
+            Promise::Refusal => (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE)
+                .then_some(Exception::Unavailable),
             // The first copy could not leave the machine, and the call has ended since.
-            Promise::Invite(_) if self.admitted.contains_key(&number) => self.effects.harm_to(number),
+            Promise::Invite(_) if self.admitted.contains_key(&number) => {
+                self.effects.harm_to(number)
+            }
             // The late answer of an abandoned callee is ended at once, perhaps before the next attempt is sent.
             Promise::Ack if self.effects.is_misresolved(number) => Some(Exception::Unresolved),
-            Promise::Ack => self.effects.harm_or_adoption(number).or(self.effects.lateness(number)),
+            Promise::Ack => self
+                .effects
+                .harm_or_adoption(number)
+                .or(self.effects.lateness(number)),
             _ => None,
         }
     }
@@ -228,20 +262,28 @@ impl Invariant for NothingEarly {
         let (message, node) = (sent.message?, sent.life.node());
         let (to_caller, to_callee) = (is_caller(sent.to.ip()), is_callee(sent.to.ip()));
         // A callee's response to the CANCEL itself decides nothing.
-        if node == 0 && message.is_final_to_invite().is_some_and(|status| status != 487) {
+        if node == 0
+            && message
+                .is_final_to_invite()
+                .is_some_and(|status| status != 487)
+        {
             self.decided.extend(message.number);
         }
         if node == 0 && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
-            self.asked.extend(message.number.map(|number| (number, message.cseq.0)));
+            self.asked
+                .extend(message.number.map(|number| (number, message.cseq.0)));
         }
         if node != 0 && sent.node(node).is_none() {
             // I-2 and I-7 can't read its state either.
-            self.effects.except(message.number?, Exception::NodeStarting);
+            self.effects
+                .except(message.number?, Exception::NodeStarting);
         }
         if node == 0 || !(to_caller || to_callee) {
             return None;
         }
-        let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_forged(*number))?;
         if crate::conversations::conversation_of(number).is_some() {
             // An emergency call tries every gateway, also those of plain calls.
             self.effects.except(number, Exception::Unavailable);
@@ -261,10 +303,18 @@ impl Invariant for NothingEarly {
         };
         let wrong = !sent.nodes.iter().any(stands)
             && !self.needs_no_commit(promise, number)
-            && !self.effects.excuses(number, self.exception(promise, number, sent));
-        let found =
-            wrong.then(|| format!("node {node} sends {} of call #{number}: {known:?}", promise.words()))?;
-        if matches!(promise, Promise::Ack) && self.effects.counts().keys().any(|kind| kind.needs_names()) {
+            && !self
+                .effects
+                .excuses(number, self.exception(promise, number, sent));
+        let found = wrong.then(|| {
+            format!(
+                "node {node} sends {} of call #{number}: {known:?}",
+                promise.words()
+            )
+        })?;
+        if matches!(promise, Promise::Ack)
+            && self.effects.counts().keys().any(|kind| kind.needs_names())
+        {
             self.early_acks.insert(number, found);
             return None;
         }
@@ -275,7 +325,12 @@ impl Invariant for NothingEarly {
         if let Some((_, found)) = self.early_acks.pop_first() {
             return Some(found);
         }
-        for number in view.moved.iter().flat_map(records).filter_map(|it| number_of(&it)) {
+        for number in view
+            .moved
+            .iter()
+            .flat_map(records)
+            .filter_map(|it| number_of(&it))
+        {
             self.admitted.entry(number).or_insert(view.at);
         }
         None
@@ -293,20 +348,48 @@ mod tests {
     fn i9_only_a_callee_that_is_given_up_is_acknowledged_before_an_answer_is_committed() {
         let mut early = NothingEarly::new(Arc::default(), Variety::plain());
         let mut says = |start, method, call_id, branch, to_tag| {
-            let message =
-                SipText { start, call_id, cseq: (1, method), from_tag: "f", to_tag, branch, number: Some(1) };
+            let message = SipText {
+                start,
+                call_id,
+                cseq: (1, method),
+                from_tag: "f",
+                to_tag,
+                branch,
+                number: Some(1),
+            };
             early.promise(&message, true)
         };
-        assert_eq!(says(Start::Request("INVITE"), "INVITE", "a", "a1", ""), Some(Promise::Invite(1)));
-        assert_eq!(says(Start::Request("ACK"), "ACK", "a", "a2", "t"), Some(Promise::Ack));
-        assert_eq!(says(Start::Request("INVITE"), "INVITE", "b", "b1", ""), Some(Promise::Invite(2)));
-        assert_eq!(says(Start::Request("ACK"), "ACK", "a", "a2", "t"), None, "the first target is given up");
-        assert_eq!(says(Start::Request("ACK"), "ACK", "b", "b2", "t"), Some(Promise::Ack));
+        assert_eq!(
+            says(Start::Request("INVITE"), "INVITE", "a", "a1", ""),
+            Some(Promise::Invite(1))
+        );
+        assert_eq!(
+            says(Start::Request("ACK"), "ACK", "a", "a2", "t"),
+            Some(Promise::Ack)
+        );
+        assert_eq!(
+            says(Start::Request("INVITE"), "INVITE", "b", "b1", ""),
+            Some(Promise::Invite(2))
+        );
+        assert_eq!(
+            says(Start::Request("ACK"), "ACK", "a", "a2", "t"),
+            None,
+            "the first target is given up"
+        );
+        assert_eq!(
+            says(Start::Request("ACK"), "ACK", "b", "b2", "t"),
+            Some(Promise::Ack)
+        );
     }
 
     #[test]
     fn i9_each_promise_stands_on_what_is_committed_and_on_nothing_less() {
-        let all = [Known::Nothing, Known::Rings(1), Known::GivenUp(1), Known::Answered(1)];
+        let all = [
+            Known::Nothing,
+            Known::Rings(1),
+            Known::GivenUp(1),
+            Known::Answered(1),
+        ];
         let stands = |promise: Promise| all.map(|known| promise.stands(known));
         assert_eq!(stands(Promise::Trying), [false, true, true, true]);
         assert_eq!(stands(Promise::Invite(1)), [false, true, true, true]);

@@ -39,11 +39,16 @@ impl Invariant for NoLegEarly {
             return None;
         }
         let sender = sent.node(sent.life.node())?;
-        let contradicting =
-            |node: &NodeHandle| records(node).into_iter().find(|record| contradicts(record, &message));
+        let contradicting = |node: &NodeHandle| {
+            records(node)
+                .into_iter()
+                .find(|record| contradicts(record, &message))
+        };
         let record = contradicting(sender)?;
         // The sender may relay for a node that has adopted the call, and has applied more.
-        let holder = sender.cluster().read(|state| state.home(record.home)?.holder);
+        let holder = sender
+            .cluster()
+            .read(|state| state.home(record.home)?.holder);
         if let Some(holder) = holder.and_then(|holder| sent.node(holder.0)) {
             contradicting(holder)?;
         }
@@ -53,7 +58,8 @@ impl Invariant for NoLegEarly {
         } else if message.cseq.1 == "BYE" && is_own_address && !sender.cluster().may_send() {
             Some(Exception::KeptAddress)
         } else {
-            sent.is_for_starting_node(&record).then_some(Exception::NodeStarting)
+            sent.is_for_starting_node(&record)
+                .then_some(Exception::NodeStarting)
         };
         if self.effects.excuses(number, exception) {
             return None;
@@ -75,9 +81,13 @@ fn contradicts(record: &CallRecord, ok: &SipText<'_>) -> bool {
             .is_some_and(|invite| invite.call_id == ok.call_id && invite.branch == ok.branch),
         (Phase::Answered { confirm, .. }, "BYE") => {
             // A transfer goes on without its transferor.
-            let transfer = record.transfers.as_ref().and_then(|transfers| transfers.dialling.as_ref());
+            let transfer = record
+                .transfers
+                .as_ref()
+                .and_then(|transfers| transfers.dialling.as_ref());
             let mut dialogs = [&confirm.ingress.dialog, &confirm.egress.dialog].into_iter();
-            dialogs.any(|dialog| *dialog.call_id == *ok.call_id && *dialog.remote_tag == *ok.from_tag)
+            dialogs
+                .any(|dialog| *dialog.call_id == *ok.call_id && *dialog.remote_tag == *ok.from_tag)
                 && !transfer.is_some_and(|transfer| transfer.has_left)
         }
         _ => false,

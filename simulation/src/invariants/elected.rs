@@ -58,8 +58,15 @@ impl Invariant for LeaderIsElected {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let is_connected = view.up.len() * 2 > self.voters
-            && view.up.iter().all(|a| view.up.iter().all(|b| a == b || view.links.are_joined(*a, *b)));
-        let is_excused = self.excuses.iter().any(|it| (it.from..=it.until).contains(&view.at));
+            && view.up.iter().all(|a| {
+                view.up
+                    .iter()
+                    .all(|b| a == b || view.links.are_joined(*a, *b))
+            });
+        let is_excused = self
+            .excuses
+            .iter()
+            .any(|it| (it.from..=it.until).contains(&view.at));
         // A leader counts once an entry of its own term is committed.
         let has_leader = view
             .nodes
@@ -70,7 +77,11 @@ impl Invariant for LeaderIsElected {
             return None;
         }
         let waited = view.at.since(*self.leaderless_since.get_or_insert(view.at));
-        (waited > BOUND)
-            .then(|| format!("nodes {:?} are connected, and none has led for {waited:?}", view.up))
+        (waited > BOUND).then(|| {
+            format!(
+                "nodes {:?} are connected, and none has led for {waited:?}",
+                view.up
+            )
+        })
     }
 }

@@ -25,18 +25,29 @@ pub struct NewFlow {
 impl NewFlow {
     /// Skips closed connections.
     pub fn new(effects: Arc<Effects>) -> NewFlow {
-        NewFlow { effects, newest: BTreeMap::new() }
+        NewFlow {
+            effects,
+            newest: BTreeMap::new(),
+        }
     }
 
     fn peer_asks(&mut self, at: Instant, (line, ours): (u64, IpAddr), message: &SipText<'_>) {
-        let known = self.newest.entry((message.call_id.to_owned(), ours)).or_insert((line, at));
+        let known = self
+            .newest
+            .entry((message.call_id.to_owned(), ours))
+            .or_insert((line, at));
         if line != known.0 {
             *known = (line, at);
         }
     }
 
     /// Checks a node's request on a connection. Returns the connection it should have used, if another.
-    fn node_asks(&self, at: Instant, (line, ours): (u64, IpAddr), message: &SipText<'_>) -> Option<u64> {
+    fn node_asks(
+        &self,
+        at: Instant,
+        (line, ours): (u64, IpAddr),
+        message: &SipText<'_>,
+    ) -> Option<u64> {
         let (newest, since) = *self.newest.get(&(message.call_id.to_owned(), ours))?;
         let stale = newest > line && at.since(since) > HEARD && !self.effects.is_broken(newest);
         stale.then_some(newest)
@@ -58,26 +69,33 @@ impl Invariant for NewFlow {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (line, message) = (sent.line?, sent.message?);
-        let Start::Request(method) = message.start else { return None };
+        let Start::Request(method) = message.start else {
+            return None;
+        };
         if message.to_tag.is_empty() || matches!(method, "ACK" | "CANCEL") {
             return None;
         }
         if sent.life.node() == 0 {
-            if !sent
-                .nodes
-                .iter()
-                .any(|node| node.cluster().read(|state| is_on_its_way(state, message.number)))
-            {
+            if !sent.nodes.iter().any(|node| {
+                node.cluster()
+                    .read(|state| is_on_its_way(state, message.number))
+            }) {
                 self.peer_asks(sent.at, (line, sent.to.ip()), &message);
             }
             return None;
         }
         let newest = self.node_asks(sent.at, (line, sent.from.ip()), &message)?;
         let (node, number) = (sent.life.node(), message.number.unwrap_or_default());
-        let (_, since) = *self.newest.get(&(message.call_id.to_owned(), sent.from.ip()))?;
-        let was_held =
-            self.effects.took_none_at(node, since) && self.effects.took_none_at(node, sent.at - HEARD);
-        let detail = if was_held { "; the request had waited for a lease" } else { "" };
+        let (_, since) = *self
+            .newest
+            .get(&(message.call_id.to_owned(), sent.from.ip()))?;
+        let was_held = self.effects.took_none_at(node, since)
+            && self.effects.took_none_at(node, sent.at - HEARD);
+        let detail = if was_held {
+            "; the request had waited for a lease"
+        } else {
+            ""
+        };
         Some(format!(
             "call #{number}: node {node} sends {method} to {} on connection {line}, and {newest} is newer{detail}",
             sent.to
@@ -95,18 +113,37 @@ mod tests {
     #[test]
     fn i19_a_request_on_an_older_connection_is_found_unless_the_newer_is_over() {
         let (cseq, start) = ((2, "BYE"), Start::Request("BYE"));
-        let bye =
-            SipText { start, call_id: "c", cseq, from_tag: "f", to_tag: "t", branch: "b", number: None };
+        let bye = SipText {
+            start,
+            call_id: "c",
+            cseq,
+            from_tag: "f",
+            to_tag: "t",
+            branch: "b",
+            number: None,
+        };
         let mut flows = NewFlow::new(Arc::default());
         let home = IpAddr::from([10, 0, 9, 1]);
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        assert_eq!(flows.node_asks(at(0), (1, home), &bye), None, "nobody spoke before");
+        assert_eq!(
+            flows.node_asks(at(0), (1, home), &bye),
+            None,
+            "nobody spoke before"
+        );
         flows.peer_asks(at(0), (2, home), &bye);
-        assert_eq!(flows.node_asks(at(10), (1, home), &bye), None, "it may not be read yet");
+        assert_eq!(
+            flows.node_asks(at(10), (1, home), &bye),
+            None,
+            "it may not be read yet"
+        );
         assert_eq!(flows.node_asks(at(100), (1, home), &bye), Some(2));
         assert_eq!(flows.node_asks(at(100), (2, home), &bye), None);
         let other = IpAddr::from([10, 0, 9, 2]);
-        assert_eq!(flows.node_asks(at(100), (1, other), &bye), None, "from another home");
+        assert_eq!(
+            flows.node_asks(at(100), (1, other), &bye),
+            None,
+            "from another home"
+        );
         flows.effects.broke(2);
         assert_eq!(flows.node_asks(at(100), (1, home), &bye), None);
     }

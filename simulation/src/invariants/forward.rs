@@ -37,16 +37,20 @@ impl Progress {
         let attempt = record.attempt;
         let repeats = record.attempts.len() > usize::from(attempt) + 1;
         match &record.phase {
-            Phase::Ringing { cancelled, .. } => {
-                Progress { attempt, cancelled: *cancelled, repeats, ..Progress::default() }
-            }
+            Phase::Ringing { cancelled, .. } => Progress {
+                attempt,
+                cancelled: *cancelled,
+                repeats,
+                ..Progress::default()
+            },
             Phase::Answered { confirm, acked } => Progress {
                 attempt,
                 repeats,
                 cancelled: false,
                 answered: true,
                 acked: *acked,
-                reserved_to: [&confirm.ingress, &confirm.egress].map(|leg| leg.dialog.cseq.reserved_to()),
+                reserved_to: [&confirm.ingress, &confirm.egress]
+                    .map(|leg| leg.dialog.cseq.reserved_to()),
                 added: [Side::Ingress, Side::Egress]
                     .map(|side| Some(record.transfers.as_ref()?.added(side)?.number)),
                 in_menu: record.ivr.is_some(),
@@ -74,7 +78,12 @@ impl Progress {
         if self.repeats {
             return Some("an attempt of it is recorded twice");
         }
-        if self.added.iter().zip(&before.added).any(|(now, before)| now < before) {
+        if self
+            .added
+            .iter()
+            .zip(&before.added)
+            .any(|(now, before)| now < before)
+        {
             return Some("a transfer of it is gone");
         }
         same_legs
@@ -95,7 +104,10 @@ impl OnlyForward {
         let before = self.last.get(&node).filter(|(before, ..)| *before <= index);
         let found = before.and_then(|(_, at, calls)| {
             if time < *at {
-                return Some(format!("on node {node}, the cluster's time falls from {} to {}", at.0, time.0));
+                return Some(format!(
+                    "on node {node}, the cluster's time falls from {} to {}",
+                    at.0, time.0
+                ));
             }
             now.iter().find_map(|(call, progress)| {
                 let what = progress.falls(calls.get(call)?)?;
@@ -115,7 +127,10 @@ impl Invariant for OnlyForward {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
             let (id, index) = (node.cluster().node().0, node.cluster().applied());
-            let now = records(node).iter().map(|record| (record.id, Progress::of(record))).collect();
+            let now = records(node)
+                .iter()
+                .map(|record| (record.id, Progress::of(record)))
+                .collect();
             self.compare(id, index, node.cluster().read(State::time), now)
         })
     }
@@ -131,35 +146,124 @@ mod tests {
 
     #[test]
     fn i31_a_record_that_knows_less_than_before_is_found() {
-        let answered =
-            Progress { answered: true, acked: true, reserved_to: [64, 128], ..Progress::default() };
+        let answered = Progress {
+            answered: true,
+            acked: true,
+            reserved_to: [64, 128],
+            ..Progress::default()
+        };
         for (before, after) in [
-            (answered, Progress { answered: false, ..answered }),
-            (answered, Progress { acked: false, ..answered }),
-            (answered, Progress { reserved_to: [64, 64], ..answered }),
-            (Progress { attempt: 2, ..answered }, answered),
-            (Progress { cancelled: true, ..Progress::default() }, Progress::default()),
-            (Progress { added: [None, Some(1)], ..answered }, answered),
-            (answered, Progress { repeats: true, ..answered }),
-            (Progress { in_menu: true, ..answered }, Progress { reserved_to: [0, 128], ..answered }),
+            (
+                answered,
+                Progress {
+                    answered: false,
+                    ..answered
+                },
+            ),
+            (
+                answered,
+                Progress {
+                    acked: false,
+                    ..answered
+                },
+            ),
+            (
+                answered,
+                Progress {
+                    reserved_to: [64, 64],
+                    ..answered
+                },
+            ),
+            (
+                Progress {
+                    attempt: 2,
+                    ..answered
+                },
+                answered,
+            ),
+            (
+                Progress {
+                    cancelled: true,
+                    ..Progress::default()
+                },
+                Progress::default(),
+            ),
+            (
+                Progress {
+                    added: [None, Some(1)],
+                    ..answered
+                },
+                answered,
+            ),
+            (
+                answered,
+                Progress {
+                    repeats: true,
+                    ..answered
+                },
+            ),
+            (
+                Progress {
+                    in_menu: true,
+                    ..answered
+                },
+                Progress {
+                    reserved_to: [0, 128],
+                    ..answered
+                },
+            ),
         ] {
             let mut forward = OnlyForward::default();
             assert_eq!(forward.compare(1, 5, ClusterTime(1), one(before)), None);
-            assert_eq!(forward.compare(2, 6, ClusterTime(1), one(after)), None, "another copy");
-            assert!(forward.compare(1, 6, ClusterTime(1), one(after)).is_some(), "{before:?} {after:?}");
+            assert_eq!(
+                forward.compare(2, 6, ClusterTime(1), one(after)),
+                None,
+                "another copy"
+            );
+            assert!(
+                forward.compare(1, 6, ClusterTime(1), one(after)).is_some(),
+                "{before:?} {after:?}"
+            );
         }
-        let given_up = Progress { cancelled: true, ..Progress::default() };
-        assert_eq!(answered.falls(&given_up), None, "the answer crossed the CANCEL");
-        let (in_menu, taken) =
-            (Progress { in_menu: true, ..answered }, Progress { reserved_to: [64, 64], ..answered });
-        assert_eq!(taken.falls(&in_menu), None, "who takes the call has numbers of its own");
+        let given_up = Progress {
+            cancelled: true,
+            ..Progress::default()
+        };
+        assert_eq!(
+            answered.falls(&given_up),
+            None,
+            "the answer crossed the CANCEL"
+        );
+        let (in_menu, taken) = (
+            Progress {
+                in_menu: true,
+                ..answered
+            },
+            Progress {
+                reserved_to: [64, 64],
+                ..answered
+            },
+        );
+        assert_eq!(
+            taken.falls(&in_menu),
+            None,
+            "who takes the call has numbers of its own"
+        );
     }
 
     #[test]
     fn i31_time_that_falls_is_found_and_a_process_that_begins_anew_is_not() {
         let mut forward = OnlyForward::default();
         assert_eq!(forward.compare(1, 5, ClusterTime(9), BTreeMap::new()), None);
-        assert_eq!(forward.compare(1, 2, ClusterTime(4), BTreeMap::new()), None, "it replays its log");
-        assert!(forward.compare(1, 3, ClusterTime(3), BTreeMap::new()).is_some());
+        assert_eq!(
+            forward.compare(1, 2, ClusterTime(4), BTreeMap::new()),
+            None,
+            "it replays its log"
+        );
+        assert!(
+            forward
+                .compare(1, 3, ClusterTime(3), BTreeMap::new())
+                .is_some()
+        );
     }
 }

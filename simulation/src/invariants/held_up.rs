@@ -32,7 +32,10 @@ impl NothingHeldUp {
     /// Creates the check for a plan.
     pub fn new(plan: &Plan) -> NothingHeldUp {
         let is_main_well = plan.faults.iter().all(|fault| fault.kind.needs_shards());
-        NothingHeldUp { is_main_well, waiting: Lasting::new(PATIENCE) }
+        NothingHeldUp {
+            is_main_well,
+            waiting: Lasting::new(PATIENCE),
+        }
     }
 }
 
@@ -43,7 +46,12 @@ impl Invariant for NothingHeldUp {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let mut seen = Vec::new();
-        for node in view.nodes.iter().map(NodeHandle::cluster).filter(|it| view.up.contains(&it.node().0)) {
+        for node in view
+            .nodes
+            .iter()
+            .map(NodeHandle::cluster)
+            .filter(|it| view.up.contains(&it.node().0))
+        {
             if node.shards().longest_wait() > DETECT {
                 seen.push(Wait::Call(node.node()));
             }

@@ -48,17 +48,32 @@ impl Told {
 
     /// Checks a request sent to `to` with these routes, and returns the violation, if any.
     fn breaks(&self, at: Instant, to: SocketAddr, uri: &str, routes: &[String]) -> Option<String> {
-        let recent = self.before.as_ref().filter(|(_, until)| at.since(*until) < TOLD);
+        let recent = self
+            .before
+            .as_ref()
+            .filter(|(_, until)| at.since(*until) < TOLD);
         let asked = self.asked.as_ref().map(|(_, target)| target);
-        let targets = recent.map(|(target, _)| target).into_iter().chain(asked).chain([&self.target]);
-        let hops: Vec<Hop> = targets.map(|target| Hop::of(target, &self.routes)).collect();
+        let targets = recent
+            .map(|(target, _)| target)
+            .into_iter()
+            .chain(asked)
+            .chain([&self.target]);
+        let hops: Vec<Hop> = targets
+            .map(|target| Hop::of(target, &self.routes))
+            .collect();
         let fits = |hop: &Hop| hop.to == Some(to) && hop.uri == uri && hop.routes == routes;
         if hops.iter().any(fits) {
             return None;
         }
-        let Hop { uri: due, to: place, routes: by } = hops.last()?;
+        let Hop {
+            uri: due,
+            to: place,
+            routes: by,
+        } = hops.last()?;
         let place = place.map(|place| place.to_string()).unwrap_or_default();
-        Some(format!("for {uri} by {routes:?} goes to {to}; due is {place} for {due} by {by:?}"))
+        Some(format!(
+            "for {uri} by {routes:?} goes to {to}; due is {place} for {due} by {by:?}"
+        ))
     }
 }
 
@@ -66,25 +81,38 @@ impl RightNextHop {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> RightNextHop {
         let (asked, dialogs) = (BTreeMap::new(), BTreeMap::new());
-        RightNextHop { effects, asked, dialogs, sent: BTreeSet::new(), opened: BTreeSet::new() }
+        RightNextHop {
+            effects,
+            asked,
+            dialogs,
+            sent: BTreeSet::new(),
+            opened: BTreeSet::new(),
+        }
     }
 
     /// Observes a message from a peer.
     fn is_told(&mut self, at: Instant, from: SocketAddr, message: &Message) {
-        let (id, makes) = (&message.call_id, matches!(message.cseq.1, Method::Invite | Method::Update));
+        let (id, makes) = (
+            &message.call_id,
+            matches!(message.cseq.1, Method::Invite | Method::Update),
+        );
         let (tag, routes) = match message.start {
             Start::Request(..) => {
                 let via = message.vias.first().cloned().unwrap_or_default();
-                self.asked.insert((message.branch.clone(), from.ip()), (via, from));
+                self.asked
+                    .insert((message.branch.clone(), from.ip()), (via, from));
                 (&message.from_tag, message.record_routes.clone())
             }
             // RFC 3261 §12.1.2: in reverse.
-            Start::Response(101..300) => {
-                (&message.to_tag, message.record_routes.iter().rev().cloned().collect())
-            }
+            Start::Response(101..300) => (
+                &message.to_tag,
+                message.record_routes.iter().rev().cloned().collect(),
+            ),
             Start::Response(_) => return,
         };
-        let Some(target) = message.contact.as_deref().filter(|_| makes) else { return };
+        let Some(target) = message.contact.as_deref().filter(|_| makes) else {
+            return;
+        };
         let later = match message.status() {
             None => !message.to_tag.is_empty(),
             Some(_) => !self.opened.contains(id),
@@ -112,15 +140,20 @@ impl RightNextHop {
             Start::Response(status) => {
                 let key = (message.call_id.clone(), message.from_tag.clone());
                 if let Some(told) = self.dialogs.get_mut(&key).filter(|_| *status >= 200)
-                    && let Some((_, target)) = told.asked.take_if(|(cseq, _)| *cseq == message.cseq.0)
+                    && let Some((_, target)) =
+                        told.asked.take_if(|(cseq, _)| *cseq == message.cseq.0)
                     && *status < 300
                 {
                     told.moves(at, &target);
                 }
                 let (via, source) = self.asked.get(&(message.branch.clone(), to.ip()))?;
                 let due = of_response(via, *source)?;
-                (due != to)
-                    .then(|| format!("{status} to {} goes to {to}; due is {due}", message.cseq.1.as_str()))
+                (due != to).then(|| {
+                    format!(
+                        "{status} to {} goes to {to}; due is {due}",
+                        message.cseq.1.as_str()
+                    )
+                })
             }
             Start::Request(method, uri) => {
                 if message.to_tag.is_empty() {
@@ -130,8 +163,11 @@ impl RightNextHop {
                 if !self.sent.insert(message.branch.clone()) || message.to_tag.is_empty() {
                     return None;
                 }
-                let told = self.dialogs.get(&(message.call_id.clone(), message.to_tag.clone()))?;
-                told.breaks(at, to, uri, &message.routes).map(|found| format!("{} {found}", method.as_str()))
+                let told = self
+                    .dialogs
+                    .get(&(message.call_id.clone(), message.to_tag.clone()))?;
+                told.breaks(at, to, uri, &message.routes)
+                    .map(|found| format!("{} {found}", method.as_str()))
             }
         }
     }
@@ -144,13 +180,16 @@ impl Invariant for RightNextHop {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message.filter(|_| sent.line.is_none())?;
-        let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_forged(*number))?;
         let message = Message::read(sent.bytes).ok()?;
         if sent.life.node() == 0 {
             self.is_told(sent.at, sent.from, &message);
             return None;
         }
-        self.says(sent.at, sent.to, &message).map(|found| format!("call #{number}: {found}"))
+        self.says(sent.at, sent.to, &message)
+            .map(|found| format!("call #{number}: {found}"))
     }
 }
 
@@ -175,24 +214,48 @@ mod tests {
 
     #[test]
     fn i43_what_does_not_go_by_the_route_or_to_the_via_is_found() {
-        let (mut way, now, peer) = (RightNextHop::new(Arc::default()), Instant::ZERO, at("10.0.2.1:5064"));
+        let (mut way, now, peer) = (
+            RightNextHop::new(Arc::default()),
+            Instant::ZERO,
+            at("10.0.2.1:5064"),
+        );
         let first = message("INVITE sip:b@x SIP/2.0", 9, "CSeq: 1 INVITE\r\n");
-        assert_eq!(way.says(now, peer, &Message { to_tag: String::new(), ..first }), None);
-        let lines =
-            "CSeq: 1 INVITE\r\nContact: <sip:b@10.0.2.1:5060>\r\nRecord-Route: <sip:10.0.2.1:5062;lr>\r\n";
+        assert_eq!(
+            way.says(
+                now,
+                peer,
+                &Message {
+                    to_tag: String::new(),
+                    ..first
+                }
+            ),
+            None
+        );
+        let lines = "CSeq: 1 INVITE\r\nContact: <sip:b@10.0.2.1:5060>\r\nRecord-Route: <sip:10.0.2.1:5062;lr>\r\n";
         way.is_told(now, peer, &message("SIP/2.0 200 OK", 1, lines));
         let route = "CSeq: 2 BYE\r\nRoute: <sip:10.0.2.1:5062;lr>\r\n";
         let bye = |branch, lines| message("BYE sip:b@10.0.2.1:5060 SIP/2.0", branch, lines);
         assert_eq!(way.says(now, at("10.0.2.1:5062"), &bye(2, route)), None);
-        assert!(way.says(now, at("10.0.2.1:5060"), &bye(3, route)).is_some(), "past the proxy");
         assert!(
-            way.says(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n")).is_some(),
+            way.says(now, at("10.0.2.1:5060"), &bye(3, route)).is_some(),
+            "past the proxy"
+        );
+        assert!(
+            way.says(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n"))
+                .is_some(),
             "without its route"
         );
-        way.is_told(now, peer, &message("BYE sip:n@10.0.9.1 SIP/2.0", 5060, "CSeq: 2 BYE\r\n"));
+        way.is_told(
+            now,
+            peer,
+            &message("BYE sip:n@10.0.9.1 SIP/2.0", 5060, "CSeq: 2 BYE\r\n"),
+        );
         let ok = message("SIP/2.0 200 OK", 5060, "CSeq: 2 BYE\r\n");
         assert_eq!(way.says(now, at("10.0.2.1:5060"), &ok), None);
-        assert!(way.says(now, peer, &ok).is_some(), "to where it came from, without rport");
+        assert!(
+            way.says(now, peer, &ok).is_some(),
+            "to where it came from, without rport"
+        );
     }
 
     #[test]
@@ -202,7 +265,13 @@ mod tests {
         told.moves(Instant::ZERO, "sip:b@10.0.2.1:5060");
         told.moves(Instant::ZERO, "sip:b@10.0.2.1:5066");
         let goes = |at, port: u16| {
-            told.breaks(at, ([10, 0, 2, 1], port).into(), &format!("sip:b@10.0.2.1:{port}"), &[]).is_none()
+            told.breaks(
+                at,
+                ([10, 0, 2, 1], port).into(),
+                &format!("sip:b@10.0.2.1:{port}"),
+                &[],
+            )
+            .is_none()
         };
         assert!(goes(Instant::ZERO, 5060) && goes(Instant::ZERO, 5066));
         assert!(goes(later, 5066) && !goes(later, 5060));

@@ -24,7 +24,12 @@ pub struct Hidden {
 impl Hidden {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> Hidden {
-        Hidden { effects, callers: BTreeMap::new(), parties: BTreeSet::new(), call_ids: BTreeMap::new() }
+        Hidden {
+            effects,
+            callers: BTreeMap::new(),
+            parties: BTreeSet::new(),
+            call_ids: BTreeMap::new(),
+        }
     }
 }
 
@@ -34,7 +39,9 @@ fn shows(bytes: &[u8], far: &str) -> Option<String> {
         return Some(format!("is told {line:?}"));
     }
     let names = ["Contact", "Via", "Record-Route", "Route", "Path"];
-    let mut values = names.into_iter().flat_map(|name| headers(bytes, name).map(move |value| (name, value)));
+    let mut values = names
+        .into_iter()
+        .flat_map(|name| headers(bytes, name).map(move |value| (name, value)));
     let (name, value) = values.find(|(_, value)| value.contains(far))?;
     Some(format!("is told where the other side is: {name}: {value}"))
 }
@@ -46,18 +53,23 @@ impl Invariant for Hidden {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_forged(*number))?;
         let (from, to) = (sent.from.ip(), sent.to.ip());
         if sent.life.node() == 0 {
             if sent.is_of_conversation() {
-                self.parties
-                    .extend([5060, crate::deployment::TLS_PORT].map(|port| SocketAddr::new(from, port)));
+                self.parties.extend(
+                    [5060, crate::deployment::TLS_PORT].map(|port| SocketAddr::new(from, port)),
+                );
                 if message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
                     self.call_ids.insert(message.call_id.to_owned(), from);
                 }
             }
             if is_caller(from) && message.start == Start::Request("INVITE") {
-                self.callers.entry(number).or_insert_with(|| message.call_id.to_owned());
+                self.callers
+                    .entry(number)
+                    .or_insert_with(|| message.call_id.to_owned());
             }
             return None;
         }
@@ -65,7 +77,11 @@ impl Invariant for Hidden {
             return None;
         }
         if sent.is_of_conversation() {
-            if self.call_ids.get(message.call_id).is_some_and(|caller| *caller != to) {
+            if self
+                .call_ids
+                .get(message.call_id)
+                .is_some_and(|caller| *caller != to)
+            {
                 return Some(format!("call #{number}: {to} has the caller's Call-ID"));
             }
             let mut others = self.parties.iter().filter(|party| party.ip() != to);
@@ -73,9 +89,16 @@ impl Invariant for Hidden {
             return Some(format!("call #{number}: {to} {found}"));
         }
         let far = if is_caller(to) { "10.0.2." } else { "10.0.1." };
-        let is_shared = is_callee(to) && self.callers.get(&number).is_some_and(|id| id == message.call_id);
-        let found =
-            if is_shared { Some("has the caller's Call-ID".to_owned()) } else { shows(sent.bytes, far) };
+        let is_shared = is_callee(to)
+            && self
+                .callers
+                .get(&number)
+                .is_some_and(|id| id == message.call_id);
+        let found = if is_shared {
+            Some("has the caller's Call-ID".to_owned())
+        } else {
+            shows(sent.bytes, far)
+        };
         found.map(|found| format!("call #{number}: {to} {found}"))
     }
 }
@@ -95,7 +118,10 @@ mod tests {
                 "10.0.1.",
             )
         };
-        assert_eq!(told("Contact: <sip:10.0.9.1>\r\nFrom: <sip:a@sim.example>"), None);
+        assert_eq!(
+            told("Contact: <sip:10.0.9.1>\r\nFrom: <sip:a@sim.example>"),
+            None
+        );
         assert!(told("Contact: <sip:10.0.1.1>").is_some());
         assert!(told("Via: SIP/2.0/UDP 10.0.9.1\r\nVia: SIP/2.0/UDP 10.0.1.1").is_some());
         assert!(told("X-Banyan-Call: inside").is_some());

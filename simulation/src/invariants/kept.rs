@@ -39,10 +39,21 @@ struct KeptSafely {
 impl KeptSafely {
     fn new(plan: &Plan, guards: Arc<Guards>) -> Option<KeptSafely> {
         use crate::fault::Kind::{Crash, CrashOfTwo, Isolation};
-        let is_prompt = plan.faults.iter().all(|it| matches!(it.kind, Crash | CrashOfTwo | Isolation));
+        let is_prompt = plan
+            .faults
+            .iter()
+            .all(|it| matches!(it.kind, Crash | CrashOfTwo | Isolation));
         let (limit, variety) = (plan.keeps_floating()?, plan.variety);
         let (peers_sent, hung_up, answered) = Default::default();
-        Some(KeptSafely { guards, limit, variety, peers_sent, hung_up, answered, is_prompt })
+        Some(KeptSafely {
+            guards,
+            limit,
+            variety,
+            peers_sent,
+            hung_up,
+            answered,
+            is_prompt,
+        })
     }
 
     /// Checks that calls end in the state soon after the node that answered their BYE has rejoined.
@@ -50,9 +61,15 @@ impl KeptSafely {
         let clusters = || view.nodes.iter().map(node::NodeHandle::cluster);
         for (number, (life, since)) in &mut self.answered {
             let rejoined = clusters().find(|it| it.booted().incarnation == *life && it.may_send());
-            let is_live =
-                |state: &cluster::State| state.live().iter().any(|it| live_number(it) == Some(*number));
-            *since = rejoined.filter(|it| it.read(is_live)).map(|_| since.unwrap_or(view.at));
+            let is_live = |state: &cluster::State| {
+                state
+                    .live()
+                    .iter()
+                    .any(|it| live_number(it) == Some(*number))
+            };
+            *since = rejoined
+                .filter(|it| it.read(is_live))
+                .map(|_| since.unwrap_or(view.at));
             if since.is_some_and(|since| view.at.since(since) > REPORTED) {
                 return Some(format!(
                     "call #{number} lives on, though the node that answered its BYE has rejoined"
@@ -65,19 +82,32 @@ impl KeptSafely {
 
 /// What is wrong with an address that is on its interface without a lease.
 fn judge(now: Instant, limit: Duration, kept: &Holding, all: &[Holding]) -> Option<String> {
-    let Holding { node, address, until, observed } = *kept;
-    let is_silent =
-        |it: &&Holding| it.address == address && now < it.until && now.since(it.observed.announced) > REPEAT;
+    let Holding {
+        node,
+        address,
+        until,
+        observed,
+    } = *kept;
+    let is_silent = |it: &&Holding| {
+        it.address == address && now < it.until && now.since(it.observed.announced) > REPEAT
+    };
     if observed.announced >= until {
         Some(format!("node {node} announces {address} without a lease"))
     } else if observed.is_claimed {
-        Some(format!("node {node} keeps {address}, which another machine has announced"))
+        Some(format!(
+            "node {node} keeps {address}, which another machine has announced"
+        ))
     } else if now.since(until) > limit {
-        Some(format!("node {node} keeps {address} for longer than {limit:?}"))
+        Some(format!(
+            "node {node} keeps {address} for longer than {limit:?}"
+        ))
     } else {
-        all.iter()
-            .find(is_silent)
-            .map(|it| format!("node {node} keeps {address}, and node {} does not announce it", it.node))
+        all.iter().find(is_silent).map(|it| {
+            format!(
+                "node {node} keeps {address}, and node {} does not announce it",
+                it.node
+            )
+        })
     }
 }
 
@@ -89,14 +119,20 @@ impl Invariant for KeptSafely {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (message, node) = (sent.message?, sent.life.node());
         if node == 0 {
-            self.peers_sent.extend(message.number.map(|number| (number, sent.at)));
-            self.hung_up.extend(message.number.filter(|_| message.start == Start::Request("BYE")));
+            self.peers_sent
+                .extend(message.number.map(|number| (number, sent.at)));
+            self.hung_up.extend(
+                message
+                    .number
+                    .filter(|_| message.start == Start::Request("BYE")),
+            );
             return None;
         }
         let incarnation = keeper(&self.guards, sent)?;
         let Some(number) = message.number else {
             let is_request = matches!(message.start, Start::Request(_));
-            return is_request.then(|| format!("node {node} sends {:?} from {}", message.start, sent.from));
+            return is_request
+                .then(|| format!("node {node} sends {:?} from {}", message.start, sent.from));
         };
         if self.variety.is_emergency(number) || sent.is_of_emergency_conversation() {
             return None;
@@ -104,33 +140,50 @@ impl Invariant for KeptSafely {
         if self.is_prompt && is_ok_to_bye(sent) {
             self.answered.entry(number).or_insert((incarnation, None));
         }
-        let is_reaction = self.peers_sent.get(&number).is_some_and(|at| sent.at.since(*at) <= REACTION);
+        let is_reaction = self
+            .peers_sent
+            .get(&number)
+            .is_some_and(|at| sent.at.since(*at) <= REACTION);
         // A fault may have delayed the peer's message, or the node's handling of it. `ExceptKept` counts the call.
         let is_excused = self.hung_up.contains(&number) || !self.is_prompt;
         (!is_reaction && !is_excused).then(|| {
-            format!("node {node} sends {:?} of call #{number} from {} unasked", message.start, sent.from)
+            format!(
+                "node {node} sends {:?} of call #{number} from {} unasked",
+                message.start, sent.from
+            )
         })
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let all = self.guards.holdings();
         let mut kept = all.iter().filter(|it| view.at >= it.until);
-        kept.find_map(|it| judge(view.at, self.limit, it, &all)).or_else(|| self.unrecorded_end(view))
+        kept.find_map(|it| judge(view.at, self.limit, it, &all))
+            .or_else(|| self.unrecorded_end(view))
     }
 }
 
 /// The sender's incarnation, if it has no lease and its guard keeps the source address.
 fn keeper(guards: &Guards, sent: &Sent<'_>) -> Option<call::Incarnation> {
     let node = sent.life.node();
-    let cluster = sent.nodes.iter().map(node::NodeHandle::cluster).find(|it| it.node().0 == node)?;
-    let is_there = || guards.holdings().iter().any(|it| it.node == node && it.address == sent.from.ip());
+    let cluster = sent
+        .nodes
+        .iter()
+        .map(node::NodeHandle::cluster)
+        .find(|it| it.node().0 == node)?;
+    let is_there = || {
+        guards
+            .holdings()
+            .iter()
+            .any(|it| it.node == node && it.address == sent.from.ip())
+    };
     (!cluster.may_send() && (is_there() || guards.was_just_killed(node)))
         .then(|| cluster.booted().incarnation)
 }
 
 /// Whether this is the 200 to a BYE.
 pub fn is_ok_to_bye(sent: &Sent<'_>) -> bool {
-    sent.message.is_some_and(|it| it.start == Start::Response(200) && it.cseq.1 == "BYE")
+    sent.message
+        .is_some_and(|it| it.start == Start::Response(200) && it.cseq.1 == "BYE")
 }
 
 /// An invariant that does not see some of the datagrams from kept addresses, because I-63 covers them.
@@ -164,11 +217,13 @@ impl Invariant for ExceptKept {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let is_kept = |guards: &Arc<Guards>| (self.is_excepted)(sent) && keeper(guards, sent).is_some();
+        let is_kept =
+            |guards: &Arc<Guards>| (self.is_excepted)(sent) && keeper(guards, sent).is_some();
         if !self.guards.as_ref().is_some_and(is_kept) {
             return self.inner.sent(sent);
         }
-        self.effects.except(sent.message?.number?, Exception::KeptAddress);
+        self.effects
+            .except(sent.message?.number?, Exception::KeptAddress);
         None
     }
 

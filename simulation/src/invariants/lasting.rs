@@ -14,12 +14,21 @@ pub(super) struct Lasting<T> {
 
 impl<T: Copy + Ord> Lasting<T> {
     pub(super) const fn new(patience: Duration) -> Lasting<T> {
-        Lasting { since: BTreeMap::new(), patience }
+        Lasting {
+            since: BTreeMap::new(),
+            patience,
+        }
     }
 
     /// Records the items present now. Returns one that has persisted too long.
     pub(super) fn see(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
-        self.since = seen.into_iter().map(|it| (it, self.since.get(&it).copied().unwrap_or(now))).collect();
-        self.since.iter().find(|(_, since)| now.since(**since) > self.patience).map(|(it, _)| *it)
+        self.since = seen
+            .into_iter()
+            .map(|it| (it, self.since.get(&it).copied().unwrap_or(now)))
+            .collect();
+        self.since
+            .iter()
+            .find(|(_, since)| now.since(**since) > self.patience)
+            .map(|(it, _)| *it)
     }
 }

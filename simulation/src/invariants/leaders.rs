@@ -19,7 +19,11 @@ pub struct OneLeader {
 
 impl OneLeader {
     fn leads(&mut self, node: u64, life: u32, term: u64, acts: bool) -> Option<String> {
-        let known = if acts { *self.by_term.entry(term).or_insert(node) } else { node };
+        let known = if acts {
+            *self.by_term.entry(term).or_insert(node)
+        } else {
+            node
+        };
         if known != node {
             return Some(format!("nodes {known} and {node} both lead in term {term}"));
         }
@@ -35,8 +39,16 @@ impl Invariant for OneLeader {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            let (id, life) = (node.cluster().node().0, node.cluster().booted().incarnation.0);
-            self.leads(id, life, node.cluster().leads()?, node.cluster().lease_of(call::NodeId(id)).is_some())
+            let (id, life) = (
+                node.cluster().node().0,
+                node.cluster().booted().incarnation.0,
+            );
+            self.leads(
+                id,
+                life,
+                node.cluster().leads()?,
+                node.cluster().lease_of(call::NodeId(id)).is_some(),
+            )
         })
     }
 }

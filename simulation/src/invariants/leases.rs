@@ -21,11 +21,20 @@ pub struct NoLongLease {
 impl NoLongLease {
     /// Creates the check for leases of this length.
     pub fn new(lease: Duration) -> NoLongLease {
-        NoLongLease { lease, evicted: BTreeMap::new() }
+        NoLongLease {
+            lease,
+            evicted: BTreeMap::new(),
+        }
     }
 
     /// Records whether a node is evicted. Returns by how much an evicted node's lease is too long, if it is.
-    fn too_long(&mut self, at: Instant, node: u64, evicted: bool, left: Duration) -> Option<Duration> {
+    fn too_long(
+        &mut self,
+        at: Instant,
+        node: u64,
+        evicted: bool,
+        left: Duration,
+    ) -> Option<Duration> {
         if !evicted {
             self.evicted.remove(&node);
             return None;
@@ -57,22 +66,29 @@ impl Invariant for NoLongLease {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let newest = view.nodes.iter().max_by_key(|node| node.cluster().applied())?;
-        let leads =
-            |it: &&NodeHandle| it.cluster().leads().is_some() && view.up.contains(&it.cluster().node().0);
+        let newest = view
+            .nodes
+            .iter()
+            .max_by_key(|node| node.cluster().applied())?;
+        let leads = |it: &&NodeHandle| {
+            it.cluster().leads().is_some() && view.up.contains(&it.cluster().node().0)
+        };
         let leaders: Vec<&NodeHandle> = view.nodes.iter().filter(leads).collect();
         view.nodes.iter().find_map(|node| {
             let id = node.cluster().node();
             let left = node.cluster().lease_left().unwrap_or_default();
-            let evicted = newest.cluster().read(|state| state.node(id).is_some_and(|it| !it.alive));
+            let evicted = newest
+                .cluster()
+                .read(|state| state.node(id).is_some_and(|it| !it.alive));
             if let Some(beyond) = self.too_long(view.at, id.0, evicted, left) {
                 return Some(format!(
                     "node {id} was evicted, and has a lease for {} ms more",
                     beyond.as_millis()
                 ));
             }
-            let (leader, more) =
-                leaders.iter().find_map(|leader| Some((leader, beyond(leader, node, left)?)))?;
+            let (leader, more) = leaders
+                .iter()
+                .find_map(|leader| Some((leader, beyond(leader, node, left)?)))?;
             let leader = leader.cluster().node();
             Some(format!(
                 "node {id} has a lease for {} µs more than node {leader} counts on",
@@ -94,9 +110,24 @@ mod tests {
         assert_eq!(leases.too_long(at(900), 1, false, ms(250)), None);
         assert_eq!(leases.too_long(at(1_000), 1, true, ms(250)), None);
         assert_eq!(leases.too_long(at(1_100), 1, true, ms(150)), None);
-        assert!(leases.too_long(at(1_100), 1, true, ms(250)).is_some(), "granted since");
-        assert_eq!(leases.too_long(at(1_200), 1, false, ms(250)), None, "it counts again");
-        assert_eq!(leases.too_long(at(1_300), 1, true, ms(250)), None, "and was evicted once more");
-        assert_eq!(leases.too_long(at(9_000), 1, true, ms(0)), None, "it has none");
+        assert!(
+            leases.too_long(at(1_100), 1, true, ms(250)).is_some(),
+            "granted since"
+        );
+        assert_eq!(
+            leases.too_long(at(1_200), 1, false, ms(250)),
+            None,
+            "it counts again"
+        );
+        assert_eq!(
+            leases.too_long(at(1_300), 1, true, ms(250)),
+            None,
+            "and was evicted once more"
+        );
+        assert_eq!(
+            leases.too_long(at(9_000), 1, true, ms(0)),
+            None,
+            "it has none"
+        );
     }
 }

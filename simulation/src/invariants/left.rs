@@ -15,19 +15,32 @@ const LEFT: &str = "I-44 a call that one end has left ends at the other";
 /// Judges all calls by the account of their ends, when all should be over.
 pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
     for (number, story) in &stories.calls {
-        let Some((end, from, until)) = stays(story, at) else { continue };
+        let Some((end, from, until)) = stays(story, at) else {
+            continue;
+        };
         if until.since(from) <= TOLD + effects.delay(*number) {
             continue;
         }
         let is_unrecorded = is_on_its_own_word(*number, story, effects, plan);
         // A lost connection delays a hang-up only until the cluster has probed the peer.
         let must_find = effects.must_find_hang_up(*number) && until.since(from) > FOUND_WITHIN;
-        let harm = if must_find { None } else { effects.harm_or_adoption(*number) };
-        if effects.excuses(*number, harm.or(is_unrecorded.then_some(Exception::EmergencyWithoutMajority))) {
+        let harm = if must_find {
+            None
+        } else {
+            effects.harm_or_adoption(*number)
+        };
+        if effects.excuses(
+            *number,
+            harm.or(is_unrecorded.then_some(Exception::EmergencyWithoutMajority)),
+        ) {
             continue;
         }
         // A fault or an unavailable node delays the BYE; its retransmission follows within T2.
-        let since = if must_find { until - FOUND_WITHIN } else { from };
+        let since = if must_find {
+            until - FOUND_WITHIN
+        } else {
+            from
+        };
         let amid = |fault: &crate::fault::Fault| {
             !is_tracked_by_call(fault.kind) && fault.from <= until && since < fault.until + AFTER
         };
@@ -36,7 +49,11 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
             continue;
         }
         let ms = until.since(from).as_millis();
-        oracle.found(at, LEFT, format!("call #{number}: {} stays up for {ms} ms", end.peer));
+        oracle.found(
+            at,
+            LEFT,
+            format!("call #{number}: {} stays up for {ms} ms", end.peer),
+        );
     }
 }
 
@@ -56,9 +73,16 @@ fn is_tracked_by_call(kind: Kind) -> bool {
 }
 
 /// Whether a node may have carried an emergency call without a commit: it ends with the node, and gets no BYE.
-pub(super) fn is_on_its_own_word(number: u32, story: &Story, effects: &Effects, plan: &Plan) -> bool {
+pub(super) fn is_on_its_own_word(
+    number: u32,
+    story: &Story,
+    effects: &Effects,
+    plan: &Plan,
+) -> bool {
     plan.variety.is_emergency(number)
-        && story.ends().any(|end| effects.any_took_none(end.began, end.began + TOLD))
+        && story
+            .ends()
+            .any(|end| effects.any_took_none(end.began, end.began + TOLD))
 }
 
 /// An end that was answered and stayed up for long after the other had left; since when, and until when.
@@ -72,7 +96,11 @@ fn stays(story: &Story, at: Instant) -> Option<(&End, Instant, Instant)> {
         Some((ended, _)) => *ended,
         None => at,
     };
-    let (first, last) = if over(caller) < over(callee) { (caller, callee) } else { (callee, caller) };
+    let (first, last) = if over(caller) < over(callee) {
+        (caller, callee)
+    } else {
+        (callee, caller)
+    };
     (over(last).since(over(first)) > TOLD).then(|| (last, over(first), over(last)))
 }
 
@@ -101,17 +129,31 @@ mod tests {
             machine::Rng::from_u64(1),
             Box::new(NoMedia(peer)),
         );
-        let to = Destination { flow: Flow::Datagram(peer), uri: "sip:a@10.0.0.1".into(), user: "a".into() };
+        let to = Destination {
+            flow: Flow::Datagram(peer),
+            uri: "sip:a@10.0.0.1".into(),
+            user: "a".into(),
+        };
         let call = agent.place(at(0), at(0), to);
-        let end = |ended| End::of(peer, call, (at(0), Some(at(1)), Some((at(ended), Outcome::Completed))));
-        let story = |caller, callee| Story { caller: Some(end(caller)), callees: vec![end(callee)] };
+        let end = |ended| {
+            End::of(
+                peer,
+                call,
+                (at(0), Some(at(1)), Some((at(ended), Outcome::Completed))),
+            )
+        };
+        let story = |caller, callee| Story {
+            caller: Some(end(caller)),
+            callees: vec![end(callee)],
+        };
         assert!(stays(&story(5_000, 5_010), at(9_000)).is_none());
         let left = story(5_000, 9_000);
         let found = stays(&left, at(9_000)).map(|(_, from, until)| (from, until));
         assert_eq!(found, Some((at(5_000), at(9_000))));
 
         let mut unanswered = story(0, 9_000);
-        unanswered.caller.as_mut().unwrap().ended = Some((at(37_000), Outcome::TimedOut("answer to BYE")));
+        unanswered.caller.as_mut().unwrap().ended =
+            Some((at(37_000), Outcome::TimedOut("answer to BYE")));
         let found = stays(&unanswered, at(40_000)).map(|(_, from, until)| (from, until));
         assert_eq!(found, Some((at(5_000), at(9_000))));
     }

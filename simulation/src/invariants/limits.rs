@@ -33,29 +33,54 @@ struct Counted {
 impl Counted {
     /// Whether calls beyond the limit may stand, because they came before it.
     fn may_follow(&self, before: Option<&Counted>) -> bool {
-        let Some(limit) = self.limit.filter(|limit| self.used + self.lent > *limit) else { return true };
+        let Some(limit) = self.limit.filter(|limit| self.used + self.lent > *limit) else {
+            return true;
+        };
         // The scope was empty at the last check, so its limit at that time is unknown.
         let Some(before) = before else { return true };
         // If the resources changed since the last check, the new calls may predate the change. Calls that a shard
         // admitted before it learnt of a lower limit are reported later.
-        let is_lent_before = self.calls.difference(&before.calls).count() as u32 + self.lent <= before.lent;
+        let is_lent_before =
+            self.calls.difference(&before.calls).count() as u32 + self.lent <= before.lent;
         before.version != self.version || before.limit != Some(limit) || is_lent_before
     }
 }
 
 /// Counts a scope's slots directly, since the state's own sums may be wrong; one by one only if there may be too many.
 fn count(state: &State, scope: &Scope, held: &[(CallId, Side)]) -> Counted {
-    let (limit, version) = (state.resources().concurrent(scope), state.resources().version);
+    let (limit, version) = (
+        state.resources().concurrent(scope),
+        state.resources().version,
+    );
     let lent = state.shards().lent(scope);
     if limit.is_none_or(|limit| held.len() as u32 + lent <= limit) {
-        return Counted { limit, version, lent, ..Counted::default() };
+        return Counted {
+            limit,
+            version,
+            lent,
+            ..Counted::default()
+        };
     }
-    let counts = |call: CallId| state.call(call).is_none_or(|record| !record.admit.emergency);
+    let counts = |call: CallId| {
+        state
+            .call(call)
+            .is_none_or(|record| !record.admit.emergency)
+    };
     let counted = held.iter().filter(|(call, _)| counts(*call));
     let used = counted.clone().count() as u32;
     let over = limit.is_some_and(|limit| used + lent > limit);
-    let calls = if over { counted.map(|(call, _)| *call).collect() } else { BTreeSet::new() };
-    Counted { limit, version, calls, used, lent }
+    let calls = if over {
+        counted.map(|(call, _)| *call).collect()
+    } else {
+        BTreeSet::new()
+    };
+    Counted {
+        limit,
+        version,
+        calls,
+        used,
+        lent,
+    }
 }
 
 /// The slots of each scope, one scope after the other.
@@ -120,7 +145,13 @@ mod tests {
 
     fn counted(limit: u32, calls: &[u64]) -> Counted {
         let calls: BTreeSet<CallId> = calls.iter().map(|call| CallId(*call)).collect();
-        Counted { lent: 0, limit: Some(limit), version: limit.into(), used: calls.len() as u32, calls }
+        Counted {
+            lent: 0,
+            limit: Some(limit),
+            version: limit.into(),
+            used: calls.len() as u32,
+            calls,
+        }
     }
 
     #[test]

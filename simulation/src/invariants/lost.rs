@@ -23,11 +23,16 @@ impl NothingLost {
             self.behind = self.behind.filter(|(known, _)| *known != node);
             return None;
         }
-        let since = self.behind.filter(|(known, _)| *known == node).map_or(at, |(_, since)| since);
+        let since = self
+            .behind
+            .filter(|(known, _)| *known == node)
+            .map_or(at, |(_, since)| since);
         self.behind = Some((node, since));
         let applied = self.applied;
         (at.since(since) > DEPOSED_FOR).then(|| {
-            format!("node {node} leads with a log that ends at {last}, and entry {applied} was applied")
+            format!(
+                "node {node} leads with a log that ends at {last}, and entry {applied} was applied"
+            )
         })
     }
 }
@@ -40,13 +45,18 @@ impl Invariant for NothingLost {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let applied = view.nodes.iter().map(|node| node.cluster().applied()).max();
         self.applied = self.applied.max(applied.unwrap_or_default());
-        view.nodes.iter().filter(|node| node.cluster().leads().is_some() && node.is_ready()).find_map(
-            |node| {
+        view.nodes
+            .iter()
+            .filter(|node| node.cluster().leads().is_some() && node.is_ready())
+            .find_map(|node| {
                 let (own, status) = (node.cluster().node(), node.cluster().status());
-                let last = status.members.iter().find(|member| member.node == own)?.matched?;
+                let last = status
+                    .members
+                    .iter()
+                    .find(|member| member.node == own)?
+                    .matched?;
                 self.leads(view.at, own.0, last)
-            },
-        )
+            })
     }
 }
 
@@ -60,7 +70,10 @@ mod tests {
     #[test]
     fn i45_a_leader_that_lacks_what_was_applied_is_found_and_one_that_was_deposed_is_not() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut lost = NothingLost { applied: 9, behind: None };
+        let mut lost = NothingLost {
+            applied: 9,
+            behind: None,
+        };
         assert_eq!(lost.leads(at(0), 1, 9), None);
         assert_eq!(lost.leads(at(10), 1, 8), None, "another may lead by now");
         assert_eq!(lost.leads(at(20), 2, 9), None);

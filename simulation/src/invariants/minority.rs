@@ -29,21 +29,35 @@ impl MuteMinority {
     pub fn new(homes: Vec<IpAddr>, lease: Duration, effects: Arc<Effects>) -> MuteMinority {
         // Allow for a clock that runs 1 % slow, and for a check up to 5 ms late.
         let grace = lease + lease / 50 + Duration::from_millis(10);
-        MuteMinority { homes, grace, effects, voters: BTreeMap::new(), since: BTreeMap::new() }
+        MuteMinority {
+            homes,
+            grace,
+            effects,
+            voters: BTreeMap::new(),
+            since: BTreeMap::new(),
+        }
     }
 
     fn speaks(&self, at: Instant, node: u64, home: IpAddr) -> Option<String> {
-        let since = self.since.get(&node).filter(|_| self.homes.contains(&home))?;
+        let since = self
+            .since
+            .get(&node)
+            .filter(|_| self.homes.contains(&home))?;
         let cut_off = at.since(*since);
-        (cut_off > self.grace)
-            .then(|| format!("node {node} speaks from {home}, cut off for {} ms", cut_off.as_millis()))
+        (cut_off > self.grace).then(|| {
+            format!(
+                "node {node} speaks from {home}, cut off for {} ms",
+                cut_off.as_millis()
+            )
+        })
     }
 
     fn hears_majority(&self, heard: &BTreeSet<u64>) -> bool {
         let mut voters = self.voters.values();
         // Six vote while a vote moves, and three of them may be a majority of those before and of those after.
         let needed = |all: usize| if all == 6 { 3 } else { all / 2 + 1 };
-        self.voters.is_empty() || voters.any(|it| it.intersection(heard).count() >= needed(it.len()))
+        self.voters.is_empty()
+            || voters.any(|it| it.intersection(heard).count() >= needed(it.len()))
     }
 
     fn is_cut_off(&mut self, at: Instant, node: u64, cut_off: bool) {
@@ -67,27 +81,42 @@ impl Invariant for MuteMinority {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         // If all nodes run and are connected, none is cut off, whichever are voters.
         let is_everybody = self.voters.len() == view.up.len()
-            && self.voters.values().flatten().all(|it| view.up.contains(it));
+            && self
+                .voters
+                .values()
+                .flatten()
+                .all(|it| view.up.contains(it));
         if view.at > CALM && self.since.is_empty() && is_everybody && !view.up.is_empty() {
             return None;
         }
         // A change of members counts from when it is in a log, and need move no copy.
         for node in view.nodes {
             let members = node.cluster().status().members;
-            let voters = members.iter().filter(|it| it.is_voter).map(|it| it.node.0).collect();
+            let voters = members
+                .iter()
+                .filter(|it| it.is_voter)
+                .map(|it| it.node.0)
+                .collect();
             self.voters.insert(node.cluster().node().0, voters);
         }
-        self.voters.retain(|node, _| view.nodes.iter().any(|it| it.cluster().node().0 == *node));
+        self.voters
+            .retain(|node, _| view.nodes.iter().any(|it| it.cluster().node().0 == *node));
         self.since.retain(|node, _| view.up.contains(node));
-        let furthest = view.nodes.iter().max_by_key(|node| node.cluster().applied());
-        let newest = furthest.and_then(|node| self.voters.get(&node.cluster().node().0)).cloned();
+        let furthest = view
+            .nodes
+            .iter()
+            .max_by_key(|node| node.cluster().applied());
+        let newest = furthest
+            .and_then(|node| self.voters.get(&node.cluster().node().0))
+            .cloned();
         let newest = newest.as_ref();
         let mut quorum = false;
         let heard = |node: u64| -> BTreeSet<u64> {
             let hears = |it: &u64| *it == node || view.links.are_joined(node, *it);
             view.up.iter().copied().filter(hears).collect()
         };
-        let heard: Vec<(u64, BTreeSet<u64>)> = view.up.iter().map(|node| (*node, heard(*node))).collect();
+        let heard: Vec<(u64, BTreeSet<u64>)> =
+            view.up.iter().map(|node| (*node, heard(*node))).collect();
         let may_lead = heard.iter().filter(|(_, heard)| self.hears_majority(heard));
         let may_lead: BTreeSet<u64> = may_lead.map(|(node, _)| *node).collect();
         for (node, heard) in &heard {
@@ -116,7 +145,11 @@ mod tests {
         mute.is_cut_off(at(100), 1, true);
         assert_eq!(mute.speaks(at(350), 1, home), None);
         assert!(mute.speaks(at(400), 1, home).is_some());
-        assert_eq!(mute.speaks(at(400), 1, [10, 0, 0, 1].into()), None, "its own, fixed, home");
+        assert_eq!(
+            mute.speaks(at(400), 1, [10, 0, 0, 1].into()),
+            None,
+            "its own, fixed, home"
+        );
         assert_eq!(mute.speaks(at(400), 2, home), None);
         mute.is_cut_off(at(500), 1, false);
         assert_eq!(mute.speaks(at(501), 1, home), None);

@@ -160,8 +160,11 @@ impl Sent<'_> {
 
     /// Whether the home of a call belongs to a node without a handle, for which the sender relays.
     pub(crate) fn is_for_starting_node(&self, record: &CallRecord) -> bool {
-        let holder = |node: &NodeHandle| node.cluster().read(|state| state.home(record.home)?.holder);
-        self.node(self.life.node()).and_then(holder).is_some_and(|holder| self.node(holder.0).is_none())
+        let holder =
+            |node: &NodeHandle| node.cluster().read(|state| state.home(record.home)?.holder);
+        self.node(self.life.node())
+            .and_then(holder)
+            .is_some_and(|holder| self.node(holder.0).is_none())
     }
 
     /// Whether it belongs to a conversation's call to 112.
@@ -174,7 +177,11 @@ impl Sent<'_> {
 
     /// Whether it is from or for a party of a conversation.
     pub(crate) fn is_of_conversation(&self) -> bool {
-        crate::conversations::is_party(Hop { from: self.from, to: self.to, line: self.line })
+        crate::conversations::is_party(Hop {
+            from: self.from,
+            to: self.to,
+            line: self.line,
+        })
     }
 }
 
@@ -228,14 +235,31 @@ pub(crate) fn live_number(call: LiveCall<'_>) -> Option<u32> {
 
 /// A call's record in a copy of the main group's state.
 pub(crate) fn record_of(state: &State, number: u32) -> Option<&Arc<CallRecord>> {
-    state.calls().find(|record| number_of(record) == Some(number))
+    state
+        .calls()
+        .find(|record| number_of(record) == Some(number))
 }
 
 /// The records of a node's own calls that its shards keep.
 pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
-    let (shards, life, mut own) = (node.cluster().shards(), node.cluster().booted().incarnation, Vec::new());
-    shards.read(|_, _, state| own.extend(state.calls().filter(|it| it.id.incarnation() == life).cloned()));
-    own.retain(|it| shards.record(it.id).is_some_and(|current| Arc::ptr_eq(it, &current)));
+    let (shards, life, mut own) = (
+        node.cluster().shards(),
+        node.cluster().booted().incarnation,
+        Vec::new(),
+    );
+    shards.read(|_, _, state| {
+        own.extend(
+            state
+                .calls()
+                .filter(|it| it.id.incarnation() == life)
+                .cloned(),
+        )
+    });
+    own.retain(|it| {
+        shards
+            .record(it.id)
+            .is_some_and(|current| Arc::ptr_eq(it, &current))
+    });
     own
 }
 
@@ -243,22 +267,36 @@ pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
 pub(crate) fn records(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
     let (mut records, cluster) = (in_shards(node), node.cluster());
     let held = cluster.read(|state| state.held(cluster.node()));
-    for held in held.into_iter().filter(|it| cluster.shards().has_read_frozen_calls(it.home)) {
+    for held in held
+        .into_iter()
+        .filter(|it| cluster.shards().has_read_frozen_calls(it.home))
+    {
         let mut all = cluster.shards().records(held.home);
-        cluster.read(|state| all.retain(|it| it.epoch < held.epoch && state.summary(it.id).is_some()));
+        cluster
+            .read(|state| all.retain(|it| it.epoch < held.epoch && state.summary(it.id).is_some()));
         records.extend(all);
     }
-    node.cluster().read(|state| records.extend(state.calls().cloned()));
+    node.cluster()
+        .read(|state| records.extend(state.calls().cloned()));
     records
 }
 
 /// The CDRs on a node's disk that no check has seen, by number. A lagging replica may create and drop one at once.
-pub(crate) fn unseen_cdrs(node: &NodeHandle, is_seen: impl Fn(u64) -> bool) -> Vec<(u64, serde_json::Value)> {
+pub(crate) fn unseen_cdrs(
+    node: &NodeHandle,
+    is_seen: impl Fn(u64) -> bool,
+) -> Vec<(u64, serde_json::Value)> {
     if (1..=node.cluster().read(State::cdrs_made)).all(&is_seen) {
         return Vec::new();
     }
-    let written = node.cluster().cdrs(&CdrFilter::default()).unwrap_or_default().into_iter();
-    written.filter_map(|cdr| Some((cdr["seq"].as_u64().filter(|it| !is_seen(*it))?, cdr))).collect()
+    let written = node
+        .cluster()
+        .cdrs(&CdrFilter::default())
+        .unwrap_or_default()
+        .into_iter();
+    written
+        .filter_map(|cdr| Some((cdr["seq"].as_u64().filter(|it| !is_seen(*it))?, cdr)))
+        .collect()
 }
 
 /// Each replica's applied index at the last check. A replica that applies several entries at once hides the states
@@ -289,8 +327,15 @@ pub struct Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (ms, us) = (self.at.as_nanos() / 1_000_000, self.at.as_nanos() / 1_000 % 1_000);
-        write!(f, "step {}, {ms}.{us:03} ms: {}: {}", self.step, self.clause, self.found)
+        let (ms, us) = (
+            self.at.as_nanos() / 1_000_000,
+            self.at.as_nanos() / 1_000 % 1_000,
+        );
+        write!(
+            f,
+            "step {}, {ms}.{us:03} ms: {}: {}",
+            self.step, self.clause, self.found
+        )
     }
 }
 
@@ -310,23 +355,36 @@ impl Watch {
     /// Takes the nodes as they are now; gives those whose copy has changed.
     fn move_on(&mut self, nodes: &[NodeHandle]) -> Vec<NodeHandle> {
         self.nodes = nodes.to_vec();
-        self.seen.retain(|id, _| nodes.iter().any(|node| node.cluster().node().0 == *id));
+        self.seen
+            .retain(|id, _| nodes.iter().any(|node| node.cluster().node().0 == *id));
         let seen = &mut self.seen;
         let moved = nodes.iter().filter(|node| {
             let mut applied = node.cluster().applied();
-            node.cluster().shards().read(|_, (index, _), _| applied += index << 32);
+            node.cluster()
+                .shards()
+                .read(|_, (index, _), _| applied += index << 32);
             seen.insert(node.cluster().node().0, applied) != Some(applied)
         });
         moved.cloned().collect()
     }
 
     fn ask(&mut self, at: Instant, mut ask: impl FnMut(&mut dyn Invariant) -> Option<String>) {
-        let Watch { invariants, violations, trace, .. } = self;
+        let Watch {
+            invariants,
+            violations,
+            trace,
+            ..
+        } = self;
         for invariant in invariants {
             if let Some(found) = ask(&mut **invariant) {
                 keep_first(
                     violations,
-                    Violation { at, step: trace.steps(), clause: invariant.clause(), found },
+                    Violation {
+                        at,
+                        step: trace.steps(),
+                        clause: invariant.clause(),
+                        found,
+                    },
                 );
             }
         }
@@ -336,7 +394,10 @@ impl Watch {
 /// Keeps the first violation of each invariant. A known failure does not hide another violation of its invariant.
 fn keep_first(violations: &mut Vec<Violation>, new: Violation) {
     let key = |violation: &Violation| (violation.clause, known_failures::described_by(violation));
-    if violations.iter().all(|violation| key(violation) != key(&new)) {
+    if violations
+        .iter()
+        .all(|violation| key(violation) != key(&new))
+    {
         violations.push(new);
     }
 }
@@ -363,7 +424,16 @@ impl Oracle {
         let nodes = std::mem::take(&mut watch.nodes);
         let message = SipText::read(bytes);
         let Hop { from, to, line } = way;
-        let sent = Sent { at, life, from, to, line, bytes, message, nodes: &nodes };
+        let sent = Sent {
+            at,
+            life,
+            from,
+            to,
+            line,
+            bytes,
+            message,
+            nodes: &nodes,
+        };
         watch.ask(at, |invariant| invariant.sent(&sent));
         watch.nodes = nodes;
     }
@@ -372,21 +442,32 @@ impl Oracle {
     pub fn look(&self, view: &View<'_>) {
         let mut watch = self.lock();
         let moved = watch.move_on(view.nodes);
-        let view = View { moved: &moved, ..*view };
+        let view = View {
+            moved: &moved,
+            ..*view
+        };
         watch.ask(view.at, |it| it.look(&view));
     }
 
     /// Records a violation found outside the watched invariants.
     pub fn found(&self, at: Instant, clause: &'static str, found: String) {
         let mut watch = self.lock();
-        let violation = Violation { at, step: watch.trace.steps(), clause, found };
+        let violation = Violation {
+            at,
+            step: watch.trace.steps(),
+            clause,
+            found,
+        };
         keep_first(&mut watch.violations, violation);
     }
 
     /// Runs the final checks. Returns the first violation of each invariant.
     pub fn end(&self, view: &View<'_>) -> Vec<Violation> {
         let mut watch = self.lock();
-        let view = View { moved: view.nodes, ..*view };
+        let view = View {
+            moved: view.nodes,
+            ..*view
+        };
         watch.ask(view.at, |it| it.end(&view));
         watch.violations.clone()
     }
@@ -401,13 +482,19 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let effects = &world.effects;
     let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
     let minority = MuteMinority::new(homes.clone(), detect / 2, effects.clone());
-    let early = NothingEarly::new(effects.clone(), plan.variety).keeping(plan.keeps_floating().is_some());
+    let early =
+        NothingEarly::new(effects.clone(), plan.variety).keeping(plan.keeps_floating().is_some());
     let mut all = of_channels();
     all.extend(of_attempts(plan, world));
     all.extend::<[Box<dyn Invariant>; _]>([
         Box::new(CountedOnce::new(plan)),
         Box::new(NoFalseRefusal::new(effects.clone())),
-        Box::new(ExceptKept::new(plan, world, |_| true, OneSender::new(homes.clone()))),
+        Box::new(ExceptKept::new(
+            plan,
+            world,
+            |_| true,
+            OneSender::new(homes.clone()),
+        )),
         Box::new(OneClaimant),
         Box::new(NoLongLease::new(detect / 2)),
         Box::new(ExceptKept::new(plan, world, |_| true, minority)),
@@ -436,7 +523,8 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(Hidden::new(effects.clone())),
     ]);
     all.extend(
-        plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid, plan.variety)) as Box<dyn Invariant>),
+        plan.prepaid()
+            .map(|prepaid| Box::new(PaidFor::new(prepaid, plan.variety)) as Box<dyn Invariant>),
     );
     all.extend(elected::LeaderIsElected::new(plan).map(|it| Box::new(it) as Box<dyn Invariant>));
     all.extend(kept::checks(plan, world));
@@ -449,13 +537,20 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     if plan.limits != crate::limits::Limits::default() {
         all.push(Box::new(rates::Rates::new(plan, effects.clone())));
     }
-    if plan.limits.paid_legs.is_some() || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some()) {
+    if plan.limits.paid_legs.is_some()
+        || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some())
+    {
         all.push(Box::new(paid_legs::PaidLegs));
     }
     if plan.variety.decks {
         all.push(Box::new(decks::DeckIsWhole));
     }
-    if !plan.old && plan.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
+    if !plan.old
+        && plan
+            .faults
+            .iter()
+            .any(|fault| fault.kind == Kind::NatRebinding)
+    {
         all.push(Box::new(rebound::FollowsRebinding::default()));
     }
     if plan.shard_size > 0 {
@@ -475,25 +570,41 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
 
 /// The invariants about the channels that calls hold and wait for.
 fn of_channels() -> Vec<Box<dyn Invariant>> {
-    vec![Box::new(Limits::default()), Box::new(Slots::default()), Box::new(queues::InOrder::default())]
+    vec![
+        Box::new(Limits::default()),
+        Box::new(Slots::default()),
+        Box::new(queues::InOrder::default()),
+    ]
 }
 
 /// The observer of DNS faults, and I-9 for the legs of calls with parties of their own.
 fn of_attempts(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
     let legs = early_legs::NoLegEarly::new(world.effects.clone());
-    let mut all: Vec<Box<dyn Invariant>> =
-        vec![Box::new(ExceptKept::new(plan, world, kept::is_ok_to_bye, legs))];
+    let mut all: Vec<Box<dyn Invariant>> = vec![Box::new(ExceptKept::new(
+        plan,
+        world,
+        kept::is_ok_to_bye,
+        legs,
+    ))];
     if plan.faults.iter().any(|fault| fault.kind.needs_names()) {
-        all.push(Box::new(resolutions::Resolutions::new(world.effects.clone())));
+        all.push(Box::new(resolutions::Resolutions::new(
+            world.effects.clone(),
+        )));
     }
     all
 }
 
 /// The additional invariants of a world with accounts.
 pub fn of_accounts(plan: &Plan, settled: &Settled, world: &World) -> Vec<Box<dyn Invariant>> {
-    let Settled { accounts, registrar, desk } = settled;
+    let Settled {
+        accounts,
+        registrar,
+        desk,
+    } = settled;
     let effects = world.effects.clone();
-    let forged = Forged(Box::new(move || effects.counts().contains_key(&Kind::Corruption)));
+    let forged = Forged(Box::new(move || {
+        effects.counts().contains_key(&Kind::Corruption)
+    }));
     let from = accounts::settled(plan, accounts);
     let mut all: Vec<Box<dyn Invariant>> = vec![
         Box::new(OneRegistrant::default()),
@@ -501,6 +612,9 @@ pub fn of_accounts(plan: &Plan, settled: &Settled, world: &World) -> Vec<Box<dyn
         Box::new(NoLeak::new(plan, accounts)),
         Box::new(DeafToStrangers),
     ];
-    all.extend(desk.iter().map(|desk| Box::new(Bound::new(desk.clone())) as Box<dyn Invariant>));
+    all.extend(
+        desk.iter()
+            .map(|desk| Box::new(Bound::new(desk.clone())) as Box<dyn Invariant>),
+    );
     all
 }

@@ -28,8 +28,16 @@ impl MuteInShards {
     /// Takes those that are mute now; gives one that has begun to wait for a shard.
     fn see(&mut self, now: Instant, mute: Vec<Mute>) -> Option<NodeId> {
         let (before, mut found) = (std::mem::take(&mut self.quiet), None);
-        for Mute { node, sent_until, waits } in mute {
-            let since = before.get(&node).filter(|(until, _)| *until == sent_until).map_or(now, |it| it.1);
+        for Mute {
+            node,
+            sent_until,
+            waits,
+        } in mute
+        {
+            let since = before
+                .get(&node)
+                .filter(|(until, _)| *until == sent_until)
+                .map_or(now, |it| it.1);
             if !waits {
                 self.quiet.insert(node, (sent_until, since));
             } else if now.since(since) > LAST_BEAT {
@@ -47,11 +55,13 @@ impl Invariant for MuteInShards {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let nodes = view.nodes.iter().map(NodeHandle::cluster);
-        let mute = nodes.filter(|it| view.up.contains(&it.node().0) && !it.may_send()).map(|it| Mute {
-            node: it.node(),
-            sent_until: it.sends_until(),
-            waits: !it.shards().longest_wait().is_zero(),
-        });
+        let mute = nodes
+            .filter(|it| view.up.contains(&it.node().0) && !it.may_send())
+            .map(|it| Mute {
+                node: it.node(),
+                sent_until: it.sends_until(),
+                waits: !it.shards().longest_wait().is_zero(),
+            });
         let node = self.see(view.at, mute.collect())?;
         Some(format!("a call of node {node} waits for its shard"))
     }
@@ -67,8 +77,18 @@ mod tests {
     #[test]
     fn i56_a_wait_that_begins_long_after_the_last_lease_is_found() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        for (ms, sent_until, is_found) in [(1_201, 900, true), (1_200, 900, false), (1_201, 1_199, false)] {
-            let mute = |until, waits| vec![Mute { node: NodeId(1), sent_until: Some(at(until)), waits }];
+        for (ms, sent_until, is_found) in [
+            (1_201, 900, true),
+            (1_200, 900, false),
+            (1_201, 1_199, false),
+        ] {
+            let mute = |until, waits| {
+                vec![Mute {
+                    node: NodeId(1),
+                    sent_until: Some(at(until)),
+                    waits,
+                }]
+            };
             let mut invariant = MuteInShards::default();
             assert_eq!(invariant.see(at(1_000), mute(900, false)), None);
             assert_eq!(

@@ -27,7 +27,10 @@ fn description(bytes: &[u8]) -> Option<(u64, &str)> {
     let body = std::str::from_utf8(bytes.get(at + 4..)?).ok()?;
     let sdp = &body[body.find("v=0\r\n")?..];
     // No line of SDP begins as a boundary does (RFC 2046 §5.1.1).
-    let sdp = sdp.split_once("\r\n--").map_or(sdp, |(sdp, _)| sdp).trim_end();
+    let sdp = sdp
+        .split_once("\r\n--")
+        .map_or(sdp, |(sdp, _)| sdp)
+        .trim_end();
     let origin = sdp.lines().find_map(|line| line.strip_prefix("o="))?;
     let version = origin.split(' ').nth(2)?.parse().ok()?;
     Some((version, sdp))
@@ -36,7 +39,12 @@ fn description(bytes: &[u8]) -> Option<(u64, &str)> {
 impl OneOffer {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> OneOffer {
-        OneOffer { effects, legs: BTreeMap::new(), offers: BTreeMap::new(), crossed: BTreeSet::new() }
+        OneOffer {
+            effects,
+            legs: BTreeMap::new(),
+            offers: BTreeMap::new(),
+            crossed: BTreeSet::new(),
+        }
     }
 
     fn says(&mut self, leg: (String, SocketAddr), version: u64, text: &str) -> Option<String> {
@@ -47,10 +55,17 @@ impl OneOffer {
             // A retransmission, perhaps after newer versions: a 2xx is repeated until it is acknowledged.
             Some(known) if known == text => None,
             Some(known) => {
-                let lines = known.lines().zip(text.lines()).find(|(old, new)| old != new);
-                Some(format!("{to} hears another description under version {version}: {lines:?}"))
+                let lines = known
+                    .lines()
+                    .zip(text.lines())
+                    .find(|(old, new)| old != new);
+                Some(format!(
+                    "{to} hears another description under version {version}: {lines:?}"
+                ))
             }
-            None if version < newest => Some(format!("{to} hears version {version} after {newest}")),
+            None if version < newest => {
+                Some(format!("{to} hears version {version} after {newest}"))
+            }
             None => {
                 said.insert(version, text.to_owned());
                 None
@@ -69,11 +84,14 @@ impl Invariant for OneOffer {
         let call_id = || message.call_id.to_owned();
         if sent.life.node() == 0 {
             if message.is_final_to_invite() == Some(491) {
-                self.crossed.insert((call_id(), *self.offers.get(&(call_id(), message.cseq.0))?));
+                self.crossed
+                    .insert((call_id(), *self.offers.get(&(call_id(), message.cseq.0))?));
             }
             return None;
         }
-        let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_forged(*number))?;
         let (version, text) = description(sent.bytes)?;
         if message.start == Start::Request("INVITE") {
             self.offers.insert((call_id(), message.cseq.0), version);
@@ -81,14 +99,23 @@ impl Invariant for OneOffer {
         // The first copy of a 200 may never have left its node. Its peer refuses later offers until it has one.
         if message.is_final_to_invite() == Some(200)
             && let Some(said) = self.legs.get_mut(&(call_id(), sent.to))
-            && said.range(version + 1..).all(|(later, _)| self.crossed.contains(&(call_id(), *later)))
+            && said
+                .range(version + 1..)
+                .all(|(later, _)| self.crossed.contains(&(call_id(), *later)))
         {
             said.entry(version).or_insert_with(|| text.to_owned());
         }
         // A released fork has its own dialog and gets one SDP, which rejects its offer.
         let is_let_go = message.cseq.1 == "ACK"
-            && text.lines().filter(|it| it.starts_with("m=")).all(|it| it.split(' ').nth(1) == Some("0"));
-        let leg = format!("{}{}", message.call_id, if is_let_go { message.to_tag } else { "" });
+            && text
+                .lines()
+                .filter(|it| it.starts_with("m="))
+                .all(|it| it.split(' ').nth(1) == Some("0"));
+        let leg = format!(
+            "{}{}",
+            message.call_id,
+            if is_let_go { message.to_tag } else { "" }
+        );
         let found = self.says((leg, sent.to), version, text);
         found.map(|found| format!("call #{number}: {found}"))
     }
@@ -108,7 +135,10 @@ mod tests {
         assert_eq!(offers.says(leg(), 1, "a"), None, "an old answer, repeated");
         assert!(offers.says(leg(), 2, "c").is_some());
         assert_eq!(offers.says(leg(), 5, "d"), None);
-        assert!(offers.says(leg(), 3, "e").is_some(), "a new one under an older version");
+        assert!(
+            offers.says(leg(), 3, "e").is_some(),
+            "a new one under an older version"
+        );
     }
 
     #[test]
@@ -123,7 +153,8 @@ mod tests {
 
     #[test]
     fn the_version_is_the_third_word_of_the_origin() {
-        let bytes = b"SIP/2.0 200 OK\r\nCall-ID: c\r\n\r\nv=0\r\no=- 7 12 IN IP4 10.0.9.1\r\ns=-\r\n";
+        let bytes =
+            b"SIP/2.0 200 OK\r\nCall-ID: c\r\n\r\nv=0\r\no=- 7 12 IN IP4 10.0.9.1\r\ns=-\r\n";
         assert_eq!(description(bytes).map(|(version, _)| version), Some(12));
         assert_eq!(description(b"SIP/2.0 200 OK\r\n\r\n"), None);
     }

@@ -18,10 +18,18 @@ pub(super) struct OutageCounts {
 
 impl OutageCounts {
     pub(super) fn new(plan: &Plan) -> Option<OutageCounts> {
-        let outage = plan.faults.iter().find(|fault| fault.kind == Kind::LongOutage)?;
-        let steps =
-            plan.faults.iter().filter(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong));
-        (steps.count() == 0).then_some(OutageCounts { begins: outage.from, before: None })
+        let outage = plan
+            .faults
+            .iter()
+            .find(|fault| fault.kind == Kind::LongOutage)?;
+        let steps = plan
+            .faults
+            .iter()
+            .filter(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong));
+        (steps.count() == 0).then_some(OutageCounts {
+            begins: outage.from,
+            before: None,
+        })
     }
 }
 
@@ -31,7 +39,11 @@ fn window_time(node: &NodeHandle) -> Option<ClusterTime> {
         return None;
     }
     let elapsed = node.cluster().time();
-    node.cluster().read(|state| state.is_calendar_settled().then(|| state.calendar().with_outages(elapsed)))
+    node.cluster().read(|state| {
+        state
+            .is_calendar_settled()
+            .then(|| state.calendar().with_outages(elapsed))
+    })
 }
 
 impl Invariant for OutageCounts {

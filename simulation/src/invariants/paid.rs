@@ -29,7 +29,13 @@ pub struct PaidFor {
 impl PaidFor {
     /// Creates the check for this prepaid mode.
     pub fn new(prepaid: Prepaid, variety: Variety) -> PaidFor {
-        PaidFor { prepaid, variety, tenant: tenant(), billed: BTreeMap::new(), reported: BTreeSet::new() }
+        PaidFor {
+            prepaid,
+            variety,
+            tenant: tenant(),
+            billed: BTreeMap::new(),
+            reported: BTreeSet::new(),
+        }
     }
 
     /// Whether the tenant pays for a CDR. The callers' tenant pays for all but those of conversations.
@@ -41,18 +47,24 @@ impl PaidFor {
     /// Whether an emergency call ended when the tenant had no money left. It reserves none, and is charged what is free.
     fn is_emergency_without_money(&self, cdr: &Cdr) -> bool {
         matches!(self.prepaid, Prepaid::Calls(_))
-            && number_in(cdr.facts.to.as_bytes()).is_some_and(|number| self.variety.is_emergency(number))
+            && number_in(cdr.facts.to.as_bytes())
+                .is_some_and(|number| self.variety.is_emergency(number))
             && cdr.events.iter().any(|event| event == "balance-used-up")
     }
 
     /// Compares the amount of a CDR with the recomputed cost. Returns the violation, if any.
     fn check_amount(&self, cdr: &Cdr, amount: Option<u64>, now: Instant) -> Option<String> {
-        let lasted = cdr.answered_at.map(|answered| u64::try_from(cdr.ended_at.0 - answered.0).unwrap_or(0));
+        let lasted = cdr
+            .answered_at
+            .map(|answered| u64::try_from(cdr.ended_at.0 - answered.0).unwrap_or(0));
         let cost = lasted.map_or(0, |ms| self.prepaid.cost(ms));
         if amount == Some(cost) || (amount == Some(0) && self.is_emergency_without_money(cdr)) {
             return None;
         }
-        let found = format!("call {} costs {cost} millionths, and its record says {amount:?}", cdr.id);
+        let found = format!(
+            "call {} costs {cost} millionths, and its record says {amount:?}",
+            cdr.id
+        );
         Some(match lasted.filter(|ms| *ms > now.as_nanos() / 1_000_000) {
             Some(ms) => format!("{found}; its {ms} ms are longer than the whole run"),
             None => found,
@@ -65,7 +77,11 @@ impl PaidFor {
             if !Self::pays(cdr) {
                 continue;
             }
-            let amount = cdr.price.as_ref().and_then(|price| price.amount).map(|amount| amount.0);
+            let amount = cdr
+                .price
+                .as_ref()
+                .and_then(|price| price.amount)
+                .map(|amount| amount.0);
             self.billed.insert(number, amount.unwrap_or_default());
             if found.is_none() && !self.reported.contains(&number) {
                 found = self.check_amount(cdr, amount, now);
@@ -77,11 +93,16 @@ impl PaidFor {
         if found.is_some() {
             return found;
         }
-        let (money, reserved) = state.balance(&self.tenant).map_or((0, 0), |it| (it.money.0, it.reserved.0));
+        let (money, reserved) = state
+            .balance(&self.tenant)
+            .map_or((0, 0), |it| (it.money.0, it.reserved.0));
         let owed = i128::from(reserved) - i128::from(money);
         let credit = self.prepaid.credit().0;
         (owed > i128::from(credit)).then(|| {
-            format!("{} millionths are spent and {reserved} set aside, of {credit}", money.unsigned_abs())
+            format!(
+                "{} millionths are spent and {reserved} set aside, of {credit}",
+                money.unsigned_abs()
+            )
         })
     }
 }
@@ -92,7 +113,9 @@ impl Invariant for PaidFor {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| node.cluster().read(|state| self.check(state, view.at)))
+        view.moved
+            .iter()
+            .find_map(|node| node.cluster().read(|state| self.check(state, view.at)))
     }
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {

@@ -46,9 +46,10 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
     for (number, story) in &stories.calls {
         let is_timed_out = |end: &End| match &end.ended {
-            Some((at, Outcome::TimedOut(_) | Outcome::Broken(Violation::Missing { header: "PRACK" }))) => {
-                plan.faults.iter().any(|fault| fault.explains_timeout(*at))
-            }
+            Some((
+                at,
+                Outcome::TimedOut(_) | Outcome::Broken(Violation::Missing { header: "PRACK" }),
+            )) => plan.faults.iter().any(|fault| fault.explains_timeout(*at)),
             _ => false,
         };
         if story.ends().any(is_timed_out) {
@@ -58,7 +59,15 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
         let node = called(*number).and_then(|call| node_at(call.to));
         let adoption = effects.adoption(*number);
         let is_emergency = plan.variety.is_emergency(*number);
-        let judged = Judged { number: *number, limited, effects, plan, node, adoption, is_emergency };
+        let judged = Judged {
+            number: *number,
+            limited,
+            effects,
+            plan,
+            node,
+            adoption,
+            is_emergency,
+        };
         let verdict = judge_call(story, &judged);
         for (clause, found) in verdict.violations {
             oracle.found(at, clause, format!("call #{number}: {found}"));
@@ -69,11 +78,19 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     }
     let changed = effects.counts().contains_key(&Kind::Corruption);
     if stories.unknown > 0 && !changed {
-        oracle.found(at, CALLED, format!("{} calls to numbers that nobody dialled", stories.unknown));
+        oracle.found(
+            at,
+            CALLED,
+            format!("{} calls to numbers that nobody dialled", stories.unknown),
+        );
     }
     // Peers never break the framing of a stream; only corruption may.
     if let (false, Some(peer)) = (changed, effects.any_shut()) {
-        oracle.found(at, HEARD, format!("the connection of {peer} is closed for what came on it"));
+        oracle.found(
+            at,
+            HEARD,
+            format!("the connection of {peer} is closed for what came on it"),
+        );
     }
     let harmless = effects
         .counts()
@@ -129,11 +146,18 @@ struct Verdict {
 fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
     let mut verdict = Verdict::default();
     if let Some(end) = story.ends().find(|end| end.ended.is_none()) {
-        verdict.violations.push((ENDS, format!("at {} it goes on for ever", end.peer)));
+        verdict
+            .violations
+            .push((ENDS, format!("at {} it goes on for ever", end.peer)));
     }
-    verdict.exceptions.extend(judged.effects.harm_to(judged.number));
+    verdict
+        .exceptions
+        .extend(judged.effects.harm_to(judged.number));
     if !verdict.exceptions.is_empty()
-        || judged.effects.exceptions(judged.number).contains(&Exception::DnsFault)
+        || judged
+            .effects
+            .exceptions(judged.number)
+            .contains(&Exception::DnsFault)
     {
         return verdict;
     }
@@ -144,19 +168,32 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
         } else if let Some(exception) = judged.effects.lateness(judged.number) {
             verdict.exceptions.insert(exception);
         } else {
-            verdict.violations.push((RINGS, format!("{} and {} ring at once", first.peer, second.peer)));
+            verdict.violations.push((
+                RINGS,
+                format!("{} and {} ring at once", first.peer, second.peer),
+            ));
         }
     }
     for end in story.ends() {
-        let Some((at, how)) = &end.ended else { continue };
+        let Some((at, how)) = &end.ended else {
+            continue;
+        };
         if is_planned(end, story, judged) {
             continue;
         }
         if let Some(exception) = exception_for(end, story, judged) {
             verdict.exceptions.insert(exception);
         } else {
-            let clause = if end.answered.is_some() { SURVIVES } else { PLANNED };
-            let found = format!("at {} it ends at {} ms: {how}", end.peer, at.as_nanos() / 1_000_000);
+            let clause = if end.answered.is_some() {
+                SURVIVES
+            } else {
+                PLANNED
+            };
+            let found = format!(
+                "at {} it ends at {} ms: {how}",
+                end.peer,
+                at.as_nanos() / 1_000_000
+            );
             verdict.violations.push((clause, found));
         }
     }
@@ -164,12 +201,17 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
 }
 
 fn is_calling_end(end: &End, story: &Story) -> bool {
-    story.caller.as_ref().is_some_and(|caller| std::ptr::eq(end, caller))
+    story
+        .caller
+        .as_ref()
+        .is_some_and(|caller| std::ptr::eq(end, caller))
 }
 
 /// Whether an end's outcome follows from what the peers decided, or from a limit.
 fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
-    let Some((at, how)) = &end.ended else { return false };
+    let Some((at, how)) = &end.ended else {
+        return false;
+    };
     match how {
         Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged => true,
         Outcome::Refused(504) if has_no_address(story, judged) => true,
@@ -177,8 +219,14 @@ fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
         Outcome::Refused(_) => {
             is_calling_end(end, story) && (judged.limited || story.callees.iter().any(has_refused))
         }
-        Outcome::Broken(violation @ Violation::UnexpectedResponse { status, method: "INVITE" }) => {
-            is_challenge(violation, judged) || was_pending(*status, end, *at + judged.delay(), story)
+        Outcome::Broken(
+            violation @ Violation::UnexpectedResponse {
+                status,
+                method: "INVITE",
+            },
+        ) => {
+            is_challenge(violation, judged)
+                || was_pending(*status, end, *at + judged.delay(), story)
         }
         Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
     }
@@ -189,7 +237,9 @@ fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Except
     let (at, how) = end.ended.as_ref()?;
     let is_caller = is_calling_end(end, story);
     match how {
-        Outcome::Refused(_) if is_caller && judged.rang_at_lost_home() => Some(Exception::FixedHomeLost),
+        Outcome::Refused(_) if is_caller && judged.rang_at_lost_home() => {
+            Some(Exception::FixedHomeLost)
+        }
         Outcome::Refused(_) if is_caller && judged.effects.is_misresolved(judged.number) => {
             Some(Exception::Unresolved)
         }
@@ -198,10 +248,13 @@ fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Except
         }
         Outcome::Refused(_) if is_caller => {
             // A node without a lease reaches no callee, and need not be declared dead meanwhile.
-            let had_no_lease = story.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
+            let had_no_lease =
+                story.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
             (had_no_lease || is_excused(end, *at, judged)).then_some(Exception::Unavailable)
         }
-        Outcome::HungUp if story.ends().any(|end| is_lost(end, judged)) => Some(Exception::FixedHomeLost),
+        Outcome::HungUp if story.ends().any(|end| is_lost(end, judged)) => {
+            Some(Exception::FixedHomeLost)
+        }
         Outcome::HungUp if is_held_back(judged) => Some(Exception::ReinviteForbidden),
         Outcome::TimedOut(awaited) => exception_for_timeout(awaited, end, *at, story, judged),
         Outcome::Broken(violation) => exception_for_violation(violation, end, *at, story, judged),
@@ -218,15 +271,22 @@ fn exception_for_timeout(
 ) -> Option<Exception> {
     let declined = story.callees.iter().any(has_refused);
     match awaited {
-        _ if judged.effects.is_interrupted(judged.number) => Some(Exception::TransactionInterrupted),
+        _ if judged.effects.is_interrupted(judged.number) => {
+            Some(Exception::TransactionInterrupted)
+        }
         _ if is_unspoken(end, at, judged) => Some(Exception::RefusalLost),
         _ if is_crossed(end, story, judged) => Some(Exception::ByeBeforeAck),
-        "final after CANCEL" if declined && died_amid(story, judged, at) => Some(Exception::RefusalLost),
-        // The callee answered a cancelled call whose node was lost: no node is left to send ACK and BYE.
-        "ACK" if has_given_up(story) => {
-            judged.effects.any_took_none(end.began, answered_by(at)).then_some(Exception::LateAnswer)
+        "final after CANCEL" if declined && died_amid(story, judged, at) => {
+            Some(Exception::RefusalLost)
         }
-        "ACK of a refusal" if died_amid(story, judged, answered_by(at)) => Some(Exception::RefusalLost),
+        // The callee answered a cancelled call whose node was lost: no node is left to send ACK and BYE.
+        "ACK" if has_given_up(story) => judged
+            .effects
+            .any_took_none(end.began, answered_by(at))
+            .then_some(Exception::LateAnswer),
+        "ACK of a refusal" if died_amid(story, judged, answered_by(at)) => {
+            Some(Exception::RefusalLost)
+        }
         _ if is_refused_a_stream(end, at, judged) => Some(Exception::ConnectionRefused),
         _ => is_lost(end, judged).then_some(Exception::FixedHomeLost),
     }
@@ -242,34 +302,53 @@ fn exception_for_violation(
     // No other node knows an emergency call that was admitted without a majority (docs/internals/leases.md).
     let is_unrecorded = judged.is_emergency
         && judged.adoption.is_none()
-        && judged.node.is_some_and(|node| judged.effects.took_none_at(node, end.began));
+        && judged
+            .node
+            .is_some_and(|node| judged.effects.took_none_at(node, end.began));
     match violation {
         Violation::UnexpectedResponse { status: 481, .. } if is_unrecorded => {
             Some(Exception::EmergencyWithoutMajority)
         }
         // A retransmitted BYE may find its call ended: its node was lost before responding, or its address was
         // unreachable and the adopting node learnt of the end from the re-INVITE.
-        Violation::UnexpectedResponse { status: 481, method: "BYE" } => {
-            let was_adopted = judged.adoption.is_some_and(|adoption| at.since(adoption.at) < GIVE_UP);
-            let was_interrupted = judged.effects.any_took_none(end.began, at) && is_disturbed(story, judged);
+        Violation::UnexpectedResponse {
+            status: 481,
+            method: "BYE",
+        } => {
+            let was_adopted = judged
+                .adoption
+                .is_some_and(|adoption| at.since(adoption.at) < GIVE_UP);
+            let was_interrupted =
+                judged.effects.any_took_none(end.began, at) && is_disturbed(story, judged);
             (was_adopted || was_interrupted).then_some(Exception::RequestAfterEnd)
         }
-        Violation::UnexpectedResponse { status: 481, method: "INVITE" } => {
-            is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd)
-        }
+        Violation::UnexpectedResponse {
+            status: 481,
+            method: "INVITE",
+        } => is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd),
         // The early dialog has ended with its address (RFC 3261 §12.2.2).
-        Violation::UnexpectedResponse { status: 481, method: "UPDATE" } if judged.rang_at_lost_home() => {
-            Some(Exception::FixedHomeLost)
-        }
-        Violation::ForkLeft | Violation::Missing { header: "ACK of a second answer" }
-            if judged.effects.was_fork_in_transit(judged.number, at - CROSSES, at) =>
+        Violation::UnexpectedResponse {
+            status: 481,
+            method: "UPDATE",
+        } if judged.rang_at_lost_home() => Some(Exception::FixedHomeLost),
+        Violation::ForkLeft
+        | Violation::Missing {
+            header: "ACK of a second answer",
+        } if judged
+            .effects
+            .was_fork_in_transit(judged.number, at - CROSSES, at) =>
         {
             Some(Exception::HarmedMessage)
         }
-        Violation::Missing { header: "ACK of a second answer" } => {
-            judged.effects.any_took_none(end.began, at).then_some(Exception::ByeBeforeAck)
+        Violation::Missing {
+            header: "ACK of a second answer",
+        } => judged
+            .effects
+            .any_took_none(end.began, at)
+            .then_some(Exception::ByeBeforeAck),
+        Violation::ForkLeft => {
+            is_said_to_a_lost_home(end, judged).then_some(Exception::FixedHomeLost)
         }
-        Violation::ForkLeft => is_said_to_a_lost_home(end, judged).then_some(Exception::FixedHomeLost),
         // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
         Violation::Credentials(NO_PROOF) => {
             let was_abandoned = has_given_up(story) || story.callees.len() > 1;
@@ -279,7 +358,8 @@ fn exception_for_violation(
             Some(Exception::FixedHomeLost)
         }
         Violation::Missing { header: "PRACK" } if is_unrecorded => {
-            died_amid(story, judged, end.began + AFTER).then_some(Exception::EmergencyWithoutMajority)
+            died_amid(story, judged, end.began + AFTER)
+                .then_some(Exception::EmergencyWithoutMajority)
         }
         _ => None,
     }
@@ -287,14 +367,23 @@ fn exception_for_violation(
 
 /// Whether a re-INVITE got 403 because the far end challenged it and accepts no credentials.
 fn is_challenge(violation: &Violation, judged: &Judged<'_>) -> bool {
-    *violation == Violation::UnexpectedResponse { status: 403, method: "INVITE" }
-        && judged.plan.variety.accounts.is_some_and(|accounts| accounts.challenges)
+    *violation
+        == Violation::UnexpectedResponse {
+            status: 403,
+            method: "INVITE",
+        }
+        && judged
+            .plan
+            .variety
+            .accounts
+            .is_some_and(|accounts| accounts.challenges)
 }
 
 /// Whether 504 is the right response: the call reached no callee, and DNS really had no address for its target.
 fn has_no_address(story: &Story, judged: &Judged<'_>) -> bool {
-    let removes_address =
-        |fault: &Fault| matches!(fault.kind, Kind::DnsEmpty | Kind::DnsNxdomain) && overlaps(story, fault);
+    let removes_address = |fault: &Fault| {
+        matches!(fault.kind, Kind::DnsEmpty | Kind::DnsNxdomain) && overlaps(story, fault)
+    };
     story.callees.is_empty()
         && judged.effects.is_misresolved(judged.number)
         && judged.plan.faults.iter().any(removes_address)
@@ -303,8 +392,12 @@ fn has_no_address(story: &Story, judged: &Judged<'_>) -> bool {
 /// Whether a fault was under way while a call was.
 fn overlaps(story: &Story, fault: &Fault) -> bool {
     let began = story.ends().map(|end| end.began).min().unwrap_or_default();
-    let ended =
-        story.ends().filter_map(|end| end.ended.as_ref()).map(|(at, _)| *at).max().unwrap_or_default();
+    let ended = story
+        .ends()
+        .filter_map(|end| end.ended.as_ref())
+        .map(|(at, _)| *at)
+        .max()
+        .unwrap_or_default();
     began < fault.until + AFTER && fault.from <= ended
 }
 
@@ -328,7 +421,11 @@ fn is_disturbed(story: &Story, judged: &Judged<'_>) -> bool {
                 | Kind::Reapplication
         )
     };
-    judged.plan.faults.iter().any(|fault| !is_order(fault.kind) && overlaps(story, fault))
+    judged
+        .plan
+        .faults
+        .iter()
+        .any(|fault| !is_order(fault.kind) && overlaps(story, fault))
 }
 
 /// The time by which any available node had received the 2xx of a callee that timed out waiting for its ACK. Later
@@ -339,7 +436,10 @@ fn answered_by(gave_up: Instant) -> Instant {
 
 /// Whether a callee has refused, be that acknowledged or not.
 fn has_refused(end: &End) -> bool {
-    matches!(outcome(end), Some(Outcome::TimedOut("ACK of a refusal") | Outcome::Declined))
+    matches!(
+        outcome(end),
+        Some(Outcome::TimedOut("ACK of a refusal") | Outcome::Declined)
+    )
 }
 
 fn outcome(end: &End) -> Option<&Outcome> {
@@ -349,21 +449,37 @@ fn outcome(end: &End) -> Option<&Outcome> {
 /// Whether a refusal may be justified by a failed disk or a lost quorum.
 fn is_excused(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
     let full = |fault: &Fault| {
-        let disk = matches!(fault.kind, Kind::DiskFull | Kind::FsyncError | Kind::ReadError);
+        let disk = matches!(
+            fault.kind,
+            Kind::DiskFull | Kind::FsyncError | Kind::ReadError
+        );
         disk && end.began < fault.until + AFTER && fault.from < end.began + AFTER
     };
-    let alone = judged.node.is_some_and(|node| judged.effects.took_none(node, end.began, ended));
+    let alone = judged
+        .node
+        .is_some_and(|node| judged.effects.took_none(node, end.began, ended));
     // A node that was stopped or drained, and could not hand its homes over.
     let stops = |fault: &&Fault| {
         let stops = matches!(fault.kind, Kind::Restart | Kind::DrainAndResume);
         stops && fault.from <= ended && end.began <= fault.until + DRAINS
     };
-    let stuck =
-        judged.plan.faults.iter().filter(stops).enumerate().any(|(others, fault)| {
-            others > 0 || judged.effects.lacked_quorum(fault.from, fault.until + DRAINS)
+    let stuck = judged
+        .plan
+        .faults
+        .iter()
+        .filter(stops)
+        .enumerate()
+        .any(|(others, fault)| {
+            others > 0
+                || judged
+                    .effects
+                    .lacked_quorum(fault.from, fault.until + DRAINS)
         });
 
-    alone || stuck || judged.plan.faults.iter().any(full) || judged.effects.lacked_quorum(end.began, ended)
+    alone
+        || stuck
+        || judged.plan.faults.iter().any(full)
+        || judged.effects.lacked_quorum(end.began, ended)
 }
 
 /// Whether a refusal was committed but its node was lost before sending it: a caller that cancels gets 481, and the
@@ -380,8 +496,10 @@ fn is_unspoken(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
 /// Whether a TCP peer sent a request while no node accepted its connection: the request is not retransmitted.
 fn is_refused_a_stream(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
     let variety = judged.plan.variety;
-    let caller = (0..4).any(|place| plan::caller(place) == end.peer && variety.is_caller_over_tcp(place));
-    let callee = (0..4).any(|place| plan::callee(place) == end.peer && variety.is_callee_over_tcp(place));
+    let caller =
+        (0..4).any(|place| plan::caller(place) == end.peer && variety.is_caller_over_tcp(place));
+    let callee =
+        (0..4).any(|place| plan::callee(place) == end.peer && variety.is_callee_over_tcp(place));
     (caller || callee) && judged.effects.was_refused(end.peer.ip(), end.began, ended)
 }
 
@@ -389,15 +507,21 @@ fn is_refused_a_stream(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
 /// and the successor knows only the winning answer.
 fn is_said_to_a_lost_home(end: &End, judged: &Judged<'_>) -> bool {
     let lost = |at: Instant| judged.effects.any_took_none(at, at + CROSSES);
-    let is_away =
-        |at: Instant| judged.node.is_some_and(|node| judged.effects.took_none(node, at, at + CROSSES));
-    end.answered.is_some_and(|at| (judged.adoption.is_some() && lost(at)) || is_away(at))
+    let is_away = |at: Instant| {
+        judged
+            .node
+            .is_some_and(|node| judged.effects.took_none(node, at, at + CROSSES))
+    };
+    end.answered
+        .is_some_and(|at| (judged.adoption.is_some() && lost(at)) || is_away(at))
 }
 
 /// When the other ends of a call have ended.
 fn others_ended(end: &End, story: &Story) -> impl Iterator<Item = Instant> {
     let others = story.ends().filter(move |other| !std::ptr::eq(*other, end));
-    others.filter_map(|other| other.ended.as_ref()).map(|(ended, _)| *ended)
+    others
+        .filter_map(|other| other.ended.as_ref())
+        .map(|(ended, _)| *ended)
 }
 
 /// Whether a pending re-INVITE got 487 because the other end hung up (RFC 3261 §15.1.2).
@@ -411,7 +535,11 @@ fn is_after_the_other(end: &End, at: Instant, story: &Story, judged: &Judged<'_>
     others_ended(end, story).any(|ended| {
         let crossed = ended.since(at).max(at.since(ended)) < CROSSES + judged.delay();
         // It may have retransmitted its BYE to a lost home until the transaction timed out.
-        let said = if ended < at { ended } else { end.began.max(ended - GIVE_UP) };
+        let said = if ended < at {
+            ended
+        } else {
+            end.began.max(ended - GIVE_UP)
+        };
         let unheard = ended.since(at) < GIVE_UP && judged.effects.any_took_none(said, at);
         crossed || unheard && is_disturbed(story, judged)
     })
@@ -420,23 +548,35 @@ fn is_after_the_other(end: &End, at: Instant, story: &Story, judged: &Judged<'_>
 /// Whether ACK and BYE left together, since the caller had given up meanwhile, and came the other way round; or the ACK
 /// came due while its node had no lease, and the callee's next copy of its answer was too late to ask for it.
 fn is_crossed(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
-    let Some((at, Outcome::TimedOut("ACK before BYE"))) = &end.ended else { return false };
+    let Some((at, Outcome::TimedOut("ACK before BYE"))) = &end.ended else {
+        return false;
+    };
     has_given_up(story) || judged.effects.any_took_none(end.began, *at) || !judged.delay().is_zero()
 }
 
 fn has_given_up(story: &Story) -> bool {
-    let gave_up = |how: &Outcome| matches!(how, Outcome::Cancelled | Outcome::TimedOut("final after CANCEL"));
+    let gave_up = |how: &Outcome| {
+        matches!(
+            how,
+            Outcome::Cancelled | Outcome::TimedOut("final after CANCEL")
+        )
+    };
     story.caller.as_ref().and_then(outcome).is_some_and(gave_up)
 }
 
 /// Whether an end of an adopted call timed out on the lost home: a callee awaiting an ACK, or either end awaiting the
 /// response to a request sent as the home was lost, or at any later time if its party forbids re-INVITEs.
 fn is_lost(end: &End, judged: &Judged<'_>) -> bool {
-    let (Some(adoption), Some((at, Outcome::TimedOut(what)))) = (judged.adoption, &end.ended) else {
+    let (Some(adoption), Some((at, Outcome::TimedOut(what)))) = (judged.adoption, &end.ended)
+    else {
         return false;
     };
     let variety = judged.plan.variety;
-    let forbids = if is_caller(end.peer.ip()) { variety.trunk_forbids } else { variety.gateways_forbid };
+    let forbids = if is_caller(end.peer.ip()) {
+        variety.trunk_forbids
+    } else {
+        variety.gateways_forbid
+    };
     // The request was sent 64·T1 before the timeout.
     let told = *at > adoption.at + GIVE_UP + AFTER;
     match *what {
@@ -450,8 +590,11 @@ fn is_lost(end: &End, judged: &Judged<'_>) -> bool {
 /// would move it.
 fn is_held_back(judged: &Judged<'_>) -> bool {
     let forbids = judged.plan.variety.trunk_forbids || judged.plan.variety.gateways_forbid;
-    let stops =
-        judged.plan.faults.iter().any(|fault| matches!(fault.kind, Kind::Restart | Kind::RollingUpgrade));
+    let stops = judged
+        .plan
+        .faults
+        .iter()
+        .any(|fault| matches!(fault.kind, Kind::Restart | Kind::RollingUpgrade));
     judged.node.is_some() && forbids && stops
 }
 
@@ -460,10 +603,13 @@ fn two_rings(story: &Story, transit: Duration) -> Option<(&End, &End)> {
     // A callee rings no more once it has refused, or has sent the call elsewhere: the ACK of that may be long in coming,
     // where its node was lost.
     let ended = |end: &End| end.refused.or(end.ended.as_ref().map(|(at, _)| *at));
-    let mut pairs =
-        story.callees.iter().enumerate().flat_map(|(place, first)| {
-            story.callees.iter().skip(place + 1).map(move |second| (first, second))
-        });
+    let mut pairs = story.callees.iter().enumerate().flat_map(|(place, first)| {
+        story
+            .callees
+            .iter()
+            .skip(place + 1)
+            .map(move |second| (first, second))
+    });
     pairs.find(|(first, second)| {
         let over = ended(first).is_some_and(|at| at <= second.began + transit);
         let unborn = ended(second).is_some_and(|at| at <= first.began + transit);

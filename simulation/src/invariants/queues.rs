@@ -21,37 +21,53 @@ type Callers = BTreeMap<(CallId, Name), (ClusterTime, bool)>;
 
 /// Compares two looks at the callers that wait for one limit. `free` is the number of free channels at the second.
 fn breach(before: &Callers, now: &Callers, free: usize) -> Option<String> {
-    let both = || now.iter().filter_map(|(call, now)| Some((call.0, *before.get(call)?, *now)));
+    let both = || {
+        now.iter()
+            .filter_map(|(call, now)| Some((call.0, *before.get(call)?, *now)))
+    };
     if let Some((call, ..)) = both().find(|(_, was, is)| was.0 != is.0) {
         return Some(format!("call {call} has lost its place"));
     }
-    both().filter(|(_, was, is)| is.1 && !was.1).find_map(|(call, _, (since, _))| {
-        let passed =
-            both().filter(|(other, was, is)| !was.1 && !is.1 && (is.0, *other) < (since, call)).count();
-        (passed > free)
-            .then(|| format!("call {call} has passed {passed} callers, and {free} channels are free"))
-    })
+    both()
+        .filter(|(_, was, is)| is.1 && !was.1)
+        .find_map(|(call, _, (since, _))| {
+            let passed = both()
+                .filter(|(other, was, is)| !was.1 && !is.1 && (is.0, *other) < (since, call))
+                .count();
+            (passed > free).then(|| {
+                format!("call {call} has passed {passed} callers, and {free} channels are free")
+            })
+        })
 }
 
 /// The callers of each limit, read from the records and summaries and not from the state's own index.
 fn read(state: &State) -> BTreeMap<Scope, Callers> {
     let mut queues: BTreeMap<Scope, Callers> = BTreeMap::new();
     for record in state.calls() {
-        let (Some(place), Some(ivr)) = (record.queue(), &record.ivr) else { continue };
+        let (Some(place), Some(ivr)) = (record.queue(), &record.ivr) else {
+            continue;
+        };
         for scope in &place.scopes {
-            queues
-                .entry(scope.clone())
-                .or_default()
-                .insert((record.id, ivr.flow.clone()), (place.since, record.has_target_slots()));
+            queues.entry(scope.clone()).or_default().insert(
+                (record.id, ivr.flow.clone()),
+                (place.since, record.has_target_slots()),
+            );
         }
     }
     let live = state.live();
     for call in live.iter() {
-        let LiveCall::Summary(summary) = call else { continue };
-        let Some(caller) = summary.queued() else { continue };
+        let LiveCall::Summary(summary) = call else {
+            continue;
+        };
+        let Some(caller) = summary.queued() else {
+            continue;
+        };
         for scope in &caller.scopes {
             let callers = queues.entry(scope.clone()).or_default();
-            callers.insert((summary.id, caller.queue.flow.clone()), (caller.since, caller.has_channel));
+            callers.insert(
+                (summary.id, caller.queue.flow.clone()),
+                (caller.since, caller.has_channel),
+            );
         }
     }
     queues
@@ -76,8 +92,11 @@ impl Invariant for InOrder {
             let has_leapt = self.leaps.leapt(id, cluster.applied());
             let before = self.last.entry(id).or_default();
             let found = now.iter().find_map(|(scope, callers)| {
-                let free =
-                    if has_leapt { usize::MAX } else { cluster.read(|state| free_channels(state, scope)) };
+                let free = if has_leapt {
+                    usize::MAX
+                } else {
+                    cluster.read(|state| free_channels(state, scope))
+                };
                 breach(before.get(scope)?, callers, free)
             });
             *before = now;
@@ -94,7 +113,9 @@ mod tests {
         let flow = Name::new("queue").unwrap();
         (1..)
             .zip(all)
-            .map(|(id, (since, is_served))| ((CallId(id), flow.clone()), (ClusterTime(since), is_served)))
+            .map(|(id, (since, is_served))| {
+                ((CallId(id), flow.clone()), (ClusterTime(since), is_served))
+            })
             .collect()
     }
 

@@ -33,15 +33,24 @@ impl Rates {
             (gateway.clone(), 1_000, plan.limits.gateway_per_second),
             (gateway, 60_000, plan.limits.gateway_per_minute),
         ];
-        let limits = limits.into_iter().filter_map(|(party, ms, limit)| Some((party, ms - slack_ms, limit?)));
-        Rates { effects, limits: limits.collect(), admitted: BTreeMap::new() }
+        let limits = limits
+            .into_iter()
+            .filter_map(|(party, ms, limit)| Some((party, ms - slack_ms, limit?)));
+        Rates {
+            effects,
+            limits: limits.collect(),
+            admitted: BTreeMap::new(),
+        }
     }
 }
 
 /// The span of the first `limit + 1` times that lie within one window.
 fn excess(mut times: Vec<u64>, window_ms: u64, limit: u32) -> Option<u64> {
     times.sort_unstable();
-    let spans = times.iter().zip(times.iter().skip(limit as usize)).map(|(first, last)| last - first);
+    let spans = times
+        .iter()
+        .zip(times.iter().skip(limit as usize))
+        .map(|(first, last)| last - first);
     spans.into_iter().find(|span| *span < window_ms)
 }
 
@@ -53,7 +62,12 @@ impl Invariant for Rates {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let is_refusal = sent.life.node() != 0 && matches!(message.start, Start::Response(400..));
-        if is_refusal && sent.bytes.windows(LIMITED.len()).any(|window| window == LIMITED) {
+        if is_refusal
+            && sent
+                .bytes
+                .windows(LIMITED.len())
+                .any(|window| window == LIMITED)
+        {
             self.effects.limit(message.number?);
         }
         None
@@ -61,14 +75,28 @@ impl Invariant for Rates {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.moved {
-            for record in records(node).iter().filter(|record| !record.admit.emergency) {
-                let at = node.cluster().read(|state| state.calendar().with_outages(record.moments.attempt)).0;
-                let Some((current, earlier)) = record.attempts.split_last() else { continue };
+            for record in records(node)
+                .iter()
+                .filter(|record| !record.admit.emergency)
+            {
+                let at = node
+                    .cluster()
+                    .read(|state| state.calendar().with_outages(record.moments.attempt))
+                    .0;
+                let Some((current, earlier)) = record.attempts.split_last() else {
+                    continue;
+                };
                 let caller = earlier.is_empty().then_some(&record.admit.party);
-                let callee =
-                    earlier.iter().all(|tried| tried.party != current.party).then_some(&current.party);
+                let callee = earlier
+                    .iter()
+                    .all(|tried| tried.party != current.party)
+                    .then_some(&current.party);
                 for party in caller.into_iter().chain(callee) {
-                    self.admitted.entry(party.name().clone()).or_default().entry(record.id).or_insert(at);
+                    self.admitted
+                        .entry(party.name().clone())
+                        .or_default()
+                        .entry(record.id)
+                        .or_insert(at);
                 }
             }
         }
@@ -77,8 +105,15 @@ impl Invariant for Rates {
 
     fn end(&mut self, _: &View<'_>) -> Option<String> {
         self.limits.iter().find_map(|(party, window_ms, limit)| {
-            let span_ms = excess(self.admitted.get(party)?.values().copied().collect(), *window_ms, *limit)?;
-            Some(format!("{party} had {} calls within {span_ms} ms, and may have {limit}", limit + 1))
+            let span_ms = excess(
+                self.admitted.get(party)?.values().copied().collect(),
+                *window_ms,
+                *limit,
+            )?;
+            Some(format!(
+                "{party} had {} calls within {span_ms} ms, and may have {limit}",
+                limit + 1
+            ))
         })
     }
 }

@@ -83,7 +83,10 @@ fn uri_in(value: &str) -> Option<&str> {
 
 /// The URI in To, and that of the request: where both differ, a redirect led there.
 pub(crate) fn whom_and_where(bytes: &[u8]) -> Option<(&str, &str)> {
-    Some((uri_in(header(bytes, "To")?)?, head(bytes).split(' ').nth(1)?))
+    Some((
+        uri_in(header(bytes, "To")?)?,
+        head(bytes).split(' ').nth(1)?,
+    ))
 }
 
 /// The URIs of the Contacts of a 3xx, best first.
@@ -97,7 +100,10 @@ fn contacts(bytes: &[u8]) -> Vec<String> {
         })
         .collect();
     contacts.sort_by(|(a, _), (b, _)| b.total_cmp(a));
-    contacts.into_iter().map(|(_, uri)| uri.to_owned()).collect()
+    contacts
+        .into_iter()
+        .map(|(_, uri)| uri.to_owned())
+        .collect()
 }
 
 impl Chain {
@@ -109,9 +115,16 @@ impl Chain {
         max_hops: u8,
         strict: bool,
     ) -> Option<String> {
-        let Invite { call_id, uri, whom, at, .. } = *invite;
+        let Invite {
+            call_id,
+            uri,
+            whom,
+            at,
+            ..
+        } = *invite;
         if let Some(known) = self.asked.iter().find(|asked| asked.call_id == call_id) {
-            return (known.uri != uri).then(|| format!("the INVITE for {} goes to {uri}, too", known.uri));
+            return (known.uri != uri)
+                .then(|| format!("the INVITE for {} goes to {uri}, too", known.uri));
         }
         let followed = (uri != whom).then(|| self.follows(invite, max_hops));
         let hops = followed.as_ref().map_or_else(
@@ -124,12 +137,22 @@ impl Chain {
         );
         let foreign = || {
             let host = uri.split_once('@').map_or("", |(_, host)| host);
-            (uri == whom && !gateways.contains(host)).then(|| format!("{uri} is no gateway's target"))
+            (uri == whom && !gateways.contains(host))
+                .then(|| format!("{uri} is no gateway's target"))
         };
         let wrong = followed.and_then(Result::err).or_else(foreign);
         let wrong = wrong.or_else(|| self.passes_over(uri, max_hops).filter(|_| strict));
         let (call_id, uri, whom) = (call_id.to_owned(), uri.to_owned(), whom.to_owned());
-        self.asked.push(Asked { call_id, uri, whom, at, hops, moved: Vec::new(), heard: false, late: false });
+        self.asked.push(Asked {
+            call_id,
+            uri,
+            whom,
+            at,
+            hops,
+            moved: Vec::new(),
+            heard: false,
+            late: false,
+        });
         wrong
     }
 
@@ -138,13 +161,17 @@ impl Chain {
         let Invite { uri, whom, at, .. } = *invite;
         let mut servers = self.asked.iter().rev().filter(|asked| asked.uri == whom);
         let server = servers.find(|asked| asked.moved.iter().any(|contact| contact == uri));
-        let Some(server) = server else { return Err(format!("nobody has sent it on to {uri}")) };
+        let Some(server) = server else {
+            return Err(format!("nobody has sent it on to {uri}"));
+        };
         if fate(uri) != Fate::Good {
             return Err(format!("it is sent on to {uri}, which is not trusted"));
         }
         // Another host of the same name is another place of the same target (RFC 3263 §4.3).
-        let again =
-            self.asked.iter().find(|asked| asked.uri == uri && (asked.whom != whom || asked.at == at));
+        let again = self
+            .asked
+            .iter()
+            .find(|asked| asked.uri == uri && (asked.whom != whom || asked.at == at));
         if again.is_some() {
             return Err(format!("it is sent on to {uri}, where it has been"));
         }
@@ -152,7 +179,11 @@ impl Chain {
             return Err(format!("it is sent on to {uri}, and rang before"));
         }
         let hops = server.hops + 1;
-        if hops > max_hops { Err(format!("{uri} is {hops} redirects away")) } else { Ok(hops) }
+        if hops > max_hops {
+            Err(format!("{uri} is {hops} redirects away"))
+        } else {
+            Ok(hops)
+        }
     }
 
     /// Reports an attempt at `uri` that skips the Contact required by the last acknowledged 3xx.
@@ -166,19 +197,30 @@ impl Chain {
         let has_number = |contact: &String| {
             fate(contact) == Fate::Strange && contact.split('@').next() == uri.split('@').next()
         };
-        self.asked.iter().find(|asked| asked.moved.iter().any(has_number))
+        self.asked
+            .iter()
+            .find(|asked| asked.moved.iter().any(has_number))
     }
 
     /// The Contact to try next, according to the last attempt's 3xx.
     fn wanted(&self, max_hops: u8) -> Option<&str> {
-        let last = self.asked.last().filter(|last| last.heard && !self.rang && last.hops < max_hops)?;
+        let last = self
+            .asked
+            .last()
+            .filter(|last| last.heard && !self.rang && last.hops < max_hops)?;
         let (_, before) = self.asked.split_last()?;
         // A Contact from an earlier 3xx may still be queued.
         let waits = |contact: &String| before.iter().any(|asked| asked.moved.contains(contact));
         let fresh = |contact: &&String| !self.asked.iter().any(|asked| asked.uri == **contact);
-        let mut good = last.moved.iter().filter(|contact| fate(contact) != Fate::Strange).filter(fresh);
+        let mut good = last
+            .moved
+            .iter()
+            .filter(|contact| fate(contact) != Fate::Strange)
+            .filter(fresh);
         // Do not check further if the best Contact is a trusted name without a usable address.
-        let best = good.next().filter(|contact| fate(contact) == Fate::Good && !waits(contact));
+        let best = good
+            .next()
+            .filter(|contact| fate(contact) == Fate::Good && !waits(contact));
         best.map(String::as_str)
     }
 }
@@ -186,13 +228,26 @@ impl Chain {
 impl Redirected {
     /// Watches the gateways of a plan. Skips calls whose bytes the network corrupted.
     pub fn new(plan: &Plan, effects: Arc<Effects>) -> Redirected {
-        let over = |place| if plan.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
-        let gateways = (0..plan.gateways()).map(|place| format!("{}{}", plan.host_of(place), over(place)));
-        let is_to_desk =
-            |number: &u32| plan.desk().is_some() && is_desks(*number) && !plan.variety.is_emergency(*number);
+        let over = |place| {
+            if plan.variety.is_callee_over_tcp(place) {
+                ";transport=tcp"
+            } else {
+                ""
+            }
+        };
+        let gateways =
+            (0..plan.gateways()).map(|place| format!("{}{}", plan.host_of(place), over(place)));
+        let is_to_desk = |number: &u32| {
+            plan.desk().is_some() && is_desks(*number) && !plan.variety.is_emergency(*number)
+        };
         Redirected {
             effects,
-            to_desk: plan.calls.iter().map(|call| call.number).filter(is_to_desk).collect(),
+            to_desk: plan
+                .calls
+                .iter()
+                .map(|call| call.number)
+                .filter(is_to_desk)
+                .collect(),
             max_hops: plan.variety.redirects.map_or(0, |it| it.max_hops),
             forwards: plan.variety.redirects.is_some_and(|it| it.forwards),
             gateways: gateways.collect(),
@@ -204,17 +259,27 @@ impl Redirected {
 
     /// Observes a message from a peer.
     fn is_told(&mut self, number: u32, message: &SipText<'_>, bytes: &[u8]) {
-        let Some(chain) = self.calls.get_mut(&number) else { return };
+        let Some(chain) = self.calls.get_mut(&number) else {
+            return;
+        };
         chain.given_up |= message.start == Start::Request("CANCEL");
-        chain.rang |= matches!((message.start, message.cseq.1), (Start::Response(101..200), "INVITE"));
+        chain.rang |= matches!(
+            (message.start, message.cseq.1),
+            (Start::Response(101..200), "INVITE")
+        );
         if let (Start::Response(300..400), "INVITE") = (message.start, message.cseq.1)
-            && let Some(asked) = chain.asked.iter_mut().find(|asked| asked.call_id == message.call_id)
+            && let Some(asked) = chain
+                .asked
+                .iter_mut()
+                .find(|asked| asked.call_id == message.call_id)
         {
             // A callee that has forgotten the call may return other Contacts the next time.
             if asked.moved.is_empty() {
                 asked.late = chain.rings.is_some();
             }
-            let fresh = contacts(bytes).into_iter().filter(|contact| !asked.moved.contains(contact));
+            let fresh = contacts(bytes)
+                .into_iter()
+                .filter(|contact| !asked.moved.contains(contact));
             let fresh: Vec<String> = fresh.collect();
             asked.moved.extend(fresh);
             self.has_moved = true;
@@ -223,8 +288,14 @@ impl Redirected {
 
     /// The exception that lets a call pass over the best Contact of a 3xx, if any.
     fn exception(&self, number: u32) -> Option<Exception> {
-        let unresolved = self.effects.is_misresolved(number).then_some(Exception::Unresolved);
-        self.effects.harm_or_adoption(number).or(unresolved).or(self.effects.lateness(number))
+        let unresolved = self
+            .effects
+            .is_misresolved(number)
+            .then_some(Exception::Unresolved);
+        self.effects
+            .harm_or_adoption(number)
+            .or(unresolved)
+            .or(self.effects.lateness(number))
     }
 
     /// Checks a message from a node.
@@ -234,17 +305,38 @@ impl Redirected {
             return None;
         }
         let (to, max_hops) = (sent.to.ip(), self.max_hops);
-        let is_redirected = self.calls.get(&number).is_some_and(|chain| chain.wanted(max_hops).is_some());
-        let is_decision = matches!(message.start, Start::Request("INVITE") | Start::Response(480));
-        let strict = is_redirected && is_decision && !self.effects.excuses(number, self.exception(number));
+        let is_redirected = self
+            .calls
+            .get(&number)
+            .is_some_and(|chain| chain.wanted(max_hops).is_some());
+        let is_decision = matches!(
+            message.start,
+            Start::Request("INVITE") | Start::Response(480)
+        );
+        let strict =
+            is_redirected && is_decision && !self.effects.excuses(number, self.exception(number));
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (whom, uri) = whom_and_where(sent.bytes)?;
             let chain = self.calls.entry(number).or_default();
             // Ringing is committed after the 18x is sent to the caller, and may be lost with its node.
-            let knows = chain.rings.is_some_and(|since| !self.effects.any_took_none(since, sent.at));
-            let invite = Invite { call_id: message.call_id, uri, whom, at: sent.to, knows };
-            if !knows && uri != whom && chain.asked.iter().any(|asked| asked.late && asked.uri == whom) {
+            let knows = chain
+                .rings
+                .is_some_and(|since| !self.effects.any_took_none(since, sent.at));
+            let invite = Invite {
+                call_id: message.call_id,
+                uri,
+                whom,
+                at: sent.to,
+                knows,
+            };
+            if !knows
+                && uri != whom
+                && chain
+                    .asked
+                    .iter()
+                    .any(|asked| asked.late && asked.uri == whom)
+            {
                 self.effects.except(number, Exception::RingingLost);
             }
             let is_forwarded = self.forwards && uri == whom && chain.forwarder_of(uri).is_some();
@@ -254,7 +346,8 @@ impl Redirected {
         match (message.start, message.cseq.1) {
             (Start::Request("ACK"), _) if is_callee(to) => {
                 let last = chain.asked.last_mut();
-                let last = last.filter(|last| last.call_id == message.call_id && !last.moved.is_empty())?;
+                let last =
+                    last.filter(|last| last.call_id == message.call_id && !last.moved.is_empty())?;
                 last.heard = true;
                 None
             }
@@ -264,7 +357,9 @@ impl Redirected {
             }
             // A 480 while a good Contact is untried has no other explanation.
             (Start::Response(480), "INVITE") if is_caller(to) && strict && !chain.given_up => {
-                let wanted = chain.wanted(max_hops).filter(|wanted| !wanted.contains("transport=tcp"))?;
+                let wanted = chain
+                    .wanted(max_hops)
+                    .filter(|wanted| !wanted.contains("transport=tcp"))?;
                 Some(format!("it is sent on to {wanted}, and refused"))
             }
             _ => None,
@@ -275,21 +370,43 @@ impl Redirected {
     fn of_state(&mut self, state: &State, in_shards: &[Arc<CallRecord>]) -> Option<String> {
         for record in state.calls().chain(in_shards) {
             // Another copy may have come further.
-            let seen = self.parties.get(&record.id).map_or(0, |(attempts, _)| *attempts);
-            if let Some(tried) = record.attempts.last().filter(|_| record.attempts.len() > seen) {
-                self.parties.insert(record.id, (record.attempts.len(), tried.party.clone()));
+            let seen = self
+                .parties
+                .get(&record.id)
+                .map_or(0, |(attempts, _)| *attempts);
+            if let Some(tried) = record
+                .attempts
+                .last()
+                .filter(|_| record.attempts.len() > seen)
+            {
+                self.parties
+                    .insert(record.id, (record.attempts.len(), tried.party.clone()));
             }
             if let Some(found) = of_record(record) {
-                return Some(format!("call #{}: {found}", number_of(record).unwrap_or_default()));
+                return Some(format!(
+                    "call #{}: {found}",
+                    number_of(record).unwrap_or_default()
+                ));
             }
         }
         state.cdrs().find_map(|(number, cdr)| {
             let redirect = cdr.redirect.as_ref()?;
-            if cdr.tenant.as_ref().is_some_and(|tenant| crate::conversations::is_name(tenant.as_str())) {
+            if cdr
+                .tenant
+                .as_ref()
+                .is_some_and(|tenant| crate::conversations::is_name(tenant.as_str()))
+            {
                 return None;
             }
-            let owner = if cdr.linked.is_some() { redirects::forwarder() } else { plan::trunk_name() };
-            let known = self.parties.get(&cdr.id).filter(|(attempts, _)| *attempts == cdr.attempts.len());
+            let owner = if cdr.linked.is_some() {
+                redirects::forwarder()
+            } else {
+                plan::trunk_name()
+            };
+            let known = self
+                .parties
+                .get(&cdr.id)
+                .filter(|(attempts, _)| *attempts == cdr.attempts.len());
             // Both are made in one step. A forwarded leg may have been redirected again, and stays its payer's.
             let next = state.cdrs().find(|(other, _)| *other == number + 1);
             let has_forwarded_leg = next.and_then(|(_, next)| next.linked) == Some(cdr.id);
@@ -302,7 +419,11 @@ impl Redirected {
             let lacks = redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
             let (trunk, gateway) = (&cdr.trunk, &cdr.gateway);
             (trunk.as_ref() != Some(&owner) || !by || lacks).then(|| {
-                let lacks = if lacks { ", and no trunk has forwarded it" } else { "" };
+                let lacks = if lacks {
+                    ", and no trunk has forwarded it"
+                } else {
+                    ""
+                };
                 format!(
                     "CDR {number}, sent on by {}, is of {trunk:?} and {gateway:?}{lacks}",
                     redirect.server
@@ -318,8 +439,13 @@ fn of_record(record: &CallRecord) -> Option<String> {
     if record.is_in_flow() && !record.has_target_slots() || record.transfers.is_some() {
         return None;
     }
-    let sent_on = record.target().filter(|target| target.redirected.is_some())?;
-    let server = sent_on.redirected.as_ref().map_or("", |by| by.server.as_str());
+    let sent_on = record
+        .target()
+        .filter(|target| target.redirected.is_some())?;
+    let server = sent_on
+        .redirected
+        .as_ref()
+        .map_or("", |by| by.server.as_str());
     let place = usize::from(record.attempts.last()?.target);
     let mut before = record.admit.plan.targets.get(..place)?.iter().rev();
     let before = before.find(|target| target.uri == server)?;
@@ -329,11 +455,19 @@ fn of_record(record: &CallRecord) -> Option<String> {
         return Some("it is forwarded, and holds no slot of the trunk that does so".to_owned());
     }
     if !forwarded && before.party != sent_on.party {
-        return Some(format!("{:?} sent it on, and {:?} calls", before.party, sent_on.party));
+        return Some(format!(
+            "{:?} sent it on, and {:?} calls",
+            before.party, sent_on.party
+        ));
     }
     let wanted = record.admit.plan.slots.iter().chain(&before.slots);
     let mut lost = wanted.filter(|slot| !record.slots.contains(slot));
-    lost.next().map(|slot| format!("it was sent on, and has lost its slot of {}", slot.scope.name()))
+    lost.next().map(|slot| {
+        format!(
+            "it was sent on, and has lost its slot of {}",
+            slot.scope.name()
+        )
+    })
 }
 
 impl Invariant for Redirected {
@@ -345,20 +479,31 @@ impl Invariant for Redirected {
         let node = sent.life.node();
         if node != 0 && plan::is_stranger(sent.to.ip()) {
             let first = head(sent.bytes).lines().next().unwrap_or("something");
-            return Some(format!("node {node} says {first} to a stranger, {}", sent.to));
+            return Some(format!(
+                "node {node} says {first} to a stranger, {}",
+                sent.to
+            ));
         }
         let message = sent.message?;
-        let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_forged(*number))?;
         if node == 0 {
             self.is_told(number, &message, sent.bytes);
             return None;
         }
-        self.says(number, sent, &message).map(|found| format!("call #{number}: {found}"))
+        self.says(number, sent, &message)
+            .map(|found| format!("call #{number}: {found}"))
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         // Skip this until a call has been redirected.
-        let moved = view.moved.iter().filter(|_| self.has_moved).cloned().collect::<Vec<_>>();
+        let moved = view
+            .moved
+            .iter()
+            .filter(|_| self.has_moved)
+            .cloned()
+            .collect::<Vec<_>>();
         moved.iter().find_map(|node| {
             let own = super::in_shards(node);
             node.cluster().read(|state| self.of_state(state, &own))
@@ -387,7 +532,18 @@ mod tests {
     fn asks(chain: &mut Chain, call_id: &str, uri: &str, whom: &str) -> Option<String> {
         let gateways = ["10.0.2.1:5060", "10.0.2.3:5060"].map(String::from).into();
         let at = ([10, 0, 2, 1], 5060).into();
-        chain.asks(&Invite { call_id, uri, whom, at, knows: true }, &gateways, 1, true)
+        chain.asks(
+            &Invite {
+                call_id,
+                uri,
+                whom,
+                at,
+                knows: true,
+            },
+            &gateways,
+            1,
+            true,
+        )
     }
 
     #[test]
@@ -396,23 +552,44 @@ mod tests {
         assert_eq!(asks(&mut chain, "b", B, A), None);
         assert_eq!(asks(&mut chain, "b", B, A), None, "a successor repeats it");
         assert!(asks(&mut chain, "b2", B, A).is_some(), "followed twice");
-        assert!(asks(&mut chain, "b", C, C).is_some(), "a successor asks somebody else");
+        assert!(
+            asks(&mut chain, "b", C, C).is_some(),
+            "a successor asks somebody else"
+        );
     }
 
     #[test]
     fn i25_strangers_circles_and_long_chains_are_found() {
-        for uri in ["sip:1@10.0.4.1", "sip:1@a.carrier1.sim.example", "sip:1@rebound.sim.example", A] {
-            assert!(asks(&mut moved(&[uri]), "b", uri, "sip:1@10.0.2.9").is_some(), "{uri}: nobody sent it");
+        for uri in [
+            "sip:1@10.0.4.1",
+            "sip:1@a.carrier1.sim.example",
+            "sip:1@rebound.sim.example",
+            A,
+        ] {
+            assert!(
+                asks(&mut moved(&[uri]), "b", uri, "sip:1@10.0.2.9").is_some(),
+                "{uri}: nobody sent it"
+            );
         }
-        for uri in ["sip:1@10.0.4.1", "sip:1@a.carrier1.sim.example", "sip:1@rebound.sim.example"] {
+        for uri in [
+            "sip:1@10.0.4.1",
+            "sip:1@a.carrier1.sim.example",
+            "sip:1@rebound.sim.example",
+        ] {
             assert!(asks(&mut moved(&[uri]), "b", uri, A).is_some(), "{uri}");
         }
         let mut chain = moved(&[B]);
         assert_eq!(asks(&mut chain, "b", B, A), None);
         chain.asked.last_mut().expect("it was asked").moved = vec![A.to_owned(), C.to_owned()];
-        assert!(asks(&mut chain, "c", C, B).is_some(), "two redirects in a row");
+        assert!(
+            asks(&mut chain, "c", C, B).is_some(),
+            "two redirects in a row"
+        );
         assert!(asks(&mut chain, "d", A, B).is_some(), "a circle");
-        assert!(asks(&mut Chain::default(), "e", B, B).is_some(), "no gateway's target");
+        assert!(
+            asks(&mut Chain::default(), "e", B, B).is_some(),
+            "no gateway's target"
+        );
     }
 
     #[test]
@@ -420,7 +597,10 @@ mod tests {
         let mut chain = moved(&["sip:1@10.0.4.1", C, B]);
         assert!(asks(&mut chain, "b", B, A).is_some());
         assert_eq!(asks(&mut moved(&["sip:1@10.0.4.1", C, B]), "c", C, A), None);
-        assert!(asks(&mut moved(&[B]), "d", C, C).is_some(), "the next gateway, though the call was sent on");
+        assert!(
+            asks(&mut moved(&[B]), "d", C, C).is_some(),
+            "the next gateway, though the call was sent on"
+        );
         assert_eq!(asks(&mut moved(&["sip:1@10.0.4.1"]), "d", C, C), None);
     }
 

@@ -39,7 +39,10 @@ fn is_seen_full(node: &NodeHandle) -> bool {
 
 /// The quota whose use is unknown: that of a shard without a majority (I-52), or that takes over a second to report.
 fn unreported(state: &State, scope: &Scope, is_far_apart: bool) -> u32 {
-    let shards = state.shards().iter().filter(|(_, shard)| is_far_apart || !shard.has_majority(state));
+    let shards = state
+        .shards()
+        .iter()
+        .filter(|(_, shard)| is_far_apart || !shard.has_majority(state));
     shards.map(|(_, shard)| shard.lent(scope)).sum()
 }
 
@@ -67,8 +70,14 @@ struct Progress {
 
 impl Progress {
     fn of(node: &NodeHandle) -> Progress {
-        let (cdrs, resources) = node.cluster().read(|state| (state.cdrs_made(), state.resources().version));
-        Progress { applied: node.cluster().applied(), cdrs, resources }
+        let (cdrs, resources) = node
+            .cluster()
+            .read(|state| (state.cdrs_made(), state.resources().version));
+        Progress {
+            applied: node.cluster().applied(),
+            cdrs,
+            resources,
+        }
     }
 
     /// Whether it hides what was true on the way from `before`: a copy caught up, several calls ended, or a limit was
@@ -103,7 +112,9 @@ impl NoFalseRefusal {
 
     fn refuses(&mut self, at: Instant, number: u32, full_now: bool) -> bool {
         let asked = self.asked.get(&number).copied().unwrap_or(at);
-        let lately = self.full.is_some_and(|full| full >= asked || at.since(full) < RECENT);
+        let lately = self
+            .full
+            .is_some_and(|full| full >= asked || at.since(full) < RECENT);
         !self.refused.insert(number) || lately || full_now
     }
 }
@@ -121,9 +132,15 @@ impl Invariant for NoFalseRefusal {
             }
             return None;
         }
-        let Start::Response(status @ 400..) = message.start else { return None };
+        let Start::Response(status @ 400..) = message.start else {
+            return None;
+        };
         let number = message.number?;
-        let says = |words: &[u8]| sent.bytes.windows(words.len()).any(|window| window == words);
+        let says = |words: &[u8]| {
+            sent.bytes
+                .windows(words.len())
+                .any(|window| window == words)
+        };
         if !says(LIMITED) && !says(PAID_LEGS) && !says(UNPAID) {
             return None;
         }
@@ -137,13 +154,20 @@ impl Invariant for NoFalseRefusal {
         // Skip a node that has not been checked since it started.
         sent.nodes.iter().find(sender)?;
         let leapt = |node: &NodeHandle| {
-            let before = self.seen.get(&node.cluster().node().0).copied().unwrap_or_default();
+            let before = self
+                .seen
+                .get(&node.cluster().node().0)
+                .copied()
+                .unwrap_or_default();
             Progress::of(node).hides(before)
         };
-        let full_now = sent.nodes.iter().any(|node| leapt(node) || self.is_full(node));
+        let full_now = sent
+            .nodes
+            .iter()
+            .any(|node| leapt(node) || self.is_full(node));
         let asked = self.asked.get(&number).copied().unwrap_or(sent.at);
-        let is_proven =
-            self.seen_full.is_some_and(|full| full + RECENT > asked) || sent.nodes.iter().any(is_seen_full);
+        let is_proven = self.seen_full.is_some_and(|full| full + RECENT > asked)
+            || sent.nodes.iter().any(is_seen_full);
         if !is_proven {
             self.effects.except(number, Exception::LimitUnobserved);
         }
@@ -154,7 +178,10 @@ impl Invariant for NoFalseRefusal {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.moved {
             let now = Progress::of(node);
-            let before = self.seen.insert(node.cluster().node().0, now).unwrap_or_default();
+            let before = self
+                .seen
+                .insert(node.cluster().node().0, now)
+                .unwrap_or_default();
             if is_seen_full(node) {
                 self.seen_full = Some(view.at);
             }
@@ -185,17 +212,48 @@ mod tests {
         assert!(!refusals.refuses(at(1), 1, false), "nothing was ever full");
         refusals.full = Some(at(2));
         assert!(refusals.refuses(at(4), 2, false));
-        assert!(!refusals.refuses(at(9), 3, false), "it was full too long ago");
+        assert!(
+            !refusals.refuses(at(9), 3, false),
+            "it was full too long ago"
+        );
         assert!(refusals.refuses(at(9), 4, true));
-        assert!(refusals.refuses(at(60), 4, false), "told before, and repeated");
+        assert!(
+            refusals.refuses(at(60), 4, false),
+            "told before, and repeated"
+        );
     }
 
     #[test]
     fn i2_only_what_may_have_been_true_between_two_looks_excuses() {
-        let before = Progress { applied: 7, cdrs: 2, resources: 3 };
-        assert!(!Progress { applied: 11, cdrs: 3, resources: 4 }.hides(before), "seen step by step");
-        assert!(Progress { applied: 12, ..before }.hides(before));
+        let before = Progress {
+            applied: 7,
+            cdrs: 2,
+            resources: 3,
+        };
+        assert!(
+            !Progress {
+                applied: 11,
+                cdrs: 3,
+                resources: 4
+            }
+            .hides(before),
+            "seen step by step"
+        );
+        assert!(
+            Progress {
+                applied: 12,
+                ..before
+            }
+            .hides(before)
+        );
         assert!(Progress { cdrs: 4, ..before }.hides(before));
-        assert!(Progress { resources: 5, ..before }.hides(before), "lowered and raised");
+        assert!(
+            Progress {
+                resources: 5,
+                ..before
+            }
+            .hides(before),
+            "lowered and raised"
+        );
     }
 }

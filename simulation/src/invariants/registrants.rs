@@ -58,7 +58,11 @@ impl OneRegistrant {
         answers: bool,
     ) -> Option<String> {
         let account = self.accounts.entry(user.to_owned()).or_default();
-        let Some(place) = account.series.iter().position(|it| it.call_id == message.call_id) else {
+        let Some(place) = account
+            .series
+            .iter()
+            .position(|it| it.call_id == message.call_id)
+        else {
             let series = Series {
                 call_id: message.call_id.to_owned(),
                 node,
@@ -75,7 +79,9 @@ impl OneRegistrant {
         };
         if place + 1 < account.series.len() {
             let newer = account.series.last().map_or(0, |it| it.node);
-            return Some(format!("{user}: node {node} registers, and node {newer} has begun to"));
+            return Some(format!(
+                "{user}: node {node} registers, and node {newer} has begun to"
+            ));
         }
         let series = account.series.get_mut(place)?;
         if message.cseq.0 <= series.cseq {
@@ -99,14 +105,19 @@ impl OneRegistrant {
         series.in_vain += u32::from(!is_fallback);
         if waited < least && !is_fallback {
             let in_vain = series.in_vain - 1;
-            return Some(format!("{user}: node {node} asks again after {waited:?}, {in_vain} times in vain"));
+            return Some(format!(
+                "{user}: node {node} asks again after {waited:?}, {in_vain} times in vain"
+            ));
         }
         account.storm(at)
     }
 
     /// Records a registration that the registrar granted.
     fn granted(&mut self, message: &SipText<'_>) {
-        let all = self.accounts.values_mut().flat_map(|account| &mut account.series);
+        let all = self
+            .accounts
+            .values_mut()
+            .flat_map(|account| &mut account.series);
         for series in all.filter(|series| series.call_id == message.call_id) {
             series.in_vain = 0;
             series.was_granted = true;
@@ -118,7 +129,12 @@ impl Account {
     /// Reports too many recent REGISTERs.
     fn storm(&self, at: Instant) -> Option<String> {
         let recent = |asked: &&Instant| at.since(**asked) < WINDOW;
-        let count = self.series.iter().flat_map(|series| &series.asked).filter(recent).count();
+        let count = self
+            .series
+            .iter()
+            .flat_map(|series| &series.asked)
+            .filter(recent)
+            .count();
         (count > STORM).then(|| format!("it was asked {count} times in {WINDOW:?}"))
     }
 }
@@ -140,12 +156,24 @@ impl Invariant for OneRegistrant {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent.message.filter(|message| message.cseq.1 == "REGISTER")?;
+        let message = sent
+            .message
+            .filter(|message| message.cseq.1 == "REGISTER")?;
         match message.start {
             Start::Request(_) if sent.to == accounts::at() => {
-                let user = header(sent.bytes, "To")?.split_once("sip:")?.1.split_once('@')?.0;
+                let user = header(sent.bytes, "To")?
+                    .split_once("sip:")?
+                    .1
+                    .split_once('@')?
+                    .0;
                 let answers = header(sent.bytes, "Authorization").is_some();
-                self.registers(sent.at, (sent.life.node(), sent.from.ip()), &message, user, answers)
+                self.registers(
+                    sent.at,
+                    (sent.life.node(), sent.from.ip()),
+                    &message,
+                    user,
+                    answers,
+                )
             }
             Start::Response(200) if sent.from == accounts::at() => {
                 self.granted(&message);
@@ -185,14 +213,21 @@ impl Registered {
         settled: Instant,
         is_forged: Forged,
     ) -> Registered {
-        Registered { registrar, accounts, settled, is_forged, lacks: None }
+        Registered {
+            registrar,
+            accounts,
+            settled,
+            is_forged,
+            lacks: None,
+        }
     }
 
     /// Checks the registrations in a replica, and describes any that is missing.
     fn lacks(&self, now: Instant, state: &State) -> Option<String> {
         let gateway = Name::new(GATEWAY).ok()?;
-        let enrolments: Vec<Option<&OutboundRegistration>> =
-            (1..=self.accounts.count).map(|account| state.enrolment(&gateway, account)).collect();
+        let enrolments: Vec<Option<&OutboundRegistration>> = (1..=self.accounts.count)
+            .map(|account| state.enrolment(&gateway, account))
+            .collect();
         for (enrolment, account) in enrolments.iter().zip(1..) {
             let username = accounts::username(account);
             let bound = self.registrar.bound(&username, now);
@@ -207,17 +242,29 @@ impl Registered {
                 ));
             }
         }
-        let is_floating = |home| state.home(home).is_some_and(|home| home.floating().is_some());
+        let is_floating = |home| {
+            state
+                .home(home)
+                .is_some_and(|home| home.floating().is_some())
+        };
         if !floating_holders(state).is_empty()
-            && !enrolments.iter().flatten().all(|enrolment| is_floating(enrolment.home))
+            && !enrolments
+                .iter()
+                .flatten()
+                .all(|enrolment| is_floating(enrolment.home))
         {
             return Some(
-                "an account is registered from a fixed home, although a floating one is held".to_owned(),
+                "an account is registered from a fixed home, although a floating one is held"
+                    .to_owned(),
             );
         }
         match enrolments.as_slice() {
             [Some(first), Some(second)] if first.node == second.node && able(state) > 1 => {
-                Some(format!("node {} registers both accounts, and {} nodes could", first.node, able(state)))
+                Some(format!(
+                    "node {} registers both accounts, and {} nodes could",
+                    first.node,
+                    able(state)
+                ))
             }
             _ => None,
         }
@@ -241,7 +288,10 @@ fn able(state: &State) -> usize {
         return floating.len();
     }
     let holds = |id| state.homes().any(|(_, home)| home.holder == Some(id));
-    state.nodes().filter(|(id, node)| node.alive && node.drained.is_none() && holds(*id)).count()
+    state
+        .nodes()
+        .filter(|(id, node)| node.alive && node.drained.is_none() && holds(*id))
+        .count()
 }
 
 impl Invariant for Registered {
@@ -255,7 +305,11 @@ impl Invariant for Registered {
         }
         let ready: Vec<&NodeHandle> = view.nodes.iter().filter(|node| node.is_ready()).collect();
         let majority = ready.len() * 2 > view.up.len();
-        let lacks = ready.first().filter(|_| majority)?.cluster().read(|state| self.lacks(view.at, state));
+        let lacks = ready
+            .first()
+            .filter(|_| majority)?
+            .cluster()
+            .read(|state| self.lacks(view.at, state));
         let Some(lacks) = lacks else {
             self.lacks = None;
             return None;
@@ -282,7 +336,15 @@ mod tests {
 
     fn message(call_id: &str, cseq: u32) -> SipText<'_> {
         let (start, cseq) = (Start::Request("REGISTER"), (cseq, "REGISTER"));
-        SipText { start, call_id, cseq, from_tag: "f", to_tag: "", branch: "b", number: None }
+        SipText {
+            start,
+            call_id,
+            cseq,
+            from_tag: "f",
+            to_tag: "",
+            branch: "b",
+            number: None,
+        }
     }
 
     fn at(ms: u64) -> Instant {
@@ -292,12 +354,25 @@ mod tests {
     #[test]
     fn i23_a_former_owner_that_goes_on_is_found() {
         let mut one = OneRegistrant::default();
-        assert_eq!(one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false), None);
-        assert_eq!(one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true), None);
-        assert_eq!(one.registers(at(900), (2, SOURCE), &message("b", 1), "u", false), None);
-        assert_eq!(one.registers(at(900), (1, SOURCE), &message("c", 1), "another", false), None);
+        assert_eq!(
+            one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false),
+            None
+        );
+        assert_eq!(
+            one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true),
+            None
+        );
+        assert_eq!(
+            one.registers(at(900), (2, SOURCE), &message("b", 1), "u", false),
+            None
+        );
+        assert_eq!(
+            one.registers(at(900), (1, SOURCE), &message("c", 1), "another", false),
+            None
+        );
         assert!(
-            one.registers(at(950), (1, SOURCE), &message("a", 2), "u", true).is_some(),
+            one.registers(at(950), (1, SOURCE), &message("a", 2), "u", true)
+                .is_some(),
             "a copy is a word, too"
         );
     }
@@ -310,7 +385,13 @@ mod tests {
             if answers {
                 one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true);
             }
-            let found = one.registers(at(10), (1, [192, 0, 2, 1].into()), &message("a", 3), "u", false);
+            let found = one.registers(
+                at(10),
+                (1, [192, 0, 2, 1].into()),
+                &message("a", 3),
+                "u",
+                false,
+            );
             assert_eq!(found.is_some(), is_found);
         }
     }
@@ -318,19 +399,29 @@ mod tests {
     #[test]
     fn i23_a_node_that_asks_again_too_soon_is_found() {
         let mut one = OneRegistrant::default();
-        assert_eq!(one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false), None);
+        assert_eq!(
+            one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false),
+            None
+        );
         assert_eq!(
             one.registers(at(500), (1, SOURCE), &message("a", 1), "u", false),
             None,
             "Timer E is no question"
         );
-        assert_eq!(one.registers(at(1_000), (1, SOURCE), &message("a", 2), "u", false), None);
+        assert_eq!(
+            one.registers(at(1_000), (1, SOURCE), &message("a", 2), "u", false),
+            None
+        );
         assert!(
-            one.registers(at(2_500), (1, SOURCE), &message("a", 3), "u", false).is_some(),
+            one.registers(at(2_500), (1, SOURCE), &message("a", 3), "u", false)
+                .is_some(),
             "2 s are the least"
         );
         one.granted(&message("a", 3));
-        assert_eq!(one.registers(at(5_500), (1, SOURCE), &message("a", 4), "u", false), None);
+        assert_eq!(
+            one.registers(at(5_500), (1, SOURCE), &message("a", 4), "u", false),
+            None
+        );
     }
 
     #[test]
@@ -340,7 +431,10 @@ mod tests {
         let found: Vec<bool> = names
             .iter()
             .zip(0..)
-            .map(|(id, n)| one.registers(at(n), (n, SOURCE), &message(id, 1), "u", false).is_some())
+            .map(|(id, n)| {
+                one.registers(at(n), (n, SOURCE), &message(id, 1), "u", false)
+                    .is_some()
+            })
             .collect();
         assert_eq!(found.iter().position(|found| *found), Some(STORM));
     }

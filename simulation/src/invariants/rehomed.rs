@@ -49,8 +49,16 @@ pub struct Rehomed {
 impl Rehomed {
     /// Creates the check for a plan. Records adopted calls and unavailable nodes in `effects`.
     pub fn new(plan: &Plan, effects: Arc<Effects>) -> Rehomed {
-        let Plan { nodes, variety, ref calls, .. } = *plan;
-        let called = calls.iter().filter_map(|call| Some((call.number, node_at(call.to)?))).collect();
+        let Plan {
+            nodes,
+            variety,
+            ref calls,
+            ..
+        } = *plan;
+        let called = calls
+            .iter()
+            .filter_map(|call| Some((call.number, node_at(call.to)?)))
+            .collect();
         let forbid = [variety.trunk_forbids, variety.gateways_forbid];
         let (homes, told, owners) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let watches = variety.homes != Homes::Floating;
@@ -79,7 +87,10 @@ impl Rehomed {
             let owner = owner(state, record.home);
             let read = || (record.home, owner, number_of(record));
             let (home, whose, number) = self.homes.entry(record.id).or_insert_with(read);
-            let before = (std::mem::replace(home, record.home), std::mem::replace(whose, owner));
+            let before = (
+                std::mem::replace(home, record.home),
+                std::mem::replace(whose, owner),
+            );
             if before.0 != record.home
                 && (owner.is_none() || before.1 != owner)
                 && let Some(number) = *number
@@ -110,8 +121,10 @@ impl Rehomed {
         }
         state.calls().find_map(|record| {
             let number = number_of(record)?;
-            let adoption =
-                self.effects.adoption(number).filter(|it| it.answered && at.since(it.at) > SETTLES)?;
+            let adoption = self
+                .effects
+                .adoption(number)
+                .filter(|it| it.answered && at.since(it.at) > SETTLES)?;
             if self.back.contains(&number) {
                 return None;
             }
@@ -121,7 +134,9 @@ impl Rehomed {
             }
             let who = ["caller", "callee"][side];
             let ms = adoption.at.as_nanos() / 1_000_000;
-            Some(format!("call #{number} was adopted at {ms} ms, and its {who} was never told"))
+            Some(format!(
+                "call #{number} was adopted at {ms} ms, and its {who} was never told"
+            ))
         })
     }
 }
@@ -129,7 +144,9 @@ impl Rehomed {
 /// The host in the Contact of a message.
 fn contact(bytes: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(bytes).ok()?;
-    let line = text.split("\r\n").find_map(|line| line.strip_prefix("Contact:"))?;
+    let line = text
+        .split("\r\n")
+        .find_map(|line| line.strip_prefix("Contact:"))?;
     let host = line.split("sip:").nth(1)?;
     let host = host.split_once('@').map_or(host, |(_, host)| host);
     host.split([':', ';', '>']).next()?.parse().ok()
@@ -160,13 +177,26 @@ impl Invariant for Rehomed {
         }
         let message = sent.message.filter(|_| node != 0)?;
         let number = message.number?;
-        if is_caller(sent.to.ip()) && message.is_final_to_invite().is_some_and(|status| status < 300) {
+        if is_caller(sent.to.ip())
+            && message
+                .is_final_to_invite()
+                .is_some_and(|status| status < 300)
+        {
             self.answered.insert(number);
         }
-        let elsewhere = self.called.get(&number).is_some_and(|called| node_at(from) != Some(*called));
+        let elsewhere = self
+            .called
+            .get(&number)
+            .is_some_and(|called| node_at(from) != Some(*called));
         if elsewhere && self.effects.adoption(number).is_none() {
             // It may be adopted and end between two looks.
-            self.effects.adopt(number, Adoption { at: sent.at, answered: self.answered.contains(&number) });
+            self.effects.adopt(
+                number,
+                Adoption {
+                    at: sent.at,
+                    answered: self.answered.contains(&number),
+                },
+            );
         }
         if message.start != Start::Request("INVITE") || message.to_tag.is_empty() {
             return None;
@@ -188,29 +218,45 @@ impl Invariant for Rehomed {
         for node in view.moved {
             let mut kept = Vec::new();
             node.cluster().shards().read(|_, _, state| {
-                kept.extend(state.calls().filter(|it| !self.homes.contains_key(&it.id)).cloned())
+                kept.extend(
+                    state
+                        .calls()
+                        .filter(|it| !self.homes.contains_key(&it.id))
+                        .cloned(),
+                )
             });
             node.cluster().read(|state| {
-                self.homes
-                    .extend(kept.iter().map(|it| (it.id, (it.home, owner(state, it.home), number_of(it)))))
+                self.homes.extend(
+                    kept.iter()
+                        .map(|it| (it.id, (it.home, owner(state, it.home), number_of(it)))),
+                )
             });
         }
 
         let serves = |node: &NodeHandle, machine: u64| {
             node_at(node.config().media) == Some(machine)
-                && node.addresses().iter().any(|(_, at)| node_at(at.ip()) == Some(machine))
+                && node
+                    .addresses()
+                    .iter()
+                    .any(|(_, at)| node_at(at.ip()) == Some(machine))
         };
         let takes = |machine: &u64| {
             let here = view.nodes.iter().find(|node| serves(node, *machine));
             here.is_some_and(|node| node.is_ready() && view.up.contains(&node.cluster().node().0))
         };
-        (1..=self.nodes).filter(|id| !takes(id)).for_each(|id| self.effects.takes_none(id, view.at));
+        (1..=self.nodes)
+            .filter(|id| !takes(id))
+            .for_each(|id| self.effects.takes_none(id, view.at));
         if !self.watches {
             return None;
         }
         // Copies that lag would show calls in the homes that they had.
         let applied = |node: &&NodeHandle| node.cluster().applied();
-        let newest = view.moved.iter().max_by_key(applied).filter(|node| applied(node) > self.newest)?;
+        let newest = view
+            .moved
+            .iter()
+            .max_by_key(applied)
+            .filter(|node| applied(node) > self.newest)?;
         self.newest = applied(&newest);
         newest.cluster().read(|state| {
             self.find_adopted(view.at, state);

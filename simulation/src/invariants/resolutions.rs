@@ -23,12 +23,18 @@ pub(super) struct Resolutions {
 impl Resolutions {
     /// Creates the observer.
     pub(super) const fn new(effects: Arc<Effects>) -> Resolutions {
-        Resolutions { effects, attempts: BTreeMap::new() }
+        Resolutions {
+            effects,
+            attempts: BTreeMap::new(),
+        }
     }
 
     /// Takes the statuses of all attempts of a call that has ended.
     fn ended(&self, number: u32, statuses: &[Option<u16>]) {
-        let resolved = statuses.iter().filter(|status| **status != Some(NO_ADDRESS)).count();
+        let resolved = statuses
+            .iter()
+            .filter(|status| **status != Some(NO_ADDRESS))
+            .count();
         if resolved == statuses.len() {
             return;
         }
@@ -58,7 +64,12 @@ impl Invariant for Resolutions {
         if to == plan::nobody().ip() {
             self.effects.misresolve(number);
         }
-        let first = *self.attempts.entry(number).or_default().entry(message.call_id.to_owned()).or_insert(to);
+        let first = *self
+            .attempts
+            .entry(number)
+            .or_default()
+            .entry(message.call_id.to_owned())
+            .or_insert(to);
         if first != to && self.effects.is_misresolved(number) {
             self.effects.except(number, Exception::DnsFault);
         }
@@ -77,8 +88,11 @@ impl Invariant for Resolutions {
             }
             node.cluster().read(|state| {
                 for (_, cdr) in state.cdrs().filter(|(_, cdr)| cdr.linked.is_none()) {
-                    let Some(number) = number_in(cdr.facts.to.as_bytes()) else { continue };
-                    let statuses: Vec<_> = cdr.attempts.iter().map(|attempt| attempt.status).collect();
+                    let Some(number) = number_in(cdr.facts.to.as_bytes()) else {
+                        continue;
+                    };
+                    let statuses: Vec<_> =
+                        cdr.attempts.iter().map(|attempt| attempt.status).collect();
                     self.ended(number, &statuses);
                 }
             });

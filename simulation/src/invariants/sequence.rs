@@ -35,21 +35,31 @@ impl Leg {
     fn sends(&mut self, message: &SipText<'_>, method: &str) -> Option<String> {
         let (number, _) = message.cseq;
         if self.cseq > 0 && message.from_tag != self.from_tag {
-            return Some(format!("the tag of {method} {number} changes to {}", message.from_tag));
+            return Some(format!(
+                "the tag of {method} {number} changes to {}",
+                message.from_tag
+            ));
         }
         message.from_tag.clone_into(&mut self.from_tag);
         // Within a dialog only; several may begin, of which one is confirmed.
         if !message.to_tag.is_empty() && method == "BYE" {
             if !self.to_tag.is_empty() && message.to_tag != self.to_tag {
-                return Some(format!("the remote tag of {method} {number} changes to {}", message.to_tag));
+                return Some(format!(
+                    "the remote tag of {method} {number} changes to {}",
+                    message.to_tag
+                ));
             }
             message.to_tag.clone_into(&mut self.to_tag);
         }
-        if matches!(method, "ACK" | "CANCEL") || self.branches.get(message.branch) == Some(&number) {
+        if matches!(method, "ACK" | "CANCEL") || self.branches.get(message.branch) == Some(&number)
+        {
             return None;
         }
         // The requests of an early dialog have ended with it, and don't count for the next INVITE (§8.1.3.5).
-        if method == "INVITE" && message.to_tag.is_empty() && !self.branches.contains_key(message.branch) {
+        if method == "INVITE"
+            && message.to_tag.is_empty()
+            && !self.branches.contains_key(message.branch)
+        {
             self.cseq = std::mem::replace(&mut self.invite_cseq, number);
         }
         let wrong = number <= self.cseq && self.cseq > 0;
@@ -63,17 +73,27 @@ impl Leg {
 impl Sequence {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> Sequence {
-        Sequence { effects, legs: BTreeMap::new(), answered: BTreeMap::new(), early: BTreeMap::new() }
+        Sequence {
+            effects,
+            legs: BTreeMap::new(),
+            answered: BTreeMap::new(),
+            early: BTreeMap::new(),
+        }
     }
 
     /// Notes our response to an INVITE. The early dialog that a 200 confirms goes on as the leg.
     fn responds(&mut self, message: &SipText<'_>, status: u16, peer: IpAddr) {
         let key = (message.call_id.to_owned(), peer);
         if (101..200).contains(&status) && !self.legs.contains_key(&key) {
-            self.early.entry(key).or_default().insert(message.to_tag.to_owned());
+            self.early
+                .entry(key)
+                .or_default()
+                .insert(message.to_tag.to_owned());
         } else if status == 200
             && self.early.remove(&key).is_some()
-            && let Some(leg) = self.legs.remove(&(format!("{}{}", message.call_id, message.to_tag), peer))
+            && let Some(leg) = self
+                .legs
+                .remove(&(format!("{}{}", message.call_id, message.to_tag), peer))
         {
             self.legs.insert(key, leg);
         }
@@ -93,8 +113,16 @@ impl Sequence {
             return place;
         }
         let tags = self.answered.get(&(message.call_id.to_owned(), peer));
-        let mut further = tags.into_iter().flatten().filter(|tag| !tag.contains('.')).skip(1);
-        if further.any(|tag| tag == message.to_tag) { message.to_tag } else { "" }
+        let mut further = tags
+            .into_iter()
+            .flatten()
+            .filter(|tag| !tag.contains('.'))
+            .skip(1);
+        if further.any(|tag| tag == message.to_tag) {
+            message.to_tag
+        } else {
+            ""
+        }
     }
 }
 
@@ -107,7 +135,10 @@ impl Invariant for Sequence {
         let message = sent.message?;
         if sent.life.node() == 0 {
             if message.is_final_to_invite() == Some(200) {
-                let tags = self.answered.entry((message.call_id.to_owned(), sent.from.ip())).or_default();
+                let tags = self
+                    .answered
+                    .entry((message.call_id.to_owned(), sent.from.ip()))
+                    .or_default();
                 if !tags.iter().any(|tag| tag == message.to_tag) {
                     tags.push(message.to_tag.to_owned());
                 }
@@ -117,11 +148,19 @@ impl Invariant for Sequence {
         if let (Start::Response(status), "INVITE") = (message.start, message.cseq.1) {
             self.responds(&message, status, sent.to.ip());
         }
-        let Start::Request(method) = message.start else { return None };
-        let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        let Start::Request(method) = message.start else {
+            return None;
+        };
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_forged(*number))?;
         let dialog = self.dialog(&message, sent.to.ip());
-        let leg = self.legs.entry((format!("{}{dialog}", message.call_id), sent.to.ip())).or_default();
-        leg.sends(&message, method).map(|found| format!("call #{number}: {found}"))
+        let leg = self
+            .legs
+            .entry((format!("{}{dialog}", message.call_id), sent.to.ip()))
+            .or_default();
+        leg.sends(&message, method)
+            .map(|found| format!("call #{number}: {found}"))
     }
 }
 
@@ -131,23 +170,57 @@ mod tests {
 
     fn message<'a>(method: &'a str, cseq: u32, branch: &'a str, from_tag: &'a str) -> SipText<'a> {
         let start = Start::Request(method);
-        SipText { start, call_id: "c", cseq: (cseq, method), from_tag, to_tag: "", branch, number: None }
+        SipText {
+            start,
+            call_id: "c",
+            cseq: (cseq, method),
+            from_tag,
+            to_tag: "",
+            branch,
+            number: None,
+        }
     }
 
     #[test]
     fn i12_a_second_answer_of_one_callee_is_a_dialog_of_its_own() {
         let (mut sequence, peer) = (Sequence::new(Arc::default()), IpAddr::from([10, 0, 2, 1]));
-        sequence.answered.insert(("c".to_owned(), peer), vec!["first".to_owned(), "second".to_owned()]);
-        let dialog = |to_tag| sequence.dialog(&SipText { to_tag, ..message("BYE", 2, "b", "t") }, peer);
-        assert_eq!(["first", "second", "unknown"].map(dialog), ["", "second", ""]);
+        sequence.answered.insert(
+            ("c".to_owned(), peer),
+            vec!["first".to_owned(), "second".to_owned()],
+        );
+        let dialog = |to_tag| {
+            sequence.dialog(
+                &SipText {
+                    to_tag,
+                    ..message("BYE", 2, "b", "t")
+                },
+                peer,
+            )
+        };
+        assert_eq!(
+            ["first", "second", "unknown"].map(dialog),
+            ["", "second", ""]
+        );
     }
 
     #[test]
     fn i12_no_method_may_come_below_a_sent_number() {
         for method in ["OPTIONS", "REFER", "NOTIFY"] {
             let mut leg = Leg::default();
-            assert_eq!(leg.sends(&SipText { to_tag: "u", ..message("BYE", 3, "a", "t") }, "BYE"), None);
-            assert!(leg.sends(&message(method, 2, "b", "t"), method).is_some(), "{method}");
+            assert_eq!(
+                leg.sends(
+                    &SipText {
+                        to_tag: "u",
+                        ..message("BYE", 3, "a", "t")
+                    },
+                    "BYE"
+                ),
+                None
+            );
+            assert!(
+                leg.sends(&message(method, 2, "b", "t"), method).is_some(),
+                "{method}"
+            );
         }
     }
 
@@ -155,9 +228,16 @@ mod tests {
     fn i12_a_reused_number_and_a_new_tag_are_found() {
         let mut leg = Leg::default();
         assert_eq!(leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"), None);
-        assert_eq!(leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"), None, "sent again");
+        assert_eq!(
+            leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"),
+            None,
+            "sent again"
+        );
         assert_eq!(leg.sends(&message("ACK", 1, "b", "t"), "ACK"), None);
-        assert!(leg.sends(&message("BYE", 1, "c", "t"), "BYE").is_some(), "the number of the INVITE");
+        assert!(
+            leg.sends(&message("BYE", 1, "c", "t"), "BYE").is_some(),
+            "the number of the INVITE"
+        );
         assert_eq!(leg.sends(&message("BYE", 2, "d", "t"), "BYE"), None);
         assert_eq!(
             leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"),
@@ -165,9 +245,13 @@ mod tests {
             "sent again after a newer one"
         );
         assert!(
-            leg.sends(&message("INVITE", 2, "a", "t"), "INVITE").is_some(),
+            leg.sends(&message("INVITE", 2, "a", "t"), "INVITE")
+                .is_some(),
             "another number, an old branch"
         );
-        assert!(leg.sends(&message("BYE", 3, "e", "u"), "BYE").is_some(), "another tag");
+        assert!(
+            leg.sends(&message("BYE", 3, "e", "u"), "BYE").is_some(),
+            "another tag"
+        );
     }
 }

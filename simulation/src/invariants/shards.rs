@@ -30,16 +30,25 @@ fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option
     let orders = shard.orders(u64::MAX);
     let unread = copy.events(orders.read);
     let is_spent = |events: &&ShardEvent| matches!(events, ShardEvent::Admitted(it) | ShardEvent::AdmittedFree(it) if it.summary.caller.scope() == *scope);
-    let (has, lent) =
-        (copy.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32, shard.lent(scope));
-    (unread.after == orders.read && unread.read <= orders.after && has > lent)
-        .then(|| format!("shard {id} has or has spent {has} tokens of {}, and {lent} are lent", scope.name()))
+    let (has, lent) = (
+        copy.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32,
+        shard.lent(scope),
+    );
+    (unread.after == orders.read && unread.read <= orders.after && has > lent).then(|| {
+        format!(
+            "shard {id} has or has spent {has} tokens of {}, and {lent} are lent",
+            scope.name()
+        )
+    })
 }
 
 fn is_beyond(state: &State, scope: &Scope) -> bool {
     let helped = state.calls().filter(|it| it.admit.emergency).count() as u32;
     let taken = state.usage(scope).concurrent.saturating_sub(helped) + state.shards().lent(scope);
-    state.resources().concurrent(scope).is_some_and(|limit| taken > limit)
+    state
+        .resources()
+        .concurrent(scope)
+        .is_some_and(|limit| taken > limit)
 }
 
 impl Invariant for WithinGrant {
@@ -52,7 +61,9 @@ impl Invariant for WithinGrant {
         for node in view.moved {
             let (cluster, id) = (node.cluster(), node.cluster().node());
             cluster.shards().read(|shard, _, copy| {
-                found = found.take().or_else(|| cluster.read(|main| unlent(main, shard, copy, &scope)));
+                found = found
+                    .take()
+                    .or_else(|| cluster.read(|main| unlent(main, shard, copy, &scope)));
             });
             if !cluster.read(|state| is_beyond(state, &scope))
                 || !view.up.contains(&id.0)
@@ -62,7 +73,10 @@ impl Invariant for WithinGrant {
             } else {
                 self.beyond.entry(id).or_insert(view.at);
             }
-            let is_known = self.beyond.get(&id).is_some_and(|since| view.at.since(*since) > UNDER_WAY);
+            let is_known = self
+                .beyond
+                .get(&id)
+                .is_some_and(|since| view.at.since(*since) > UNDER_WAY);
             for record in in_shards(node) {
                 if self.seen.insert(record.id) && is_known && record.admit.party.scope() == scope {
                     found = Some(format!(
@@ -87,7 +101,10 @@ pub struct EqualShards {
 impl EqualShards {
     /// Creates the check for a plan.
     pub fn new(plan: &Plan) -> EqualShards {
-        EqualShards { disks_forget: disks_forget(plan), seen: BTreeMap::new() }
+        EqualShards {
+            disks_forget: disks_forget(plan),
+            seen: BTreeMap::new(),
+        }
     }
 }
 
@@ -123,11 +140,20 @@ impl Invariant for EqualShards {
                 }
             });
         }
-        let newest = view.nodes.iter().max_by_key(|node| node.cluster().applied())?.cluster();
-        for (id, index) in fresh.into_iter().filter(|(_, index)| *index > 0 && !self.disks_forget) {
+        let newest = view
+            .nodes
+            .iter()
+            .max_by_key(|node| node.cluster().applied())?
+            .cluster();
+        for (id, index) in fresh
+            .into_iter()
+            .filter(|(_, index)| *index > 0 && !self.disks_forget)
+        {
             let size = newest.read(|state| state.shards().get(id).map(|it| it.replicas.len()));
             if size.is_some_and(|size| disks_without(view, id, index) * 2 > size) {
-                found = Some(format!("entry {index} of shard {id} is applied, and most disks don't have it"));
+                found = Some(format!(
+                    "entry {index} of shard {id} is applied, and most disks don't have it"
+                ));
             }
         }
 

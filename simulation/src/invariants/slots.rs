@@ -31,17 +31,27 @@ fn wrong(state: &State) -> Option<String> {
     for (scope, held) in &held {
         let (held, counted) = (held.len(), state.usage(scope).concurrent);
         if counted as usize != held {
-            return Some(format!("{} counts {counted} and holds {held}", scope.name()));
+            return Some(format!(
+                "{} counts {counted} and holds {held}",
+                scope.name()
+            ));
         }
     }
-    let orphan = state.slots().find(|(_, call, _)| state.live_call(*call).is_none());
+    let orphan = state
+        .slots()
+        .find(|(_, call, _)| state.live_call(*call).is_none());
     if let Some((scope, call, _)) = orphan {
-        return Some(format!("{} holds a slot of call {call}, which does not live", scope.name()));
+        return Some(format!(
+            "{} holds a slot of call {call}, which does not live",
+            scope.name()
+        ));
     }
     let live = state.live();
     let forgotten = live.iter().find(|call| {
-        let is_held =
-            |slot: &trunk::Slot| held.get(&slot.scope).is_some_and(|of| of.contains(&(call.id(), slot.side)));
+        let is_held = |slot: &trunk::Slot| {
+            held.get(&slot.scope)
+                .is_some_and(|of| of.contains(&(call.id(), slot.side)))
+        };
         !call.slots().iter().all(is_held)
     });
     forgotten.map(|call| format!("call {} lives and its slot is gone", call.id()))
@@ -55,11 +65,20 @@ impl Invariant for Slots {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
             let id = node.cluster().node().0;
-            let known = self.last.get(&id).is_some_and(|last| view.at.since(*last) < EACH);
+            let known = self
+                .last
+                .get(&id)
+                .is_some_and(|last| view.at.since(*last) < EACH);
             if !known {
                 self.last.insert(id, view.at);
             }
-            let found = node.cluster().read(|state| if known { sums_differ(state) } else { wrong(state) });
+            let found = node.cluster().read(|state| {
+                if known {
+                    sums_differ(state)
+                } else {
+                    wrong(state)
+                }
+            });
             found.map(|found| format!("on node {id}, {found}"))
         })
     }
@@ -69,7 +88,8 @@ impl Invariant for Slots {
         self.look(view).or_else(|| {
             view.moved.iter().find_map(|node| {
                 let left = node.cluster().read(|state| state.slots().count());
-                (left > 0).then(|| format!("{left} slots are left on node {}", node.cluster().node()))
+                (left > 0)
+                    .then(|| format!("{left} slots are left on node {}", node.cluster().node()))
             })
         })
     }

@@ -30,7 +30,9 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
             effects.except(number, Exception::SeveralAnswers);
             continue;
         }
-        let [(one, its), (other, theirs)] = ends[..] else { continue };
+        let [(one, its), (other, theirs)] = ends[..] else {
+            continue;
+        };
         if effects.excuses(number, effects.harm_to(number)) {
             continue;
         }
@@ -40,11 +42,14 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
                 continue;
             }
             let silent = spans.iter().find_map(|span| {
-                silence(hearing, *span, |gap| is_too_long(number, hearing, gap, effects, plan))
+                silence(hearing, *span, |gap| {
+                    is_too_long(number, hearing, gap, effects, plan)
+                })
             });
             if let Some((from, until)) = silent {
                 let (from, ms) = (from.as_nanos() / 1_000_000, until.since(from).as_millis());
-                let found = format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on");
+                let found =
+                    format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on");
                 oracle.found(at, PASSES, found);
             }
         }
@@ -53,8 +58,9 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
             let held = held.find(|span| is_too_long(number, hearing, *span, effects, plan));
             if let Some((from, until)) = held {
                 let (from, ms) = (from.as_nanos() / 1_000_000, until.since(from).as_millis());
-                let found =
-                    format!("call #{number}: {end} is held, and talks on for {ms} ms from {from} ms on");
+                let found = format!(
+                    "call #{number}: {end} is held, and talks on for {ms} ms from {from} ms on"
+                );
                 oracle.found(at, HELD, found);
             }
         }
@@ -63,19 +69,34 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
 
 /// The intervals in which an end expected RTP.
 fn spans(hearing: &RtpReception, at: Instant) -> Vec<Span> {
-    hearing.spans.iter().copied().chain(hearing.since.map(|since| (since, at))).collect()
+    hearing
+        .spans
+        .iter()
+        .copied()
+        .chain(hearing.since.map(|since| (since, at)))
+        .collect()
 }
 
 /// The intervals in which both ends expected RTP.
 fn common(its: &[Span], theirs: &[Span]) -> Vec<Span> {
-    let pairs = its.iter().flat_map(|one| theirs.iter().map(move |other| (one, other)));
+    let pairs = its
+        .iter()
+        .flat_map(|one| theirs.iter().map(move |other| (one, other)));
     let both = pairs.map(|(one, other)| (one.0.max(other.0), one.1.min(other.1)));
     both.filter(|(from, until)| from < until).collect()
 }
 
 /// The first silence within a span that is longer than any that is allowed.
-fn silence(hearing: &RtpReception, (from, until): Span, is_too_long: impl Fn(Span) -> bool) -> Option<Span> {
-    let heard = hearing.times.iter().copied().filter(|at| from < *at && *at < until);
+fn silence(
+    hearing: &RtpReception,
+    (from, until): Span,
+    is_too_long: impl Fn(Span) -> bool,
+) -> Option<Span> {
+    let heard = hearing
+        .times
+        .iter()
+        .copied()
+        .filter(|at| from < *at && *at < until);
     let times: Vec<Instant> = [from].into_iter().chain(heard).chain([until]).collect();
     let mut gaps = times.iter().copied().zip(times.iter().copied().skip(1));
     gaps.find(|gap| is_too_long(*gap))
@@ -83,7 +104,10 @@ fn silence(hearing: &RtpReception, (from, until): Span, is_too_long: impl Fn(Spa
 
 /// The intervals in which an end expected RTP while the far end held it: between two spans of the far end.
 fn unaware(its: &[Span], theirs: &[Span]) -> impl Iterator<Item = Span> + use<> {
-    let holds = theirs.iter().zip(theirs.iter().skip(1)).map(|(before, after)| (before.1, after.0));
+    let holds = theirs
+        .iter()
+        .zip(theirs.iter().skip(1))
+        .map(|(before, after)| (before.1, after.0));
     let holds: Vec<Span> = holds.collect();
     common(its, &holds).into_iter()
 }
@@ -151,7 +175,10 @@ mod tests {
             Some(span(8_000, 12_000))
         );
         let (its, theirs) = ([span(0, 3_000), span(6_000, 9_000)], [span(100, 9_100)]);
-        assert_eq!(common(&its, &theirs), [span(100, 3_000), span(6_000, 9_000)]);
+        assert_eq!(
+            common(&its, &theirs),
+            [span(100, 3_000), span(6_000, 9_000)]
+        );
     }
 
     #[test]
@@ -159,6 +186,9 @@ mod tests {
         let holds = [span(0, 3_000), span(9_000, 12_000)];
         let held = |its: &[Span]| unaware(its, &holds).collect::<Vec<_>>();
         assert_eq!(held(&[span(0, 12_000)]), [span(3_000, 9_000)]);
-        assert_eq!(held(&[span(0, 3_050), span(9_010, 12_000)]), [span(3_000, 3_050)]);
+        assert_eq!(
+            held(&[span(0, 3_050), span(9_010, 12_000)]),
+            [span(3_000, 3_050)]
+        );
     }
 }

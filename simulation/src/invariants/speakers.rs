@@ -17,14 +17,18 @@ pub struct OneSender {
 impl OneSender {
     /// Watches the homes with these addresses.
     pub fn new(homes: impl IntoIterator<Item = IpAddr>) -> OneSender {
-        OneSender { last: homes.into_iter().map(|home| (home, (0, 0))).collect() }
+        OneSender {
+            last: homes.into_iter().map(|home| (home, (0, 0))).collect(),
+        }
     }
 
     /// Checks a send by a node. `holds` is the epoch in which it holds the home in its own replica, if it does.
     fn speaks(&mut self, node: u64, home: IpAddr, holds: Option<u64>) -> Option<String> {
         let last = self.last.get_mut(&home)?;
         let Some(epoch) = holds else {
-            return Some(format!("node {node} speaks from {home}, which it does not hold"));
+            return Some(format!(
+                "node {node} speaks from {home}, which it does not hold"
+            ));
         };
         let (newest, by) = *last;
         if epoch < newest || (epoch == newest && by != node) {
@@ -48,10 +52,16 @@ impl Invariant for OneSender {
             return None;
         }
         // A process that starts is seen at the next look.
-        let handle = sent.nodes.iter().find(|handle| handle.cluster().node().0 == node)?;
+        let handle = sent
+            .nodes
+            .iter()
+            .find(|handle| handle.cluster().node().0 == node)?;
         let holds = handle.cluster().read(|state| {
             let mut homes = state.homes().map(|(_, home)| home);
-            let found = homes.find(|it| it.floating().is_some_and(|floating| floating.address == home))?;
+            let found = homes.find(|it| {
+                it.floating()
+                    .is_some_and(|floating| floating.address == home)
+            })?;
             (found.holder.map(|holder| holder.0) == Some(node)).then_some(found.epoch.0)
         });
         self.speaks(node, home, holds)
@@ -67,11 +77,24 @@ mod tests {
         let home: IpAddr = [10, 0, 9, 1].into();
         let mut speakers = OneSender::new([home]);
         assert_eq!(speakers.speaks(1, home, Some(1)), None);
-        assert_eq!(speakers.speaks(2, [10, 0, 0, 2].into(), None), None, "no home of the cluster's");
+        assert_eq!(
+            speakers.speaks(2, [10, 0, 0, 2].into(), None),
+            None,
+            "no home of the cluster's"
+        );
         assert_eq!(speakers.speaks(2, home, Some(2)), None);
-        assert!(speakers.speaks(1, home, Some(1)).is_some(), "an older epoch");
-        assert!(speakers.speaks(1, home, Some(2)).is_some(), "two in one epoch");
-        assert!(speakers.speaks(1, home, None).is_some(), "it does not hold it");
+        assert!(
+            speakers.speaks(1, home, Some(1)).is_some(),
+            "an older epoch"
+        );
+        assert!(
+            speakers.speaks(1, home, Some(2)).is_some(),
+            "two in one epoch"
+        );
+        assert!(
+            speakers.speaks(1, home, None).is_some(),
+            "it does not hold it"
+        );
         assert_eq!(speakers.speaks(1, home, Some(3)), None);
     }
 }

@@ -22,10 +22,17 @@ impl Invariant for DeafToStrangers {
             let admitted = node.cluster().read(|state| {
                 state.calls().any(|call| {
                     let facts = &call.admit.facts;
-                    [&*facts.from, &*facts.to].iter().any(|it| it.contains(STRANGERS_NUMBER))
+                    [&*facts.from, &*facts.to]
+                        .iter()
+                        .any(|it| it.contains(STRANGERS_NUMBER))
                 })
             });
-            admitted.then(|| format!("node {} has admitted the stranger's call", node.cluster().node()))
+            admitted.then(|| {
+                format!(
+                    "node {} has admitted the stranger's call",
+                    node.cluster().node()
+                )
+            })
         })
     }
 }

@@ -18,7 +18,11 @@ const BRIEF: &str = "I-8 a takeover is a short silence";
 
 /// Whether the call was adopted and the far end forbids re-INVITEs, so that its RTP is lost.
 fn is_deaf(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> bool {
-    let far = if is_caller(peer.ip()) { plan.variety.gateways_forbid } else { plan.variety.trunk_forbids };
+    let far = if is_caller(peer.ip()) {
+        plan.variety.gateways_forbid
+    } else {
+        plan.variety.trunk_forbids
+    };
     far && effects.adoption(number).is_some()
 }
 
@@ -36,11 +40,17 @@ pub fn all_hear(
     for ((number, end), hearing) in &air.heard().ends {
         let exception = || exception_for_silence(*number, *end, peer_state, effects, plan);
         let silent = hearing.silent(at);
-        if both.contains(number) && silent > hearing.every * 2 && !effects.excuses(*number, exception()) {
+        if both.contains(number)
+            && silent > hearing.every * 2
+            && !effects.excuses(*number, exception())
+        {
             oracle.found(
                 at,
                 HEARD,
-                format!("call #{number}: {end} has heard nothing for {} ms", silent.as_millis()),
+                format!(
+                    "call #{number}: {end} has heard nothing for {} ms",
+                    silent.as_millis()
+                ),
             );
         }
     }
@@ -64,23 +74,36 @@ fn exception_for_silence(
     // retransmitted (RFC 3261 §17.1.1.2). Or it went to a port that the NAT has closed since the peer last sent a
     // request.
     let is_rebound = |caller| {
-        plan.faults.iter().any(|fault| fault.kind == Kind::NatRebinding && fault.who == Who::Peer(caller))
+        plan.faults
+            .iter()
+            .any(|fault| fault.kind == Kind::NatRebinding && fault.who == Who::Peer(caller))
     };
     let is_unreachable = effects.is_unheard(number)
-        || plan.calls.iter().any(|call| call.number == number && is_rebound(call.caller));
+        || plan
+            .calls
+            .iter()
+            .any(|call| call.number == number && is_rebound(call.caller));
     if effects.adoption(number).is_some() && is_unreachable {
         return Some(Exception::FixedHomeLost);
     }
     let stories = peer_state.stories.borrow();
     let story = stories.calls.get(&number)?;
     // The BYE to a callee that answered too late is not on record: lost on the way, it is not repeated by a successor.
-    if story.callees.iter().filter(|callee| callee.answered.is_some()).count() > 1
+    if story
+        .callees
+        .iter()
+        .filter(|callee| callee.answered.is_some())
+        .count()
+        > 1
         && effects.is_harmed(number)
     {
         return effects.harm_to(number);
     }
     // An SDP answer only in an unreliable 183 is sent once, perhaps while no node could receive it.
-    let was_missed = |end: &End| end.answered.is_some_and(|at| effects.lacked_quorum(end.began, at));
+    let was_missed = |end: &End| {
+        end.answered
+            .is_some_and(|at| effects.lacked_quorum(end.began, at))
+    };
     if plan.variety.manners.has(Manner::PlainAnswer) && story.callees.iter().any(was_missed) {
         return Some(Exception::AudioGap);
     }
@@ -116,13 +139,19 @@ pub(super) fn is_too_long(
 pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &Plan) {
     let heard = air.heard();
     let corrupts = |at: Instant| {
-        let mut corruptions = plan.faults.iter().filter(|fault| fault.kind == Kind::Corruption);
+        let mut corruptions = plan
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == Kind::Corruption);
         corruptions.any(|fault| fault.from <= at && at < fault.until + AFTER)
     };
     let mut strange = heard.strange.iter();
     let strange = strange.find(|(at, number, _)| {
         !effects.is_forged(*number)
-            && !effects.excuses(*number, corrupts(*at).then_some(Exception::CorruptedMessage))
+            && !effects.excuses(
+                *number,
+                corrupts(*at).then_some(Exception::CorruptedMessage),
+            )
     });
     if let Some((_, _, said)) = strange {
         oracle.found(at, CROSSED, said.clone());
@@ -132,7 +161,10 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
             continue;
         }
         // With a late offer or hold, an end expects RTP before the other sends; I-42 considers both ends.
-        let mut gaps = hearing.gaps.iter().filter(|_| plan.variety.manners.is_empty());
+        let mut gaps = hearing
+            .gaps
+            .iter()
+            .filter(|_| plan.variety.manners.is_empty());
         let long = gaps.find(|gap| is_too_long(*number, hearing, **gap, effects, plan));
         if let Some((from, until)) = long {
             let (from, ms) = (from.as_nanos() / 1_000_000, until.since(*from).as_millis());
@@ -146,10 +178,18 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
 }
 
 /// The longest RTP gap allowed for an end; `None` if the faults at that time exceed one node's death.
-fn bound(hearing: &RtpReception, (from, until): (Instant, Instant), plan: &Plan) -> Option<Duration> {
+fn bound(
+    hearing: &RtpReception,
+    (from, until): (Instant, Instant),
+    plan: &Plan,
+) -> Option<Duration> {
     let mut deaths = 0;
     for fault in &plan.faults {
-        let over = if fault.kind == Kind::Crash { fault.from } else { fault.until };
+        let over = if fault.kind == Kind::Crash {
+            fault.from
+        } else {
+            fault.until
+        };
         if fault.from > until || over + AFTER < from {
             continue;
         }

@@ -11,11 +11,16 @@ pub struct Understood;
 fn misunderstood(version: u32, supports: impl IntoIterator<Item = (u64, u32)>) -> Option<String> {
     let mut known = supports.into_iter();
     let (node, knows) = known.find(|(_, knows)| *knows < version)?;
-    Some(format!("commands are at version {version}, and node {node} knows {knows}"))
+    Some(format!(
+        "commands are at version {version}, and node {node} knows {knows}"
+    ))
 }
 
 fn of_state(state: &State) -> Option<String> {
-    misunderstood(state.apply_version(), state.nodes().map(|(id, node)| (id.0, node.supports)))
+    misunderstood(
+        state.apply_version(),
+        state.nodes().map(|(id, node)| (id.0, node.supports)),
+    )
 }
 
 impl Invariant for Understood {
@@ -24,7 +29,9 @@ impl Invariant for Understood {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| node.cluster().read(of_state))
+        view.moved
+            .iter()
+            .find_map(|node| node.cluster().read(of_state))
     }
 }
 

@@ -36,7 +36,11 @@ pub struct CountedOnce {
 impl CountedOnce {
     /// Creates the check for a plan.
     pub fn new(plan: &Plan) -> CountedOnce {
-        let wrong_clocks = plan.faults.iter().filter(|fault| fault.kind == Kind::ClockWrong).count();
+        let wrong_clocks = plan
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == Kind::ClockWrong)
+            .count();
         CountedOnce {
             variety: plan.variety,
             may_misjudge_outages: wrong_clocks as u64 * 2 > plan.nodes,
@@ -51,7 +55,12 @@ impl CountedOnce {
         for (number, cdr) in state.cdrs() {
             let trunk = cdr.trunk.as_ref().map_or("", trunk::Name::as_str);
             let texts = (trunk, &*cdr.facts.to, &*cdr.reason);
-            self.count(number, texts, !cdr.attempts.is_empty(), cdr.linked.is_some());
+            self.count(
+                number,
+                texts,
+                !cdr.attempts.is_empty(),
+                cdr.linked.is_some(),
+            );
         }
     }
 
@@ -83,9 +92,15 @@ impl CountedOnce {
         if (has_tried || reason.ends_with("lost with most of its nodes"))
             && !is_emergency
             && !conversations::is_name(trunk)
-            && number_in(to.as_bytes()).and_then(conversations::conversation_of).is_none()
+            && number_in(to.as_bytes())
+                .and_then(conversations::conversation_of)
+                .is_none()
         {
-            let of = if is_linked { &mut self.forwarded } else { &mut self.admitted };
+            let of = if is_linked {
+                &mut self.forwarded
+            } else {
+                &mut self.admitted
+            };
             of.insert(number);
             if is_linked {
                 self.forwarders.extend(trunk::Name::new(trunk).ok());
@@ -96,7 +111,8 @@ impl CountedOnce {
 
 fn compare(ended: &BTreeSet<u64>, counted: u32, live: usize) -> Option<String> {
     let admitted = ended.len() + live;
-    (counted as usize != admitted).then(|| format!("{admitted} calls were admitted, {counted} count"))
+    (counted as usize != admitted)
+        .then(|| format!("{admitted} calls were admitted, {counted} count"))
 }
 
 /// Whether a trunk has forwarded a call.
@@ -110,7 +126,9 @@ impl Invariant for CountedOnce {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().for_each(|node| node.cluster().read(|state| self.see(state)));
+        view.moved
+            .iter()
+            .for_each(|node| node.cluster().read(|state| self.see(state)));
         None
     }
 
@@ -120,14 +138,24 @@ impl Invariant for CountedOnce {
         let day = |state: &State, trunk| state.usage(&Scope::Trunk(trunk)).day;
         view.nodes.iter().find_map(|node| {
             node.cluster().read(|state| {
-                let outages = state.calendar().with_outages(state.time()).since(state.time());
+                let outages = state
+                    .calendar()
+                    .with_outages(state.time())
+                    .since(state.time());
                 if self.may_misjudge_outages && outages > Duration::from_secs(23 * 3_600) {
                     return None;
                 }
-                let live = state.calls().filter(|record| !record.admit.emergency).count();
+                let live = state
+                    .calls()
+                    .filter(|record| !record.admit.emergency)
+                    .count();
                 let own = compare(&self.admitted, day(state, trunk_name()), live);
                 let live = state.calls().filter(|record| is_forwarded(record)).count();
-                let counted = self.forwarders.iter().map(|trunk| day(state, trunk.clone())).sum();
+                let counted = self
+                    .forwarders
+                    .iter()
+                    .map(|trunk| day(state, trunk.clone()))
+                    .sum();
                 own.or_else(|| compare(&self.forwarded, counted, live))
             })
         })

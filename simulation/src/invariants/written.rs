@@ -19,7 +19,10 @@ impl Invariant for CdrsWritten {
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         let mut copies: BTreeMap<u64, usize> = BTreeMap::new();
         for node in view.nodes {
-            let (id, written) = (node.cluster().node(), node.cluster().cdrs(&CdrFilter::default()));
+            let (id, written) = (
+                node.cluster().node(),
+                node.cluster().cdrs(&CdrFilter::default()),
+            );
             let written = match written {
                 Ok(written) => written,
                 Err(error) => return Some(format!("node {id}: {error}")),
@@ -34,9 +37,14 @@ impl Invariant for CdrsWritten {
                 *copies.entry(number).or_default() += 1;
             }
         }
-        let made = view.nodes.iter().map(|node| node.cluster().read(|state| state.cdrs_made())).max()?;
+        let made = view
+            .nodes
+            .iter()
+            .map(|node| node.cluster().read(|state| state.cdrs_made()))
+            .max()?;
         let wanted = view.nodes.len().min(2);
-        let rare = (1..=made).find(|number| copies.get(number).is_none_or(|copies| *copies < wanted));
+        let rare =
+            (1..=made).find(|number| copies.get(number).is_none_or(|copies| *copies < wanted));
         rare.map(|number| format!("CDR {number} of {made} is on fewer than {wanted} disks"))
     }
 }

@@ -43,11 +43,15 @@ impl KernelModel {
         to: SocketAddr,
         bytes: &[u8],
     ) -> Option<Offload> {
-        let Maps { is_attached, rules, leases } = &mut *lock(&self.0);
+        let Maps {
+            is_attached,
+            rules,
+            leases,
+        } = &mut *lock(&self.0);
         let rule = rules.get_mut(&to)?;
         let now = clock.now();
-        let is_valid =
-            now < *leases.get(&rule.offload.sender.ip())? && rule.until.is_none_or(|until| now < until);
+        let is_valid = now < *leases.get(&rule.offload.sender.ip())?
+            && rule.until.is_none_or(|until| now < until);
         let header_bytes = if to.is_ipv4() { 28 } else { 48 };
         if !*is_attached
             || !is_valid
@@ -91,7 +95,12 @@ impl RuleTable for KernelModel {
         maps.leases.entry(offload.sender.ip()).or_default();
         maps.rules.insert(
             offload.receiver,
-            Rule { offload: *offload, until, position, counters: Counters::default() },
+            Rule {
+                offload: *offload,
+                until,
+                position,
+                counters: Counters::default(),
+            },
         );
         Ok(())
     }
@@ -101,7 +110,10 @@ impl RuleTable for KernelModel {
     }
 
     fn remove(&mut self, receiver: SocketAddr) -> Option<Counters> {
-        lock(&self.0).rules.remove(&receiver).map(|rule| rule.counters)
+        lock(&self.0)
+            .rules
+            .remove(&receiver)
+            .map(|rule| rule.counters)
     }
 
     fn has_sender(&self, local: IpAddr) -> bool {
@@ -118,12 +130,23 @@ impl RuleTable for KernelModel {
 impl Rule {
     /// The state after a packet (RFC 3550 A.1, A.8); `None` if the packet may begin a new sequence.
     fn position_after(&self, now: Instant, header: &RtpHeader) -> Option<Position> {
-        let RtpHeader { ssrc, sequence, timestamp, .. } = *header;
+        let RtpHeader {
+            ssrc,
+            sequence,
+            timestamp,
+            ..
+        } = *header;
         let clock_rate = self.offload.clock_rate;
         let arrival = (u128::from(now.as_nanos()) * u128::from(clock_rate) / 1_000_000_000) as u32;
         let transit = arrival.wrapping_sub(timestamp);
-        let first =
-            Position { ssrc, base: sequence, newest: sequence.into(), transit, timestamp, jitter_x16: 0 };
+        let first = Position {
+            ssrc,
+            base: sequence,
+            newest: sequence.into(),
+            transit,
+            timestamp,
+            jitter_x16: 0,
+        };
         let mut position = self.position.unwrap_or(first);
         let step = sequence.wrapping_sub(position.newest as u16);
         if ssrc != position.ssrc || (DROPOUT_MAX..=u16::MAX - MISORDER_MAX).contains(&step) {
@@ -133,11 +156,15 @@ impl Rule {
             position.newest += u64::from(step);
         }
         if timestamp != position.timestamp {
-            let difference = transit.wrapping_sub(position.transit).cast_signed().unsigned_abs();
+            let difference = transit
+                .wrapping_sub(position.transit)
+                .cast_signed()
+                .unsigned_abs();
             position.transit = transit;
             position.timestamp = timestamp;
             if difference < clock_rate * 2 {
-                position.jitter_x16 = position.jitter_x16 + difference - ((position.jitter_x16 + 8) >> 4);
+                position.jitter_x16 =
+                    position.jitter_x16 + difference - ((position.jitter_x16 + 8) >> 4);
             }
         }
         Some(position)

@@ -102,10 +102,17 @@ impl Worker {
 
     /// Takes a packet from the wire. The kernel sees it first, also while the process is halted.
     pub(super) fn arrive(&self, id: RelayId, port: Port, from: SocketAddr, bytes: &[u8]) {
-        let Some(stream) = self.stream(id) else { return };
+        let Some(stream) = self.stream(id) else {
+            return;
+        };
         let at = port.address(stream.locals);
         if let Some(rule) = self.kernel.forward(&*self.spawn.clock, from, at, bytes) {
-            self.wire.send(&self.spawn.life, rule.sender, rule.destination, Bytes::copy_from_slice(bytes));
+            self.wire.send(
+                &self.spawn.life,
+                rule.sender,
+                rule.destination,
+                Bytes::copy_from_slice(bytes),
+            );
             return;
         }
         let is_filtered = port.component == Component::Rtp
@@ -117,7 +124,12 @@ impl Worker {
         if self.spawn.life.is_halted() || !backlog.is_empty() {
             let queue = backlog.entry(at).or_default();
             if queue.len() < SOCKET_PACKETS_MAX {
-                queue.push(Queued { id, port, from, bytes: bytes.to_vec() });
+                queue.push(Queued {
+                    id,
+                    port,
+                    from,
+                    bytes: bytes.to_vec(),
+                });
             }
             self.wake.notify_one();
         } else {
@@ -130,7 +142,11 @@ impl Worker {
         let mut play_at = self.spawn.clock.now();
         let mut sweep_at = play_at + SWEEP;
         loop {
-            let next = if lock(&self.playing).is_empty() { sweep_at } else { sweep_at.min(play_at) };
+            let next = if lock(&self.playing).is_empty() {
+                sweep_at
+            } else {
+                sweep_at.min(play_at)
+            };
             tokio::select! {
                 biased;
                 () = self.wake.notified() => {}
@@ -152,7 +168,13 @@ impl Worker {
     fn receive_backlog(&self) {
         let backlog = std::mem::take(&mut *lock(&self.backlog));
         for (at, queue) in backlog {
-            for Queued { id, port, from, bytes } in queue {
+            for Queued {
+                id,
+                port,
+                from,
+                bytes,
+            } in queue
+            {
                 if let Some(stream) = self.stream(id)
                     && port.address(stream.locals) == at
                 {
@@ -164,25 +186,40 @@ impl Worker {
 
     fn receive(&self, id: RelayId, stream: &Stream, port: Port, from: SocketAddr, bytes: &[u8]) {
         let mut session = lock(&stream.session);
-        let Some(session) = session.as_mut() else { return };
+        let Some(session) = session.as_mut() else {
+            return;
+        };
         let step = self.step(id, stream.locals);
         let mut buffer = lock(&self.buffer);
         buffer[..bytes.len()].copy_from_slice(bytes);
-        if let Some(transmit) =
-            step.receive(session, port.side, port.component, from, &mut buffer, bytes.len())
-        {
+        if let Some(transmit) = step.receive(
+            session,
+            port.side,
+            port.component,
+            from,
+            &mut buffer,
+            bytes.len(),
+        ) {
             self.send(stream, transmit, &buffer[..transmit.length]);
         }
-        step.flush(session, &mut buffer, |transmit, packet| self.send(stream, transmit, packet));
+        step.flush(session, &mut buffer, |transmit, packet| {
+            self.send(stream, transmit, packet)
+        });
     }
 
     /// False if the stream needs no further round.
     fn play(&self, id: RelayId) -> bool {
-        let Some(stream) = self.stream(id) else { return false };
+        let Some(stream) = self.stream(id) else {
+            return false;
+        };
         let mut session = lock(&stream.session);
-        let Some(session) = session.as_mut() else { return false };
+        let Some(session) = session.as_mut() else {
+            return false;
+        };
         let step = self.step(id, stream.locals);
-        step.play(session, &mut lock(&self.buffer), |transmit, packet| self.send(&stream, transmit, packet))
+        step.play(session, &mut lock(&self.buffer), |transmit, packet| {
+            self.send(&stream, transmit, packet)
+        })
     }
 
     fn sweep(&self) {
@@ -190,25 +227,39 @@ impl Worker {
         self.shared.renew_kernel_leases();
         for stream in lock(&self.streams).values_mut() {
             let mut session = lock(&stream.session);
-            let Some(session) = session.as_mut() else { continue };
+            let Some(session) = session.as_mut() else {
+                continue;
+            };
             session.sweep(&self.shared, now);
             if !std::mem::take(&mut stream.is_new) {
-                stream.connected =
-                    [RelaySide::Ingress, RelaySide::Egress].map(|side| session.peer_to_connect(now, side));
+                stream.connected = [RelaySide::Ingress, RelaySide::Egress]
+                    .map(|side| session.peer_to_connect(now, side));
             }
         }
     }
 
     fn send(&self, stream: &Stream, transmit: Transmit, packet: &[u8]) {
-        let from = Port { side: transmit.side, component: transmit.component }.address(stream.locals);
-        self.wire.send(&self.spawn.life, from, transmit.to, Bytes::copy_from_slice(packet));
+        let from = Port {
+            side: transmit.side,
+            component: transmit.component,
+        }
+        .address(stream.locals);
+        self.wire.send(
+            &self.spawn.life,
+            from,
+            transmit.to,
+            Bytes::copy_from_slice(packet),
+        );
     }
 }
 
 impl Port {
     pub(super) fn address(self, locals: [SocketAddr; 2]) -> SocketAddr {
         let rtp = locals[self.index()];
-        SocketAddr::new(rtp.ip(), rtp.port() + u16::from(self.component == Component::Rtcp))
+        SocketAddr::new(
+            rtp.ip(),
+            rtp.port() + u16::from(self.component == Component::Rtcp),
+        )
     }
 
     fn index(self) -> usize {

@@ -106,7 +106,9 @@ impl Arguments {
         match option {
             "--seed" => self.seed = Some(value.parse().ok()?),
             "--seeds" => self.seeds = Some(read_seeds(value)?),
-            "--minutes" => self.minutes = Some(value.parse().ok().filter(|minutes| *minutes > 0.0)?),
+            "--minutes" => {
+                self.minutes = Some(value.parse().ok().filter(|minutes| *minutes > 0.0)?)
+            }
             "--jobs" => self.jobs = value.parse().ok().filter(|jobs| *jobs > 0)?,
             "--log" => self.log = Some(value.to_owned()),
             "--trace" => self.trace = Some(value.to_owned()),
@@ -145,15 +147,26 @@ impl Arguments {
 fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
     match option {
         "--plan" => {
-            let stored = Stored::open(value).inspect_err(|error| eprintln!("{value}: {error}")).ok()?;
+            let stored = Stored::open(value)
+                .inspect_err(|error| eprintln!("{value}: {error}"))
+                .ok()?;
             cut.stored = Some((value.to_owned(), Box::new(stored.plan)));
         }
         "--faults" => cut.faults = Some(read_indexes(value)?),
         "--parts" => cut.parts = Some(read_indexes(value)?),
         "--only" => cut.only = Some(Kind::named(value)?),
         "--manner" => cut.manner = Some(Choice::named(value)?),
-        "--nodes" => cut.nodes = Some(value.parse().ok().filter(|nodes| (3..=15).contains(nodes))?),
-        "--shard-size" => cut.shard_size = Some(value.parse().ok().filter(|it| [0, 3, 5].contains(it))?),
+        "--nodes" => {
+            cut.nodes = Some(
+                value
+                    .parse()
+                    .ok()
+                    .filter(|nodes| (3..=15).contains(nodes))?,
+            )
+        }
+        "--shard-size" => {
+            cut.shard_size = Some(value.parse().ok().filter(|it| [0, 3, 5].contains(it))?)
+        }
         "--calls" => cut.calls = Some(value.parse().ok()?),
         _ => return None,
     }
@@ -179,17 +192,23 @@ fn read_indexes(text: &str) -> Option<BTreeSet<usize>> {
 
 fn write_indexes(indexes: &BTreeSet<usize>) -> String {
     let list: Vec<String> = indexes.iter().map(usize::to_string).collect();
-    if list.is_empty() { "none".to_owned() } else { list.join(",") }
+    if list.is_empty() {
+        "none".to_owned()
+    } else {
+        list.join(",")
+    }
 }
 
 /// The options that select and cut a plan, and the bug that is planted in this process.
 pub fn cut_options(cut: &Cut) -> Vec<String> {
-    let option = |name: &str, value: Option<String>| value.map(|value| vec![name.to_owned(), value]);
+    let option =
+        |name: &str, value: Option<String>| value.map(|value| vec![name.to_owned(), value]);
     let options = [
         option("--plan", cut.stored.as_ref().map(|(name, _)| name.clone())),
         option("--only", cut.only.map(|it| it.to_string())),
         option("--manner", cut.manner.map(|it| it.to_string())),
-        cut.conversations.then(|| vec!["--conversations".to_owned()]),
+        cut.conversations
+            .then(|| vec!["--conversations".to_owned()]),
         option("--faults", cut.faults.as_ref().map(write_indexes)),
         option("--parts", cut.parts.as_ref().map(write_indexes)),
         option("--nodes", cut.nodes.map(|it| it.to_string())),
@@ -203,7 +222,10 @@ pub fn cut_options(cut: &Cut) -> Vec<String> {
 
 /// The same as text, each word after a space.
 pub fn cut_words(cut: &Cut) -> String {
-    cut_options(cut).iter().flat_map(|word| [" ", word]).collect()
+    cut_options(cut)
+        .iter()
+        .flat_map(|word| [" ", word])
+        .collect()
 }
 
 #[cfg(test)]
@@ -252,10 +274,17 @@ mod tests {
 
     #[test]
     fn a_file_gets_the_trace_despite_digest() {
-        for (line, is_needed) in
-            [("", true), ("--digest", false), ("--digest --trace x", true), ("--digest --svg x", true)]
-        {
-            assert_eq!(parse(line).expect("valid options").needs_trace(), is_needed, "{line}");
+        for (line, is_needed) in [
+            ("", true),
+            ("--digest", false),
+            ("--digest --trace x", true),
+            ("--digest --svg x", true),
+        ] {
+            assert_eq!(
+                parse(line).expect("valid options").needs_trace(),
+                is_needed,
+                "{line}"
+            );
         }
     }
 }

@@ -14,16 +14,33 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
     let mut text = String::new();
     // Writing into a String can't fail.
     if let Some(first) = run.violations.first() {
-        let (ms, us) = (first.at.as_nanos() / 1_000_000, first.at.as_nanos() / 1_000 % 1_000);
-        let _ = writeln!(text, "seed {seed} fails at step {}, after {ms}.{us:03} ms", first.step);
-        let _ = writeln!(text, "invariant: {}\n    found: {}", first.clause, first.found);
+        let (ms, us) = (
+            first.at.as_nanos() / 1_000_000,
+            first.at.as_nanos() / 1_000 % 1_000,
+        );
+        let _ = writeln!(
+            text,
+            "seed {seed} fails at step {}, after {ms}.{us:03} ms",
+            first.step
+        );
+        let _ = writeln!(
+            text,
+            "invariant: {}\n    found: {}",
+            first.clause, first.found
+        );
     }
     let _ = writeln!(text, "{}", report::of_plan(plan));
     let _ = writeln!(text, "{}", Ladder::of_failure(run).text());
     if failed_call(run).and_then(conversation_of).is_some() {
-        text.push_str("add `--log simulation=debug` for the conversation's orders, audio and records\n");
+        text.push_str(
+            "add `--log simulation=debug` for the conversation's orders, audio and records\n",
+        );
     }
-    let _ = writeln!(text, "replay: banyan-sim replay --seed {seed}{}", cut_words(cut));
+    let _ = writeln!(
+        text,
+        "replay: banyan-sim replay --seed {seed}{}",
+        cut_words(cut)
+    );
     text
 }
 
@@ -36,7 +53,11 @@ mod tests {
 
     #[test]
     fn a_failure_says_seed_step_invariant_ladder_and_the_line_that_replays_it() {
-        let cut = Cut { faults: Some([].into()), calls: Some(4), ..Cut::default() };
+        let cut = Cut {
+            faults: Some([].into()),
+            calls: Some(4),
+            ..Cut::default()
+        };
         let plan = Plan::of(42, &cut);
         let trace = "4000000 put@0 10.0.1.1:5060 > 10.0.9.1:5060 500 0123456789abcdef #3 INVITE sip:x SIP/2.0\n\
                      4100000 put@0 10.0.1.1:5060 > 10.0.9.1:5060 500 0123456789abcdee #2 INVITE sip:x SIP/2.0\n";
@@ -75,9 +96,19 @@ mod tests {
     #[test]
     fn a_failed_conversation_points_to_the_log() {
         let found = "call #9990002: it rings".to_owned();
-        let violations = vec![Violation { at: Instant::ZERO, step: 1, clause: "I-9 nothing early", found }];
-        let run =
-            Run { known: Vec::new(), trace: String::new(), hash: 1, violations, figures: Default::default() };
+        let violations = vec![Violation {
+            at: Instant::ZERO,
+            step: 1,
+            clause: "I-9 nothing early",
+            found,
+        }];
+        let run = Run {
+            known: Vec::new(),
+            trace: String::new(),
+            hash: 1,
+            violations,
+            figures: Default::default(),
+        };
         assert!(of(1, &Plan::default(), &run, &Cut::default()).contains("--log simulation=debug"));
     }
 }

@@ -81,7 +81,16 @@ impl Line<'_> {
         let (from, _, to) = (words.next()?, words.next()?, words.next()?);
         let (_, digest, call) = (words.next()?, words.next()?, words.next()?);
         let first = words.collect::<Vec<_>>().join(" ");
-        Some(Line { at, what, node: node.parse().ok()?, from, to, digest, call, first })
+        Some(Line {
+            at,
+            what,
+            node: node.parse().ok()?,
+            from,
+            to,
+            digest,
+            call,
+            first,
+        })
     }
 }
 
@@ -111,49 +120,94 @@ impl Ladder {
     /// The ladder of the first call for which more than one node has sent messages; else of the first call.
     pub fn of_takeover(trace: &str) -> Ladder {
         let mut speakers: BTreeMap<u32, BTreeSet<u64>> = BTreeMap::new();
-        for line in trace.lines().filter_map(Line::read).filter(|line| line.what == "put") {
-            if let Some(call) = line.call.strip_prefix('#').and_then(|call| call.parse().ok()) {
-                speakers.entry(call).or_default().extend(Some(line.node).filter(|node| *node > 0));
+        for line in trace
+            .lines()
+            .filter_map(Line::read)
+            .filter(|line| line.what == "put")
+        {
+            if let Some(call) = line
+                .call
+                .strip_prefix('#')
+                .and_then(|call| call.parse().ok())
+            {
+                speakers
+                    .entry(call)
+                    .or_default()
+                    .extend(Some(line.node).filter(|node| *node > 0));
             }
         }
-        let call = speakers.iter().find(|(_, nodes)| nodes.len() > 1).or(speakers.first_key_value());
+        let call = speakers
+            .iter()
+            .find(|(_, nodes)| nodes.len() > 1)
+            .or(speakers.first_key_value());
         Ladder::of_call(trace, call.map(|(call, _)| format!("#{call}")).as_deref())
     }
 
     fn event(&mut self, line: &str) {
-        let Some((at, text)) = line.trim_start().split_once(' ') else { return };
+        let Some((at, text)) = line.trim_start().split_once(' ') else {
+            return;
+        };
         // CDR export notes each batch, which would hide the call's messages.
         if text.starts_with("sink:") {
             return;
         }
         if let Ok(at) = at.parse() {
-            self.rungs.push(Rung { at, what: What::Event(text.trim().to_owned()) });
+            self.rungs.push(Rung {
+                at,
+                what: What::Event(text.trim().to_owned()),
+            });
         }
     }
 
     fn message(&mut self, line: &Line<'_>, flying: &mut Flying) {
-        let key = (line.from.to_owned(), line.to.to_owned(), line.digest.to_owned());
+        let key = (
+            line.from.to_owned(),
+            line.to.to_owned(),
+            line.digest.to_owned(),
+        );
         let fate = match line.what {
             "put" | "tcp" => Fate::Sent,
             "unsent" => Fate::Unsent,
             landed => return self.landed(landed, line, flying.entry(key).or_default()),
         };
-        let (Ok(from), Ok(to)) = (line.from.parse(), line.to.parse()) else { return };
+        let (Ok(from), Ok(to)) = (line.from.parse(), line.to.parse()) else {
+            return;
+        };
         let waiting = flying.entry(key);
         let again = matches!(waiting, std::collections::btree_map::Entry::Occupied(_));
         if fate == Fate::Sent {
             waiting.or_default().push_back(self.rungs.len());
         }
-        let message =
-            Message { from, to, by: line.node, arrived: None, fate, again, first: line.first.clone() };
-        self.rungs.push(Rung { at: line.at, what: What::Message(message) });
+        let message = Message {
+            from,
+            to,
+            by: line.node,
+            arrived: None,
+            fate,
+            again,
+            first: line.first.clone(),
+        };
+        self.rungs.push(Rung {
+            at: line.at,
+            what: What::Message(message),
+        });
     }
 
     /// A message is where it goes, or is lost.
     fn landed(&mut self, how: &str, line: &Line<'_>, waiting: &mut VecDeque<usize>) {
-        let place = if how == "lost" { waiting.pop_back() } else { waiting.pop_front() };
+        let place = if how == "lost" {
+            waiting.pop_back()
+        } else {
+            waiting.pop_front()
+        };
         let rung = place.and_then(|place| self.rungs.get_mut(place));
-        let Some(Rung { what: What::Message(message), .. }) = rung else { return };
+        let Some(Rung {
+            what: What::Message(message),
+            ..
+        }) = rung
+        else {
+            return;
+        };
         match how {
             "got" => message.arrived = Some((line.at, line.node)),
             "void" => (message.arrived, message.fate) = (Some((line.at, 0)), Fate::Unheard),
@@ -164,7 +218,11 @@ impl Ladder {
     /// The ladder in lines that people read.
     pub fn text(&self) -> String {
         let lines = self.rungs.iter().map(|rung| {
-            let at = format!("{:>9}.{:03} ms", rung.at / 1_000_000, rung.at / 1_000 % 1_000);
+            let at = format!(
+                "{:>9}.{:03} ms",
+                rung.at / 1_000_000,
+                rung.at / 1_000 % 1_000
+            );
             match &rung.what {
                 What::Event(text) => format!("{at}  --- {text}"),
                 What::Message(message) => format!("{at}  {}", message.text()),
@@ -189,19 +247,29 @@ impl Message {
             Fate::Unsent => "   (not sent: the address is gone)",
         };
         let again = if self.again { "   (again)" } else { "" };
-        format!("{:>10} -> {:10} {}{again}{fate}", end(self.from, self.by), end(self.to, to), self.first)
+        format!(
+            "{:>10} -> {:10} {}{again}{fate}",
+            end(self.from, self.by),
+            end(self.to, to),
+            self.first
+        )
     }
 }
 
 /// The number of the call that the first violation names.
 pub(super) fn failed_call(run: &Run) -> Option<u32> {
     let (_, rest) = run.violations.first()?.found.split_once('#')?;
-    rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+    rest.split(|c: char| !c.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// The display name of a peer, home or node.
 pub fn name(at: SocketAddr) -> String {
-    let IpAddr::V4(ip) = at.ip() else { return at.to_string() };
+    let IpAddr::V4(ip) = at.ip() else {
+        return at.to_string();
+    };
     match ip.octets() {
         [10, 0, 0, node] => format!("node {node}"),
         [10, 0, 1, caller] => format!("caller {caller}"),
@@ -259,6 +327,10 @@ mod tests {
 
     #[test]
     fn a_ladder_omits_the_notes_of_sinks() {
-        assert!(Ladder::of_call("  7000000 sink: 2 records of node 1: Stored", None).rungs.is_empty());
+        assert!(
+            Ladder::of_call("  7000000 sink: 2 records of node 1: Stored", None)
+                .rungs
+                .is_empty()
+        );
     }
 }

@@ -61,8 +61,12 @@ judged without an exception. See docs/internals/plans.md.";
 
 /// Runs the command line.
 pub fn main(words: &[String]) -> ExitCode {
-    let Some((command, rest)) = words.split_first() else { return usage() };
-    let Some(arguments) = Arguments::parse(rest) else { return usage() };
+    let Some((command, rest)) = words.split_first() else {
+        return usage();
+    };
+    let Some(arguments) = Arguments::parse(rest) else {
+        return usage();
+    };
     if let Err(code) = museum::plant(arguments.plant.as_deref()) {
         return code;
     }
@@ -70,7 +74,11 @@ pub fn main(words: &[String]) -> ExitCode {
         return usage();
     }
     let is_stored = arguments.cut.stored.is_some() && arguments.seeds.is_none();
-    match (command.as_str(), arguments.seed.or(is_stored.then_some(0)), &arguments.seeds) {
+    match (
+        command.as_str(),
+        arguments.seed.or(is_stored.then_some(0)),
+        &arguments.seeds,
+    ) {
         ("run" | "replay", Some(seed), None) => run(seed, &arguments),
         ("plan", Some(seed), None) => {
             let plan = Plan::of(seed, &arguments.cut);
@@ -114,10 +122,18 @@ fn usage() -> ExitCode {
 
 /// Stores the plan, if the command line names a file.
 fn save(plan: Plan, arguments: &Arguments) -> Result<(), ExitCode> {
-    let Some(file) = &arguments.save else { return Ok(()) };
+    let Some(file) = &arguments.save else {
+        return Ok(());
+    };
     let planted = machine::museum::chosen().and_then(machine::museum::named);
-    let (about, plant) = planted.map(|it| (it.what.to_owned(), it.name.to_owned())).unzip();
-    let stored = Stored { about: about.unwrap_or_default(), plant, plan };
+    let (about, plant) = planted
+        .map(|it| (it.what.to_owned(), it.name.to_owned()))
+        .unzip();
+    let stored = Stored {
+        about: about.unwrap_or_default(),
+        plant,
+        plan,
+    };
     stored.write(file.as_ref()).map_err(|error| {
         eprintln!("cannot write {file}: {error}");
         ExitCode::from(2)
@@ -135,8 +151,14 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     interpose(plan.seed);
     let run = Run::of(&plan, arguments.needs_trace());
     print!("{}", report::of_run(seed, &run));
-    let traced = arguments.trace.as_ref().map(|file| (file, run.trace.clone()));
-    let drawn = arguments.svg.as_ref().map(|file| (file, picture(seed, arguments, &run)));
+    let traced = arguments
+        .trace
+        .as_ref()
+        .map(|file| (file, run.trace.clone()));
+    let drawn = arguments
+        .svg
+        .as_ref()
+        .map(|file| (file, picture(seed, arguments, &run)));
     for (file, text) in traced.into_iter().chain(drawn) {
         if let Err(error) = std::fs::write(file, text) {
             eprintln!("cannot write {file}: {error}");
@@ -175,5 +197,9 @@ fn speed(arguments: &Arguments) -> ExitCode {
         lasted / cpu
     );
     print!("{}", report::of_run(1, &run));
-    if run.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if run.is_good() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }

@@ -24,7 +24,9 @@ struct Search {
 impl Search {
     /// One search for each stored plan that names the bug; without any, one in drawn worlds.
     fn of(plant: &'static Plant, plans: &[(String, Stored)]) -> Vec<Search> {
-        let own = plans.iter().filter(|(_, stored)| stored.plant.as_deref() == Some(plant.name));
+        let own = plans
+            .iter()
+            .filter(|(_, stored)| stored.plant.as_deref() == Some(plant.name));
         let in_plan = |(name, _): &(String, Stored)| Search {
             plant,
             name: name.clone(),
@@ -34,7 +36,12 @@ impl Search {
         let mut searches: Vec<Search> = own.map(in_plan).collect();
         if searches.is_empty() {
             let options = plant.world.split_whitespace().map(str::to_owned).collect();
-            searches.push(Search { plant, name: plant.name.to_owned(), options, first_seed: 1 });
+            searches.push(Search {
+                plant,
+                name: plant.name.to_owned(),
+                options,
+                first_seed: 1,
+            });
         }
         searches
     }
@@ -70,7 +77,10 @@ impl Totals {
     fn add(&mut self, hunts: &[Hunt]) {
         if hunts.iter().all(|hunt| hunt.caught.is_some()) {
             self.caught += 1;
-        } else if hunts.iter().any(|hunt| hunt.caught.is_none() && !hunt.is_cut_off) {
+        } else if hunts
+            .iter()
+            .any(|hunt| hunt.caught.is_none() && !hunt.is_cut_off)
+        {
             self.missed += 1;
         } else {
             self.not_tried += 1;
@@ -127,9 +137,21 @@ fn is_open() -> Result<(), ExitCode> {
 
 /// Lists the mutants.
 pub fn list() -> ExitCode {
-    for Plant { name, what, lesson, world, test } in PLANTS {
-        let test = test.map(|test| format!(" --test {test}")).unwrap_or_default();
-        println!("{}{test}", format!("{name:32} {what} ({lesson}) {world}").trim_end());
+    for Plant {
+        name,
+        what,
+        lesson,
+        world,
+        test,
+    } in PLANTS
+    {
+        let test = test
+            .map(|test| format!(" --test {test}"))
+            .unwrap_or_default();
+        println!(
+            "{}{test}",
+            format!("{name:32} {what} ({lesson}) {world}").trim_end()
+        );
     }
     ExitCode::SUCCESS
 }
@@ -139,15 +161,27 @@ pub fn hunt(arguments: &Arguments) -> ExitCode {
     if let Err(code) = is_open() {
         return code;
     }
-    let known: Option<Vec<&'static Plant>> = arguments.names.iter().map(|name| museum::named(name)).collect();
+    let known: Option<Vec<&'static Plant>> = arguments
+        .names
+        .iter()
+        .map(|name| museum::named(name))
+        .collect();
     let Some(named) = known else {
         eprintln!("there is no such bug; `banyan-sim plants` lists them");
         return ExitCode::from(2);
     };
-    let mut plants = if named.is_empty() { PLANTS.iter().collect() } else { named };
+    let mut plants = if named.is_empty() {
+        PLANTS.iter().collect()
+    } else {
+        named
+    };
     // `cargo xtask museum` runs their tests.
     plants.retain(|plant| plant.test.is_none() || arguments.anew);
-    let plans = match if arguments.anew { Ok(Vec::new()) } else { Stored::all() } {
+    let plans = match if arguments.anew {
+        Ok(Vec::new())
+    } else {
+        Stored::all()
+    } {
         Ok(plans) => plans,
         Err(error) => {
             eprintln!("{error}");
@@ -168,10 +202,16 @@ fn search_all(
 ) -> Result<Totals, ExitCode> {
     #[expect(clippy::disallowed_methods, reason = "the budget is in real time")]
     let started = std::time::Instant::now();
-    let is_out_of_time =
-        || arguments.minutes.is_some_and(|minutes| started.elapsed().as_secs_f64() > minutes * 60.0);
+    let is_out_of_time = || {
+        arguments
+            .minutes
+            .is_some_and(|minutes| started.elapsed().as_secs_f64() > minutes * 60.0)
+    };
     if !arguments.rows_only {
-        println!("{:32} {:>6} {:>6} {:>7}  caught by", "bug", "seed", "seeds", "CPU s");
+        println!(
+            "{:32} {:>6} {:>6} {:>7}  caught by",
+            "bug", "seed", "seeds", "CPU s"
+        );
     }
     let mut totals = Totals::default();
     for plant in plants {
@@ -184,7 +224,13 @@ fn search_all(
         totals.add(&hunts);
     }
     if !arguments.rows_only {
-        let Totals { caught, missed, not_tried, seeds, cpu_s } = totals;
+        let Totals {
+            caught,
+            missed,
+            not_tried,
+            seeds,
+            cpu_s,
+        } = totals;
         println!(
             "{caught} caught, {missed} missed, {not_tried} not tried; {seeds} seeds in {cpu_s:.0} s of CPU"
         );
@@ -198,13 +244,26 @@ fn line(name: &str, hunt: &Hunt) -> String {
         None if hunt.is_cut_off => ("-".to_owned(), "(out of time)"),
         None => ("-".to_owned(), "NOTHING"),
     };
-    format!("{name:32} {seed:>6} {:>6} {:>7.1}  {clause}", hunt.seeds, hunt.cpu_s)
+    format!(
+        "{name:32} {seed:>6} {:>6} {:>7.1}  {clause}",
+        hunt.seeds, hunt.cpu_s
+    )
 }
 
 /// Runs one seed after the other until one catches the bug. The time is checked between seeds.
-fn one(search: &Search, arguments: &Arguments, is_out_of_time: impl Fn() -> bool) -> Result<Hunt, ExitCode> {
-    let mut left = (search.first_seed..).take(arguments.seeds_max as usize).peekable();
-    let planted = [&search.options[..], &["--plant".to_owned(), search.plant.name.to_owned()]].concat();
+fn one(
+    search: &Search,
+    arguments: &Arguments,
+    is_out_of_time: impl Fn() -> bool,
+) -> Result<Hunt, ExitCode> {
+    let mut left = (search.first_seed..)
+        .take(arguments.seeds_max as usize)
+        .peekable();
+    let planted = [
+        &search.options[..],
+        &["--plant".to_owned(), search.plant.name.to_owned()],
+    ]
+    .concat();
     let (before, mut running) = (sweep::cpu_seconds(), Vec::new());
     let (mut seeds, mut caught): (u64, Option<Catch>) = (0, None);
     while caught.is_none() && seeds < arguments.seeds_max && !is_out_of_time() {
@@ -214,29 +273,43 @@ fn one(search: &Search, arguments: &Arguments, is_out_of_time: impl Fn() -> bool
         // In the order of seeds, so that the answer does not depend on how many run at once.
         let ran = sweep::finish(running.remove(0));
         seeds += 1;
-        caught = (!ran.good && is_innocent_without(search, &ran)?)
-            .then(|| Catch { seed: ran.seed, clause: clause(&ran) });
+        caught = (!ran.good && is_innocent_without(search, &ran)?).then(|| Catch {
+            seed: ran.seed,
+            clause: clause(&ran),
+        });
         if std::io::stderr().is_terminal() {
             eprint!("\r{}: {seeds} seeds \r", search.name);
         }
     }
     running.into_iter().for_each(sweep::end);
     let is_cut_off = caught.is_none() && seeds < arguments.seeds_max;
-    Ok(Hunt { caught, is_cut_off, seeds, cpu_s: sweep::cpu_seconds() - before })
+    Ok(Hunt {
+        caught,
+        is_cut_off,
+        seeds,
+        cpu_s: sweep::cpu_seconds() - before,
+    })
 }
 
 /// Whether a failing seed passes without the mutant; otherwise it has caught another bug.
 fn is_innocent_without(search: &Search, ran: &Ran) -> Result<bool, ExitCode> {
     let good = sweep::finish(sweep::start(ran.seed, &search.options)?).good;
     if !good {
-        eprintln!("--seed {} {} is bad without any planted bug", ran.seed, search.options.join(" "));
+        eprintln!(
+            "--seed {} {} is bad without any planted bug",
+            ran.seed,
+            search.options.join(" ")
+        );
     }
     Ok(good)
 }
 
 /// The invariant of the first violation.
 fn clause(ran: &Ran) -> String {
-    let first = ran.said.lines().find_map(|line| line.strip_prefix("VIOLATION "));
+    let first = ran
+        .said
+        .lines()
+        .find_map(|line| line.strip_prefix("VIOLATION "));
     let mut words = first.unwrap_or_default().split(": ").skip(1);
     match words.next() {
         // A clause with a colon of its own.
@@ -257,7 +330,11 @@ mod tests {
     use super::*;
 
     fn ran(said: &str) -> Ran {
-        Ran { seed: 3, said: said.to_owned(), good: false }
+        Ran {
+            seed: 3,
+            said: said.to_owned(),
+            good: false,
+        }
     }
 
     #[test]
@@ -269,18 +346,39 @@ mod tests {
 
     #[test]
     fn a_bug_is_searched_in_each_plan_that_names_it_and_else_in_its_worlds() {
-        static BUG: Plant =
-            Plant { name: "bug", what: "w", lesson: "l", world: "--only crash --busy", test: None };
+        static BUG: Plant = Plant {
+            name: "bug",
+            what: "w",
+            lesson: "l",
+            world: "--only crash --busy",
+            test: None,
+        };
         let stored = |name: &str, plant: &str| {
             let plant = Some(plant.to_owned());
-            (name.to_owned(), Stored { about: String::new(), plant, plan: crate::Plan::default() })
+            (
+                name.to_owned(),
+                Stored {
+                    about: String::new(),
+                    plant,
+                    plan: crate::Plan::default(),
+                },
+            )
         };
         let searches = |plans: &[(String, Stored)]| -> Vec<(String, u64)> {
-            Search::of(&BUG, plans).iter().map(|it| (it.options.join(" "), it.first_seed)).collect()
+            Search::of(&BUG, plans)
+                .iter()
+                .map(|it| (it.options.join(" "), it.first_seed))
+                .collect()
         };
-        assert_eq!(searches(&[stored("a", "other")]), [("--only crash --busy".to_owned(), 1)]);
+        assert_eq!(
+            searches(&[stored("a", "other")]),
+            [("--only crash --busy".to_owned(), 1)]
+        );
         let both = searches(&[stored("a", "bug"), stored("b", "other"), stored("c", "bug")]);
-        assert_eq!(both, [("--plan a".to_owned(), 0), ("--plan c".to_owned(), 0)]);
+        assert_eq!(
+            both,
+            [("--plan a".to_owned(), 0), ("--plan c".to_owned(), 0)]
+        );
     }
 
     #[test]
@@ -289,14 +387,34 @@ mod tests {
         let cut_off = || one(&Search::of(&PLANTS[0], &[])[0], &arguments, || true).unwrap();
         let mut totals = Totals::default();
         totals.add(&[cut_off()]);
-        assert_eq!((totals.not_tried, totals.missed, totals.exit_code()), (1, 0, 3));
-        totals.add(&[Hunt { is_cut_off: false, ..cut_off() }, cut_off()]);
-        assert_eq!((totals.not_tried, totals.missed, totals.exit_code()), (1, 1, 1));
+        assert_eq!(
+            (totals.not_tried, totals.missed, totals.exit_code()),
+            (1, 0, 3)
+        );
+        totals.add(&[
+            Hunt {
+                is_cut_off: false,
+                ..cut_off()
+            },
+            cut_off(),
+        ]);
+        assert_eq!(
+            (totals.not_tried, totals.missed, totals.exit_code()),
+            (1, 1, 1)
+        );
     }
 
     #[test]
     fn what_nobody_catches_stands_out() {
-        let hunt = Hunt { caught: None, is_cut_off: false, seeds: 1_000, cpu_s: 421.25 };
-        assert_eq!(line("bug", &hunt), "bug                                   -   1000   421.2  NOTHING");
+        let hunt = Hunt {
+            caught: None,
+            is_cut_off: false,
+            seeds: 1_000,
+            cpu_s: 421.25,
+        };
+        assert_eq!(
+            line("bug", &hunt),
+            "bug                                   -   1000   421.2  NOTHING"
+        );
     }
 }

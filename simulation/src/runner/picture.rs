@@ -30,8 +30,14 @@ struct Picture {
 /// The picture of a ladder, with a title; of those events of the world that it has a mark for.
 pub fn draw(ladder: &Ladder, title: &str) -> String {
     let shown: Vec<&Rung> = ladder.rungs.iter().filter(|rung| is_shown(rung)).collect();
-    let first = shown.iter().position(|rung| matches!(rung.what, What::Message(_))).unwrap_or(0);
-    let last = shown.iter().rposition(|rung| matches!(rung.what, What::Message(_))).unwrap_or(0);
+    let first = shown
+        .iter()
+        .position(|rung| matches!(rung.what, What::Message(_)))
+        .unwrap_or(0);
+    let last = shown
+        .iter()
+        .rposition(|rung| matches!(rung.what, What::Message(_)))
+        .unwrap_or(0);
     let shown = shown.get(first..=last).unwrap_or_default();
     let mut picture = Picture::new(shown);
     for rung in shown {
@@ -74,7 +80,10 @@ fn who(at: std::net::SocketAddr, machine: u64) -> Option<Who> {
 
 impl Message {
     fn ends(&self) -> (Option<Who>, Option<Who>) {
-        (who(self.from, self.by), who(self.to, self.arrived.map_or(0, |(_, machine)| machine)))
+        (
+            who(self.from, self.by),
+            who(self.to, self.arrived.map_or(0, |(_, machine)| machine)),
+        )
     }
 }
 
@@ -84,16 +93,31 @@ impl Picture {
         for rung in shown {
             if let What::Message(message) = &rung.what {
                 let (from, to) = message.ends();
-                from.into_iter().chain(to).for_each(|who| _ = lines.insert(who, 0));
+                from.into_iter()
+                    .chain(to)
+                    .for_each(|who| _ = lines.insert(who, 0));
             }
         }
         for (place, x) in (0..).zip(lines.values_mut()) {
             *x = LEFT + place * GAP;
         }
-        let nodes = lines.keys().filter_map(|who| if let Who::Node(node) = who { Some(*node) } else { None });
+        let nodes = lines.keys().filter_map(|who| {
+            if let Who::Node(node) = who {
+                Some(*node)
+            } else {
+                None
+            }
+        });
         let lives = nodes.map(|node| (node, TOP)).collect();
         let last = shown.first().map_or(0, |rung| rung.at);
-        Picture { lines, lives, y: TOP + ROW / 2, last, body: String::new(), under: String::new() }
+        Picture {
+            lines,
+            lives,
+            y: TOP + ROW / 2,
+            last,
+            body: String::new(),
+            under: String::new(),
+        }
     }
 
     /// Advances to the next row, and labels a long pause.
@@ -132,10 +156,18 @@ impl Picture {
                 self.arrow(message);
             }
             What::Event(text) => {
-                let Some((node, ends)) = life(text) else { return };
-                let Some(x) = self.lines.get(&Who::Node(node)).copied() else { return };
+                let Some((node, ends)) = life(text) else {
+                    return;
+                };
+                let Some(x) = self.lines.get(&Who::Node(node)).copied() else {
+                    return;
+                };
                 self.advance(rung.at);
-                if ends { self.death(node, x) } else { self.birth(node, x) }
+                if ends {
+                    self.death(node, x)
+                } else {
+                    self.birth(node, x)
+                }
             }
         }
     }
@@ -147,9 +179,14 @@ impl Picture {
         let (start, end) = match (x_of(from), x_of(to)) {
             (Some(start), Some(end)) => (start, end),
             // It got nowhere: half the way to where it was meant for.
-            (Some(start), None) => {
-                (start, if start > (LEFT + self.right()) / 2 { start - STUMP } else { start + STUMP })
-            }
+            (Some(start), None) => (
+                start,
+                if start > (LEFT + self.right()) / 2 {
+                    start - STUMP
+                } else {
+                    start + STUMP
+                },
+            ),
             (None, Some(end)) => (end - STUMP, end),
             (None, None) => return,
         };
@@ -163,7 +200,11 @@ impl Picture {
         let text = escaped(&label(&message.first));
         let mark = if message.again { " ↻" } else { "" };
         let head = if lost {
-            format!("<path class='cross' d='M{} {}l8 8m0-8l-8 8'/>", end - 4, y - 4)
+            format!(
+                "<path class='cross' d='M{} {}l8 8m0-8l-8 8'/>",
+                end - 4,
+                y - 4
+            )
         } else {
             String::new()
         };
@@ -218,10 +259,15 @@ impl Picture {
 
     fn finish(mut self, title: &str) -> String {
         let bottom = self.y + ROW;
-        for (node, x) in self.lines.clone().into_iter().filter_map(|(who, x)| match who {
-            Who::Node(node) => Some((node, x)),
-            Who::Caller(_) | Who::Callee(_) => None,
-        }) {
+        for (node, x) in self
+            .lines
+            .clone()
+            .into_iter()
+            .filter_map(|(who, x)| match who {
+                Who::Node(node) => Some((node, x)),
+                Who::Caller(_) | Who::Callee(_) => None,
+            })
+        {
             self.lived(node, x, bottom);
         }
         let (width, height) = (self.right() + RIGHT, bottom + 16);
@@ -262,7 +308,10 @@ fn label(first: &str) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('\'', "&#39;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('\'', "&#39;")
 }
 
 const LEFT: i32 = 130;
@@ -309,7 +358,13 @@ mod tests {
     #[test]
     fn a_picture_has_a_lifeline_for_each_who_takes_part_and_marks_the_death() {
         let svg = draw(&Ladder::of_call(TRACE, Some("#3")), "A <takeover>");
-        for part in ["caller 1</text>", "node 1</text>", "node 2</text>", "node 1 is killed", "0.7 s later"] {
+        for part in [
+            "caller 1</text>",
+            "node 1</text>",
+            "node 2</text>",
+            "node 1 is killed",
+            "0.7 s later",
+        ] {
             assert!(svg.contains(part), "{part}");
         }
         assert!(!svg.contains("node 7"), "it takes no part");

@@ -27,10 +27,16 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         figures.judged_conversations.in_full,
         figures.judged.in_full
     );
-    let effects: Vec<String> =
-        figures.effects.iter().map(|(kind, times)| format!("{kind}={times}")).collect();
+    let effects: Vec<String> = figures
+        .effects
+        .iter()
+        .map(|(kind, times)| format!("{kind}={times}"))
+        .collect();
     let _ = writeln!(text, "{EFFECTS}{}", effects.join(" "));
-    let branches = figures.branches.iter().map(|(branch, times)| format!("{branch}:{times}"));
+    let branches = figures
+        .branches
+        .iter()
+        .map(|(branch, times)| format!("{branch}:{times}"));
     let branches: Vec<String> = branches.collect();
     let _ = writeln!(text, "{BRANCHES}{}", branches.join(" "));
     let exceptions: Vec<String> = figures
@@ -41,7 +47,11 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         .collect();
     let _ = writeln!(text, "{EXCEPTIONS}{}", exceptions.join(" "));
     for played in &figures.conversations {
-        let condition = if played.is_disturbed { DISTURBED } else { "calm" };
+        let condition = if played.is_disturbed {
+            DISTURBED
+        } else {
+            "calm"
+        };
         let _ = writeln!(
             text,
             "{CONVERSATION}{} {condition} steps_not_taken {} {}",
@@ -67,9 +77,14 @@ const BRANCHES: &str = "branches ";
 
 /// Parses the number of effects of each kind of fault from a report.
 pub fn effects(said: &str) -> BTreeMap<Kind, u64> {
-    let line = said.lines().find_map(|line| line.strip_prefix(EFFECTS)).unwrap_or_default();
+    let line = said
+        .lines()
+        .find_map(|line| line.strip_prefix(EFFECTS))
+        .unwrap_or_default();
     let pairs = line.split(' ').filter_map(|pair| pair.split_once('='));
-    pairs.filter_map(|(kind, times)| Some((Kind::named(kind)?, times.parse().ok()?))).collect()
+    pairs
+        .filter_map(|(kind, times)| Some((Kind::named(kind)?, times.parse().ok()?)))
+        .collect()
 }
 
 /// Parses the count of each branch from a report.
@@ -97,12 +112,17 @@ pub fn conversations(report: &str) -> impl Iterator<Item = Played> {
 
 /// Parses the names of the known failures from a report.
 pub fn known_failures(report: &str) -> impl Iterator<Item = &str> {
-    report.lines().filter_map(|line| line.strip_prefix(KNOWN)?.split(' ').next())
+    report
+        .lines()
+        .filter_map(|line| line.strip_prefix(KNOWN)?.split(' ').next())
 }
 
 /// Parses the `name:count` pairs of the line with this prefix.
 fn counts(report: &str, prefix: &str) -> BTreeMap<String, u64> {
-    let line = report.lines().find_map(|line| line.strip_prefix(prefix)).unwrap_or_default();
+    let line = report
+        .lines()
+        .find_map(|line| line.strip_prefix(prefix))
+        .unwrap_or_default();
     let pairs = line.split(' ').filter_map(|pair| pair.split_once(':'));
     let mut counts = BTreeMap::new();
     for (name, times) in pairs {
@@ -115,18 +135,28 @@ fn counts(report: &str, prefix: &str) -> BTreeMap<String, u64> {
 pub fn figure(said: &str, name: &str) -> u64 {
     let mut words = said.lines().next().unwrap_or_default().split(' ');
     words.find(|word| *word == name);
-    words.next().and_then(|value| value.parse().ok()).unwrap_or_default()
+    words
+        .next()
+        .and_then(|value| value.parse().ok())
+        .unwrap_or_default()
 }
 
 /// The lines of violations and known failures.
 pub fn failures(report: &str) -> impl Iterator<Item = &str> {
-    report.lines().filter(|line| line.starts_with("VIOLATION ") || line.starts_with(KNOWN))
+    report
+        .lines()
+        .filter(|line| line.starts_with("VIOLATION ") || line.starts_with(KNOWN))
 }
 
 /// The clauses that were breached.
 pub fn clauses(said: &str) -> Vec<String> {
-    let breaches = said.lines().filter_map(|line| line.strip_prefix("VIOLATION "));
-    breaches.filter_map(|line| line.split(": ").nth(1)).map(str::to_owned).collect()
+    let breaches = said
+        .lines()
+        .filter_map(|line| line.strip_prefix("VIOLATION "));
+    breaches
+        .filter_map(|line| line.split(": ").nth(1))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// A plan in a few lines.
@@ -164,7 +194,10 @@ mod tests {
     fn a_sweep_reads_back_what_a_run_says() {
         let figures = crate::Figures {
             placed: 7,
-            judged: JudgedCalls { in_full: 5, exceptions: [(Exception::DnsFault, 2)].into() },
+            judged: JudgedCalls {
+                in_full: 5,
+                exceptions: [(Exception::DnsFault, 2)].into(),
+            },
             effects: vec![(Kind::Loss, 3), (Kind::Crash, 1)],
             branches: vec![("boot=booted".to_owned(), 3)],
             ..Default::default()
@@ -178,7 +211,13 @@ mod tests {
         };
         let said = of_run(
             5,
-            &Run { trace: String::new(), hash: 1, violations: vec![violation], known: Vec::new(), figures },
+            &Run {
+                trace: String::new(),
+                hash: 1,
+                violations: vec![violation],
+                known: Vec::new(),
+                figures,
+            },
         );
         assert_eq!(figure(&said, "judged_in_full"), 5);
         assert_eq!(exceptions(&said), [("dns-fault".to_owned(), 2)].into());

@@ -12,7 +12,9 @@ use crate::{Cut, Plan, conversations};
 /// Shrinks a bad seed.
 pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     let cut = &arguments.cut;
-    let Some(first) = ran(seed, cut) else { return ExitCode::from(2) };
+    let Some(first) = ran(seed, cut) else {
+        return ExitCode::from(2);
+    };
     let clauses = report::clauses(&first.said);
     let is_same = |run: &Ran| match &arguments.keep {
         Some(text) => report::failures(&run.said).any(|line| line.contains(text)),
@@ -22,25 +24,59 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     if !is_same(&first) {
         println!(
             "seed {seed} {}",
-            if arguments.keep.is_some() { "has no failure with that text" } else { "is good" }
+            if arguments.keep.is_some() {
+                "has no failure with that text"
+            } else {
+                "is good"
+            }
         );
         return ExitCode::SUCCESS;
     }
     let fails = |cut: &Cut| {
         let same = ran(seed, cut).is_some_and(|run| is_same(&run));
-        println!("{}{}: {}", seed, cut_words(cut), if same { "fails so too" } else { "does not" });
+        println!(
+            "{}{}: {}",
+            seed,
+            cut_words(cut),
+            if same { "fails so too" } else { "does not" }
+        );
         same
     };
-    let count = Plan::of(seed, &Cut { faults: None, ..cut.clone() }).faults.len();
-    let faults = cut.faults.as_ref().map_or_else(|| (0..count).collect(), |it| it.iter().copied().collect());
-    let with = |faults: &[usize]| Cut { faults: Some(faults.iter().copied().collect()), ..cut.clone() };
+    let count = Plan::of(
+        seed,
+        &Cut {
+            faults: None,
+            ..cut.clone()
+        },
+    )
+    .faults
+    .len();
+    let faults = cut
+        .faults
+        .as_ref()
+        .map_or_else(|| (0..count).collect(), |it| it.iter().copied().collect());
+    let with = |faults: &[usize]| Cut {
+        faults: Some(faults.iter().copied().collect()),
+        ..cut.clone()
+    };
     let small = with(&fewest(faults, |faults| fails(&with(faults))));
     let calls = Plan::of(seed, &small).calls.len();
-    let with = |calls: usize| Cut { calls: Some(calls), ..small.clone() };
+    let with = |calls: usize| Cut {
+        calls: Some(calls),
+        ..small.clone()
+    };
     let small = with(shortest(calls, |calls| fails(&with(calls))));
-    let count = conversations::part_count(&Plan::of(seed, &Cut { parts: None, ..cut.clone() }));
-    let parts =
-        cut.parts.as_ref().map_or_else(|| (0..count).collect(), |parts| parts.iter().copied().collect());
+    let count = conversations::part_count(&Plan::of(
+        seed,
+        &Cut {
+            parts: None,
+            ..cut.clone()
+        },
+    ));
+    let parts = cut.parts.as_ref().map_or_else(
+        || (0..count).collect(),
+        |parts| parts.iter().copied().collect(),
+    );
     let with = |parts: &[usize]| Cut {
         parts: (count > 0).then(|| parts.iter().copied().collect()),
         ..small.clone()
@@ -49,8 +85,13 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
 
     let plan = Plan::of(seed, &small);
     println!("{}", report::of_plan(&plan));
-    println!("replay: banyan-sim replay --seed {seed}{}", cut_words(&small));
-    super::save(plan, arguments).err().unwrap_or(ExitCode::FAILURE)
+    println!(
+        "replay: banyan-sim replay --seed {seed}{}",
+        cut_words(&small)
+    );
+    super::save(plan, arguments)
+        .err()
+        .unwrap_or(ExitCode::FAILURE)
 }
 
 /// Removes what `fails` does not need: halves first, then quarters, and so on. It begins at the end, since a later fault

@@ -72,7 +72,10 @@ impl Seen {
         self.not_played += report::figure(&ran.said, "not_played");
         self.conversations_in_full += report::figure(&ran.said, "conversations_in_full");
         for name in report::known_failures(&ran.said) {
-            self.known.entry(name.to_owned()).or_default().insert(ran.seed);
+            self.known
+                .entry(name.to_owned())
+                .or_default()
+                .insert(ran.seed);
         }
         if !ran.good {
             self.bad.push(ran.seed);
@@ -98,16 +101,25 @@ impl Seen {
             lines.push(format!("{:16} {times:>9} {seeds:>6}", kind.name()));
         }
         lines.push(format!("\n{:24} {:>9}", "branch of the state", "taken"));
-        let wanted = WANTED.iter().map(|branch| (*branch, self.branches.get(*branch).copied()));
-        let others = self.branches.iter().map(|(branch, times)| (branch.as_str(), Some(*times)));
-        let others = others.filter(|(branch, _)| !WANTED.contains(branch) && !branch.starts_with("then"));
+        let wanted = WANTED
+            .iter()
+            .map(|branch| (*branch, self.branches.get(*branch).copied()));
+        let others = self
+            .branches
+            .iter()
+            .map(|(branch, times)| (branch.as_str(), Some(*times)));
+        let others =
+            others.filter(|(branch, _)| !WANTED.contains(branch) && !branch.starts_with("then"));
         for (branch, times) in wanted.chain(others) {
             let times = times.map_or("never".to_owned(), |times| times.to_string());
             lines.push(format!("{branch:24} {times:>9}"));
         }
         lines.push(format!("\n{:28} {:>9}", "exception", "calls"));
         for name in Exception::ALL.map(Exception::name) {
-            lines.push(format!("{name:28} {:>9}", self.exceptions.get(name).unwrap_or(&0)));
+            lines.push(format!(
+                "{name:28} {:>9}",
+                self.exceptions.get(name).unwrap_or(&0)
+            ));
         }
         lines.join("\n")
     }
@@ -116,9 +128,16 @@ impl Seen {
 /// Runs seeds. With `stops` at the first bad one; else all, with a table of what took effect.
 pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode {
     // A budget of real time is this program's, not the simulated world's.
-    #[expect(clippy::disallowed_methods, reason = "the runner stands outside the simulated world")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the runner stands outside the simulated world"
+    )]
     let began = std::time::Instant::now();
-    let over = || arguments.minutes.is_some_and(|minutes| began.elapsed().as_secs_f64() > minutes * 60.0);
+    let over = || {
+        arguments
+            .minutes
+            .is_some_and(|minutes| began.elapsed().as_secs_f64() > minutes * 60.0)
+    };
     let (mut seen, mut running) = (Seen::default(), Vec::new());
     let mut left = seeds.clone().peekable();
     let shows = std::io::stderr().is_terminal();
@@ -152,7 +171,10 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
         "judged in full: {} of {} calls ({share:.1} %), among them {} of {} conversations",
         seen.judged_in_full, seen.calls, seen.conversations_in_full, seen.conversations
     );
-    println!("not played: {} conversations, in worlds that keep an older program", seen.not_played);
+    println!(
+        "not played: {} conversations, in worlds that keep an older program",
+        seen.not_played
+    );
     println!("{}", seen.pairs.summary());
     for (name, seeds) in &seen.known {
         println!("known failure {name}: seeds {:?}", Vec::from_iter(seeds));
@@ -177,7 +199,9 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
 pub(super) fn start(seed: u64, words: &[String]) -> Result<Running, ExitCode> {
     let program = program();
     let mut command = Command::new(&program);
-    command.args(["run", "--digest", "--seed", &seed.to_string()]).args(words);
+    command
+        .args(["run", "--digest", "--seed", &seed.to_string()])
+        .args(words);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
     child.map(|child| Running { seed, child }).map_err(|error| {
         eprintln!("cannot run {}: {error}", program.display());
@@ -195,10 +219,18 @@ pub(super) fn end(mut running: Running) {
 /// Waits for its end.
 pub(super) fn finish(mut running: Running) -> Ran {
     let mut said = String::new();
-    let read = running.child.stdout.take().map(|mut out| out.read_to_string(&mut said));
-    let good =
-        running.child.wait().is_ok_and(|status| status.success()) && read.is_some_and(|read| read.is_ok());
-    Ran { seed: running.seed, said, good }
+    let read = running
+        .child
+        .stdout
+        .take()
+        .map(|mut out| out.read_to_string(&mut said));
+    let good = running.child.wait().is_ok_and(|status| status.success())
+        && read.is_some_and(|read| read.is_ok());
+    Ran {
+        seed: running.seed,
+        said,
+        good,
+    }
 }
 
 /// A seed in a process of its own, to its end.
@@ -209,11 +241,17 @@ pub(super) fn ran(seed: u64, cut: &Cut) -> Option<Ran> {
 /// Reruns a failing seed and returns its full output.
 fn again(seed: u64, cut: &Cut) -> String {
     let mut command = Command::new(program());
-    command.args(["run", "--seed", &seed.to_string()]).args(cut_options(cut));
+    command
+        .args(["run", "--seed", &seed.to_string()])
+        .args(cut_options(cut));
     match command.output() {
         Ok(output) => {
             let (said, cried) = (output.stdout, output.stderr);
-            format!("{}{}", String::from_utf8_lossy(&said), String::from_utf8_lossy(&cried))
+            format!(
+                "{}{}",
+                String::from_utf8_lossy(&said),
+                String::from_utf8_lossy(&cried)
+            )
         }
         Err(error) => format!("seed {seed} can't be run again: {error}"),
     }
@@ -228,8 +266,12 @@ pub(super) fn cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // The second field, a name in brackets, may hold spaces; of the rest the 12th to 15th are the times.
     let rest = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let ticks: u64 =
-        rest.split_whitespace().skip(11).take(4).filter_map(|field| field.parse::<u64>().ok()).sum();
+    let ticks: u64 = rest
+        .split_whitespace()
+        .skip(11)
+        .take(4)
+        .filter_map(|field| field.parse::<u64>().ok())
+        .sum();
     ticks as f64 / TICKS_PER_SECOND
 }
 

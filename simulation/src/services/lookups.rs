@@ -31,8 +31,14 @@ impl Pages {
         let condition = self.condition.clone();
         let body = lock(&self.bodies).get(url).cloned();
         Box::pin(async move {
-            condition.respond(timeout).await.map_err(|error| error.to_string())?;
-            if body.as_ref().is_some_and(|body| body.len() as u64 > bytes_max) {
+            condition
+                .respond(timeout)
+                .await
+                .map_err(|error| error.to_string())?;
+            if body
+                .as_ref()
+                .is_some_and(|body| body.len() as u64 > bytes_max)
+            {
                 return Err(format!("the answer has more than {bytes_max} bytes"));
             }
             Ok(body)
@@ -54,11 +60,18 @@ impl Documents for NodeServices {
         let pages = &self.services.pages;
         let response = pages.request(question.url.address(), question.timeout, ANSWER_BYTES_MAX);
         lock(&pages.posted).push(question);
-        Box::pin(async { response.await?.ok_or_else(|| "the answer was 404 Not Found".to_owned()) })
+        Box::pin(async {
+            response
+                .await?
+                .ok_or_else(|| "the answer was 404 Not Found".to_owned())
+        })
     }
 
     fn read(&self, path: &str) -> io::Result<Vec<u8>> {
-        lock(&self.services.pages.bodies).get(path).cloned().ok_or(io::ErrorKind::NotFound.into())
+        lock(&self.services.pages.bodies)
+            .get(path)
+            .cloned()
+            .ok_or(io::ErrorKind::NotFound.into())
     }
 }
 

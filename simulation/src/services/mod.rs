@@ -40,7 +40,9 @@ pub struct Services {
 }
 
 /// A service whose health can be set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Service {
     /// The storage of recordings.
@@ -114,10 +116,19 @@ impl Services {
     /// The storage and a node's spool, as a new process opens them.
     pub(crate) fn open_recordings(&self, node: u64, spool: &MemorySpool) -> Arc<Recordings> {
         let boot = self.boots.fetch_add(1, Ordering::Relaxed);
-        let settings =
-            RecordingSettings { node, boot, spool_bytes_max: u64::MAX, scratch: None, keep_days: 0 };
-        Recordings::new(Arc::new(self.store.beside(spool.clone())), Box::new(spool.clone()), settings)
-            .expect("a spool in memory can be listed")
+        let settings = RecordingSettings {
+            node,
+            boot,
+            spool_bytes_max: u64::MAX,
+            scratch: None,
+            keep_days: 0,
+        };
+        Recordings::new(
+            Arc::new(self.store.beside(spool.clone())),
+            Box::new(spool.clone()),
+            settings,
+        )
+        .expect("a spool in memory can be listed")
     }
 
     /// Starts the tasks of a node's recordings.
@@ -136,7 +147,11 @@ pub(crate) struct NodeServices {
 }
 
 impl NodeServices {
-    pub(crate) fn new(services: Arc<Services>, spawn: VirtualSpawn, config: &NodeConfig) -> NodeServices {
+    pub(crate) fn new(
+        services: Arc<Services>,
+        spawn: VirtualSpawn,
+        config: &NodeConfig,
+    ) -> NodeServices {
         NodeServices {
             services,
             spawn,
@@ -153,7 +168,11 @@ impl NodeServices {
 }
 
 impl AttachmentServices for NodeServices {
-    fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
+    fn open(
+        &self,
+        attachment: &Attachment,
+        feedback: Arc<dyn Feedback>,
+    ) -> Option<Box<dyn Consumer>> {
         match attachment {
             Attachment::Stream(stream) => Some(streams::open(self, stream, feedback)),
             Attachment::Recording(file) => Some(self.recordings.as_ref()?.open(file, feedback)),

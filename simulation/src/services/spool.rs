@@ -20,13 +20,19 @@ pub(crate) struct MemorySpool {
 impl MemorySpool {
     /// An empty spool that has no room while the flag is set.
     pub(super) fn new(is_disk_full: Arc<AtomicBool>) -> MemorySpool {
-        MemorySpool { files: Arc::default(), is_disk_full }
+        MemorySpool {
+            files: Arc::default(),
+            is_disk_full,
+        }
     }
 }
 
 impl Spool for MemorySpool {
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
-        Ok(lock(&self.files).iter().map(|(name, bytes)| (name.clone(), bytes.len() as u64)).collect())
+        Ok(lock(&self.files)
+            .iter()
+            .map(|(name, bytes)| (name.clone(), bytes.len() as u64))
+            .collect())
     }
 
     fn append(&self, file: &str, length: u64, bytes: &[u8]) -> io::Result<()> {
@@ -50,6 +56,10 @@ impl Spool for MemorySpool {
     }
 
     fn room(&self) -> u64 {
-        if self.is_disk_full.load(Ordering::Relaxed) { 0 } else { u64::MAX }
+        if self.is_disk_full.load(Ordering::Relaxed) {
+            0
+        } else {
+            u64::MAX
+        }
     }
 }

@@ -29,24 +29,39 @@ pub(super) struct MemoryStore {
 impl MemoryStore {
     /// The handle for the node with this spool.
     pub(super) fn beside(&self, spool: MemorySpool) -> MemoryStore {
-        MemoryStore { spool, ..self.clone() }
+        MemoryStore {
+            spool,
+            ..self.clone()
+        }
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        lock(&self.objects).keys().filter(|name| !name.starts_with(PROBES)).cloned().collect()
+        lock(&self.objects)
+            .keys()
+            .filter(|name| !name.starts_with(PROBES))
+            .cloned()
+            .collect()
     }
 
     pub(super) fn recordings(&self) -> BTreeMap<String, Vec<[i16; 2]>> {
-        let healthy = MemoryStore { condition: Condition::default(), ..self.clone() };
+        let healthy = MemoryStore {
+            condition: Condition::default(),
+            ..self.clone()
+        };
         let mut all = lock(&self.finished).clone();
         let folders = healthy.list("parts/").expect("a healthy store can be read");
         for name in folders.iter().filter_map(|folder| recording_in(folder)) {
             all.entry(name).or_insert_with_key(|name| {
-                unassembled_audio(&healthy, &self.spool, name).expect("a healthy store can be read").into()
+                unassembled_audio(&healthy, &self.spool, name)
+                    .expect("a healthy store can be read")
+                    .into()
             });
         }
-        let frame = |&[a, b, c, d]: &[u8; 4]| [i16::from_le_bytes([a, b]), i16::from_le_bytes([c, d])];
-        all.into_iter().map(|(name, audio)| (name, audio.as_chunks().0.iter().map(frame).collect())).collect()
+        let frame =
+            |&[a, b, c, d]: &[u8; 4]| [i16::from_le_bytes([a, b]), i16::from_le_bytes([c, d])];
+        all.into_iter()
+            .map(|(name, audio)| (name, audio.as_chunks().0.iter().map(frame).collect()))
+            .collect()
     }
 
     /// Keeps the encoder's input for an Opus file. That of a second, late file fills the silence of the first.
@@ -54,7 +69,10 @@ impl MemoryStore {
         let name = recording_of(file).expect("only recordings are stored as Opus");
         let mut audio = unassembled_audio(self, &self.spool, &name)?;
         let mut finished = lock(&self.finished);
-        if let Some(first) = finished.get(&name).filter(|first| name != file && !first.is_empty()) {
+        if let Some(first) = finished
+            .get(&name)
+            .filter(|first| name != file && !first.is_empty())
+        {
             audio.resize(audio.len().max(first.len()), 0);
             for (frame, earlier) in audio.chunks_mut(4).zip(first.chunks(4)) {
                 if earlier != [0; 4] {
@@ -93,12 +111,17 @@ impl Store for MemoryStore {
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
         self.check_health()?;
-        Ok(lock(&self.objects).get(name).map(|bytes| bytes.len() as u64))
+        Ok(lock(&self.objects)
+            .get(name)
+            .map(|bytes| bytes.len() as u64))
     }
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
         self.check_health()?;
-        let bytes = lock(&self.objects).get(name).cloned().ok_or(io::ErrorKind::NotFound)?;
+        let bytes = lock(&self.objects)
+            .get(name)
+            .cloned()
+            .ok_or(io::ErrorKind::NotFound)?;
         let length = bytes.len() as u64;
         let range = range.unwrap_or(0..length);
         Ok(bytes[range.start.min(length) as usize..range.end.min(length) as usize].to_vec())
@@ -108,9 +131,14 @@ impl Store for MemoryStore {
         self.check_health()?;
         let objects = lock(&self.objects);
         let below = objects.keys().filter_map(|name| name.strip_prefix(folder));
-        let mut entries: Vec<&str> = below.filter_map(|rest| rest.split_inclusive('/').next()).collect();
+        let mut entries: Vec<&str> = below
+            .filter_map(|rest| rest.split_inclusive('/').next())
+            .collect();
         entries.dedup();
-        Ok(entries.iter().map(|entry| format!("{folder}{entry}")).collect())
+        Ok(entries
+            .iter()
+            .map(|entry| format!("{folder}{entry}"))
+            .collect())
     }
 
     fn delete(&self, name: &str) -> io::Result<()> {
@@ -137,7 +165,9 @@ impl Driver {
                 let task = async move {
                     let response = driver.condition.respond(job.timeout()).await;
                     let result = response.and_then(|()| driver.recordings.execute(&job));
-                    driver.recordings.complete(driver.spawn.clock.now(), job, result);
+                    driver
+                        .recordings
+                        .complete(driver.spawn.clock.now(), job, result);
                     driver.start_jobs();
                 };
                 self.spawn.spawn("recording", Box::pin(task));
@@ -148,20 +178,30 @@ impl Driver {
 
 /// Starts the tasks that write a node's spool, and that watch its recordings and its storage.
 pub(super) fn start_tending(condition: Condition, spawn: &VirtualSpawn, node: NodeHandle) {
-    let Some(recordings) = node.config().recordings.clone() else { return };
-    let driver = Driver { recordings: recordings.clone(), condition, spawn: spawn.clone() };
+    let Some(recordings) = node.config().recordings.clone() else {
+        return;
+    };
+    let driver = Driver {
+        recordings: recordings.clone(),
+        condition,
+        spawn: spawn.clone(),
+    };
     let link = node.spool_link();
     let writer = async move {
         loop {
             driver.recordings.spool_work().await;
-            driver.recordings.write_spool(driver.spawn.clock.now(), &link);
+            driver
+                .recordings
+                .write_spool(driver.spawn.clock.now(), &link);
             driver.start_jobs();
         }
     };
     let clock = spawn.clock.clone();
     let watcher = async move {
         loop {
-            recordings.tend(clock.now(), &node.recording_membership(), &|id| node.has_call_ended(id));
+            recordings.tend(clock.now(), &node.recording_membership(), &|id| {
+                node.has_call_ended(id)
+            });
             tokio::time::sleep(Recordings::TEND_INTERVAL).await;
         }
     };

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use attachments::stream::{PING, QUEUED_MAX, SILENCE_MAX, StallWatch, report_close};
-use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, MediaStream, Spawn as _};
+use env::{
+    AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, MediaStream, Spawn as _,
+};
 use tokio::time::Instant;
 use trunk::ServiceUrl;
 
@@ -87,10 +89,17 @@ pub(super) fn open(
     stream: &MediaStream,
     feedback: Arc<dyn Feedback>,
 ) -> Box<dyn Consumer> {
-    let peer =
-        StreamPeer { stream: stream.clone(), life: node.spawn.life.clone(), connection: Arc::default() };
+    let peer = StreamPeer {
+        stream: stream.clone(),
+        life: node.spawn.life.clone(),
+        connection: Arc::default(),
+    };
     let queue = Queue(peer.connection.clone());
-    let client = Client { node: node.clone(), peer, feedback };
+    let client = Client {
+        node: node.clone(),
+        peer,
+        feedback,
+    };
     let task = async move {
         if let Err(why) = client.run().await {
             client.feedback.report(AttachmentEvent::Failed(why));
@@ -130,7 +139,13 @@ impl Client {
         if self.peer.stream.is_restricted && self.node.is_private(&url) {
             return Err("private-address");
         }
-        match self.node.services.streams.respond(self.peer.stream.connect_timeout).await {
+        match self
+            .node
+            .services
+            .streams
+            .respond(self.peer.stream.connect_timeout)
+            .await
+        {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err("timeout"),
             Err(_) => Err("unreachable"),
@@ -216,15 +231,22 @@ struct InTransit<T> {
 impl<T> InTransit<T> {
     /// Delays the new messages, and returns all that have arrived.
     fn poll(&mut self, now: Instant, delay: Duration) -> Vec<T> {
-        self.delayed.extend(self.sent.drain(..).map(|message| (now + delay, message)));
+        self.delayed
+            .extend(self.sent.drain(..).map(|message| (now + delay, message)));
         let arrived = self.delayed.iter().take_while(|(at, _)| *at <= now).count();
-        self.delayed.drain(..arrived).map(|(_, message)| message).collect()
+        self.delayed
+            .drain(..arrived)
+            .map(|(_, message)| message)
+            .collect()
     }
 }
 
 impl<T> Default for InTransit<T> {
     fn default() -> InTransit<T> {
-        InTransit { sent: Vec::new(), delayed: VecDeque::new() }
+        InTransit {
+            sent: Vec::new(),
+            delayed: VecDeque::new(),
+        }
     }
 }
 

@@ -25,7 +25,8 @@ pub(crate) trait Line: Sized {
 
 fn parse<T: Line, E: Error>(text: &str) -> Result<T, E> {
     T::read(text).ok_or_else(|| {
-        let cause = T::explain(text).unwrap_or_else(|| format!("`{text}` is not like `{}`", T::EXAMPLE));
+        let cause =
+            T::explain(text).unwrap_or_else(|| format!("`{text}` is not like `{}`", T::EXAMPLE));
         E::custom(cause)
     })
 }
@@ -47,12 +48,20 @@ pub(crate) mod text {
 pub(crate) mod lines {
     use super::{Deserialize, Deserializer, Line, Serializer, parse};
 
-    pub(crate) fn serialize<T: Line, S: Serializer>(values: &[T], to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<T: Line, S: Serializer>(
+        values: &[T],
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
         to.collect_seq(values.iter().map(T::write))
     }
 
-    pub(crate) fn deserialize<'de, T: Line, D: Deserializer<'de>>(from: D) -> Result<Vec<T>, D::Error> {
-        Vec::<String>::deserialize(from)?.iter().map(|line| parse(line)).collect()
+    pub(crate) fn deserialize<'de, T: Line, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Vec<T>, D::Error> {
+        Vec::<String>::deserialize(from)?
+            .iter()
+            .map(|line| parse(line))
+            .collect()
     }
 }
 
@@ -70,12 +79,17 @@ pub(crate) mod mixes {
         let table = |mix: &Mix| Table::try_from(One(mix.clone())).map_err(S::Error::custom);
         let defaults = table(&Mix::default())?;
         let mut tables = mixes.iter().map(table).collect::<Result<Vec<_>, _>>()?;
-        tables.iter_mut().for_each(|it| crate::stored::remove_defaults(it, &defaults));
+        tables
+            .iter_mut()
+            .for_each(|it| crate::stored::remove_defaults(it, &defaults));
         tables.serialize(to)
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Mix>, D::Error> {
-        Ok(Vec::<One>::deserialize(from)?.into_iter().map(|it| it.0).collect())
+        Ok(Vec::<One>::deserialize(from)?
+            .into_iter()
+            .map(|it| it.0)
+            .collect())
     }
 }
 
@@ -141,7 +155,10 @@ impl Line for Manners {
     }
 
     fn read(text: &str) -> Option<Manners> {
-        text.split_whitespace().map(Manner::named).collect::<Option<Vec<_>>>().map(Manners::of)
+        text.split_whitespace()
+            .map(Manner::named)
+            .collect::<Option<Vec<_>>>()
+            .map(Manners::of)
     }
 }
 
@@ -149,13 +166,25 @@ impl Line for Placed {
     const EXAMPLE: &str = "#3 4500.25 ms caller 0 to 10.0.9.1 [extra]";
 
     fn write(&self) -> String {
-        let Placed { at, caller, to, number, extra } = self;
-        format!("#{number} {} caller {caller} to {to}{}", at.write(), if *extra { " extra" } else { "" })
+        let Placed {
+            at,
+            caller,
+            to,
+            number,
+            extra,
+        } = self;
+        format!(
+            "#{number} {} caller {caller} to {to}{}",
+            at.write(),
+            if *extra { " extra" } else { "" }
+        )
     }
 
     fn read(text: &str) -> Option<Placed> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        let [number, at, "ms", "caller", caller, "to", to, ref rest @ ..] = words[..] else { return None };
+        let [number, at, "ms", "caller", caller, "to", to, ref rest @ ..] = words[..] else {
+            return None;
+        };
         Some(Placed {
             at: Instant::from_nanos(read_ms(at)?),
             caller: caller.parse().ok()?,
@@ -177,14 +206,25 @@ impl Line for Fault {
             Who::Node(id) => format!("node {id}"),
             Who::Peer(place) => format!("peer {place}"),
         };
-        let amount = if self.amount == 0 { String::new() } else { format!(" by {}", self.amount) };
-        format!("{} {}-{} {who}{amount}", self.kind, write_ms(self.from.as_nanos()), self.until.write())
+        let amount = if self.amount == 0 {
+            String::new()
+        } else {
+            format!(" by {}", self.amount)
+        };
+        format!(
+            "{} {}-{} {who}{amount}",
+            self.kind,
+            write_ms(self.from.as_nanos()),
+            self.until.write()
+        )
     }
 
     fn read(text: &str) -> Option<Fault> {
         let (text, amount) = text.split_once(" by ").unwrap_or((text, "0"));
         let words: Vec<&str> = text.split_whitespace().collect();
-        let [kind, span, "ms", ref who @ ..] = words[..] else { return None };
+        let [kind, span, "ms", ref who @ ..] = words[..] else {
+            return None;
+        };
         let who = match who {
             ["all"] => Who::All,
             ["leader"] => Who::Leader,
@@ -194,8 +234,17 @@ impl Line for Fault {
             _ => return None,
         };
         let (from, until) = span.split_once('-')?;
-        let (from, until) = (Instant::from_nanos(read_ms(from)?), Instant::from_nanos(read_ms(until)?));
-        Some(Fault { kind: Kind::named(kind)?, from, until, who, amount: amount.parse().ok()? })
+        let (from, until) = (
+            Instant::from_nanos(read_ms(from)?),
+            Instant::from_nanos(read_ms(until)?),
+        );
+        Some(Fault {
+            kind: Kind::named(kind)?,
+            from,
+            until,
+            who,
+            amount: amount.parse().ok()?,
+        })
     }
 }
 
@@ -207,5 +256,8 @@ fn write_ms(ns: u64) -> String {
 
 fn read_ms(text: &str) -> Option<u64> {
     let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-    format!("{whole}{decimals:0<6}").parse().ok().filter(|_| decimals.len() <= 6)
+    format!("{whole}{decimals:0<6}")
+        .parse()
+        .ok()
+        .filter(|_| decimals.len() <= 6)
 }

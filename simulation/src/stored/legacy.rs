@@ -46,7 +46,11 @@ enum HangsUp {
 
 impl Transfer {
     fn script(&self, id: u8) -> Script {
-        let at = Instant::ZERO + self.at.since(Instant::ZERO).saturating_sub(SET_UP + self.rings);
+        let at = Instant::ZERO
+            + self
+                .at
+                .since(Instant::ZERO)
+                .saturating_sub(SET_UP + self.rings);
         let action = match self.kind {
             Kind::Blind | Kind::Busy | Kind::Passed => Feature::Blind,
             Kind::Attended => Feature::Attended,
@@ -72,15 +76,23 @@ impl Transfer {
 /// Reads a plan of any release.
 pub(super) fn read(text: &str) -> Result<Stored, toml::de::Error> {
     let mut file: Table = toml::from_str(text)?;
-    let Some(Value::Table(table)) = file.get_mut("plan") else { return toml::from_str(text) };
+    let Some(Value::Table(table)) = file.get_mut("plan") else {
+        return toml::from_str(text);
+    };
     let transfers = table.remove("transfers");
     let mut remove = |key: &str| table.get_mut("variety")?.as_table_mut()?.remove(key);
-    let routes = [(remove("menus"), Feature::Menu), (remove("forwards"), Feature::Forward)];
+    let routes = [
+        (remove("menus"), Feature::Menu),
+        (remove("forwards"), Feature::Forward),
+    ];
     if transfers.is_none() && routes.iter().all(|(value, _)| value.is_none()) {
         // Errors in the text have line numbers.
         return toml::from_str(text);
     }
-    let transfers: Vec<Transfer> = transfers.map(Value::try_into).transpose()?.unwrap_or_default();
+    let transfers: Vec<Transfer> = transfers
+        .map(Value::try_into)
+        .transpose()?
+        .unwrap_or_default();
     let mut stored: Stored = file.try_into()?;
     let mut tenants = [false, true].map(|passes_refer| TenantScript {
         paid_legs: None,
@@ -91,11 +103,25 @@ pub(super) fn read(text: &str) -> Result<Stored, toml::de::Error> {
     });
     let mut ids = 0..u8::MAX;
     for (transfer, id) in transfers.iter().zip(&mut ids) {
-        tenants[usize::from(transfer.kind == Kind::Passed)].conversations.push(transfer.script(id));
+        tenants[usize::from(transfer.kind == Kind::Passed)]
+            .conversations
+            .push(transfer.script(id));
     }
-    let first_fault = stored.plan.faults.iter().map(|fault| fault.from).min().unwrap_or(stored.plan.calm);
-    let server = stored.plan.variety.called(&mut machine::Rng::from_u64(0), 0, stored.plan.nodes);
-    for ((_, feature), id) in routes.iter().filter(|(value, _)| *value == Some(Value::Boolean(true))).zip(ids)
+    let first_fault = stored
+        .plan
+        .faults
+        .iter()
+        .map(|fault| fault.from)
+        .min()
+        .unwrap_or(stored.plan.calm);
+    let server = stored
+        .plan
+        .variety
+        .called(&mut machine::Rng::from_u64(0), 0, stored.plan.nodes);
+    for ((_, feature), id) in routes
+        .iter()
+        .filter(|(value, _)| *value == Some(Value::Boolean(true)))
+        .zip(ids)
     {
         tenants[0].conversations.push(Script {
             id,
@@ -106,7 +132,11 @@ pub(super) fn read(text: &str) -> Result<Stored, toml::de::Error> {
             steps: Vec::new(),
         });
     }
-    stored.plan.tenants.extend(tenants.into_iter().filter(|tenant| !tenant.conversations.is_empty()));
+    stored.plan.tenants.extend(
+        tenants
+            .into_iter()
+            .filter(|tenant| !tenant.conversations.is_empty()),
+    );
     Ok(stored)
 }
 
@@ -147,7 +177,13 @@ mod tests {
         assert_eq!(features, ["menu", "outgoing"]);
         assert!(tenants[1].trunk.has(Feature::PassRefer));
         let script = &tenants[1].conversations[0];
-        assert_eq!(script.at + script.steps[0].after, Instant::ZERO + Duration::from_millis(6_500));
-        assert_eq!((script.steps[0].action, script.steps[0].variant), (Feature::Blind, 8));
+        assert_eq!(
+            script.at + script.steps[0].after,
+            Instant::ZERO + Duration::from_millis(6_500)
+        );
+        assert_eq!(
+            (script.steps[0].action, script.steps[0].variant),
+            (Feature::Blind, 8)
+        );
     }
 }

@@ -56,11 +56,17 @@ impl Stored {
     /// # Errors
     /// When there is no such file, or it is not a valid plan.
     pub fn open(name: &str) -> Result<Stored, StoredError> {
-        let path =
-            if name.ends_with(SUFFIX) { name.into() } else { folder().join(format!("{name}{SUFFIX}")) };
+        let path = if name.ends_with(SUFFIX) {
+            name.into()
+        } else {
+            folder().join(format!("{name}{SUFFIX}"))
+        };
         let stored = legacy::read(&fs::read_to_string(path)?)?;
         check_nodes(&stored.plan).map_err(StoredError::Invalid)?;
-        stored.plan.validate_conversations().map_err(StoredError::Invalid)?;
+        stored
+            .plan
+            .validate_conversations()
+            .map_err(StoredError::Invalid)?;
         Ok(stored)
     }
 
@@ -71,7 +77,13 @@ impl Stored {
     pub fn all() -> Result<Vec<(String, Stored)>, StoredError> {
         let mut names = Vec::new();
         for entry in fs::read_dir(folder())? {
-            names.extend(entry?.file_name().to_string_lossy().strip_suffix(SUFFIX).map(str::to_owned));
+            names.extend(
+                entry?
+                    .file_name()
+                    .to_string_lossy()
+                    .strip_suffix(SUFFIX)
+                    .map(str::to_owned),
+            );
         }
         names.sort_unstable();
         let open = |name: String| match Stored::open(&name) {
@@ -146,8 +158,9 @@ mod tests {
 
     #[test]
     fn a_fault_without_effect_is_refused() {
-        let check =
-            |fault: &str| check_nodes(&toml::from_str(&format!("faults = ['{fault}']")).expect("a plan"));
+        let check = |fault: &str| {
+            check_nodes(&toml::from_str(&format!("faults = ['{fault}']")).expect("a plan"))
+        };
         assert_eq!(check("crash 8000-9000 ms node 3"), Ok(()));
         for (fault, cause) in [
             ("crash 8000-9000 ms node 4", "1 to 3"),
@@ -161,28 +174,63 @@ mod tests {
     #[test]
     fn every_drawn_plan_is_read_as_it_was_written() {
         for seed in 1..120 {
-            let stored = Stored { about: String::new(), plant: None, plan: Plan::of(seed, &Cut::default()) };
+            let stored = Stored {
+                about: String::new(),
+                plant: None,
+                plan: Plan::of(seed, &Cut::default()),
+            };
             let text = stored.text().expect("TOML holds it");
-            assert_eq!(toml::from_str::<Stored>(&text).as_ref(), Ok(&stored), "seed {seed}:\n{text}");
+            assert_eq!(
+                toml::from_str::<Stored>(&text).as_ref(),
+                Ok(&stored),
+                "seed {seed}:\n{text}"
+            );
         }
     }
 
     #[test]
     fn a_plan_can_be_written_by_hand() {
         let text = "about = 'x'\n[plan]\nnodes = 5\nfaults = ['crash 4500.25-6000 ms node 2']\n";
-        let (from, until) = (Instant::from_nanos(4_500_250_000), Instant::from_nanos(6_000_000_000));
-        let faults = vec![Fault { kind: Kind::Crash, from, until, who: Who::Node(2), amount: 0 }];
+        let (from, until) = (
+            Instant::from_nanos(4_500_250_000),
+            Instant::from_nanos(6_000_000_000),
+        );
+        let faults = vec![Fault {
+            kind: Kind::Crash,
+            from,
+            until,
+            who: Who::Node(2),
+            amount: 0,
+        }];
         let read: Stored = toml::from_str(text).expect("a plan");
-        assert_eq!(read.plan, Plan { nodes: 5, faults, ..Plan::default() });
-        let error = toml::from_str::<Stored>(&text.replace("crash", "crush")).expect_err("no such fault");
-        assert!(error.to_string().contains("is not like `crash 4500-6000 ms node 2"), "{error}");
+        assert_eq!(
+            read.plan,
+            Plan {
+                nodes: 5,
+                faults,
+                ..Plan::default()
+            }
+        );
+        let error =
+            toml::from_str::<Stored>(&text.replace("crash", "crush")).expect_err("no such fault");
+        assert!(
+            error
+                .to_string()
+                .contains("is not like `crash 4500-6000 ms node 2"),
+            "{error}"
+        );
     }
 
     #[test]
     fn each_plan_of_the_project_says_what_it_is_about_and_names_a_known_bug() {
         for (name, stored) in Stored::all().expect("the plans can be read") {
             assert!(!stored.about.is_empty(), "{name}");
-            assert!(stored.plant.is_none_or(|it| machine::museum::named(&it).is_some()), "{name}");
+            assert!(
+                stored
+                    .plant
+                    .is_none_or(|it| machine::museum::named(&it).is_some()),
+                "{name}"
+            );
         }
     }
 }

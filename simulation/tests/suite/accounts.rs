@@ -8,9 +8,14 @@ use simulation::variety::Variety;
 fn trace(seed: u64) -> String {
     let file = std::env::temp_dir().join(format!("banyan-accounts-{}-{seed}", std::process::id()));
     let mut run = Command::new(env!("CARGO_BIN_EXE_banyan-sim"));
-    run.args(["run", "--seed", &seed.to_string(), "--trace"]).arg(&file);
+    run.args(["run", "--seed", &seed.to_string(), "--trace"])
+        .arg(&file);
     let said = run.output().expect("the program runs");
-    assert!(said.status.success(), "seed {seed}: {}", String::from_utf8_lossy(&said.stdout));
+    assert!(
+        said.status.success(),
+        "seed {seed}: {}",
+        String::from_utf8_lossy(&said.stdout)
+    );
     let text = std::fs::read_to_string(&file).expect("it has written its trace");
     std::fs::remove_file(&file).expect("it is ours");
     text
@@ -20,7 +25,11 @@ fn trace(seed: u64) -> String {
 fn count(trace: &str, words: &[&str]) -> usize {
     let has = |line: &&str| {
         let mut rest = *line;
-        words.iter().all(|word| rest.split_once(word).map(|(_, after)| rest = after).is_some())
+        words.iter().all(|word| {
+            rest.split_once(word)
+                .map(|(_, after)| rest = after)
+                .is_some()
+        })
     };
     trace.lines().filter(has).count()
 }
@@ -28,14 +37,32 @@ fn count(trace: &str, words: &[&str]) -> usize {
 #[test]
 fn nodes_register_callees_challenge_the_pbx_is_called_and_the_stranger_knocks_in_vain() {
     let mut missing = vec![
-        ("node 1 registers", &["put@1 ", "> 10.0.6.1:5060", "REGISTER"][..]),
-        ("node 2 registers", &["put@2 ", "> 10.0.6.1:5060", "REGISTER"]),
-        ("node 3 registers", &["put@3 ", "> 10.0.6.1:5060", "REGISTER"]),
-        ("the registrar challenges", &["put@0 10.0.6.1:5060", "401 Unauthorized"]),
+        (
+            "node 1 registers",
+            &["put@1 ", "> 10.0.6.1:5060", "REGISTER"][..],
+        ),
+        (
+            "node 2 registers",
+            &["put@2 ", "> 10.0.6.1:5060", "REGISTER"],
+        ),
+        (
+            "node 3 registers",
+            &["put@3 ", "> 10.0.6.1:5060", "REGISTER"],
+        ),
+        (
+            "the registrar challenges",
+            &["put@0 10.0.6.1:5060", "401 Unauthorized"],
+        ),
         ("the registrar grants", &["put@0 10.0.6.1:5060", "200 OK"]),
-        ("the registrar is busy", &["put@0 10.0.6.1:5060", "503 Service"]),
+        (
+            "the registrar is busy",
+            &["put@0 10.0.6.1:5060", "503 Service"],
+        ),
         ("a PBX registers", &["put@0 10.0.2.", ":5070", "REGISTER"]),
-        ("it is called where it is", &["put@", "INVITE sip:desk-1@10.0.2."]),
+        (
+            "it is called where it is",
+            &["put@", "INVITE sip:desk-1@10.0.2."],
+        ),
         ("a callee challenges", &["put@0 10.0.2.", "407 Proxy"]),
         ("the stranger knocks", &["put@0 10.0.6.66", "INVITE"]),
         ("and somebody is there", &["got@1 10.0.6.66"]),
@@ -43,7 +70,11 @@ fn nodes_register_callees_challenge_the_pbx_is_called_and_the_stranger_knocks_in
     let with_accounts = (1..).filter(|seed| Variety::of(*seed).accounts.is_some());
     for seed in with_accounts.take(WORLDS_MAX) {
         let trace = trace(seed);
-        assert_eq!(count(&trace, &["put@", "> 10.0.6.66"]), 0, "seed {seed}: nobody answers the stranger");
+        assert_eq!(
+            count(&trace, &["put@", "> 10.0.6.66"]),
+            0,
+            "seed {seed}: nobody answers the stranger"
+        );
         missing.retain(|(_, words)| count(&trace, words) == 0);
         if missing.is_empty() {
             break;

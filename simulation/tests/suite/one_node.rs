@@ -7,7 +7,8 @@ use call::NodeId;
 use machine::Instant;
 use node::{Node, NodeConfig, NodeHandle};
 use peer::{
-    Agent, Destination, Endpoint, Event, Flow, Local, Mix, NoMedia, Outcome, Output, Transport, Violation,
+    Agent, Destination, Endpoint, Event, Flow, Local, Mix, NoMedia, Outcome, Output, Transport,
+    Violation,
 };
 use simulation::{Life, MemDisk, World, interpose};
 use trunk::{Gateway, Name, Resource, SipTarget, Trunk};
@@ -36,7 +37,10 @@ fn resources() -> Vec<Resource> {
     pbx.settings.access.networks = vec!["10.0.1.0/24".parse().expect("a network")];
     let mut carrier = Gateway::new(Name::new("carrier").expect("a name"));
     carrier.targets = vec![SipTarget::parse("sip:10.0.2.1:5060").expect("a target")];
-    vec![Resource::Trunk(Box::new(pbx)), Resource::Gateway(Box::new(carrier))]
+    vec![
+        Resource::Trunk(Box::new(pbx)),
+        Resource::Gateway(Box::new(carrier)),
+    ]
 }
 
 /// The outcomes of the calls, as the peers report them.
@@ -55,18 +59,27 @@ async fn peer(
     until: Instant,
 ) -> Tally {
     let local = Local::new(Transport::Udp, at(address), 1, true);
-    let mix = Mix { hold: Duration::from_secs(3), ..Mix::default() };
+    let mix = Mix {
+        hold: Duration::from_secs(3),
+        ..Mix::default()
+    };
     let agent = Agent::new(local, mix, rng, Box::new(NoMedia(at(address))));
-    let mut endpoints = [Endpoint::open(&peers, Transport::Udp, at(address), agent).expect("a free address")];
+    let mut endpoints =
+        [Endpoint::open(&peers, Transport::Udp, at(address), agent).expect("a free address")];
     let mut tally = Tally::default();
     let mut sink = |_: Instant, output: Output| match output {
-        Output::Event { event: Event::Ended(outcome), .. } => tally.ended.push(outcome),
+        Output::Event {
+            event: Event::Ended(outcome),
+            ..
+        } => tally.ended.push(outcome),
         Output::Stray(violation) => tally.strays.push(violation),
         _ => {}
     };
     for call in 0..places {
         let due = Instant::ZERO + Duration::from_millis(500 + 100 * call as u64);
-        peer::drive(&peers, &mut endpoints, due, &mut sink).await.expect("the sockets work");
+        peer::drive(&peers, &mut endpoints, due, &mut sink)
+            .await
+            .expect("the sockets work");
         let destination = Destination {
             flow: Flow::Datagram(at(NODE)),
             uri: "sip:+31301111111@10.0.0.1:5060".into(),
@@ -76,16 +89,25 @@ async fn peer(
             endpoint.agent().place(due, due, destination.clone());
         }
     }
-    peer::drive(&peers, &mut endpoints, until, &mut sink).await.expect("the sockets work");
+    peer::drive(&peers, &mut endpoints, until, &mut sink)
+        .await
+        .expect("the sockets work");
     tally
 }
 
 async fn start(world: &mut World) -> NodeHandle {
     let disk = MemDisk::default();
-    let node = Node::start(world.node(&Life::new(1, 1), &disk, None, &config()), config())
+    let node = Node::start(
+        world.node(&Life::new(1, 1), &disk, None, &config()),
+        config(),
+    )
+    .await
+    .expect("the node starts");
+    node.cluster()
+        .put(resources())
         .await
-        .expect("the node starts");
-    node.cluster().put(resources()).await.expect("not fenced off").expect("good resources");
+        .expect("not fenced off")
+        .expect("good resources");
     node
 }
 
@@ -116,10 +138,20 @@ fn a_caller_a_node_and_a_callee_talk_in_virtual_time_twice_the_same() {
     interpose(42);
     let (first, tally, cdrs, left) = run(42);
     assert_eq!(tally.ended.len(), 2 * CALLS, "both ends of each call ended");
-    assert!(tally.ended.iter().all(|outcome| *outcome == Outcome::Completed), "{:?}", tally.ended);
+    assert!(
+        tally
+            .ended
+            .iter()
+            .all(|outcome| *outcome == Outcome::Completed),
+        "{:?}",
+        tally.ended
+    );
     assert!(tally.strays.is_empty(), "{:?}", tally.strays);
     assert_eq!((cdrs, left), (CALLS, 0));
-    assert!(first.contains("INVITE sip:+31301111111@10.0.2.1:5060"), "the callee was asked");
+    assert!(
+        first.contains("INVITE sip:+31301111111@10.0.2.1:5060"),
+        "the callee was asked"
+    );
     let (again, ..) = run(42);
     let differs = first.lines().zip(again.lines()).position(|(a, b)| a != b);
     assert_eq!(differs, None, "line of the first difference");

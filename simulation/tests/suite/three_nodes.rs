@@ -7,13 +7,24 @@ use simulation::stored::Stored;
 
 /// Runs `banyan-sim`. Returns its output and whether it succeeded.
 fn sim(arguments: &[&str]) -> (String, bool) {
-    let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(arguments).output();
+    let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
+        .args(arguments)
+        .output();
     let run = run.expect("the program runs");
-    (String::from_utf8(run.stdout).expect("it writes text"), run.status.success())
+    (
+        String::from_utf8(run.stdout).expect("it writes text"),
+        run.status.success(),
+    )
 }
 
 /// Operator mistakes are rare and occur one at a time, so each has its own run below.
-const MISTAKES: [&str; 5] = ["disk-wiped", "id-reused", "wrong-removed", "copy-restored", "clock-wrong"];
+const MISTAKES: [&str; 5] = [
+    "disk-wiped",
+    "id-reused",
+    "wrong-removed",
+    "copy-restored",
+    "clock-wrong",
+];
 
 /// The number of timings of a plan in which its known failure is searched.
 const TIMINGS_MAX: u32 = 20;
@@ -30,19 +41,34 @@ fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
     let (said, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
     assert!(good, "{said}");
     for (line, min) in [("pairs of features:", 85.0), ("judged in full:", 75.0)] {
-        let line = said.lines().find(|known| known.starts_with(line)).expect("the line is printed");
-        let share: f64 = line.split(['(', '%']).nth(1).expect("a share").trim().parse().expect("a number");
+        let line = said
+            .lines()
+            .find(|known| known.starts_with(line))
+            .expect("the line is printed");
+        let share: f64 = line
+            .split(['(', '%'])
+            .nth(1)
+            .expect("a share")
+            .trim()
+            .parse()
+            .expect("a number");
         assert!(share >= min, "{line}");
     }
     let (catalogue, _) = sim(&["faults"]);
     let kinds = catalogue.lines().filter_map(|line| line.split(' ').next());
     // Both ends hang up in the same moment too seldom to be asked of a hundred seeds, and these have no shards.
-    for kind in
-        kinds.filter(|kind| *kind != "glare" && !MISTAKES.contains(kind) && !kind.starts_with("shard-"))
+    for kind in kinds
+        .filter(|kind| *kind != "glare" && !MISTAKES.contains(kind) && !kind.starts_with("shard-"))
     {
-        let row = said.lines().find(|line| line.split(' ').next() == Some(kind)).expect("a row per kind");
-        let effects: u64 =
-            row.split_whitespace().nth(1).and_then(|count| count.parse().ok()).expect("a count");
+        let row = said
+            .lines()
+            .find(|line| line.split(' ').next() == Some(kind))
+            .expect("a row per kind");
+        let effects: u64 = row
+            .split_whitespace()
+            .nth(1)
+            .and_then(|count| count.parse().ok())
+            .expect("a count");
         assert!(effects > 0, "{kind} met nothing");
     }
 }
@@ -74,7 +100,14 @@ fn each_known_failure_is_searched_in_its_plans() {
         assert!(!known.plans.is_empty(), "{}", known.name);
         for plan in known.plans {
             let shows_failure = |timing: &u32| {
-                let (report, _) = sim(&["run", "--digest", "--plan", plan, "--seed", &timing.to_string()]);
+                let (report, _) = sim(&[
+                    "run",
+                    "--digest",
+                    "--plan",
+                    plan,
+                    "--seed",
+                    &timing.to_string(),
+                ]);
                 assert!(report.starts_with("seed "), "{plan} can't be played");
                 report.contains(&format!("\nKNOWN {} ", known.name))
             };
@@ -82,14 +115,20 @@ fn each_known_failure_is_searched_in_its_plans() {
                 Some(0) => {}
                 Some(timing) => println!("{}: shown by --plan {plan} --seed {timing}", known.name),
                 None => {
-                    println!("{}: not shown by {TIMINGS_MAX} timings of --plan {plan}", known.name);
+                    println!(
+                        "{}: not shown by {TIMINGS_MAX} timings of --plan {plan}",
+                        known.name
+                    );
                     missing.push(plan);
                 }
             }
         }
     }
     if std::env::var_os("BANYAN_PROVE").is_some() {
-        assert!(missing.is_empty(), "{missing:?}: write another plan, unless the cause has been fixed");
+        assert!(
+            missing.is_empty(),
+            "{missing:?}: write another plan, unless the cause has been fixed"
+        );
     }
 }
 
@@ -126,24 +165,41 @@ fn a_planted_bug_is_caught_and_its_shrunk_plan_is_good_without_it() {
     let file = std::env::temp_dir().join(format!("banyan-shrunk-{}.toml", std::process::id()));
     let file = file.to_str().expect("a path in UTF-8");
     let bug = ["--plant", "answer-before-commit"];
-    sim(&[&["shrink", "--seed", "1", "--only", "crash", "--save", file], &bug[..]].concat());
+    sim(&[
+        &["shrink", "--seed", "1", "--only", "crash", "--save", file],
+        &bug[..],
+    ]
+    .concat());
     let stored = Stored::open(file).expect("the plan was saved");
-    let (with, without) =
-        (sim(&[&["run", "--plan", file], &bug[..]].concat()), sim(&["run", "--plan", file]));
+    let (with, without) = (
+        sim(&[&["run", "--plan", file], &bug[..]].concat()),
+        sim(&["run", "--plan", file]),
+    );
     std::fs::remove_file(file).expect("it is ours");
     // Every answered call shows this bug, without any fault.
     assert_eq!(
-        (stored.plant.as_deref(), stored.plan.faults.len(), stored.plan.calls.len()),
+        (
+            stored.plant.as_deref(),
+            stored.plan.faults.len(),
+            stored.plan.calls.len()
+        ),
         (Some(bug[1]), 0, 1)
     );
-    assert!(!with.1 && with.0.contains("I-9") && without.1, "{with:?} {without:?}");
+    assert!(
+        !with.1 && with.0.contains("I-9") && without.1,
+        "{with:?} {without:?}"
+    );
 }
 
 /// The digest and the figures of a good world.
 fn trace(seed: &str, more: &[&str]) -> String {
     let (said, good) = sim(&[&["run", "--seed", seed], more].concat());
     assert!(good, "{said}");
-    said.lines().next().and_then(|line| line.split(" trace ").nth(1)).expect("a trace").to_owned()
+    said.lines()
+        .next()
+        .and_then(|line| line.split(" trace ").nth(1))
+        .expect("a trace")
+        .to_owned()
 }
 
 /// One seed per process: entropy is interposed for the whole process.
@@ -152,7 +208,11 @@ fn a_seed_is_one_world_in_any_process_and_another_seed_another() {
     for seed in ["7", "13"] {
         let first = trace(seed, &[]);
         assert_eq!(first, trace(seed, &[]));
-        assert_eq!(first, trace(seed, &["--digest"]), "a run that keeps no lines is the same run");
+        assert_eq!(
+            first,
+            trace(seed, &["--digest"]),
+            "a run that keeps no lines is the same run"
+        );
         assert_ne!(first, trace("8", &[]));
     }
 }
@@ -161,20 +221,35 @@ fn a_seed_is_one_world_in_any_process_and_another_seed_another() {
 fn a_reader_that_has_gone_is_no_failure() {
     for words in [&["faults"][..], &["plants"], &["plan", "--seed", "1"]] {
         let (_, pipe) = std::io::pipe().expect("a pipe");
-        let ended = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(words).stdout(pipe).status();
-        assert_eq!(ended.expect("the program runs").code(), Some(0), "{words:?}");
+        let ended = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
+            .args(words)
+            .stdout(pipe)
+            .status();
+        assert_eq!(
+            ended.expect("the program runs").code(),
+            Some(0),
+            "{words:?}"
+        );
     }
 }
 
 #[test]
 fn what_the_command_line_can_do_and_what_not_shows_in_the_exit_code() {
     let code = |words: &[&str]| {
-        let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(words).output();
+        let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
+            .args(words)
+            .output();
         run.expect("the program runs").status.code()
     };
     assert_eq!(code(&["faults"]), Some(0));
     assert_eq!(code(&["plan", "--seed", "1"]), Some(0));
-    for bad in [&["run"][..], &["sweep", "--seeds", "1"], &["run", "--seed", "one"], &["dance"], &[]] {
+    for bad in [
+        &["run"][..],
+        &["sweep", "--seeds", "1"],
+        &["run", "--seed", "one"],
+        &["dance"],
+        &[],
+    ] {
         assert_eq!(code(bad), Some(2), "{bad:?}");
     }
 }

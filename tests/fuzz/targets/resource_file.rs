@@ -12,7 +12,10 @@ fuzz_target!(|bytes: &[u8]| {
     let sources: Vec<Source> = text
         .splitn(3, '\0')
         .zip(["a.toml", "b.toml", "c.toml"])
-        .map(|(text, path)| Source { path: path.to_owned(), text: text.to_owned() })
+        .map(|(text, path)| Source {
+            path: path.to_owned(),
+            text: text.to_owned(),
+        })
         .collect();
     let checked = check(&sources);
     places(&checked.problems, &sources);
@@ -38,11 +41,16 @@ fn places(problems: &[Problem], sources: &[Source]) {
         let source = source.unwrap_or_else(|| panic!("no such file: {problem}"));
         let line = source.text.split('\n').nth(problem.line.wrapping_sub(1));
         let line = line.unwrap_or_else(|| panic!("no such line: {problem}"));
-        assert!((1..=line.chars().count() + 1).contains(&problem.column), "no such column: {problem}");
+        assert!(
+            (1..=line.chars().count() + 1).contains(&problem.column),
+            "no such column: {problem}"
+        );
         assert!(!problem.message.is_empty(), "nothing is said");
     }
 }
 
 /// Every variable and file exists, so that parsing continues past them.
-const PASSWORDS: Passwords<'_> =
-    Passwords::Read { env: &|name| Some(name.to_owned()), file: &|path| Ok(format!("{path}\n")) };
+const PASSWORDS: Passwords<'_> = Passwords::Read {
+    env: &|name| Some(name.to_owned()),
+    file: &|path| Ok(format!("{path}\n")),
+};

@@ -30,5 +30,9 @@ fn main() -> ExitCode {
         met += rows.len().max(files.len()).saturating_sub(wrong.len());
     }
     println!("{met} of {all} messages of RFC 4475 and RFC 5118 get the verdict of their row");
-    if met == all && all > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if met == all && all > 0 {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }

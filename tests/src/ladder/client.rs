@@ -20,17 +20,28 @@ pub struct Client<'a> {
 
 impl<'a> Client<'a> {
     pub(super) const fn new(ladder: &'a Ladder) -> Client<'a> {
-        Client { ladder, node: None, token: None, key: None }
+        Client {
+            ladder,
+            node: None,
+            token: None,
+            key: None,
+        }
     }
 
     /// The same client at this node.
     pub fn at(&self, node: u64) -> Client<'a> {
-        Client { node: Some(node), ..self.clone() }
+        Client {
+            node: Some(node),
+            ..self.clone()
+        }
     }
 
     /// The same client with this Idempotency-Key.
     pub fn with_key(&self, key: &str) -> Client<'a> {
-        Client { key: Some(key.to_owned()), ..self.clone() }
+        Client {
+            key: Some(key.to_owned()),
+            ..self.clone()
+        }
     }
 
     /// Creates an admin token with the name of a tenant, and returns a client that uses it.
@@ -41,7 +52,10 @@ impl<'a> Client<'a> {
             &json!({ "name": tenant, "role": "admin", "tenant": tenant }).to_string(),
         );
         let created: Value = serde_json::from_str(&created.body).expect("JSON");
-        Client { token: Some(created["secret"].as_str().expect("a secret").to_owned()), ..self.clone() }
+        Client {
+            token: Some(created["secret"].as_str().expect("a secret").to_owned()),
+            ..self.clone()
+        }
     }
 
     /// Sends a request with a body of JSON or TOML.
@@ -69,9 +83,15 @@ impl<'a> Client<'a> {
 
     /// A text field of all live calls that have it, by the calls' ids.
     pub fn of_calls(&self, field: &str) -> Vec<String> {
-        let mut calls = self.get("/v1/calls")["items"].as_array().expect("a list").clone();
+        let mut calls = self.get("/v1/calls")["items"]
+            .as_array()
+            .expect("a list")
+            .clone();
         calls.sort_by_key(|call| call["id"].to_string());
-        calls.iter().filter_map(|call| Some(call[field].as_str()?.to_owned())).collect()
+        calls
+            .iter()
+            .filter_map(|call| Some(call[field].as_str()?.to_owned()))
+            .collect()
     }
 
     /// The id of the only live call.
@@ -87,7 +107,9 @@ impl<'a> Client<'a> {
         let request = self.build("POST", &format!("/v1/prompts/{name}"), "");
         accepted(
             name,
-            &self.exchange(|api| api.send_bytes(&request, "audio/wav", crate::tone::wave_file(samples))),
+            &self.exchange(|api| {
+                api.send_bytes(&request, "audio/wav", crate::tone::wave_file(samples))
+            }),
         );
     }
 
@@ -103,9 +125,14 @@ impl<'a> Client<'a> {
 
     fn exchange(&self, send: impl FnOnce(Api) -> BoxFuture<'static, Option<Response>>) -> Response {
         let node = self.node.unwrap_or_else(|| self.ladder.holder());
-        let mut pending = self.ladder.with(|stage| send(stage.members.api(node).expect("the node is up")));
+        let mut pending = self
+            .ladder
+            .with(|stage| send(stage.members.api(node).expect("the node is up")));
         let response = self.ladder.until(RESPONSE_MAX, |_| {
-            match pending.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            match pending
+                .as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()))
+            {
                 Poll::Ready(response) => Some(response),
                 Poll::Pending => None,
             }

@@ -72,7 +72,8 @@ impl<'a> Draft<'a> {
 
     /// Sends it.
     pub fn send(self) -> Leg<'a> {
-        self.leg.agent(|agent, dialog| agent.send(dialog, &self.text));
+        self.leg
+            .agent(|agent, dialog| agent.send(dialog, &self.text));
         self.leg
     }
 }

@@ -21,11 +21,17 @@ pub struct Leg<'a> {
 
 impl<'a> Leg<'a> {
     pub(super) const fn new(ladder: &'a Ladder, peer: usize, dialog: usize) -> Leg<'a> {
-        Leg { ladder, peer, dialog, patience: PATIENCE }
+        Leg {
+            ladder,
+            peer,
+            dialog,
+            patience: PATIENCE,
+        }
     }
 
     pub(super) fn agent<T>(self, act: impl FnOnce(&mut Agent, usize) -> T) -> T {
-        self.ladder.with(|stage| act(&mut stage.agents[self.peer], self.dialog))
+        self.ladder
+            .with(|stage| act(&mut stage.agents[self.peer], self.dialog))
     }
 
     pub(super) fn dialog<T>(self, act: impl FnOnce(&mut Dialog) -> T) -> T {
@@ -35,17 +41,26 @@ impl<'a> Leg<'a> {
     /// Waits for so many seconds for the next message.
     #[must_use]
     pub const fn within(self, seconds: u64) -> Self {
-        Leg { patience: Duration::from_secs(seconds), ..self }
+        Leg {
+            patience: Duration::from_secs(seconds),
+            ..self
+        }
     }
 
     /// The next request of the dialog. An INVITE has an offer.
     pub fn request(self, method: &str) -> Draft<'a> {
-        Draft::new(self, self.agent(|agent, dialog| agent.request(dialog, method)))
+        Draft::new(
+            self,
+            self.agent(|agent, dialog| agent.request(dialog, method)),
+        )
     }
 
     /// A response to the newest open request. A 2xx to an offer has an answer.
     pub fn response(self, status: u16) -> Draft<'a> {
-        Draft::new(self, self.agent(|agent, dialog| agent.response(dialog, status)))
+        Draft::new(
+            self,
+            self.agent(|agent, dialog| agent.response(dialog, status)),
+        )
     }
 
     /// Sends that request.
@@ -81,12 +96,15 @@ impl<'a> Leg<'a> {
 
     /// The next message, if one comes in time.
     pub fn next(self) -> Option<Message> {
-        self.ladder.until(self.patience, |stage| stage.agents[self.peer].dialogs[self.dialog].take())
+        self.ladder.until(self.patience, |stage| {
+            stage.agents[self.peer].dialogs[self.dialog].take()
+        })
     }
 
     /// The first message that it received.
     pub fn first(self) -> Message {
-        self.dialog(|dialog| dialog.received.first().cloned()).expect("it has received a message")
+        self.dialog(|dialog| dialog.received.first().cloned())
+            .expect("it has received a message")
     }
 
     /// The message that it received last.
@@ -175,20 +193,42 @@ impl<'a> Leg<'a> {
     /// Sends 120 ms of two sine waves in G.711, with silence before and after.
     pub fn sends_tones(self, law: Law, hertz: [f64; 2]) -> Self {
         let sample = |at: u32| {
-            let wave = |hertz: &f64| (std::f64::consts::TAU * hertz * f64::from(at) / 8000.0).sin() * 7000.0;
+            let wave = |hertz: &f64| {
+                (std::f64::consts::TAU * hertz * f64::from(at) / 8000.0).sin() * 7000.0
+            };
             let is_on = (4 * 160..10 * 160).contains(&at);
-            media::encode(law, if is_on { hertz.iter().map(wave).sum::<f64>() as i16 } else { 0 })
+            media::encode(
+                law,
+                if is_on {
+                    hertz.iter().map(wave).sum::<f64>() as i16
+                } else {
+                    0
+                },
+            )
         };
-        self.sends_audio((0..20).map(|packet| (0..160).map(|at| sample(packet * 160 + at)).collect()))
+        self.sends_audio(
+            (0..20).map(|packet| (0..160).map(|at| sample(packet * 160 + at)).collect()),
+        )
     }
 
     /// Sends a telephone event of 100 ms with payload type 101 (RFC 4733 §2.5.1).
     pub fn sends_event(self, event: u8) -> Self {
         let mut start = None;
-        for (step, end) in [(1_u16, 0), (2, 0), (3, 0), (4, 0), (5, 0x80), (5, 0x80), (5, 0x80)] {
+        for (step, end) in [
+            (1_u16, 0),
+            (2, 0),
+            (3, 0),
+            (4, 0),
+            (5, 0x80),
+            (5, 0x80),
+            (5, 0x80),
+        ] {
             let [high, low] = (step * 160).to_be_bytes();
-            let sequence =
-                self.dialog(|dialog| dialog.audio.send(Some(101), &[event, end | 10, high, low], start));
+            let sequence = self.dialog(|dialog| {
+                dialog
+                    .audio
+                    .send(Some(101), &[event, end | 10, high, low], start)
+            });
             start.get_or_insert(sequence);
             self.ladder.wait(PACKET_TIME);
         }
@@ -207,14 +247,26 @@ impl<'a> Leg<'a> {
         let _earlier = (self.packets(), other.packets());
         for _ in 0..10 {
             other.dialog(|dialog| {
-                dialog.audio.send(None, &dialog.audio.local().port().to_be_bytes().repeat(80), None)
+                dialog.audio.send(
+                    None,
+                    &dialog.audio.local().port().to_be_bytes().repeat(80),
+                    None,
+                )
             });
             self.sends_audio([payload(self)]);
         }
-        let count = |to: Leg<'_>, from| to.packets().iter().filter(|it| it.payload == payload(from)).count();
+        let count = |to: Leg<'_>, from| {
+            to.packets()
+                .iter()
+                .filter(|it| it.payload == payload(from))
+                .count()
+        };
         let counts = [count(self, other), count(other, self)];
         // The relay may need the first packets to learn an address.
-        assert!(counts.iter().all(|count| *count >= 5), "of 10 packets each, {counts:?} arrive");
+        assert!(
+            counts.iter().all(|count| *count >= 5),
+            "of 10 packets each, {counts:?} arrive"
+        );
         self
     }
 }

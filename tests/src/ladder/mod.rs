@@ -58,7 +58,11 @@ impl Ladder {
 
     /// The same, with a change to each node's configuration. If it gives the home a hook, only the machine that has
     /// [`HOME`] sends and receives there.
-    pub fn configured(seed: u64, resources: &str, change: impl Fn(NodeConfig) -> NodeConfig) -> Ladder {
+    pub fn configured(
+        seed: u64,
+        resources: &str,
+        change: impl Fn(NodeConfig) -> NodeConfig,
+    ) -> Ladder {
         Ladder::start(seed, resources, false, change)
     }
 
@@ -84,10 +88,19 @@ impl Ladder {
         let alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
         simulation::interpose(seed);
         panics::record();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        let runtime = runtime.expect("a runtime without input and output needs nothing of the system");
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build();
+        let runtime =
+            runtime.expect("a runtime without input and output needs nothing of the system");
         let stage = RefCell::new(runtime.block_on(Stage::new(seed, kernel_relay, change)));
-        let ladder = Ladder { runtime, stage, resources: RefCell::default(), _alone: alone };
+        let ladder = Ladder {
+            runtime,
+            stage,
+            resources: RefCell::default(),
+            _alone: alone,
+        };
         ladder.add(resources);
         // Until the home has a holder with a lease.
         ladder.wait(Duration::from_secs(3));
@@ -97,7 +110,10 @@ impl Ladder {
     /// A cluster with a file of `deploy/examples`, unchanged.
     pub fn example(name: &str) -> Ladder {
         let path = crate::source::root().join(format!("deploy/examples/{name}.toml"));
-        Ladder::new(1, &std::fs::read_to_string(path).expect("there is such an example"))
+        Ladder::new(
+            1,
+            &std::fs::read_to_string(path).expect("there is such an example"),
+        )
     }
 
     /// Applies further resources.
@@ -114,13 +130,22 @@ impl Ladder {
 
     /// What `banyan check` warns of in the resources.
     pub fn warnings(&self) -> Vec<String> {
-        self.resources.borrow().read().warnings.into_iter().map(|it| it.message).collect()
+        self.resources
+            .borrow()
+            .read()
+            .warnings
+            .into_iter()
+            .map(|it| it.message)
+            .collect()
     }
 
     fn apply(&self) {
         let node = self.a_node();
         let set = node.with_passwords_kept(self.resources.borrow().read().resources);
-        self.runtime.block_on(node.cluster().put(set)).expect("a majority").expect("valid resources");
+        self.runtime
+            .block_on(node.cluster().put(set))
+            .expect("a majority")
+            .expect("valid resources");
         self.wait(Duration::from_millis(50));
     }
 
@@ -141,7 +166,10 @@ impl Ladder {
 
     /// The same with a certificate for these names. It demands a client certificate of a CA, if one is given.
     pub fn tls_as(&self, at: &str, names: &[&str], demands: Option<Ca>) -> Peer<'_> {
-        Peer::of(self, self.with(|stage| stage.add_certified(address(at), names, demands)))
+        Peer::of(
+            self,
+            self.with(|stage| stage.add_certified(address(at), names, demands)),
+        )
     }
 
     /// DNS and web pages.
@@ -166,10 +194,11 @@ impl Ladder {
 
     /// The node that holds the floating home.
     pub fn holder(&self) -> u64 {
-        let held = self
-            .a_node()
-            .cluster()
-            .read(|state| state.homes().find_map(|(_, home)| home.floating().and(home.holder)));
+        let held = self.a_node().cluster().read(|state| {
+            state
+                .homes()
+                .find_map(|(_, home)| home.floating().and(home.holder))
+        });
         held.expect("a node holds the home").0
     }
 
@@ -177,14 +206,18 @@ impl Ladder {
     pub fn kill(&self, node: u64) {
         self.with(|stage| {
             stage.note(&format!("node {node} is killed"));
-            assert!(stage.members.kill(&mut stage.world, node), "node {node} is dead already");
+            assert!(
+                stage.members.kill(&mut stage.world, node),
+                "node {node} is dead already"
+            );
         });
     }
 
     /// Starts a killed node again, from its disk.
     pub fn restart(&self, node: u64) {
-        let starting =
-            self.with(|stage| stage.members.start(&mut stage.world, node)).expect("the node is down");
+        let starting = self
+            .with(|stage| stage.members.start(&mut stage.world, node))
+            .expect("the node is down");
         let handle = self.runtime.block_on(starting).expect("its disk is whole");
         self.with(|stage| {
             let life = stage.members.life(node).map_or(0, |it| it.number());
@@ -201,13 +234,16 @@ impl Ladder {
         }
         self.wait(off);
         let starting = [1, 2, 3].map(|node| {
-            self.with(|stage| stage.members.start(&mut stage.world, node)).expect("the node is down")
+            self.with(|stage| stage.members.start(&mut stage.world, node))
+                .expect("the node is down")
         });
         let started = self.runtime.block_on(futures::future::join_all(starting));
         for (node, handle) in (1..=3).zip(started) {
             self.with(|stage| {
                 let life = stage.members.life(node).map_or(0, |life| life.number());
-                stage.members.started(node, life, handle.expect("its disk is whole"));
+                stage
+                    .members
+                    .started(node, life, handle.expect("its disk is whole"));
             });
         }
         self.wait(Duration::from_secs(3));
@@ -242,12 +278,20 @@ impl Ladder {
     /// A node that neither leads nor holds the home.
     pub fn idle_node(&self) -> u64 {
         let leader = self.a_node().cluster().status().leader.map(|node| node.0);
-        (1..=3).find(|node| *node != self.holder() && Some(*node) != leader).expect("one of three")
+        (1..=3)
+            .find(|node| *node != self.holder() && Some(*node) != leader)
+            .expect("one of three")
     }
 
     /// Sets a node's wall clock forward or back.
     pub fn shift_clock(&self, node: u64, by_ms: i64) {
-        self.with(|stage| stage.members.clock(node).expect("there is such a node").jump(by_ms));
+        self.with(|stage| {
+            stage
+                .members
+                .clock(node)
+                .expect("there is such a node")
+                .jump(by_ms)
+        });
     }
 
     /// Cuts the links between a node and the others.
@@ -285,21 +329,27 @@ impl Ladder {
     /// Orders `node drain`, and waits until that is committed.
     pub fn drain(&self, node: u64) {
         let node = self.node(node);
-        self.runtime.block_on(node.drain_node(node.cluster().node())).expect("a majority");
+        self.runtime
+            .block_on(node.drain_node(node.cluster().node()))
+            .expect("a majority");
     }
 
     /// Orders `node resume`, without waiting for the result.
     pub fn resume(&self, node: u64) {
         let node = self.node(node);
         let resume = cluster::Command::Resume(node.cluster().node());
-        self.runtime.spawn(async move { drop(node.cluster().proposer().ask(resume).await) });
+        self.runtime
+            .spawn(async move { drop(node.cluster().proposer().ask(resume).await) });
     }
 
     /// All call detail records, oldest first, a second from now.
     pub fn records(&self) -> Vec<Value> {
         self.wait(Duration::from_secs(1));
         let _inside = self.runtime.enter();
-        self.a_node().cluster().cdrs(&CdrFilter::default()).expect("the records can be read")
+        self.a_node()
+            .cluster()
+            .cdrs(&CdrFilter::default())
+            .expect("the records can be read")
     }
 
     /// The newest record.
@@ -313,8 +363,15 @@ impl Ladder {
     pub fn all_is_over_and_recorded(&self, records: u64) {
         self.wait(Duration::from_secs(1));
         for node in self.stage.borrow().members.alive() {
-            let (live, made) = node.cluster().read(|state| (state.calls().len(), state.cdrs_made()));
-            assert_eq!((live, made), (0, records), "live calls and CDRs of node {}", node.cluster().node());
+            let (live, made) = node
+                .cluster()
+                .read(|state| (state.calls().len(), state.cdrs_made()));
+            assert_eq!(
+                (live, made),
+                (0, records),
+                "live calls and CDRs of node {}",
+                node.cluster().node()
+            );
         }
     }
 
@@ -322,7 +379,9 @@ impl Ladder {
     pub fn channels(&self, trunk: &str) -> usize {
         self.wait(Duration::from_secs(1));
         let scope = trunk::Scope::Trunk(trunk::Name::new(trunk).expect("a name"));
-        self.a_node().cluster().read(|state| state.slots().filter(|(it, ..)| **it == scope).count())
+        self.a_node()
+            .cluster()
+            .read(|state| state.slots().filter(|(it, ..)| **it == scope).count())
     }
 
     /// Records a tenant's only payment, in EUR.
@@ -335,15 +394,20 @@ impl Ladder {
             at: machine::WallTime(self.seconds() * 1_000),
         };
         let node = self.a_node();
-        let paid = self.runtime.block_on(node.cluster().pay(tenant, "EUR".to_owned(), payment));
+        let paid = self
+            .runtime
+            .block_on(node.cluster().pay(tenant, "EUR".to_owned(), payment));
         paid.expect("a majority").expect("a valid payment");
     }
 
     /// A tenant's balance and what is reserved of it.
     pub fn balance(&self, tenant: &str) -> (String, String) {
         let tenant = trunk::Name::new(tenant).expect("a name");
-        let balance =
-            self.a_node().cluster().read(|state| state.balance(&tenant).cloned()).expect("it has one");
+        let balance = self
+            .a_node()
+            .cluster()
+            .read(|state| state.balance(&tenant).cloned())
+            .expect("it has one");
         (balance.money.to_string(), balance.reserved.to_string())
     }
 
@@ -355,17 +419,29 @@ impl Ladder {
 
     /// A node that is up.
     pub fn node(&self, node: u64) -> NodeHandle {
-        self.stage.borrow().members.handle(node).cloned().expect("the node is up")
+        self.stage
+            .borrow()
+            .members
+            .handle(node)
+            .cloned()
+            .expect("the node is up")
     }
 
     /// The node that has applied most.
     fn a_node(&self) -> NodeHandle {
         let alive = self.stage.borrow().members.alive();
-        alive.into_iter().max_by_key(|node| node.cluster().applied()).expect("a node is up")
+        alive
+            .into_iter()
+            .max_by_key(|node| node.cluster().applied())
+            .expect("a node is up")
     }
 
     /// Runs the world until `found` gives something, for at most `limit`.
-    fn until<T>(&self, limit: Duration, mut found: impl FnMut(&mut Stage) -> Option<T>) -> Option<T> {
+    fn until<T>(
+        &self,
+        limit: Duration,
+        mut found: impl FnMut(&mut Stage) -> Option<T>,
+    ) -> Option<T> {
         self.runtime.block_on(async {
             let end = tokio::time::Instant::now() + limit;
             loop {
@@ -402,7 +478,9 @@ impl Drop for Ladder {
 
 /// An address, or an address with a port.
 fn address(text: &str) -> SocketAddr {
-    text.parse().or_else(|_| text.parse::<IpAddr>().map(|ip| (ip, 5060).into())).expect("an address")
+    text.parse()
+        .or_else(|_| text.parse::<IpAddr>().map(|ip| (ip, 5060).into()))
+        .expect("an address")
 }
 
 /// How long a peer waits for a message, unless the ladder says otherwise.

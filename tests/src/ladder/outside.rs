@@ -27,32 +27,75 @@ struct State {
 
 impl Outside {
     pub(super) fn new(services: Arc<Services>) -> Outside {
-        Outside { dns: Arc::default(), services }
+        Outside {
+            dns: Arc::default(),
+            services,
+        }
     }
 
     /// Replaces the address of a name.
     pub fn host(&self, name: &str, address: &str) {
-        self.lock().names.entry(name.to_owned()).or_default().addresses =
-            vec![address.parse().expect("an address")];
+        self.lock()
+            .names
+            .entry(name.to_owned())
+            .or_default()
+            .addresses = vec![address.parse().expect("an address")];
     }
 
     /// Adds an SRV record.
     pub fn srv(&self, name: &str, (priority, weight): (u16, u16), host: &str, port: u16) {
-        let record = Srv { priority, weight, port, host: host.to_owned() };
-        self.lock().names.entry(name.to_owned()).or_default().srv.push(record);
+        let record = Srv {
+            priority,
+            weight,
+            port,
+            host: host.to_owned(),
+        };
+        self.lock()
+            .names
+            .entry(name.to_owned())
+            .or_default()
+            .srv
+            .push(record);
     }
 
     /// Adds a NAPTR record that leads to SRV records.
-    pub fn naptr(&self, name: &str, (order, preference): (u16, u16), service: &str, replacement: &str) {
-        let (flags, service, replacement) = ("s".to_owned(), service.to_owned(), replacement.to_owned());
-        let record = Naptr { order, preference, flags, service, regexp: String::new(), replacement };
-        self.lock().names.entry(name.to_owned()).or_default().naptr.push(record);
+    pub fn naptr(
+        &self,
+        name: &str,
+        (order, preference): (u16, u16),
+        service: &str,
+        replacement: &str,
+    ) {
+        let (flags, service, replacement) =
+            ("s".to_owned(), service.to_owned(), replacement.to_owned());
+        let record = Naptr {
+            order,
+            preference,
+            flags,
+            service,
+            regexp: String::new(),
+            replacement,
+        };
+        self.lock()
+            .names
+            .entry(name.to_owned())
+            .or_default()
+            .naptr
+            .push(record);
     }
 
     /// Replaces the NAPTR records of a name with one ENUM record for `pstn:tel`.
     pub fn enum_record(&self, name: &str, regexp: &str) {
-        let (flags, service, regexp) = ("u".to_owned(), "E2U+pstn:tel".to_owned(), regexp.to_owned());
-        let record = Naptr { order: 10, preference: 100, flags, service, regexp, replacement: String::new() };
+        let (flags, service, regexp) =
+            ("u".to_owned(), "E2U+pstn:tel".to_owned(), regexp.to_owned());
+        let record = Naptr {
+            order: 10,
+            preference: 100,
+            flags,
+            service,
+            regexp,
+            replacement: String::new(),
+        };
         self.lock().names.entry(name.to_owned()).or_default().naptr = vec![record];
     }
 
@@ -69,7 +112,8 @@ impl Outside {
 
     /// Each page takes this long from now on.
     pub fn delay_pages(&self, delay: Duration) {
-        self.services.set_health(Service::Lookups, Health::Slow(delay));
+        self.services
+            .set_health(Service::Lookups, Health::Slow(delay));
     }
 
     /// The URLs that were fetched since the last call.
@@ -99,8 +143,11 @@ impl Resolve for Outside {
             RecordKind::Srv => found.srv = all.srv,
             RecordKind::Naptr => found.naptr = all.naptr,
         }
-        let answer =
-            if state.is_dns_down { Answer::Failed } else { Answer::Said(found, Duration::from_secs(2)) };
+        let answer = if state.is_dns_down {
+            Answer::Failed
+        } else {
+            Answer::Said(found, Duration::from_secs(2))
+        };
         let delay = state.dns_delay;
         Box::pin(async move {
             if !delay.is_zero() {

@@ -21,11 +21,18 @@ pub struct Peer<'a> {
 
 impl<'a> Peer<'a> {
     pub(super) fn new(ladder: &'a Ladder, transport: Transport, at: &str) -> Peer<'a> {
-        Peer::of(ladder, ladder.with(|stage| stage.add(transport, address(at))))
+        Peer::of(
+            ladder,
+            ladder.with(|stage| stage.add(transport, address(at))),
+        )
     }
 
     pub(super) const fn of(ladder: &'a Ladder, index: usize) -> Peer<'a> {
-        Peer { ladder, index, patience: PATIENCE }
+        Peer {
+            ladder,
+            index,
+            patience: PATIENCE,
+        }
     }
 
     /// The last OPTIONS that it has received outside a dialog.
@@ -75,12 +82,20 @@ impl<'a> Peer<'a> {
     /// Waits for so many seconds for the next request.
     #[must_use]
     pub const fn within(self, seconds: u64) -> Self {
-        Peer { patience: Duration::from_secs(seconds), ..self }
+        Peer {
+            patience: Duration::from_secs(seconds),
+            ..self
+        }
     }
 
     /// A request outside a dialog, for a user at the cluster's domain.
     pub fn request(self, method: &str, user: &str) -> Draft<'a> {
-        Leg::new(self.ladder, self.index, self.agent(|agent| agent.begin(user))).request(method)
+        Leg::new(
+            self.ladder,
+            self.index,
+            self.agent(|agent| agent.begin(user)),
+        )
+        .request(method)
     }
 
     /// An INVITE with an offer of PCMA, PCMU and telephone events.
@@ -95,8 +110,12 @@ impl<'a> Peer<'a> {
 
     /// A REGISTER of its account for so many seconds.
     pub fn register(self, seconds: u32) -> Draft<'a> {
-        let user =
-            self.agent(|agent| agent.account.clone().map_or_else(|| agent.user.clone(), |(user, _)| user));
+        let user = self.agent(|agent| {
+            agent
+                .account
+                .clone()
+                .map_or_else(|| agent.user.clone(), |(user, _)| user)
+        });
         let from = format!("From: <sip:{user}@{DOMAIN}>;tag=r");
         self.request("REGISTER", &user)
             .uri(&format!("sip:{DOMAIN}"))
@@ -120,15 +139,24 @@ impl<'a> Peer<'a> {
     /// The same, if one comes in time.
     #[track_caller]
     pub fn next_call(self) -> Option<Leg<'a>> {
-        let dialog = self.ladder.until(self.patience, |stage| stage.agents[self.index].new.pop_front())?;
+        let dialog = self.ladder.until(self.patience, |stage| {
+            stage.agents[self.index].new.pop_front()
+        })?;
         Some(Leg::new(self.ladder, self.index, dialog).receives("INVITE"))
     }
 
     /// Receives a request that belongs to none of its dialogs.
     #[track_caller]
     pub fn receives(self, method: &str) -> Leg<'a> {
-        let dialog = self.ladder.until(self.patience, |stage| stage.agents[self.index].new.pop_front());
-        Leg::new(self.ladder, self.index, dialog.expect("the peer gets a request")).receives(method)
+        let dialog = self.ladder.until(self.patience, |stage| {
+            stage.agents[self.index].new.pop_front()
+        });
+        Leg::new(
+            self.ladder,
+            self.index,
+            dialog.expect("the peer gets a request"),
+        )
+        .receives(method)
     }
 
     /// Is called and answers, and the caller acknowledges.
@@ -141,8 +169,13 @@ impl<'a> Peer<'a> {
     #[track_caller]
     pub fn is_not_called(self) {
         self.ladder.wait(Duration::from_secs(1));
-        let new: Vec<Message> =
-            self.agent(|agent| agent.new.iter().map(|at| agent.dialogs[*at].received[0].clone()).collect());
+        let new: Vec<Message> = self.agent(|agent| {
+            agent
+                .new
+                .iter()
+                .map(|at| agent.dialogs[*at].received[0].clone())
+                .collect()
+        });
         assert!(new.is_empty(), "the peer gets {new:?}");
     }
 }

@@ -27,14 +27,20 @@ pub(super) struct Pki {
 impl Pki {
     pub(super) fn new() -> Pki {
         let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
-        Pki { public: Authority::new(dirs[0].path()), private: Authority::new(dirs[1].path()), _dirs: dirs }
+        Pki {
+            public: Authority::new(dirs[0].path()),
+            private: Authority::new(dirs[1].path()),
+            _dirs: dirs,
+        }
     }
 
     /// One certificate for the nodes and the ordinary peers.
     pub(super) fn shared(&self) -> TlsFiles {
         let mut files = self.peer(&[DOMAIN, "*.example.net", "pbx.example.com"], None);
         let partner = read(self.private.issue("partner.pem", &["customer-7"]));
-        files.clients.insert("partner".to_owned(), (partner.clone(), partner));
+        files
+            .clients
+            .insert("partner".to_owned(), (partner.clone(), partner));
         files
     }
 
@@ -46,7 +52,11 @@ impl Pki {
         });
         TlsFiles {
             client_ca,
-            ..TlsFiles::new(both.clone(), both, Authorities::File(read(self.public.file())))
+            ..TlsFiles::new(
+                both.clone(),
+                both,
+                Authorities::File(read(self.public.file())),
+            )
         }
     }
 }

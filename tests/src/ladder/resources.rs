@@ -20,15 +20,25 @@ impl Resources {
     /// Changes keys of the resource `KIND NAME`.
     pub(super) fn set(&mut self, resource: &str, keys: &str) {
         let (kind, name) = resource.split_once(' ').expect("a kind and a name");
-        let all = self.0.get_mut(kind).and_then(Value::as_array_mut).into_iter().flatten();
-        let is_it = |it: &&mut Table| it.get("name").or(it.get("e164")).and_then(Value::as_str) == Some(name);
+        let all = self
+            .0
+            .get_mut(kind)
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten();
+        let is_it = |it: &&mut Table| {
+            it.get("name").or(it.get("e164")).and_then(Value::as_str) == Some(name)
+        };
         let found = all.filter_map(Value::as_table_mut).find(is_it);
         merge(found.expect("there is such a resource"), parse(keys));
     }
 
     /// As `banyan apply` reads it.
     pub(super) fn read(&self) -> ResourceSet {
-        let source = Source { path: "resources.toml".to_owned(), text: self.0.to_string() };
+        let source = Source {
+            path: "resources.toml".to_owned(),
+            text: self.0.to_string(),
+        };
         let read = config::read_resources(&[source], Notation::Toml, &Passwords::Refuse);
         read.map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>())
             .expect("a valid file")

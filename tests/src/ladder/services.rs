@@ -21,7 +21,8 @@ impl Ladder {
     /// The next stream that a node connects to a bot or a listener.
     #[track_caller]
     pub fn accept_stream(&self) -> StreamPeer {
-        self.until(PATIENCE, |stage| stage.world.services.accept_stream()).expect("a node connects a stream")
+        self.until(PATIENCE, |stage| stage.world.services.accept_stream())
+            .expect("a node connects a stream")
     }
 
     /// The finished recordings whose names contain a text, 2 s from now. Each has the caller's track first.
@@ -39,13 +40,20 @@ impl Ladder {
     #[track_caller]
     pub fn recording(&self, text: &str) -> [Track; 2] {
         let mut found = self.recordings(text);
-        assert_eq!(found.len(), 1, "the storage has {:?}", self.services().stored_names());
+        assert_eq!(
+            found.len(),
+            1,
+            "the storage has {:?}",
+            self.services().stored_names()
+        );
         found.remove(0)
     }
 
     /// Stops a node's process while `meanwhile` runs, as SIGSTOP does.
     pub fn while_halted(&self, node: u64, meanwhile: impl FnOnce()) {
-        let life = self.with(|stage| stage.members.life(node).cloned()).expect("there is such a node");
+        let life = self
+            .with(|stage| stage.members.life(node).cloned())
+            .expect("there is such a node");
         life.halt();
         meanwhile();
         life.go_on();

@@ -65,10 +65,21 @@ impl Stage {
         let pki = Pki::new();
         let tls = Tls::new(&pki.shared(), world.clock.clone()).expect("a certificate and its key");
         let links = |id| SocketAddr::new(plan::node(id), 7000);
-        let configs =
-            (1..=plan.nodes).map(|id| (links(id), 0, change(config(plan.config(id), &tls)))).collect();
-        let members = Members::found(&mut world, configs).await.expect("nodes start on empty disks");
-        Stage { world, members, agents: Vec::new(), outside, pki, tls, log: Vec::new() }
+        let configs = (1..=plan.nodes)
+            .map(|id| (links(id), 0, change(config(plan.config(id), &tls))))
+            .collect();
+        let members = Members::found(&mut world, configs)
+            .await
+            .expect("nodes start on empty disks");
+        Stage {
+            world,
+            members,
+            agents: Vec::new(),
+            outside,
+            pki,
+            tls,
+            log: Vec::new(),
+        }
     }
 
     /// Adds a peer, and gives its index.
@@ -77,7 +88,12 @@ impl Stage {
     }
 
     /// Adds a peer over TLS with a certificate of its own.
-    pub(super) fn add_certified(&mut self, at: SocketAddr, names: &[&str], demands: Option<Ca>) -> usize {
+    pub(super) fn add_certified(
+        &mut self,
+        at: SocketAddr,
+        names: &[&str],
+        demands: Option<Ca>,
+    ) -> usize {
         let tls = Tls::new(&self.pki.peer(names, demands), self.world.clock.clone());
         self.add_with(Transport::Tls, at, tls.expect("a certificate and its key"))
     }
@@ -89,19 +105,31 @@ impl Stage {
             Transport::Udp | Transport::Tcp => (plain, 5060),
         };
         let index = self.agents.len();
-        self.agents.push(Agent::new(index, network, (transport, at), (DOMAIN, (HOME, port).into())));
+        self.agents.push(Agent::new(
+            index,
+            network,
+            (transport, at),
+            (DOMAIN, (HOME, port).into()),
+        ));
         index
     }
 
     /// Lets every peer receive, and send what is due.
     pub(super) fn poll(&mut self) {
         let now = self.world.clock.now();
-        let lines: Vec<String> = self.agents.iter_mut().flat_map(|agent| agent.poll(now)).collect();
+        let lines: Vec<String> = self
+            .agents
+            .iter_mut()
+            .flat_map(|agent| agent.poll(now))
+            .collect();
         lines.iter().for_each(|line| self.note(line));
     }
 
     pub(super) fn note(&mut self, line: &str) {
-        self.log.push(format!("{:>9.3}  {line}", self.world.clock.now().as_nanos() as f64 / 1e9));
+        self.log.push(format!(
+            "{:>9.3}  {line}",
+            self.world.clock.now().as_nanos() as f64 / 1e9
+        ));
     }
 
     /// The end of the log.
@@ -114,10 +142,16 @@ fn config(mut config: NodeConfig, tls: &Tls) -> NodeConfig {
     let id = config.id.0;
     for home in &mut config.floating {
         (home.address, home.sip) = (HOME, PORTS.to_vec());
-        home.media_ports = PortRange { first: 10_000, last: 40_000 };
+        home.media_ports = PortRange {
+            first: 10_000,
+            last: 40_000,
+        };
     }
     NodeConfig {
-        listen: PORTS.iter().map(|(transport, port)| (*transport, (node_sip(id), *port).into())).collect(),
+        listen: PORTS
+            .iter()
+            .map(|(transport, port)| (*transport, (node_sip(id), *port).into()))
+            .collect(),
         media: node_media(id),
         media_ports: 10_000..=40_000,
         domain: DOMAIN.to_owned(),

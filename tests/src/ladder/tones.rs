@@ -15,12 +15,19 @@ impl Track {
             AttachmentOutput::Frame { from, audio, .. } if *from == side => Some(audio),
             _ => None,
         });
-        frames.flatten().map(|octet| media::decode(Law::Mu, *octet)).collect()
+        frames
+            .flatten()
+            .map(|octet| media::decode(Law::Mu, *octet))
+            .collect()
     }
 
     /// The milliseconds in which a tone dominates.
     pub fn tone_ms(&self, hertz: f64) -> usize {
-        self.0.chunks_exact(FRAME).filter(|frame| tone::share(frame, hertz) > 0.8).count() * 20
+        self.0
+            .chunks_exact(FRAME)
+            .filter(|frame| tone::share(frame, hertz) > 0.8)
+            .count()
+            * 20
     }
 
     /// The milliseconds of silence.
@@ -36,7 +43,11 @@ impl Track {
     #[track_caller]
     pub fn has(&self, hertz: f64, ms_min: usize) -> &Track {
         let found = self.tone_ms(hertz);
-        assert!(found >= ms_min, "{found} of {} ms have {hertz} Hz, not {ms_min}", self.0.len() / 8);
+        assert!(
+            found >= ms_min,
+            "{found} of {} ms have {hertz} Hz, not {ms_min}",
+            self.0.len() / 8
+        );
         self
     }
 
@@ -57,7 +68,9 @@ impl FromIterator<i16> for Track {
 impl Leg<'_> {
     /// Sends a tone in PCMA, which takes so many milliseconds.
     pub fn sends_tone(self, hertz: f64, ms: u32) -> Self {
-        let audio: Vec<u8> = tone::sine(hertz, ms * 8).map(|sample| media::encode(Law::A, sample)).collect();
+        let audio: Vec<u8> = tone::sine(hertz, ms * 8)
+            .map(|sample| media::encode(Law::A, sample))
+            .collect();
         self.sends_audio(audio.chunks(FRAME).map(<[u8]>::to_vec))
     }
 
@@ -65,8 +78,16 @@ impl Leg<'_> {
     pub fn received_audio(self) -> Track {
         let mut samples = Vec::new();
         for packet in self.packets() {
-            if let Some(law) = [Law::A, Law::Mu].into_iter().find(|law| law.payload() == packet.format) {
-                samples.extend(packet.payload.iter().map(|octet| media::decode(law, *octet)));
+            if let Some(law) = [Law::A, Law::Mu]
+                .into_iter()
+                .find(|law| law.payload() == packet.format)
+            {
+                samples.extend(
+                    packet
+                        .payload
+                        .iter()
+                        .map(|octet| media::decode(law, *octet)),
+                );
             }
         }
         Track(samples)

@@ -61,8 +61,10 @@ impl Capture {
         let sockets: Vec<OwnedFd> = net.on(BRIDGE, || {
             let any = std::net::UdpSocket::bind("0.0.0.0:0").expect("a socket to ask by");
             let socket = |name: &String| {
-                let index = rustix::net::netdevice::name_to_index(&any, name).expect("a port of the bridge");
-                let socket = packet_socket(index, FrameFilter::Everything).expect("root may listen");
+                let index = rustix::net::netdevice::name_to_index(&any, name)
+                    .expect("a port of the bridge");
+                let socket =
+                    packet_socket(index, FrameFilter::Everything).expect("root may listen");
                 syscall::set_receive_buffer(socket.as_fd(), BUFFER).expect("a buffer");
                 socket
             };
@@ -100,7 +102,10 @@ impl Capture {
 
 /// Takes what has come, waiting for a moment.
 fn see(sockets: &[OwnedFd], (frames, announcements): &mut Seen) {
-    let mut polled: Vec<_> = sockets.iter().map(|it| PollFd::new(it, PollFlags::IN)).collect();
+    let mut polled: Vec<_> = sockets
+        .iter()
+        .map(|it| PollFd::new(it, PollFlags::IN))
+        .collect();
     if poll(&mut polled, Some(&MOMENT)).is_err() {
         return;
     }
@@ -117,9 +122,13 @@ fn see(sockets: &[OwnedFd], (frames, announcements): &mut Seen) {
 /// An Ethernet frame with IPv4 and UDP.
 fn read(at: Instant, frame: &[u8]) -> Option<Frame> {
     let hardware = frame.get(6..12)?.try_into().ok()?;
-    let packet = frame.get(14..).filter(|_| frame.get(12..14) == Some(&[0x08, 0x00]))?;
+    let packet = frame
+        .get(14..)
+        .filter(|_| frame.get(12..14) == Some(&[0x08, 0x00]))?;
     let length = usize::from(packet.first()? & 0x0f) * 4;
-    let datagram = packet.get(length..).filter(|_| packet.get(9) == Some(&17))?;
+    let datagram = packet
+        .get(length..)
+        .filter(|_| packet.get(9) == Some(&17))?;
     let address = |from: usize, port: usize| {
         let ip: [u8; 4] = packet.get(from..from + 4)?.try_into().ok()?;
         let port = u16::from_be_bytes(datagram.get(port..port + 2)?.try_into().ok()?);
@@ -130,8 +139,18 @@ fn read(at: Instant, frame: &[u8]) -> Option<Frame> {
     let is_sip = [from.port(), to.port()].contains(&5060);
     let message = String::from_utf8_lossy(if is_sip { payload } else { &[] });
     let sip = message.lines().next().map(str::to_owned);
-    let call_id = message.lines().find_map(|line| line.strip_prefix("Call-ID: ")).map(str::to_owned);
-    Some(Frame { at, hardware, from, to, sip, call_id })
+    let call_id = message
+        .lines()
+        .find_map(|line| line.strip_prefix("Call-ID: "))
+        .map(str::to_owned);
+    Some(Frame {
+        at,
+        hardware,
+        from,
+        to,
+        sip,
+        call_id,
+    })
 }
 
 /// An ARP packet whose sender and target are the same address (RFC 5227 §2.3).
@@ -146,7 +165,10 @@ fn announcement(at: Instant, frame: &[u8]) -> Option<Announcement> {
 }
 
 const BUFFER: usize = 32 << 20;
-const MOMENT: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+const MOMENT: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 20_000_000,
+};
 /// The number of bytes captured per frame: an Ethernet frame.
 const LOOK: usize = 1_514;
 
@@ -159,7 +181,9 @@ mod tests {
         let mut frame = vec![0xff; 6];
         frame.extend([2, 0, 0, 0, 0, 9, 8, 0]);
         // RFC 791: version 4, five words; protocol 17; 10.77.0.1 to 10.77.0.2.
-        frame.extend([0x45, 0, 0, 0, 0, 0, 0, 0, 64, 17, 0, 0, 10, 77, 0, 1, 10, 77, 0, 2]);
+        frame.extend([
+            0x45, 0, 0, 0, 0, 0, 0, 0, 64, 17, 0, 0, 10, 77, 0, 1, 10, 77, 0, 2,
+        ]);
         // RFC 768: 5060 to 5080.
         frame.extend([0x13, 0xc4, 0x13, 0xd8, 0, 0, 0, 0]);
         frame.extend(b"SIP/2.0 200 OK\r\nCall-ID: a@b\r\nVia: ");
@@ -168,7 +192,10 @@ mod tests {
             (read.from.to_string(), read.to.to_string()),
             ("10.77.0.1:5060".into(), "10.77.0.2:5080".into())
         );
-        assert_eq!((read.hardware, read.sip.as_deref()), ([2, 0, 0, 0, 0, 9], Some("SIP/2.0 200 OK")));
+        assert_eq!(
+            (read.hardware, read.sip.as_deref()),
+            ([2, 0, 0, 0, 0, 9], Some("SIP/2.0 200 OK"))
+        );
         assert_eq!(read.call_id.as_deref(), Some("a@b"));
     }
 }

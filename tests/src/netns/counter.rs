@@ -17,7 +17,10 @@ impl<'a> Counter<'a> {
     pub fn start(net: &'a Net, host: &'a str, expression: &str) -> Counter<'a> {
         let table = format!("counter_{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let chain = format!("type filter hook prerouting priority 0; {expression} counter");
-        net.sh(host, &format!("nft 'table inet {table} {{ chain arrived {{ {chain}; }}; }}'"));
+        net.sh(
+            host,
+            &format!("nft 'table inet {table} {{ chain arrived {{ {chain}; }}; }}'"),
+        );
         Counter { net, host, table }
     }
 
@@ -26,10 +29,19 @@ impl<'a> Counter<'a> {
     /// # Panics
     /// When `nft` fails.
     pub fn packets(&self) -> usize {
-        let output = self.net.command(self.host, "nft").args(["list", "table", "inet", &self.table]).output();
+        let output = self
+            .net
+            .command(self.host, "nft")
+            .args(["list", "table", "inet", &self.table])
+            .output();
         let listing = String::from_utf8_lossy(&output.expect("nft runs").stdout).into_owned();
-        let (_, rest) = listing.split_once("counter packets ").expect("the table has a counter");
-        rest.split(' ').next().and_then(|count| count.parse().ok()).expect("a number")
+        let (_, rest) = listing
+            .split_once("counter packets ")
+            .expect("the table has a counter");
+        rest.split(' ')
+            .next()
+            .and_then(|count| count.parse().ok())
+            .expect("a number")
     }
 }
 

@@ -57,7 +57,12 @@ impl Hosts {
         let key = dir.path().join("cluster.key");
         fs::write(&key, SECRET).expect("the key is written");
         fs::set_permissions(key, fs::Permissions::from_mode(0o600)).expect("it is ours");
-        let mut hosts = Hosts { nodes: vec![None, None, None], detect, dir, net };
+        let mut hosts = Hosts {
+            nodes: vec![None, None, None],
+            detect,
+            dir,
+            net,
+        };
         for node in NODES {
             let text = lane::overload_table().to_owned() + &file(&hosts, node);
             fs::write(hosts.file(node), text).expect("the node file is written");
@@ -88,25 +93,35 @@ impl Hosts {
     /// When the binary is missing.
     pub fn run(&mut self, node: u8) {
         let mut command = self.net.command(Self::host(node), node::binary());
-        command.args(["server", "--config"]).arg(self.file(node)).current_dir(self.dir.path());
+        command
+            .args(["server", "--config"])
+            .arg(self.file(node))
+            .current_dir(self.dir.path());
         let process = Process::start(&mut command, &self.log_file(node));
-        let process = process.expect("`banyan server` starts; build it with `cargo build -p banyan`");
+        let process =
+            process.expect("`banyan server` starts; build it with `cargo build -p banyan`");
         *self.slot(node) = Some(process);
     }
 
     /// SIGKILL.
     pub fn kill(&mut self, node: u8) {
-        let Some(mut process) = self.slot(node).take() else { return };
+        let Some(mut process) = self.slot(node).take() else {
+            return;
+        };
         let server = process.id();
-        let children =
-            fs::read_to_string(format!("/proc/{server}/task/{server}/children")).unwrap_or_default();
+        let children = fs::read_to_string(format!("/proc/{server}/task/{server}/children"))
+            .unwrap_or_default();
         process.kill();
         // The server's sockets end with the child that shares them.
         let holds_sockets = |pid: &str| {
             let status = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            status.split_once("(banyan-sockets) ").is_some_and(|(_, state)| !state.starts_with(['Z', 'X']))
+            status
+                .split_once("(banyan-sockets) ")
+                .is_some_and(|(_, state)| !state.starts_with(['Z', 'X']))
         };
-        wait::until("its sockets are closed", || !children.split_whitespace().any(holds_sockets));
+        wait::until("its sockets are closed", || {
+            !children.split_whitespace().any(holds_sockets)
+        });
     }
 
     /// Sends SIGTERM to a node, and waits for its end.
@@ -126,13 +141,24 @@ impl Hosts {
     /// When the command fails.
     pub fn order(&self, node: u8, arguments: &[&str]) {
         let mut command = self.net.command(Self::host(node), node::binary());
-        let output = command.arg("node").args(arguments).output().expect("the binary starts");
-        assert!(output.status.success(), "banyan node {arguments:?}: {output:?}");
+        let output = command
+            .arg("node")
+            .args(arguments)
+            .output()
+            .expect("the binary starts");
+        assert!(
+            output.status.success(),
+            "banyan node {arguments:?}: {output:?}"
+        );
     }
 
     /// A signal to a node's process.
     pub fn signal(&self, node: u8, signal: Signal) {
-        if let Some(process) = self.nodes.get(usize::from(node) - 1).and_then(Option::as_ref) {
+        if let Some(process) = self
+            .nodes
+            .get(usize::from(node) - 1)
+            .and_then(Option::as_ref)
+        {
             process.signal(signal);
         }
     }
@@ -142,11 +168,16 @@ impl Hosts {
     /// # Panics
     /// When there is none.
     pub fn kill_guard(&self, node: u8) {
-        let server = self.nodes.get(usize::from(node) - 1).and_then(Option::as_ref).map_or(0, Process::id);
+        let server = self
+            .nodes
+            .get(usize::from(node) - 1)
+            .and_then(Option::as_ref)
+            .map_or(0, Process::id);
         let children = fs::read_to_string(format!("/proc/{server}/task/{server}/children"));
         let children = children.expect("the node runs");
-        let guard =
-            children.split_whitespace().find_map(|pid| rustix::process::Pid::from_raw(pid.parse().ok()?));
+        let guard = children
+            .split_whitespace()
+            .find_map(|pid| rustix::process::Pid::from_raw(pid.parse().ok()?));
         let guard = guard.expect("a server with homes on interfaces has a guard");
         rustix::process::kill_process(guard, Signal::KILL).expect("it runs");
     }
@@ -156,7 +187,9 @@ impl Hosts {
     /// # Panics
     /// On timeout.
     pub fn wait_ready(&self, node: u8) {
-        wait::until(&format!("node {node} is ready"), || self.ask(node, "/readyz").is_some());
+        wait::until(&format!("node {node} is ready"), || {
+            self.ask(node, "/readyz").is_some()
+        });
     }
 
     /// Waits until all three nodes report that each holds one floating home.
@@ -166,8 +199,10 @@ impl Hosts {
     pub fn wait_even(&self) {
         wait::until("each node holds a home", || {
             NODES.into_iter().all(|asked| {
-                let mut holders: Vec<_> =
-                    NODES.into_iter().filter_map(|home| self.holder(asked, home)).collect();
+                let mut holders: Vec<_> = NODES
+                    .into_iter()
+                    .filter_map(|home| self.holder(asked, home))
+                    .collect();
                 holders.sort_unstable();
                 holders == NODES
             })
@@ -187,7 +222,10 @@ impl Hosts {
     /// # Panics
     /// When it holds none.
     pub fn home_of(&self, node: u8) -> u8 {
-        NODES.into_iter().find(|home| self.holder(node, *home) == Some(node)).expect("each node holds a home")
+        NODES
+            .into_iter()
+            .find(|home| self.holder(node, *home) == Some(node))
+            .expect("each node holds a home")
     }
 
     /// The leader according to node `asked`.
@@ -199,7 +237,9 @@ impl Hosts {
             let nodes = self.items(asked, "nodes")?;
             nodes.iter().find(|it| it["leader"] == true)?["id"].as_u64()
         });
-        leader.and_then(|leader| u8::try_from(leader).ok()).expect("somebody leads")
+        leader
+            .and_then(|leader| u8::try_from(leader).ok())
+            .expect("somebody leads")
     }
 
     /// The items of an answer of a node's API.
@@ -217,13 +257,18 @@ impl Hosts {
     /// A line of a node's metrics, without the name.
     pub fn metric(&self, node: u8, name: &str) -> Option<String> {
         let metrics = self.ask(node, "/metrics")?;
-        let mut values = metrics.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        let mut values = metrics
+            .lines()
+            .filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         values.next().map(str::to_owned)
     }
 
     /// The body of a node's response to a GET, if the status is 200.
     pub fn ask(&self, node: u8, path: &str) -> Option<String> {
-        let answer = self.net.on(Self::host(node), || http::get(HTTP, path)).ok()?;
+        let answer = self
+            .net
+            .on(Self::host(node), || http::get(HTTP, path))
+            .ok()?;
         (answer.status == 200).then_some(answer.body)
     }
 
@@ -236,7 +281,9 @@ impl Hosts {
     /// # Panics
     /// When they are refused.
     pub fn apply(&self, toml: &str) {
-        let answer = self.net.on(Self::host(1), || http::request(HTTP, "POST", "/v1/apply", toml));
+        let answer = self.net.on(Self::host(1), || {
+            http::request(HTTP, "POST", "/v1/apply", toml)
+        });
         let answer = answer.expect("the node answers");
         assert_eq!(answer.status, 200, "{}", answer.body);
         replication::await_applied(1, |node, path| self.try_get(node, path));
@@ -247,7 +294,9 @@ impl Hosts {
     }
 
     fn slot(&mut self, node: u8) -> &mut Option<Process> {
-        self.nodes.get_mut(usize::from(node) - 1).expect("there are three")
+        self.nodes
+            .get_mut(usize::from(node) - 1)
+            .expect("there are three")
     }
 
     fn file(&self, node: u8) -> PathBuf {

@@ -36,7 +36,10 @@ impl Net {
     /// # Panics
     /// When this process lacks the privileges.
     pub fn build(hosts: &[&str]) -> Net {
-        let net = Net { prefix: unused_name(), hosts: hosts.iter().map(|host| (*host).to_owned()).collect() };
+        let net = Net {
+            prefix: unused_name(),
+            hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
+        };
         let bridge = net.namespace(BRIDGE);
         ip(&["netns", "add", &bridge]);
         ip(&["-n", &bridge, "link", "add", "br0", "type", "bridge"]);
@@ -45,9 +48,21 @@ impl Net {
             let (space, port) = (net.namespace(host), port(host));
             let address = format!("{}/24", net.address(host));
             ip(&["netns", "add", &space]);
-            ip(&["link", "add", "eth0", "netns", &space, "type", "veth", "peer", &port, "netns", &bridge]);
+            ip(&[
+                "link", "add", "eth0", "netns", &space, "type", "veth", "peer", &port, "netns",
+                &bridge,
+            ]);
             ip(&["-n", &bridge, "link", "set", &port, "master", "br0", "up"]);
-            ip(&["-n", &space, "link", "set", "eth0", "address", &text(net.hardware(host)), "up"]);
+            ip(&[
+                "-n",
+                &space,
+                "link",
+                "set",
+                "eth0",
+                "address",
+                &text(net.hardware(host)),
+                "up",
+            ]);
             ip(&["-n", &space, "link", "set", "lo", "up"]);
             ip(&["-n", &space, "addr", "add", &address, "dev", "eth0"]);
         }
@@ -71,13 +86,23 @@ impl Net {
 
     /// Gives a host a further address.
     pub fn add_address(&self, host: &str, address: Ipv4Addr) {
-        ip(&["-n", &self.namespace(host), "addr", "add", &format!("{address}/24"), "dev", "eth0"]);
+        ip(&[
+            "-n",
+            &self.namespace(host),
+            "addr",
+            "add",
+            &format!("{address}/24"),
+            "dev",
+            "eth0",
+        ]);
     }
 
     /// A command that will run on a host.
     pub fn command(&self, host: &str, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.namespace(host)]).arg(program);
+        command
+            .args(["netns", "exec", &self.namespace(host)])
+            .arg(program);
         command
     }
 
@@ -91,7 +116,8 @@ impl Net {
             enter(&space);
             act()
         };
-        thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|why| std::panic::resume_unwind(why))
+        thread::scope(|scope| scope.spawn(run).join())
+            .unwrap_or_else(|why| std::panic::resume_unwind(why))
     }
 
     /// Does something on a host while the test goes on.
@@ -110,8 +136,12 @@ impl Net {
     /// Joins two hosts by a cable of their own, which is `eth1` on both.
     pub fn join(&self, one: &str, other: &str) {
         let (one, other) = (self.namespace(one), self.namespace(other));
-        ip(&["link", "add", "eth1", "netns", &one, "type", "veth", "peer", "eth1", "netns", &other]);
-        [one, other].iter().for_each(|space| ip(&["-n", space, "link", "set", "eth1", "up"]));
+        ip(&[
+            "link", "add", "eth1", "netns", &one, "type", "veth", "peer", "eth1", "netns", &other,
+        ]);
+        [one, other]
+            .iter()
+            .for_each(|space| ip(&["-n", space, "link", "set", "eth1", "up"]));
     }
 
     /// Runs a shell script on a host.
@@ -119,8 +149,16 @@ impl Net {
     /// # Panics
     /// When it fails.
     pub fn sh(&self, host: &str, script: &str) {
-        let output = self.command(host, "sh").args(["-ec", script]).output().expect("there is a shell");
-        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = self
+            .command(host, "sh")
+            .args(["-ec", script])
+            .output()
+            .expect("there is a shell");
+        assert!(
+            output.status.success(),
+            "{script}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 
     /// Gives a host this address alone, and this default route, such as `via 10.0.0.1`.
@@ -132,8 +170,9 @@ impl Net {
     /// 203.0.113.N onto `inside`.N for each of these N, as a cloud does.
     pub fn nat(&self, router: &str, inside: &str, mapped: &[u8]) {
         let rules = |rule: &dyn Fn(&u8) -> String| mapped.iter().map(rule).collect::<String>();
-        let inbound =
-            rules(&|n| format!("ip saddr 198.51.100.0/24 ip daddr 203.0.113.{n} dnat to {inside}.{n}; "));
+        let inbound = rules(&|n| {
+            format!("ip saddr 198.51.100.0/24 ip daddr 203.0.113.{n} dnat to {inside}.{n}; ")
+        });
         let outbound = rules(&|n| format!("ip saddr {inside}.{n} snat to 203.0.113.{n}; "));
         self.sh(
             router,
@@ -184,15 +223,31 @@ impl Net {
 
     /// Lets one core process the packets that a host receives, and another those that it has sent (receive packet steering).
     pub fn steer(&self, host: &str, received_core: u32, sent_core: u32) {
-        for (owner, device, core) in [(host, "eth0", received_core), (BRIDGE, &port(host), sent_core)] {
-            self.sh(owner, &format!("echo {:x} > /sys/class/net/{device}/queues/rx-0/rps_cpus", 1 << core));
+        for (owner, device, core) in [
+            (host, "eth0", received_core),
+            (BRIDGE, &port(host), sent_core),
+        ] {
+            self.sh(
+                owner,
+                &format!(
+                    "echo {:x} > /sys/class/net/{device}/queues/rx-0/rps_cpus",
+                    1 << core
+                ),
+            );
         }
     }
 
     /// Pulls a host's cable, or plugs it in again.
     pub fn plug(&self, host: &str, plugged: bool) {
         let word = if plugged { "up" } else { "down" };
-        ip(&["-n", &self.namespace(BRIDGE), "link", "set", &port(host), word]);
+        ip(&[
+            "-n",
+            &self.namespace(BRIDGE),
+            "link",
+            "set",
+            &port(host),
+            word,
+        ]);
     }
 
     /// The bridge drops every frame between a host and those others, in both directions.
@@ -200,7 +255,11 @@ impl Net {
     /// # Panics
     /// When the bridge's rules can't be set.
     pub fn part(&self, host: &str, others: &[&str]) {
-        let others = others.iter().map(|other| format!("\"{}\"", port(other))).collect::<Vec<_>>().join(", ");
+        let others = others
+            .iter()
+            .map(|other| format!("\"{}\"", port(other)))
+            .collect::<Vec<_>>()
+            .join(", ");
         let host = port(host);
         let rules = format!(
             "table bridge part {{ chain cut {{ type filter hook forward priority 0; policy accept;\n\
@@ -216,7 +275,9 @@ impl Net {
 
     /// Lets frames of one protocol, such as `arp` or `ip6`, pass where [`Net::part`] drops all.
     pub fn pass(&self, protocol: &str) {
-        self.nft(&[&format!("insert rule bridge part cut ether type {protocol} accept")]);
+        self.nft(&[&format!(
+            "insert rule bridge part cut ether type {protocol} accept"
+        )]);
     }
 
     /// Runs `ip` on a host, and returns its output.
@@ -224,8 +285,16 @@ impl Net {
     /// # Panics
     /// When it fails.
     pub fn ip(&self, host: &str, words: &[&str]) -> String {
-        let output = self.command(host, "ip").args(words).output().expect("iproute2 is installed");
-        assert!(output.status.success(), "ip {words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = self
+            .command(host, "ip")
+            .args(words)
+            .output()
+            .expect("iproute2 is installed");
+        assert!(
+            output.status.success(),
+            "ip {words:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
@@ -234,13 +303,31 @@ impl Net {
         let (address, hardware) = (address.to_string(), text(self.hardware(holder)));
         self.ip(
             host,
-            &["neigh", "replace", &address, "lladdr", &hardware, "dev", "eth0", "nud", "permanent"],
+            &[
+                "neigh",
+                "replace",
+                &address,
+                "lladdr",
+                &hardware,
+                "dev",
+                "eth0",
+                "nud",
+                "permanent",
+            ],
         );
     }
 
     fn nft(&self, words: &[&str]) {
-        let output = self.command(BRIDGE, "nft").args(words).output().expect("nft is installed");
-        assert!(output.status.success(), "nft {words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = self
+            .command(BRIDGE, "nft")
+            .args(words)
+            .output()
+            .expect("nft is installed");
+        assert!(
+            output.status.success(),
+            "nft {words:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 
     fn namespace(&self, host: &str) -> String {
@@ -248,14 +335,22 @@ impl Net {
     }
 
     fn number(&self, host: &str) -> u8 {
-        let at = self.hosts.iter().position(|it| it == host).expect("the host was made");
+        let at = self
+            .hosts
+            .iter()
+            .position(|it| it == host)
+            .expect("the host was made");
         u8::try_from(at + 1).expect("a handful of hosts")
     }
 }
 
 impl Drop for Net {
     fn drop(&mut self) {
-        self.hosts.iter().map(String::as_str).chain([BRIDGE]).for_each(|host| remove(&self.namespace(host)));
+        self.hosts
+            .iter()
+            .map(String::as_str)
+            .chain([BRIDGE])
+            .for_each(|host| remove(&self.namespace(host)));
     }
 }
 
@@ -273,27 +368,50 @@ pub fn isolate() {
     ip(&["link", "set", "lo", "up"]);
     // Without a default route linphone decides after five seconds that it is offline. This one leads nowhere.
     ip(&["addr", "add", "198.51.100.1/32", "dev", "lo"]);
-    ip(&["route", "add", "default", "dev", "lo", "src", "198.51.100.1"]);
+    ip(&[
+        "route",
+        "add",
+        "default",
+        "dev",
+        "lo",
+        "src",
+        "198.51.100.1",
+    ]);
 }
 
 fn unused_name() -> String {
-    assert!(rustix::process::geteuid().is_root(), "network namespaces need root");
+    assert!(
+        rustix::process::geteuid().is_root(),
+        "network namespaces need root"
+    );
     clear_leftovers();
-    format!("{MARK}{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed))
+    format!(
+        "{MARK}{}-{}",
+        std::process::id(),
+        MADE.fetch_add(1, Ordering::Relaxed)
+    )
 }
 
 /// Moves this thread onto a host.
 fn enter(space: &str) {
     let file = File::open(format!("{SPACES}/{space}")).expect("the namespace was made");
-    move_into_link_name_space(std::os::fd::AsFd::as_fd(&file), Some(LinkNameSpaceType::Network))
-        .expect("root may enter it");
+    move_into_link_name_space(
+        std::os::fd::AsFd::as_fd(&file),
+        Some(LinkNameSpaceType::Network),
+    )
+    .expect("root may enter it");
 }
 
 /// Kills what runs in a namespace, and removes it.
 fn remove(space: &str) {
     let pids = Command::new("ip").args(["netns", "pids", space]).output();
-    let pids = pids.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
-    for pid in pids.split_whitespace().filter_map(|pid| Pid::from_raw(pid.parse().ok()?)) {
+    let pids = pids
+        .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
+        .unwrap_or_default();
+    for pid in pids
+        .split_whitespace()
+        .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
+    {
         // It may have ended since.
         let _ = kill_process(pid, Signal::KILL);
     }
@@ -305,7 +423,9 @@ fn remove(space: &str) {
 fn clear_leftovers() {
     let spaces = fs::read_dir(SPACES).into_iter().flatten().flatten();
     for space in spaces.filter_map(|entry| entry.file_name().into_string().ok()) {
-        let owner = space.strip_prefix(MARK).and_then(|rest| rest.split('-').next());
+        let owner = space
+            .strip_prefix(MARK)
+            .and_then(|rest| rest.split('-').next());
         if owner.is_some_and(|pid| !fs::exists(format!("/proc/{pid}")).unwrap_or(true)) {
             remove(&space);
         }
@@ -313,8 +433,15 @@ fn clear_leftovers() {
 }
 
 fn ip(words: &[&str]) {
-    let output = Command::new("ip").args(words).output().expect("iproute2 is installed");
-    assert!(output.status.success(), "ip {words:?}: {}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new("ip")
+        .args(words)
+        .output()
+        .expect("iproute2 is installed");
+    assert!(
+        output.status.success(),
+        "ip {words:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// A host's port at the bridge.

@@ -44,11 +44,16 @@ impl NumberedCalls {
     pub fn place(net: &Net, node: SocketAddr, count: usize) -> NumberedCalls {
         let bind = |port| {
             ["pbx", "carrier"].map(|host| {
-                let socket =
-                    net.on(host, || UdpSocket::bind((net.address(host), port))).expect("the port is free");
+                let socket = net
+                    .on(host, || UdpSocket::bind((net.address(host), port)))
+                    .expect("the port is free");
                 syscall::set_receive_buffer(socket.as_fd(), 32 << 20).expect("a buffer");
-                socket.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
-                socket.set_nonblocking(port == Self::RTP_PORT).expect("it is open");
+                socket
+                    .set_read_timeout(Some(wait::DEADLINE))
+                    .expect("it is open");
+                socket
+                    .set_nonblocking(port == Self::RTP_PORT)
+                    .expect("it is open");
                 socket
             })
         };
@@ -74,7 +79,12 @@ impl NumberedCalls {
             )
         };
         let uri = format!("sip:+12025550111@{node}");
-        send(caller, node, &request("INVITE", &uri, &format!("<{uri}>")), true);
+        send(
+            caller,
+            node,
+            &request("INVITE", &uri, &format!("<{uri}>")),
+            true,
+        );
         let invite = receive(callee, |it| it.starts_with("INVITE"));
         let copied = ["Via", "From", "Call-ID", "CSeq"]
             .map(|name| format!("{name}: {}\r\n", field(&invite, name)))
@@ -82,19 +92,30 @@ impl NumberedCalls {
         send(
             callee,
             node,
-            &format!("SIP/2.0 200 OK\r\n{copied}To: {};tag=callee\r\n", field(&invite, "To")),
+            &format!(
+                "SIP/2.0 200 OK\r\n{copied}To: {};tag=callee\r\n",
+                field(&invite, "To")
+            ),
             true,
         );
-        let ok = receive(caller, |it| it.starts_with("SIP/2.0 200") && field(it, "Call-ID") == id);
+        let ok = receive(caller, |it| {
+            it.starts_with("SIP/2.0 200") && field(it, "Call-ID") == id
+        });
         send(
             caller,
             node,
-            &request("ACK", field(&ok, "Contact").trim_matches(['<', '>']), field(&ok, "To")),
+            &request(
+                "ACK",
+                field(&ok, "Contact").trim_matches(['<', '>']),
+                field(&ok, "To"),
+            ),
             false,
         );
         receive(callee, |it| it.starts_with("ACK"));
         [ok, invite].map(|message| {
-            let port = message.split_once("m=audio ").and_then(|(_, it)| it.split(' ').next()?.parse().ok());
+            let port = message
+                .split_once("m=audio ")
+                .and_then(|(_, it)| it.split(' ').next()?.parse().ok());
             SocketAddr::new(node.ip(), port.expect("an audio stream"))
         })
     }
@@ -117,9 +138,18 @@ impl NumberedCalls {
         let began = wait::now();
         while goes_on() {
             assert!(began.elapsed() < wait::DEADLINE, "it does not end");
-            let (sequence, timestamp) =
-                (self.round.to_be_bytes(), (u32::from(self.round) * 160).to_be_bytes());
-            let packet = [&[0x80, 8], &sequence[..], &timestamp, &[0, 0, 0, 1], &[0xD5; 160]].concat();
+            let (sequence, timestamp) = (
+                self.round.to_be_bytes(),
+                (u32::from(self.round) * 160).to_be_bytes(),
+            );
+            let packet = [
+                &[0x80, 8],
+                &sequence[..],
+                &timestamp,
+                &[0, 0, 0, 1],
+                &[0xD5; 160],
+            ]
+            .concat();
             for (socket, to) in self.ports.iter().flat_map(|it| self.rtp.iter().zip(it)) {
                 socket.send_to(&packet, to).expect("there is a route");
             }
@@ -139,7 +169,10 @@ impl NumberedCalls {
         let mut packet = [0; 4];
         for socket in &self.rtp {
             while socket.recv(&mut packet).is_ok() {
-                *self.arrived.entry(u16::from_be_bytes([packet[2], packet[3]])).or_default() += 1;
+                *self
+                    .arrived
+                    .entry(u16::from_be_bytes([packet[2], packet[3]]))
+                    .or_default() += 1;
             }
         }
     }
@@ -158,9 +191,13 @@ impl NumberedCalls {
         let all = self.ports.len() * 2;
         wait::within(limit, || {
             self.count();
-            (first..self.round).all(|it| self.arrived.get(&it) >= Some(&all)).then_some(())
+            (first..self.round)
+                .all(|it| self.arrived.get(&it) >= Some(&all))
+                .then_some(())
         });
-        (first..self.round).map(|it| self.arrived.get(&it).copied().unwrap_or(0)).collect()
+        (first..self.round)
+            .map(|it| self.arrived.get(&it).copied().unwrap_or(0))
+            .collect()
     }
 }
 
@@ -170,22 +207,37 @@ fn send(socket: &UdpSocket, to: SocketAddr, head: &str, has_sdp: bool) {
         "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {} RTP/AVP 8\r\n",
         NumberedCalls::RTP_PORT
     );
-    let (kind, body) = if has_sdp { ("Content-Type: application/sdp\r\n", sdp.as_str()) } else { ("", "") };
-    let message = format!("{head}Contact: <sip:{ip}>\r\n{kind}Content-Length: {}\r\n\r\n{body}", body.len());
-    socket.send_to(message.as_bytes(), to).expect("there is a route");
+    let (kind, body) = if has_sdp {
+        ("Content-Type: application/sdp\r\n", sdp.as_str())
+    } else {
+        ("", "")
+    };
+    let message = format!(
+        "{head}Contact: <sip:{ip}>\r\n{kind}Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    socket
+        .send_to(message.as_bytes(), to)
+        .expect("there is a route");
 }
 
 fn receive(socket: &UdpSocket, is_wanted: impl Fn(&str) -> bool) -> String {
     let mut buffer = [0; 4_096];
-    let mut next =
-        || socket.recv(&mut buffer).map(|length| String::from_utf8_lossy(&buffer[..length]).into_owned());
+    let mut next = || {
+        socket
+            .recv(&mut buffer)
+            .map(|length| String::from_utf8_lossy(&buffer[..length]).into_owned())
+    };
     std::iter::repeat_with(|| next().expect("the node sends a message"))
         .find(|it| is_wanted(it))
         .unwrap_or_default()
 }
 
 fn field<'a>(message: &'a str, name: &str) -> &'a str {
-    message.lines().find_map(|it| it.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
+    message
+        .lines()
+        .find_map(|it| it.strip_prefix(name)?.strip_prefix(": "))
+        .unwrap_or_default()
 }
 
 static NEXT: AtomicU32 = AtomicU32::new(0);

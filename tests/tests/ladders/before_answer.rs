@@ -18,12 +18,20 @@ fn a_digit_reaches_a_menu_in_early_media_from_and_to_info() {
         }
         let [pbx, carrier] = peers(&ladder);
         let caller = pbx.invite(NUMBER).audio("8 101").send();
-        let menu = carrier.is_called().response(183).audio(if to_info { "8" } else { "8 101" }).send();
+        let menu = carrier
+            .is_called()
+            .response(183)
+            .audio(if to_info { "8" } else { "8 101" })
+            .send();
         caller.receives(183);
         for digit in [1, 4] {
             if from_info {
-                let info = caller.request("INFO").body(&format!("Signal={digit}\r\nDuration=160\r\n"));
-                info.with("Content-Type: application/dtmf-relay").send().receives(200);
+                let info = caller
+                    .request("INFO")
+                    .body(&format!("Signal={digit}\r\nDuration=160\r\n"));
+                info.with("Content-Type: application/dtmf-relay")
+                    .send()
+                    .receives(200);
             } else {
                 caller.sends_event(digit);
             }
@@ -49,7 +57,10 @@ fn a_digit_reaches_a_menu_in_early_media_from_and_to_info() {
 fn a_pbx_behind_nat_hears_early_media_before_it_sends() {
     let ladder = cluster(1);
     let [pbx, carrier] = peers(&ladder);
-    let caller = pbx.invite(NUMBER).replace("IN IP4 192.0.2.1", "IN IP4 192.168.1.9").send();
+    let caller = pbx
+        .invite(NUMBER)
+        .replace("IN IP4 192.0.2.1", "IN IP4 192.168.1.9")
+        .send();
     let callee = carrier.is_called().response(183).audio("8").send();
     caller.receives(183);
     callee.sends_audio(vec![vec![0x55; 160]; 10]);
@@ -67,7 +78,12 @@ fn the_first_reliable_response_to_an_invite_without_an_offer_has_one() {
     callee.response(183).audio("8").send();
     let progress = caller.receives(183).with("m=audio").last();
     let rack = format!("RAck: {} 1 INVITE", progress.header("RSeq"));
-    caller.request("PRACK").with(&rack).audio("8").send().receives(200);
+    caller
+        .request("PRACK")
+        .with(&rack)
+        .audio("8")
+        .send()
+        .receives(200);
 
     // The carrier's 183 was unreliable, so it offers in its 200, and gets that answer in the ACK.
     callee.response(200).audio("8").send();

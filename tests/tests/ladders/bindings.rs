@@ -23,7 +23,11 @@ fn cluster(seed: u64) -> Ladder {
 /// A device at an address registers this Contact.
 fn device<'a>(ladder: &'a Ladder, at: &str, contact: &str) -> Peer<'a> {
     let device = ladder.udp(at).account("shop-1", "canary");
-    device.register(600).with(&format!("Contact: {contact}")).send().receives(200);
+    device
+        .register(600)
+        .with(&format!("Contact: {contact}"))
+        .send()
+        .receives(200);
     device
 }
 
@@ -34,9 +38,21 @@ fn devices_are_called_in_turn_by_q_also_after_a_takeover() {
     let first = device(&ladder, "192.0.2.1", "<sip:a@192.0.2.1>");
     let third = device(&ladder, "192.0.2.3", "<sip:c@192.0.2.3>;q=0.1");
     let second = device(&ladder, "192.0.2.2", "<sip:b@192.0.2.2>;q=0.5");
-    let listed = first.register(600).without("Contact").send().receives(200).last();
-    let contacts: Vec<_> = listed.headers("Contact").iter().map(|it| it.split('>').next().unwrap()).collect();
-    assert_eq!(contacts, ["<sip:a@192.0.2.1", "<sip:b@192.0.2.2", "<sip:c@192.0.2.3"]);
+    let listed = first
+        .register(600)
+        .without("Contact")
+        .send()
+        .receives(200)
+        .last();
+    let contacts: Vec<_> = listed
+        .headers("Contact")
+        .iter()
+        .map(|it| it.split('>').next().unwrap())
+        .collect();
+    assert_eq!(
+        contacts,
+        ["<sip:a@192.0.2.1", "<sip:b@192.0.2.2", "<sip:c@192.0.2.3"]
+    );
     listed.has(";q=0.500");
     ladder.take_over();
 
@@ -71,17 +87,46 @@ fn devices_are_called_in_turn_by_q_also_after_a_takeover() {
 #[test]
 fn a_call_follows_its_own_device_behind_nat_and_no_other() {
     let ladder = cluster(2);
-    let desk = device(&ladder, "192.0.2.1:40001", "<sip:shop-1@10.0.0.2>;+sip.instance=\"<urn:uuid:1>\"");
+    let desk = device(
+        &ladder,
+        "192.0.2.1:40001",
+        "<sip:shop-1@10.0.0.2>;+sip.instance=\"<urn:uuid:1>\"",
+    );
     let a = ladder.udp("198.51.100.1").calls(NUMBER);
-    let b =
-        desk.is_called().response(200).with("Contact: <sip:shop-1@10.0.0.2>").send().is_acknowledged_by(a);
-    let other = device(&ladder, "192.0.2.9:40001", "<sip:shop-1@10.0.0.2>;+sip.instance=\"<urn:uuid:2>\"");
-    a.request("INVITE").media("m=audio PORT RTP/AVP 8\na=sendonly").send();
-    b.receives("INVITE").response(200).with("Contact: <sip:shop-1@10.0.0.2>").send().is_acknowledged_by(a);
+    let b = desk
+        .is_called()
+        .response(200)
+        .with("Contact: <sip:shop-1@10.0.0.2>")
+        .send()
+        .is_acknowledged_by(a);
+    let other = device(
+        &ladder,
+        "192.0.2.9:40001",
+        "<sip:shop-1@10.0.0.2>;+sip.instance=\"<urn:uuid:2>\"",
+    );
+    a.request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\na=sendonly")
+        .send();
+    b.receives("INVITE")
+        .response(200)
+        .with("Contact: <sip:shop-1@10.0.0.2>")
+        .send()
+        .is_acknowledged_by(a);
 
-    let moved = device(&ladder, "192.0.2.1:40002", "<sip:shop-1@10.0.0.2>;+sip.instance=\"<urn:uuid:1>\"");
+    let moved = device(
+        &ladder,
+        "192.0.2.1:40002",
+        "<sip:shop-1@10.0.0.2>;+sip.instance=\"<urn:uuid:1>\"",
+    );
     assert_eq!(
-        moved.register(600).without("Contact").send().receives(200).last().headers("Contact").len(),
+        moved
+            .register(600)
+            .without("Contact")
+            .send()
+            .receives(200)
+            .last()
+            .headers("Contact")
+            .len(),
         2
     );
     other
@@ -100,10 +145,25 @@ fn a_call_follows_its_own_device_behind_nat_and_no_other() {
 fn an_edge_proxy_may_require_path() {
     let ladder = cluster(3);
     let [edge, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
-    let register = edge.account("shop-1", "canary").register(600).with("Contact: <sip:a@10.0.0.2>");
-    register.with("Path: <sip:192.0.2.1;lr>").with("Require: path").send().receives(200).last().has("Path:");
-    edge.answers(carrier.calls(NUMBER)).first().has("Route: <sip:192.0.2.1;lr>");
-    carrier.invite(NUMBER).with("Require: path").send().receives(420);
+    let register = edge
+        .account("shop-1", "canary")
+        .register(600)
+        .with("Contact: <sip:a@10.0.0.2>");
+    register
+        .with("Path: <sip:192.0.2.1;lr>")
+        .with("Require: path")
+        .send()
+        .receives(200)
+        .last()
+        .has("Path:");
+    edge.answers(carrier.calls(NUMBER))
+        .first()
+        .has("Route: <sip:192.0.2.1;lr>");
+    carrier
+        .invite(NUMBER)
+        .with("Require: path")
+        .send()
+        .receives(420);
 }
 
 /// RFC 5626 §5.3. Nothing listens at the device's Contact, so only its own connection reaches it.
@@ -111,8 +171,15 @@ fn an_edge_proxy_may_require_path() {
 fn a_device_is_called_over_its_connection_to_another_home() {
     for node in 1..=3 {
         let ladder = cluster(7);
-        let device = ladder.tls("192.0.2.1:5061").to((node_sip(node), 443)).account("shop-1", "canary");
-        device.register(600).with("Contact: <sip:a@192.168.7.7:5061;transport=tls>").send().receives(200);
+        let device = ladder
+            .tls("192.0.2.1:5061")
+            .to((node_sip(node), 443))
+            .account("shop-1", "canary");
+        device
+            .register(600)
+            .with("Contact: <sip:a@192.168.7.7:5061;transport=tls>")
+            .send()
+            .receives(200);
         let caller = ladder.udp("198.51.100.1").calls(NUMBER);
         let callee = device.is_called().responds(180);
         caller.receives(180);
@@ -122,7 +189,11 @@ fn a_device_is_called_over_its_connection_to_another_home() {
         // The caller does not wait for `timers.no_response`.
         device.disconnects();
         ladder.wait(std::time::Duration::from_secs(1));
-        ladder.udp("198.51.100.1:5062").calls(NUMBER).within(1).receives(480);
+        ladder
+            .udp("198.51.100.1:5062")
+            .calls(NUMBER)
+            .within(1)
+            .receives(480);
     }
 }
 
@@ -135,7 +206,11 @@ fn a_pbx_that_is_down_and_registers_again_is_probed_at_once() {
     ladder.udp("198.51.100.1");
     ladder.wait(std::time::Duration::from_secs(150));
     assert_eq!(down(), 1);
-    pbx.answers_by_itself(&["OPTIONS"]).register(600).with("Contact: <sip:a@192.0.2.1>").send().receives(200);
+    pbx.answers_by_itself(&["OPTIONS"])
+        .register(600)
+        .with("Contact: <sip:a@192.0.2.1>")
+        .send()
+        .receives(200);
     ladder.wait(std::time::Duration::from_secs(1));
     assert_eq!(down(), 0);
 }

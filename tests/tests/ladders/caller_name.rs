@@ -40,13 +40,18 @@ fn a_call_that_is_cancelled_during_a_lookup_rings_nowhere() {
 fn a_node_that_dies_during_a_lookup_leaves_one_call() {
     let ladder = with_slow_lookup();
     let [pbx, carrier] = peers(&ladder);
-    let caller =
-        carrier.invite("+12065550201").with("From: \"Alice\" <sip:+12065550177@example.com>;tag=1").send();
+    let caller = carrier
+        .invite("+12065550201")
+        .with("From: \"Alice\" <sip:+12065550177@example.com>;tag=1")
+        .send();
     ladder.wait(Duration::from_millis(500));
     assert_eq!(ladder.outside().fetched().len(), 1);
     ladder.kill(ladder.holder());
 
-    pbx.within(10).is_called().with("From: \"Alice\"").responds(486);
+    pbx.within(10)
+        .is_called()
+        .with("From: \"Alice\"")
+        .responds(486);
     caller.receives(486);
     pbx.is_not_called();
     assert!(ladder.outside().fetched().len() <= 1);

@@ -29,7 +29,11 @@ fn add_gateway(ladder: &Ladder, target: &str, keys: &str) {
 /// Two servers of `carrier.example`, of which the first is preferred.
 fn two_servers(ladder: &Ladder) -> [Peer<'_>; 2] {
     let dns = ladder.outside();
-    [(1, "a.example", "198.51.100.1"), (2, "b.example", "198.51.100.2")].map(|(priority, host, address)| {
+    [
+        (1, "a.example", "198.51.100.1"),
+        (2, "b.example", "198.51.100.2"),
+    ]
+    .map(|(priority, host, address)| {
         dns.srv("_sip._udp.carrier.example", (priority, 1), host, 5060);
         dns.host(host, address);
         ladder.udp(address)
@@ -41,20 +45,31 @@ fn registration(ladder: &Ladder) -> Value {
 }
 
 fn via_host(request: Leg<'_>) -> String {
-    request.last().header("Via").split([' ', ':']).nth(1).expect("a Via has a host").to_owned()
+    request
+        .last()
+        .header("Via")
+        .split([' ', ':'])
+        .nth(1)
+        .expect("a Via has a host")
+        .to_owned()
 }
 
 #[test]
 fn registrations_and_probes_come_from_the_floating_address_with_the_from_of_calls() {
     let ladder = Ladder::new(1, CUSTOMER);
-    let carriers: Vec<_> = (1..=6).map(|host| ladder.udp(&format!("198.51.100.{host}"))).collect();
+    let carriers: Vec<_> = (1..=6)
+        .map(|host| ladder.udp(&format!("198.51.100.{host}")))
+        .collect();
     for (carrier, host) in carriers.iter().zip(1..) {
         ladder.add(&format!(
             "[[gateway]]\nname = 'carrier-{host}'\ntargets = ['sip:198.51.100.{host}']\nregister = true\n\
              probe.interval = '2s'\noutbound = {{ from_user = '{{account}}', from_domain = 'carrier.example' }}\n\
              account = [{{ username = 'line-{host}', password = 'a long secret' }}]"
         ));
-        carrier.receives("REGISTER").with(&format!("<sip:line-{host}@{HOME}:5060>")).responds(200);
+        carrier
+            .receives("REGISTER")
+            .with(&format!("<sip:line-{host}@{HOME}:5060>"))
+            .responds(200);
     }
     ladder.take_over();
     ladder.wait(Duration::from_secs(2));
@@ -70,30 +85,49 @@ fn registrations_and_probes_come_from_the_floating_address_with_the_from_of_call
 #[test]
 fn a_carrier_that_ignores_the_floating_address_gets_the_nodes_own_until_it_admits_that() {
     let ladder = Ladder::new(1, CUSTOMER);
-    let (carrier, own) = (ladder.udp("198.51.100.1"), node_sip(ladder.holder()).to_string());
+    let (carrier, own) = (
+        ladder.udp("198.51.100.1"),
+        node_sip(ladder.holder()).to_string(),
+    );
     add_gateway(&ladder, "sip:198.51.100.1", "probe.interval = '0s'");
     let register = carrier.receives("REGISTER");
     assert_eq!(via_host(register), HOME.to_string());
     assert_eq!(via_host(register.within(5).receives("REGISTER")), own);
-    register.with(&format!("<sip:line-7@{own}:5060>;expires=3600")).responds(200);
+    register
+        .with(&format!("<sip:line-7@{own}:5060>;expires=3600"))
+        .responds(200);
     ladder.wait(Duration::from_secs(1));
     assert_eq!(registration(&ladder)["state"], "registered");
 
-    assert_eq!(via_host(register.within(11).receives("REGISTER")), HOME.to_string());
-    register.with(&format!("<sip:line-7@{own}:5060>;expires=3600")).responds(200);
-    register.within(3).receives("REGISTER").with(&format!("<sip:line-7@{HOME}:5060>;expires=3600"));
+    assert_eq!(
+        via_host(register.within(11).receives("REGISTER")),
+        HOME.to_string()
+    );
+    register
+        .with(&format!("<sip:line-7@{own}:5060>;expires=3600"))
+        .responds(200);
+    register
+        .within(3)
+        .receives("REGISTER")
+        .with(&format!("<sip:line-7@{HOME}:5060>;expires=3600"));
     register.with(&format!("<sip:line-7@{own}:5060>;expires=0"));
 }
 
 #[test]
 fn a_carrier_that_refuses_credentials_from_the_floating_address_keeps_the_binding_of_the_own() {
     let ladder = Ladder::new(1, CUSTOMER);
-    let (carrier, own) = (ladder.udp("198.51.100.1"), node_sip(ladder.holder()).to_string());
+    let (carrier, own) = (
+        ladder.udp("198.51.100.1"),
+        node_sip(ladder.holder()).to_string(),
+    );
     add_gateway(&ladder, "sip:198.51.100.1", "probe.interval = '0s'");
     let register = carrier.receives("REGISTER");
     let refuse = || {
         assert_eq!(via_host(register), HOME.to_string());
-        register.response(401).with("WWW-Authenticate: Digest realm=\"carrier\", nonce=\"1\"").send();
+        register
+            .response(401)
+            .with("WWW-Authenticate: Digest realm=\"carrier\", nonce=\"1\"")
+            .send();
         register.receives("REGISTER").responds(403);
     };
     refuse();
@@ -109,11 +143,17 @@ fn a_carrier_that_refuses_credentials_from_the_floating_address_keeps_the_bindin
 #[test]
 fn a_home_with_a_transport_that_its_node_lacks_backs_off_after_a_refusal() {
     let ladder = Ladder::configured(1, CUSTOMER, |mut config| {
-        config.listen.retain(|(transport, _)| *transport == trunk::Transport::Udp);
+        config
+            .listen
+            .retain(|(transport, _)| *transport == trunk::Transport::Udp);
         config
     });
     let carrier = ladder.tcp("198.51.100.1");
-    add_gateway(&ladder, "sip:198.51.100.1;transport=tcp", "probe.interval = '0s'");
+    add_gateway(
+        &ladder,
+        "sip:198.51.100.1;transport=tcp",
+        "probe.interval = '0s'",
+    );
     carrier.receives("REGISTER").responds(403);
     ladder.wait(Duration::from_secs(20));
     assert_eq!(registration(&ladder)["state"], "failed");
@@ -123,7 +163,11 @@ fn a_home_with_a_transport_that_its_node_lacks_backs_off_after_a_refusal() {
 fn a_registrar_that_fails_a_call_is_left_for_the_next() {
     let ladder = Ladder::new(1, CUSTOMER);
     let [first, second] = two_servers(&ladder);
-    add_gateway(&ladder, "sip:carrier.example;transport=udp", "probe.interval = '0s'");
+    add_gateway(
+        &ladder,
+        "sip:carrier.example;transport=udp",
+        "probe.interval = '0s'",
+    );
     first.receives("REGISTER").responds(200);
     ladder.wait(Duration::from_secs(60));
     let a = ladder.udp("192.0.2.1").calls(FAR);
@@ -145,7 +189,11 @@ fn a_registrar_that_fails_only_its_probes_is_left_too() {
     let ladder = Ladder::new(1, CUSTOMER);
     let [first, second] = two_servers(&ladder);
     first.answers_by_itself(&["OPTIONS", "REGISTER"]);
-    add_gateway(&ladder, "sip:carrier.example;transport=udp", "probe.interval = '2s'");
+    add_gateway(
+        &ladder,
+        "sip:carrier.example;transport=udp",
+        "probe.interval = '2s'",
+    );
     ladder.wait(Duration::from_secs(60));
     assert!(second.last_probe().is_none());
     first.answers_by_itself(&["REGISTER"]);
@@ -168,7 +216,9 @@ fn the_server_that_has_our_binding_is_admitted_after_a_change_in_dns() {
 #[test]
 fn a_closed_connection_is_registered_again_when_a_probe_has_replaced_it() {
     let ladder = Ladder::new(1, "[[tenant]]\nname = 'a'");
-    let carrier = ladder.tcp("198.51.100.1").answers_by_itself(&["OPTIONS", "REGISTER"]);
+    let carrier = ladder
+        .tcp("198.51.100.1")
+        .answers_by_itself(&["OPTIONS", "REGISTER"]);
     ladder.add(
         "[[gateway]]
         name = 'carrier'
@@ -181,8 +231,11 @@ fn a_closed_connection_is_registered_again_when_a_probe_has_replaced_it() {
         ladder.wait(Duration::from_secs(30));
         let counted = |node| ladder.at(node, |it| it.metrics());
         let count = |text: String| {
-            text.lines()
-                .find_map(|it| it.strip_prefix("banyan_carrier_registers_total ")?.parse::<u64>().ok())
+            text.lines().find_map(|it| {
+                it.strip_prefix("banyan_carrier_registers_total ")?
+                    .parse::<u64>()
+                    .ok()
+            })
         };
         (1..=3).filter_map(|node| count(counted(node))).sum::<u64>()
     };

@@ -13,14 +13,20 @@ const YEAR_MS: i64 = 365 * 86_400_000;
 fn no_single_clock_decides_what_is_old() {
     let ladder = cluster(1);
     let clocks = |node| ladder.at(node, node::NodeHandle::clocks);
-    let is_right =
-        |node| clocks(node).reached().is_some_and(|it| (it.0 / 1_000).abs_diff(ladder.seconds()) < 5);
+    let is_right = |node| {
+        clocks(node)
+            .reached()
+            .is_some_and(|it| (it.0 / 1_000).abs_diff(ladder.seconds()) < 5)
+    };
     assert_eq!(clocks(1).disagreement(), None);
     for wrong in 1..=3 {
         ladder.shift_clock(wrong, YEAR_MS);
         ladder.wait(Duration::from_secs(2));
         assert!((1..=3).all(is_right), "node {wrong} is ahead");
-        assert_eq!(clocks(1).disagreement().map(|(_, ahead, _)| ahead.0), Some(wrong));
+        assert_eq!(
+            clocks(1).disagreement().map(|(_, ahead, _)| ahead.0),
+            Some(wrong)
+        );
         ladder.shift_clock(wrong, -2 * YEAR_MS);
         ladder.wait(Duration::from_secs(2));
         assert!((1..=3).all(is_right), "node {wrong} is behind");
@@ -44,16 +50,24 @@ fn seconds(count: u64) -> Duration {
 /// Asserts that the newest record lasts as long as the call did, within a fifth of a second.
 #[track_caller]
 fn assert_duration(ladder: &Ladder, lasted: Duration) {
-    let recorded_ms = ladder.record()["duration_ms"].as_u64().expect("the call was answered");
-    assert!(u128::from(recorded_ms).abs_diff(lasted.as_millis()) < 200, "{recorded_ms} ms, not {lasted:?}");
+    let recorded_ms = ladder.record()["duration_ms"]
+        .as_u64()
+        .expect("the call was answered");
+    assert!(
+        u128::from(recorded_ms).abs_diff(lasted.as_millis()) < 200,
+        "{recorded_ms} ms, not {lasted:?}"
+    );
 }
 
 #[test]
 fn a_call_that_is_taken_over_lasts_as_long_whatever_the_clocks_show() {
     // The others' clocks step long before the takeover, just before it, or in different directions.
-    for (shifts_ms, before_s) in
-        [([300_000; 2], 10), ([300_000; 2], 0), ([-YEAR_MS; 2], 3), ([YEAR_MS, -20_000], 3)]
-    {
+    for (shifts_ms, before_s) in [
+        ([300_000; 2], 10),
+        ([300_000; 2], 0),
+        ([-YEAR_MS; 2], 3),
+        ([YEAR_MS, -20_000], 3),
+    ] {
         let ladder = cluster(1);
         let [pbx, carrier] = peers(&ladder);
         let caller = pbx.calls(NUMBER);
@@ -78,11 +92,22 @@ fn a_node_with_a_wrong_clock_dates_calls_by_the_majority() {
     ladder.shift_clock(ladder.holder(), YEAR_MS);
     let caller = pbx.calls(NUMBER);
     caller.hangs_up_on(carrier.answers(caller));
-    let started = ladder.record()["started_at"].as_str().map(str::to_owned).unwrap();
-    assert_eq!(started[..16], WallTime(ladder.seconds() * 1_000).to_rfc3339()[..16]);
+    let started = ladder.record()["started_at"]
+        .as_str()
+        .map(str::to_owned)
+        .unwrap();
+    assert_eq!(
+        started[..16],
+        WallTime(ladder.seconds() * 1_000).to_rfc3339()[..16]
+    );
     let problems = ladder.at(ladder.idle_node(), node::NodeHandle::problems);
-    let [problem] = &problems[&call::NodeId(ladder.holder())][..] else { panic!("{problems:?}") };
-    assert_eq!((problem.aspect, problem.stops_calls()), (node::Aspect::Clock, false));
+    let [problem] = &problems[&call::NodeId(ladder.holder())][..] else {
+        panic!("{problems:?}")
+    };
+    assert_eq!(
+        (problem.aspect, problem.stops_calls()),
+        (node::Aspect::Clock, false)
+    );
     assert!(problem.message.contains("31536000 s ahead"), "{problem:?}");
 }
 
@@ -95,7 +120,12 @@ fn calendar_time_follows_a_majority_of_the_clocks() {
     assert_eq!([1, 2, 3].map(ahead_s), [0; 3]);
     ladder.shift_clock(2, 600_000);
     ladder.wait(seconds(5));
-    assert!([1, 2, 3].map(ahead_s).iter().all(|ahead| (599..=600).contains(ahead)));
+    assert!(
+        [1, 2, 3]
+            .map(ahead_s)
+            .iter()
+            .all(|ahead| (599..=600).contains(ahead))
+    );
 }
 
 /// Cuts the power for 12 s during a call, with the clocks set by so much meanwhile. Returns how long the call has lasted.
@@ -128,7 +158,10 @@ fn an_outage_is_not_billed_by_clocks_that_disagree() {
     let ladder = cluster(1);
     let lasted = call_through_outage(&ladder, [0, 300_000, 600_000]);
     let recorded = Duration::from_millis(ladder.record()["duration_ms"].as_u64().unwrap());
-    assert!((seconds(3)..lasted - seconds(11)).contains(&recorded), "{recorded:?} of {lasted:?}");
+    assert!(
+        (seconds(3)..lasted - seconds(11)).contains(&recorded),
+        "{recorded:?} of {lasted:?}"
+    );
 }
 
 #[test]
@@ -157,7 +190,13 @@ fn the_windows_of_limits_count_an_outage() {
         caller.hangs_up_on(carrier.answers(caller));
         ladder.wait(seconds(1));
     };
-    let is_refused = || pbx.calls(NUMBER).receives(403).last().has("limits.per_hour").to_owned();
+    let is_refused = || {
+        pbx.calls(NUMBER)
+            .receives(403)
+            .last()
+            .has("limits.per_hour")
+            .to_owned()
+    };
     is_admitted();
     ladder.cut_power(seconds(1), 50 * 60_000);
     is_refused();

@@ -39,14 +39,22 @@ probe.interval = '0s'
 
 /// A PBX on TCP whose probes the ladder sees, and a carrier on UDP.
 fn peers(ladder: &Ladder) -> [Peer<'_>; 2] {
-    [ladder.tcp("192.0.2.1").answers_by_itself(&[]), ladder.udp("198.51.100.1")]
+    [
+        ladder.tcp("192.0.2.1").answers_by_itself(&[]),
+        ladder.udp("198.51.100.1"),
+    ]
 }
 
 /// A cluster in which no FIN leaves a killed node, because its address is gone first.
 fn with_moving_address(resources: &str) -> Ladder {
     Ladder::configured(1, resources, |mut config| {
-        let network = HomeNetwork { has_hook: true, ..HomeNetwork::default() };
-        config.home_networks.insert(config.floating[0].name.clone(), network);
+        let network = HomeNetwork {
+            has_hook: true,
+            ..HomeNetwork::default()
+        };
+        config
+            .home_networks
+            .insert(config.floating[0].name.clone(), network);
         config
     })
 }
@@ -68,11 +76,23 @@ fn a_successor_resets_the_connections_of_a_dead_node() {
 fn a_drain_closes_its_connections_before_the_address_leaves() {
     // Version 15 records no connections, so the successor resets none.
     let ladder = Ladder::configured(1, PARTIES, |mut config| {
-        let network = HomeNetwork { has_hook: true, ..HomeNetwork::default() };
-        config.home_networks.insert(config.floating[0].name.clone(), network);
-        node::NodeConfig { supports: 15, ..config }
+        let network = HomeNetwork {
+            has_hook: true,
+            ..HomeNetwork::default()
+        };
+        config
+            .home_networks
+            .insert(config.floating[0].name.clone(), network);
+        node::NodeConfig {
+            supports: 15,
+            ..config
+        }
     });
-    let options = ladder.tcp("192.0.2.1").request("OPTIONS", "ping").send().receives(200);
+    let options = ladder
+        .tcp("192.0.2.1")
+        .request("OPTIONS", "ping")
+        .send()
+        .receives(200);
     ladder.drain(ladder.holder());
     ladder.wait(Duration::from_secs(1));
     assert!(!options.is_connected());
@@ -127,7 +147,10 @@ fn a_peer_that_closes_every_connection_is_not_probed_without_a_pause() {
     }
     ladder.wait(Duration::from_millis(100));
     pbx.disconnects();
-    a.receives_nothing(25).within(10).receives("OPTIONS").responds(200);
+    a.receives_nothing(25)
+        .within(10)
+        .receives("OPTIONS")
+        .responds(200);
     a.hangs_up_on(b);
 }
 
@@ -144,7 +167,10 @@ fn a_ringing_call_is_cancelled_only_if_its_caller_has_given_it_up() {
         } else {
             pbx.disconnects();
         }
-        a.within(4).receives(180).receives("OPTIONS").responds(status);
+        a.within(4)
+            .receives(180)
+            .receives("OPTIONS")
+            .responds(status);
         if status == 200 {
             b.receives_nothing(10).answers(a).hangs_up_on(a);
             continue;
@@ -152,7 +178,10 @@ fn a_ringing_call_is_cancelled_only_if_its_caller_has_given_it_up() {
         b.receives("CANCEL").responds(200).responds(487);
         let record = ladder.record();
         assert_eq!(record["sip_status"], 487);
-        assert!(record["events"].to_string().contains("caller-gone"), "{record}");
+        assert!(
+            record["events"].to_string().contains("caller-gone"),
+            "{record}"
+        );
     }
 }
 
@@ -174,7 +203,11 @@ fn a_caller_that_was_gone_before_the_answer_is_not_billed() {
 fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
     for is_answered in [true, false] {
         let ladder = Ladder::new(1, PARTIES);
-        let (pbx, carrier, holder) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"), ladder.holder());
+        let (pbx, carrier, holder) = (
+            ladder.tcp("192.0.2.1"),
+            ladder.udp("198.51.100.1"),
+            ladder.holder(),
+        );
         let a = pbx.calls(FAR);
         let b = carrier.is_called().responds(180);
         a.receives(180);
@@ -192,12 +225,19 @@ fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
 #[test]
 fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) =
-        (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
+    let (pbx, carrier) = (
+        ladder.tcp("192.0.2.1").account("office", "a long secret"),
+        ladder.udp("198.51.100.1"),
+    );
     let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
     pbx.register(600).with(contact).send().receives(200);
     let a = carrier.calls(OURS);
-    let b = pbx.is_called().response(200).with(contact).send().is_acknowledged_by(a);
+    let b = pbx
+        .is_called()
+        .response(200)
+        .with(contact)
+        .send()
+        .is_acknowledged_by(a);
     ladder.take_over();
     a.sends("BYE").receives(200);
     b.receives_nothing(62);
@@ -208,13 +248,22 @@ fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
 #[test]
 fn a_request_in_one_call_makes_a_pbx_behind_nat_reachable_for_all() {
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) =
-        (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
+    let (pbx, carrier) = (
+        ladder.tcp("192.0.2.1").account("office", "a long secret"),
+        ladder.udp("198.51.100.1"),
+    );
     let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
     pbx.register(600).with(contact).send().receives(200);
     let [first, second] = [(); 2].map(|()| {
         let a = carrier.calls(OURS);
-        (a, pbx.is_called().response(200).with(contact).send().is_acknowledged_by(a))
+        (
+            a,
+            pbx.is_called()
+                .response(200)
+                .with(contact)
+                .send()
+                .is_acknowledged_by(a),
+        )
     });
     ladder.take_over();
     first.0.sends("BYE").receives(200);
@@ -226,10 +275,13 @@ fn a_request_in_one_call_makes_a_pbx_behind_nat_reachable_for_all() {
 }
 
 #[test]
-fn a_successor_calls_a_ringing_pbx_at_its_contact_when_the_connection_of_its_registration_is_gone() {
+fn a_successor_calls_a_ringing_pbx_at_its_contact_when_the_connection_of_its_registration_is_gone()
+{
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) =
-        (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
+    let (pbx, carrier) = (
+        ladder.tcp("192.0.2.1").account("office", "a long secret"),
+        ladder.udp("198.51.100.1"),
+    );
     pbx.register(600).send().receives(200);
     let a = carrier.calls(OURS);
     let b = pbx.is_called().responds(180);
@@ -243,7 +295,10 @@ fn a_successor_calls_a_ringing_pbx_at_its_contact_when_the_connection_of_its_reg
 fn a_pbx_whose_contact_names_a_lost_connection_gets_its_bye_at_its_target() {
     let ladder = Ladder::new(1, PARTIES);
     let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"));
-    let a = pbx.invite(FAR).with("Contact: <sip:192.0.2.1:50001;transport=tcp;ob>").send();
+    let a = pbx
+        .invite(FAR)
+        .with("Contact: <sip:192.0.2.1:50001;transport=tcp;ob>")
+        .send();
     let b = carrier.answers(a);
     ladder.take_over();
     b.hangs_up_on(a);
@@ -252,7 +307,10 @@ fn a_pbx_whose_contact_names_a_lost_connection_gets_its_bye_at_its_target() {
 #[test]
 fn a_caller_behind_nat_that_is_answered_right_after_a_takeover_is_checked_on_its_new_connection() {
     let ladder = Ladder::new(1, REGISTERING);
-    let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret").answers_by_itself(&[]);
+    let pbx = ladder
+        .tcp("192.0.2.1")
+        .account("office", "a long secret")
+        .answers_by_itself(&[]);
     let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
     pbx.register(600).with(contact).send().receives(200);
     let a = pbx.invite(FAR).with(contact).send();
@@ -269,12 +327,20 @@ fn a_caller_behind_nat_that_is_answered_right_after_a_takeover_is_checked_on_its
 fn a_carrier_with_an_address_in_its_contact_is_verified_by_the_name_of_its_gateway() {
     let ladder = Ladder::new(1, PARTIES);
     ladder.outside().host("sip.carrier.example", "198.51.100.1");
-    ladder.set("gateway carrier", "targets = ['sip:sip.carrier.example:5061;transport=tls']");
+    ladder.set(
+        "gateway carrier",
+        "targets = ['sip:sip.carrier.example:5061;transport=tls']",
+    );
     ladder.wait(Duration::from_secs(2));
-    let (pbx, carrier) =
-        (ladder.tcp("192.0.2.1"), ladder.tls_as("198.51.100.1:5061", &["sip.carrier.example"], None));
+    let (pbx, carrier) = (
+        ladder.tcp("192.0.2.1"),
+        ladder.tls_as("198.51.100.1:5061", &["sip.carrier.example"], None),
+    );
     // It is admitted by its address, from a port of its own choice.
-    let a = carrier.invite(OURS).with("From: <sip:+493012345678@198.51.100.1>;tag=1").send();
+    let a = carrier
+        .invite(OURS)
+        .with("From: <sip:+493012345678@198.51.100.1>;tag=1")
+        .send();
     let b = pbx.answers(a);
     carrier.disconnects();
     ladder.wait(Duration::from_secs(1));
@@ -284,8 +350,13 @@ fn a_carrier_with_an_address_in_its_contact_is_verified_by_the_name_of_its_gatew
 #[test]
 fn the_tls_name_of_a_home_is_its_contact_over_tls_alone() {
     let ladder = Ladder::configured(1, PARTIES, |mut config| {
-        let network = HomeNetwork { tls_name: Some("sip.example.net".to_owned()), ..HomeNetwork::default() };
-        config.home_networks.insert(config.floating[0].name.clone(), network);
+        let network = HomeNetwork {
+            tls_name: Some("sip.example.net".to_owned()),
+            ..HomeNetwork::default()
+        };
+        config
+            .home_networks
+            .insert(config.floating[0].name.clone(), network);
         config
     });
     let a = ladder.tls("192.0.2.1:5061").calls(FAR);

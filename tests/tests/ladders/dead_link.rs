@@ -8,13 +8,18 @@ use tests::ladder::{Ladder, node_sip};
 use super::{NUMBER, cluster, peers};
 
 fn ready(ladder: &Ladder) -> Vec<u64> {
-    (1..=3).filter(|node| ladder.at(*node, NodeHandle::is_ready)).collect()
+    (1..=3)
+        .filter(|node| ladder.at(*node, NodeHandle::is_ready))
+        .collect()
 }
 
 /// The aspect of each problem of a node, and whether it stops calls, as node 1 knows them.
 fn problems(ladder: &Ladder, node: u64) -> Vec<(Aspect, bool)> {
     let all = ladder.at(1, NodeHandle::problems);
-    all[&call::NodeId(node)].iter().map(|problem| (problem.aspect, problem.stops_calls())).collect()
+    all[&call::NodeId(node)]
+        .iter()
+        .map(|problem| (problem.aspect, problem.stops_calls()))
+        .collect()
 }
 
 #[test]
@@ -30,7 +35,10 @@ fn a_home_leaves_a_link_that_passes_nothing() {
     assert_ne!(second, first);
     caller.talks_with(callee);
     ladder.wait(Duration::from_secs(1));
-    assert_eq!(ready(&ladder), Vec::from_iter((1..=3).filter(|node| *node != first)));
+    assert_eq!(
+        ready(&ladder),
+        Vec::from_iter((1..=3).filter(|node| *node != first))
+    );
     assert_eq!(problems(&ladder, first), [(Aspect::Reachability, true)]);
     assert_eq!(problems(&ladder, second), []);
 
@@ -44,7 +52,10 @@ fn a_home_leaves_a_link_that_passes_nothing() {
 fn a_node_whose_link_is_back_takes_a_home_only_if_no_other_can() {
     let ladder = cluster(1);
     let is_held_down = |node| {
-        ladder.at(1, |at| at.cluster().read(|state| state.node(call::NodeId(node)).unwrap().exhausted))
+        ladder.at(1, |at| {
+            at.cluster()
+                .read(|state| state.node(call::NodeId(node)).unwrap().exhausted)
+        })
     };
     let first = ladder.holder();
     let fail_and_recover = |node| {
@@ -166,8 +177,10 @@ fn a_home_leaves_a_link_that_has_died_while_all_nodes_were_off() {
 
 #[test]
 fn a_hold_down_does_not_keep_a_call_at_an_own_address_on_a_dead_link() {
-    let ladder =
-        Ladder::configured(1, super::RESOURCES, |config| NodeConfig { floating: Vec::new(), ..config });
+    let ladder = Ladder::configured(1, super::RESOURCES, |config| NodeConfig {
+        floating: Vec::new(),
+        ..config
+    });
     for node in [1, 2] {
         ladder.set_service_link(node, false);
         ladder.wait(Duration::from_secs(5));

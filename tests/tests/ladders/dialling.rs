@@ -30,13 +30,24 @@ fn a_prepaid_call_keeps_its_canonical_rate_through_a_new_tariff_and_a_takeover()
     let caller = pbx.calls("01131301234567");
     let callee = carrier.answers(caller);
     assert_eq!(callee.first().user(), "01131301234567");
-    ladder.set("tariff nl", "rates = [{ prefix = '+31', per_minute = '0.01' }]");
+    ladder.set(
+        "tariff nl",
+        "rates = [{ prefix = '+31', per_minute = '0.01' }]",
+    );
     ladder.take_over();
-    caller.receives_nothing(63).within(5).receives("BYE").responds(200);
+    caller
+        .receives_nothing(63)
+        .within(5)
+        .receives("BYE")
+        .responds(200);
     callee.receives("BYE").responds(200);
     let record = ladder.record();
     assert_eq!(
-        [&record["to"], &record["canonical_number"], &record["amount"]],
+        [
+            &record["to"],
+            &record["canonical_number"],
+            &record["amount"]
+        ],
         ["01131301234567", "+31301234567", "0.7"]
     );
 }
@@ -75,20 +86,35 @@ fn an_answered_call_without_a_price_raises_one_alert_until_its_rate_is_added() {
         "a call to +4930123456 had no price: add a rate to tariff nl, or set refuse_unrated"
     ]);
     assert_eq!(alerts(&ladder), json!([raised]));
-    ladder.set("tariff nl", "rates = [{ prefix = '+49', per_minute = '0.10' }]");
-    assert_eq!(alerts(&ladder), json!([raised, ["house", "pbx", "unpriced-call is over"]]));
+    ladder.set(
+        "tariff nl",
+        "rates = [{ prefix = '+49', per_minute = '0.10' }]",
+    );
+    assert_eq!(
+        alerts(&ladder),
+        json!([raised, ["house", "pbx", "unpriced-call is over"]])
+    );
 }
 
 /// What a webhook gets, once the leader has looked.
 fn alerts(ladder: &Ladder) -> Value {
     ladder.wait(Duration::from_secs(1));
     for node in 1..=3 {
-        ladder.at(node, |node| BillingWatch::default().look(node.cluster(), node.wall()));
+        ladder.at(node, |node| {
+            BillingWatch::default().look(node.cluster(), node.wall())
+        });
     }
     ladder.wait(Duration::from_secs(2));
-    let lines = ladder.node(1).cluster().read(|state| state.alerts_after(0, usize::MAX));
-    let alerts = serde_json::Deserializer::from_slice(&lines).into_iter::<Value>().map(Result::unwrap);
-    alerts.map(|alert| json!([alert["tenant"], alert["trunk"], alert["message"]])).collect()
+    let lines = ladder
+        .node(1)
+        .cluster()
+        .read(|state| state.alerts_after(0, usize::MAX));
+    let alerts = serde_json::Deserializer::from_slice(&lines)
+        .into_iter::<Value>()
+        .map(Result::unwrap);
+    alerts
+        .map(|alert| json!([alert["tenant"], alert["trunk"], alert["message"]]))
+        .collect()
 }
 
 #[test]
@@ -96,15 +122,24 @@ fn a_carrier_gets_the_forwarding_number_in_canonical_form() {
     let ladder = cluster(1);
     let [pbx, carrier] = peers(&ladder);
     for (name, value) in [
-        ("Diversion", "<sip:4155551234@pbx.example.com>;reason=unconditional"),
+        (
+            "Diversion",
+            "<sip:4155551234@pbx.example.com>;reason=unconditional",
+        ),
         (
             "History-Info",
             "<sip:14155551234@pbx.example.com>;index=1, <sip:2025550100@pbx.example.com;cause=302>;index=1.1",
         ),
     ] {
-        let caller = pbx.invite("2025550100").with(&format!("{name}: {value}")).send();
+        let caller = pbx
+            .invite("2025550100")
+            .with(&format!("{name}: {value}"))
+            .send();
         let callee = carrier.answers(caller);
-        assert_eq!([callee.first().user(), callee.first().user_in(name)], ["2025550100", "+14155551234"]);
+        assert_eq!(
+            [callee.first().user(), callee.first().user_in(name)],
+            ["2025550100", "+14155551234"]
+        );
         callee.hangs_up_on(caller);
     }
 }

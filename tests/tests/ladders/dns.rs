@@ -11,7 +11,10 @@ fn fr30_a_name_is_resolved_again_after_its_ttl_and_kept_while_dns_is_down() {
     let dns = ladder.outside();
     let [pbx, old, new] = ["192.0.2.1", "198.51.100.31", "198.51.100.32"].map(|at| ladder.udp(at));
     dns.host("carrier.example.com", "198.51.100.31");
-    ladder.set("gateway first", "targets = ['sip:carrier.example.com:5060']");
+    ladder.set(
+        "gateway first",
+        "targets = ['sip:carrier.example.com:5060']",
+    );
     old.answers(pbx.calls(NUMBER));
 
     dns.host("carrier.example.com", "198.51.100.32");
@@ -34,7 +37,10 @@ fn only_the_first_call_waits_for_silent_name_servers_and_a_successor_has_the_ans
     let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
     dns.srv("_sip._udp.pbx.example.com", (10, 0), "a.example.com", 5060);
     dns.host("a.example.com", "192.0.2.1");
-    ladder.set("trunk pbx", "delivery.targets = ['srv:pbx.example.com']\nprobe.interval = '0s'");
+    ladder.set(
+        "trunk pbx",
+        "delivery.targets = ['srv:pbx.example.com']\nprobe.interval = '0s'",
+    );
     ladder.add(&format!("[[number]]\ne164 = '{NUMBER}'\ntrunk = 'pbx'"));
     let wait_ms = || {
         let (began, caller) = (ladder.elapsed(), carrier.calls(NUMBER));

@@ -52,7 +52,10 @@ fn two_callbacks_exceed_the_limits_of_a_trunk_that_has_made_an_emergency_call() 
         assert_limited(call_back(cafe));
 
         let first = call_back(carrier);
-        let callee = shop.is_called().with("Priority: psap-callback").answers(first);
+        let callee = shop
+            .is_called()
+            .with("Priority: psap-callback")
+            .answers(first);
         shop.answers(call_back(carrier));
         assert_limited(call_back(carrier));
         first.talks_with(callee).hangs_up_on(callee);

@@ -12,7 +12,10 @@ fn peers(ladder: &Ladder) -> [Peer<'_>; 2] {
 fn the_trunks_codec_list_refuses_no_offer_of_an_emergency_call() {
     for mode in ["anchored", "direct"] {
         let ladder = cluster(1);
-        ladder.set("trunk pbx", &format!("media = {{ codecs = ['G729'], mode = '{mode}' }}"));
+        ladder.set(
+            "trunk pbx",
+            &format!("media = {{ codecs = ['G729'], mode = '{mode}' }}"),
+        );
         let [pbx, carrier] = peers(&ladder);
         pbx.invite(NUMBER).audio("8 101").send().receives(488);
 
@@ -30,15 +33,27 @@ fn the_trunks_codec_list_refuses_no_offer_of_an_emergency_call() {
 
 #[test]
 fn an_emergency_call_is_transcoded_although_the_settings_forbid_it() {
-    let is_sent = |leg: Leg<'_>, format: u8| leg.packets().iter().any(|packet| packet.format == format);
+    let is_sent =
+        |leg: Leg<'_>, format: u8| leg.packets().iter().any(|packet| packet.format == format);
     let ladder = cluster(2);
-    ladder.set("trunk pbx", "media = { codecs = ['G729'], transcode = 'never' }");
+    ladder.set(
+        "trunk pbx",
+        "media = { codecs = ['G729'], transcode = 'never' }",
+    );
     for gateway in ["gateway first", "gateway second"] {
-        ladder.set(gateway, "media = { codecs = ['PCMA'], transcode = 'never' }");
+        ladder.set(
+            gateway,
+            "media = { codecs = ['PCMA'], transcode = 'never' }",
+        );
     }
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx.invite("112").audio("0 101").send();
-    let callee = carrier.is_called().with("RTP/AVP 8 101").response(200).audio("8 101").send();
+    let callee = carrier
+        .is_called()
+        .with("RTP/AVP 8 101")
+        .response(200)
+        .audio("8 101")
+        .send();
     caller.receives(200).with("RTP/AVP 0 101").sends("ACK");
     callee.receives("ACK");
 
@@ -76,7 +91,10 @@ fn an_emergency_call_without_an_offer_is_not_refused_for_its_codecs() {
         let ladder = cluster(4);
         ladder.set("trunk pbx", "media.codecs = ['G729']");
         for gateway in ["gateway first", "gateway second"] {
-            ladder.set(gateway, &format!("media = {{ codecs = ['PCMA'], late_offer = {late_offer} }}"));
+            ladder.set(
+                gateway,
+                &format!("media = {{ codecs = ['PCMA'], late_offer = {late_offer} }}"),
+            );
         }
         let [pbx, carrier] = peers(&ladder);
         let caller = pbx.invite("112").body("").send();

@@ -6,7 +6,8 @@ use tests::ladder::{Ladder, Leg, Peer};
 
 const NUMBER: &str = "+31201234567";
 /// `account:1` is not registered.
-const AGENTS: &str = "targets = ['account:1', 'sip:one@192.0.2.1', 'sip:two@192.0.2.2'], ring = '10s'";
+const AGENTS: &str =
+    "targets = ['account:1', 'sip:one@192.0.2.1', 'sip:two@192.0.2.2'], ring = '10s'";
 
 /// A cluster whose number leads to a flow that answers and then runs this step.
 fn cluster(step: &str) -> Ladder {
@@ -51,7 +52,12 @@ fn the_second_agent_is_called_whatever_the_first_responds() {
             if status == 180 {
                 absent.within(11).receives("CANCEL");
             }
-            second.is_called().responds(200).receives("ACK").talks_with(caller).hangs_up_on(caller);
+            second
+                .is_called()
+                .responds(200)
+                .receives("ACK")
+                .talks_with(caller)
+                .hangs_up_on(caller);
         }
     }
 }
@@ -65,7 +71,11 @@ fn a_trunks_own_stop_on_ends_the_hunt_only_for_its_statuses() {
         let carrier = ladder.udp("198.51.100.1");
         let caller = call(carrier);
         first.is_called().responds(486);
-        second.is_called().responds(200).receives("ACK").hangs_up_on(caller);
+        second
+            .is_called()
+            .responds(200)
+            .receives("ACK")
+            .hangs_up_on(caller);
 
         call(carrier);
         first.is_called().responds(603);
@@ -82,13 +92,19 @@ fn stop_on_of_the_flows_trunk_or_of_the_gateway_holds_for_targets_elsewhere() {
         ("trunk desk", "number:+31201110002", "203.0.113.77"),
         ("trunk home", "number:+31201110002", "203.0.113.77"),
     ] {
-        let ladder = cluster(&format!("connect = ['{first_target}', 'sip:two@192.0.2.2']"));
+        let ladder = cluster(&format!(
+            "connect = ['{first_target}', 'sip:two@192.0.2.2']"
+        ));
         ladder.add(
             "trunk = [{ name = 'home', delivery.targets = ['sip:203.0.113.77'] }]
              number = [{ e164 = '+31201110002', trunk = 'home' }]",
         );
         let [carrier, second] = ["198.51.100.1", "192.0.2.2"].map(|at| ladder.udp(at));
-        let first = if address == "198.51.100.1" { carrier } else { ladder.udp(address) };
+        let first = if address == "198.51.100.1" {
+            carrier
+        } else {
+            ladder.udp(address)
+        };
         ladder.set(resource, "delivery.stop_on = ['6xx']");
         call(carrier);
         first.is_called().responds(603);
@@ -113,8 +129,15 @@ fn a_number_is_called_through_a_second_carrier_only_if_the_first_fails() {
     ladder.add("[[gateway]]\nname = 'spare'\npriority = 2\ntargets = ['sip:203.0.113.77:5060']");
     let [carrier, spare] = ["198.51.100.1", "203.0.113.77"].map(|address| ladder.udp(address));
     call(carrier);
-    carrier.is_called().with("INVITE sip:+31612345671").responds(180).responds(486);
-    carrier.is_called().with("INVITE sip:+31612345672").responds(503);
+    carrier
+        .is_called()
+        .with("INVITE sip:+31612345671")
+        .responds(180)
+        .responds(486);
+    carrier
+        .is_called()
+        .with("INVITE sip:+31612345672")
+        .responds(503);
     spare.is_called().with("INVITE sip:+31612345672");
 }
 
@@ -124,14 +147,20 @@ fn a_redirect_is_followed_in_each_round() {
     let [first, second] = agents(&ladder);
     call(ladder.udp("198.51.100.1"));
     for status in [486, 200] {
-        first.is_called().response(302).with("Contact: <sip:two@192.0.2.2>").send();
+        first
+            .is_called()
+            .response(302)
+            .with("Contact: <sip:two@192.0.2.2>")
+            .send();
         second.is_called().responds(status);
     }
 }
 
 #[test]
 fn max_wait_ends_while_an_agent_rings() {
-    let ladder = cluster(&format!("queue = {{ {AGENTS}, max_wait = '3s', overflow = 'sip:192.0.2.3' }}"));
+    let ladder = cluster(&format!(
+        "queue = {{ {AGENTS}, max_wait = '3s', overflow = 'sip:192.0.2.3' }}"
+    ));
     let [first, second] = agents(&ladder);
     let overflow = ladder.udp("192.0.2.3");
     call(ladder.udp("198.51.100.1"));
@@ -142,7 +171,9 @@ fn max_wait_ends_while_an_agent_rings() {
 
 #[test]
 fn many_busy_agents_do_not_end_the_wait_early() {
-    let targets: Vec<_> = (0..20).map(|agent| format!("sip:{agent}@192.0.2.1")).collect();
+    let targets: Vec<_> = (0..20)
+        .map(|agent| format!("sip:{agent}@192.0.2.1"))
+        .collect();
     let ladder = cluster(&format!(
         "queue = {{ targets = {targets:?}, retry = '1s', max_wait = '30s', overflow = 'sip:last@192.0.2.1' }}"
     ));

@@ -25,7 +25,11 @@ fn a_call_takes_the_recorded_number_of_instructions() {
     }
     let dir = tempfile::tempdir().expect("a directory");
     let output = Command::new("valgrind")
-        .args(["--tool=callgrind", "--callgrind-out-file=phase", "--dump-before=*::end_phase"])
+        .args([
+            "--tool=callgrind",
+            "--callgrind-out-file=phase",
+            "--dump-before=*::end_phase",
+        ])
         // The nodes are spawned tasks. The peers are not, and so they are not counted.
         .arg("--toggle-collect=tokio::runtime::task::raw::poll")
         .arg(env::current_exe().expect("the test program"))
@@ -37,13 +41,19 @@ fn a_call_takes_the_recorded_number_of_instructions() {
     assert!(output.status.success(), "{output:?}");
 
     let [idle, busy] = [2, 3].map(|phase| {
-        let dump =
-            fs::read_to_string(dir.path().join(format!("phase.{phase}"))).expect("a dump of each phase");
-        let total = dump.lines().find_map(|line| line.strip_prefix("totals: ")).expect("a total");
+        let dump = fs::read_to_string(dir.path().join(format!("phase.{phase}")))
+            .expect("a dump of each phase");
+        let total = dump
+            .lines()
+            .find_map(|line| line.strip_prefix("totals: "))
+            .expect("a total");
         total.parse::<f64>().expect("a number")
     });
     let each = (busy - idle) / f64::from(CALLS);
-    println!("instructions for a call: {each:.0}; idle: {:.0} a second", idle / PHASE.as_secs_f64());
+    println!(
+        "instructions for a call: {each:.0}; idle: {:.0} a second",
+        idle / PHASE.as_secs_f64()
+    );
     assert!(
         (each / RECORDED - 1.0).abs() < TOLERANCE,
         "a call takes {each:.0} instructions, and {RECORDED} are recorded"

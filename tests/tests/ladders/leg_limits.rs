@@ -10,7 +10,8 @@ use super::{NUMBER, cluster};
 const OTHER: &str = "+31307654321";
 
 fn parties(ladder: &Ladder) -> [Peer<'_>; 3] {
-    ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at).answers_by_itself(&["OPTIONS"]))
+    ["192.0.2.1", "198.51.100.1", "198.51.100.2"]
+        .map(|at| ladder.udp(at).answers_by_itself(&["OPTIONS"]))
 }
 
 #[test]
@@ -24,15 +25,22 @@ fn a_gateways_excess_goes_to_the_next_carrier_also_after_a_takeover() {
     let [pbx, first, second] = parties(&ladder);
     // Credentials are no further call.
     let caller = pbx.calls(NUMBER);
-    let callee =
-        first.is_called().response(401).with("WWW-Authenticate: Digest realm=\"c\", nonce=\"n\"").send();
+    let callee = first
+        .is_called()
+        .response(401)
+        .with("WWW-Authenticate: Digest realm=\"c\", nonce=\"n\"")
+        .send();
     caller.hangs_up_on(callee.receives("INVITE").answers(caller));
     let caller = pbx.calls(NUMBER);
     caller.hangs_up_on(first.answers(caller));
     ladder.take_over();
     let caller = pbx.calls(NUMBER);
     caller.hangs_up_on(second.answers(caller));
-    pbx.calls(NUMBER).receives(503).last().has("limits.per_minute: first").lacks("Retry-After");
+    pbx.calls(NUMBER)
+        .receives(503)
+        .last()
+        .has("limits.per_minute: first")
+        .lacks("Retry-After");
     ladder.wait(Duration::from_secs(60));
     first.answers(pbx.calls(NUMBER));
 }
@@ -57,7 +65,10 @@ fn a_trunk_has_its_calls_in_each_second() {
     let [pbx, first, _] = parties(&ladder);
     pbx.calls(NUMBER);
     first.is_called().responds(180);
-    pbx.calls(NUMBER).receives(503).with("limits.per_second").with("Retry-After: 1");
+    pbx.calls(NUMBER)
+        .receives(503)
+        .with("limits.per_second")
+        .with("Retry-After: 1");
     ladder.wait(Duration::from_secs(1));
     first.answers(pbx.calls(NUMBER));
 }
@@ -76,7 +87,9 @@ fn transfers_stay_within_the_paid_legs_and_an_emergency_call_passes() {
     caller.receives("BYE").responds(200);
     ladder.take_over();
     assert_eq!(ladder.channels("pbx"), 0);
-    pbx.calls(NUMBER).receives(503).with("limits.paid_legs: pbx has 2 legs");
+    pbx.calls(NUMBER)
+        .receives(503)
+        .with("limits.paid_legs: pbx has 2 legs");
     let caller = pbx.calls("112");
     caller.hangs_up_on(second.answers(caller));
     callee.hangs_up_on(target);
@@ -89,12 +102,18 @@ fn a_placed_call_holds_one_channel_whichever_party_is_the_trunks_own() {
     const DESK: &str = "sip:desk@192.0.2.1";
     for (from, to) in [(NUMBER, OTHER), (NUMBER, DESK), (DESK, NUMBER)] {
         let ladder = cluster(1);
-        ladder.set("trunk pbx", "limits.concurrent = 1\ndefault_caller_id = '+14155551234'");
+        ladder.set(
+            "trunk pbx",
+            "limits.concurrent = 1\ndefault_caller_id = '+14155551234'",
+        );
         let [pbx, carrier, _] = parties(&ladder);
         let peer = |target| if target == DESK { pbx } else { carrier };
         let place = |key| {
             let wanted = json!({ "trunk": "pbx", "from": from, "to": to });
-            ladder.api().with_key(key).request("POST", "/v1/calls", &wanted.to_string());
+            ladder
+                .api()
+                .with_key(key)
+                .request("POST", "/v1/calls", &wanted.to_string());
         };
         place("one");
         let one = peer(from).is_called().responds(180);
@@ -114,15 +133,18 @@ fn a_placed_call_holds_one_channel_whichever_party_is_the_trunks_own() {
 #[test]
 fn a_placed_call_keeps_its_channel_when_its_own_pbx_fails_over() {
     let ladder = cluster(1);
-    let delivery = format!("delivery = {{ targets = ['sip:192.0.2.1'], failover = ['number:{OTHER}'] }}");
-    ladder
-        .set("trunk pbx", &format!("limits.concurrent = 1\ndefault_caller_id = '+14155551234'\n{delivery}"));
+    let delivery =
+        format!("delivery = {{ targets = ['sip:192.0.2.1'], failover = ['number:{OTHER}'] }}");
+    ladder.set(
+        "trunk pbx",
+        &format!("limits.concurrent = 1\ndefault_caller_id = '+14155551234'\n{delivery}"),
+    );
     ladder.add("[[number]]\ne164 = '+14155551234'\ntrunk = 'pbx'");
     let [pbx, carrier, _] = parties(&ladder);
-    ladder
-        .api()
-        .with_key("one")
-        .post("/v1/calls", &json!({ "trunk": "pbx", "from": NUMBER, "to": "+14155551234" }));
+    ladder.api().with_key("one").post(
+        "/v1/calls",
+        &json!({ "trunk": "pbx", "from": NUMBER, "to": "+14155551234" }),
+    );
     carrier.is_called().responds(200).receives("ACK");
     pbx.is_called().responds(500);
     carrier.is_called().responds(200).receives("ACK");

@@ -29,7 +29,10 @@ fn audio_one_way_keeps_a_call_and_none_ends_it_at_its_last_packet() {
         (Some("media.timeout"), Some("system"))
     );
     // 200 ms of audio both ways and 5 s one way.
-    assert!((5_100..5_400).contains(&record["duration_ms"].as_u64().unwrap()), "{record}");
+    assert!(
+        (5_100..5_400).contains(&record["duration_ms"].as_u64().unwrap()),
+        "{record}"
+    );
     ladder.all_is_over_and_recorded(1);
 }
 
@@ -69,11 +72,19 @@ fn comfort_noise_is_offered_and_relayed_where_both_parties_list_it() {
 
     ladder.set("trunk pbx", "media.codecs = ['PCMA', 'CN']");
     let a = pbx.invite(NUMBER).audio("13 8 101").send();
-    let b = carrier.is_called().with("RTP/AVP 8 13 101").response(200).audio("8 13 101").send();
+    let b = carrier
+        .is_called()
+        .with("RTP/AVP 8 13 101")
+        .response(200)
+        .audio("8 13 101")
+        .send();
     a.receives(200).with("RTP/AVP 8 13 101").sends("ACK");
     b.receives("ACK").sends_packet(13, &[64]);
     assert_eq!(
-        a.packets().iter().map(|it| (it.format, &it.payload[..])).collect::<Vec<_>>(),
+        a.packets()
+            .iter()
+            .map(|it| (it.format, &it.payload[..]))
+            .collect::<Vec<_>>(),
         [(13, &[64][..])]
     );
 }

@@ -17,7 +17,10 @@ const ELECTION_MS: i64 = 1_000;
 #[test]
 fn ex6_ex7_a_minute_admits_exactly_what_it_may_while_nodes_die() {
     let ladder = cluster(1);
-    ladder.set("trunk pbx", &format!("limits = {{ concurrent = 1000, per_minute = {PER_MINUTE} }}"));
+    ladder.set(
+        "trunk pbx",
+        &format!("limits = {{ concurrent = 1000, per_minute = {PER_MINUTE} }}"),
+    );
     let [pbx, carrier] = peers(&ladder);
     let began = ladder.elapsed();
     let mut alive = vec![1, 2, 3];
@@ -36,7 +39,10 @@ fn ex6_ex7_a_minute_admits_exactly_what_it_may_while_nodes_die() {
         let node = alive[number as usize % alive.len()];
         let caller = pbx.to((node_sip(node), 5060)).calls(NUMBER);
         loop {
-            assert!(ladder.elapsed() < began + 2 * INTERVAL * CALLS, "call {number} gets no response");
+            assert!(
+                ladder.elapsed() < began + 2 * INTERVAL * CALLS,
+                "call {number} gets no response"
+            );
             ladder.wait(Duration::from_millis(10));
             if let Some(callee) = carrier.within(0).next_call() {
                 caller.hangs_up_on(callee.answers(caller));
@@ -50,14 +56,31 @@ fn ex6_ex7_a_minute_admits_exactly_what_it_may_while_nodes_die() {
     }
 
     ladder.all_is_over_and_recorded(CALLS.into());
-    let answered = ladder.records().into_iter().map(Record).filter(Record::answered);
-    let mut times: Vec<i64> = answered.filter_map(|record| record.time_ms("started_at")).collect();
+    let answered = ladder
+        .records()
+        .into_iter()
+        .map(Record)
+        .filter(Record::answered);
+    let mut times: Vec<i64> = answered
+        .filter_map(|record| record.time_ms("started_at"))
+        .collect();
     times.sort_unstable();
-    let in_first_minute = times.iter().filter(|time| **time < times[0] + 60_000 - ELECTION_MS).count();
+    let in_first_minute = times
+        .iter()
+        .filter(|time| **time < times[0] + 60_000 - ELECTION_MS)
+        .count();
     assert_eq!(in_first_minute, PER_MINUTE);
-    assert!(times.len() > PER_MINUTE, "the minute slides: {} admitted", times.len());
+    assert!(
+        times.len() > PER_MINUTE,
+        "the minute slides: {} admitted",
+        times.len()
+    );
     for window in times.windows(PER_MINUTE + 1) {
         let span_ms = window[PER_MINUTE] - window[0];
-        assert!(span_ms >= 60_000 - ELECTION_MS, "{} calls within {span_ms} ms", window.len());
+        assert!(
+            span_ms >= 60_000 - ELECTION_MS,
+            "{} calls within {span_ms} ms",
+            window.len()
+        );
     }
 }

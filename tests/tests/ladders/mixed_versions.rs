@@ -29,7 +29,11 @@ fn the_version_rises_with_the_last_upgraded_node_and_a_call_stays_up() {
     let callee = carrier.answers(caller);
 
     for node in 1..=3 {
-        assert_eq!(ladder.apply_version(), RELEASE_0_4, "before node {node} is upgraded");
+        assert_eq!(
+            ladder.apply_version(),
+            RELEASE_0_4,
+            "before node {node} is upgraded"
+        );
         if node == ladder.holder() {
             ladder.take_over();
         } else {
@@ -53,7 +57,13 @@ fn a_setting_is_refused_until_every_node_supports_its_version() {
     let put_flow = || ladder.api().at(1).request("PUT", "/v1/flows/line", flow);
     assert_eq!(ladder.apply_version(), RELEASE_0_3);
     let refused = put_flow();
-    assert!(refused.body.contains("max_length, which not every node knows yet"), "{}", refused.body);
+    assert!(
+        refused
+            .body
+            .contains("max_length, which not every node knows yet"),
+        "{}",
+        refused.body
+    );
 
     ladder.kill(2);
     ladder.restart_with_version(2, RELEASE_0_4);

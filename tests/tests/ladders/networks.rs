@@ -36,8 +36,15 @@ fn add_interface(mut config: NodeConfig, name: &str, listen: &str) -> NodeConfig
 fn addresses(leg: Leg<'_>) -> (String, String) {
     let message = leg.last();
     let contact = message.uri_in("Contact").trim_start_matches("sip:");
-    let host = contact.rsplit('@').next().and_then(|it| it.split(';').next()).unwrap_or_default();
-    (host.trim_end_matches(":5060").to_owned(), message.media().ip().to_string())
+    let host = contact
+        .rsplit('@')
+        .next()
+        .and_then(|it| it.split(';').next())
+        .unwrap_or_default();
+    (
+        host.trim_end_matches(":5060").to_owned(),
+        message.media().ip().to_string(),
+    )
 }
 
 fn both(host: &str, media: &str) -> (String, String) {
@@ -47,9 +54,13 @@ fn both(host: &str, media: &str) -> (String, String) {
 /// RFC 6157 §4: each side is offered and answered its own address family, also after a takeover.
 #[test]
 fn an_ipv6_pbx_talks_to_an_ipv4_carrier() {
-    let ladder =
-        Ladder::configured(1, &resources("2001:db8:1::/64", ""), |it| add_interface(it, "six", HOME_6));
-    let (pbx, carrier) = (ladder.udp("2001:db8:1::7").to(at(HOME_6)), ladder.udp("198.51.100.1"));
+    let ladder = Ladder::configured(1, &resources("2001:db8:1::/64", ""), |it| {
+        add_interface(it, "six", HOME_6)
+    });
+    let (pbx, carrier) = (
+        ladder.udp("2001:db8:1::7").to(at(HOME_6)),
+        ladder.udp("198.51.100.1"),
+    );
     let a = pbx.calls(NUMBER);
     let b = carrier.is_called();
     assert_eq!(addresses(b), both("203.0.113.100", "203.0.113.100"));
@@ -71,9 +82,16 @@ fn a_gateway_is_called_from_the_interface_that_it_names() {
         let ladder = Ladder::configured(1, &resources, |it| add_interface(it, "inside", INSIDE));
         let a = ladder.udp("192.0.2.1").calls(NUMBER);
         let b = ladder.udp("198.51.100.1").is_called();
-        assert_eq!((b.last().source().ip(), b.last().media().ip()), (expected, expected));
+        assert_eq!(
+            (b.last().source().ip(), b.last().media().ip()),
+            (expected, expected)
+        );
         b.answers(a).talks_with(a);
-        assert_eq!(a.last().media().ip(), HOME, "the caller keeps the address that it has called");
+        assert_eq!(
+            a.last().media().ip(),
+            HOME,
+            "the caller keeps the address that it has called"
+        );
     }
 }
 
@@ -87,13 +105,19 @@ fn only_peers_outside_the_local_networks_are_told_the_advertised_address() {
             local_networks: vec!["10.0.0.0/8".parse().unwrap()],
             has_hook: false,
         };
-        config.home_networks.insert(config.floating[0].name.clone(), network);
+        config
+            .home_networks
+            .insert(config.floating[0].name.clone(), network);
         config
     });
     let a = ladder.udp("10.0.0.7").calls(NUMBER);
     let b = ladder.udp("198.51.100.1").is_called();
     assert_eq!(addresses(b), both("sip.example.net", "192.0.2.200"));
-    assert!(b.last().header("Via").starts_with("SIP/2.0/UDP sip.example.net;"));
+    assert!(
+        b.last()
+            .header("Via")
+            .starts_with("SIP/2.0/UDP sip.example.net;")
+    );
     b.last().lacks("203.0.113.100");
     b.responds(200);
     a.receives(200);
@@ -102,8 +126,9 @@ fn only_peers_outside_the_local_networks_are_told_the_advertised_address() {
 
 #[test]
 fn direct_media_is_relayed_between_address_families() {
-    let ladder =
-        Ladder::configured(1, &resources("2001:db8:1::/64", ""), |it| add_interface(it, "six", HOME_6));
+    let ladder = Ladder::configured(1, &resources("2001:db8:1::/64", ""), |it| {
+        add_interface(it, "six", HOME_6)
+    });
     ladder.set("trunk pbx", "media.mode = 'direct'");
     let a = ladder.udp("2001:db8:1::7").to(at(HOME_6)).calls(NUMBER);
     let b = ladder.udp("198.51.100.1").is_called();

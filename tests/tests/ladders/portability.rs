@@ -68,20 +68,29 @@ fn cluster(portability: &str) -> Ladder {
 
 /// The PBX, the two carriers and the redirect server.
 fn peers(ladder: &Ladder) -> [Peer<'_>; 4] {
-    ["192.0.2.1", "198.51.100.1", "198.51.100.2", "198.51.100.8"].map(|at| ladder.udp(at).named(OURS))
+    ["192.0.2.1", "198.51.100.1", "198.51.100.2", "198.51.100.8"]
+        .map(|at| ladder.udp(at).named(OURS))
 }
 
 /// The server is asked, and redirects to this user.
 #[track_caller]
 fn redirects<'a>(server: Peer<'a>, user: &str) -> Leg<'a> {
-    server.is_called().response(302).with(&format!("Contact: <sip:{user}@198.51.100.8>")).send()
+    server
+        .is_called()
+        .response(302)
+        .with(&format!("Contact: <sip:{user}@198.51.100.8>"))
+        .send()
 }
 
 /// The carrier is called with this user and answers; the caller hangs up within a minute.
 #[track_caller]
 fn completes(caller: Leg<'_>, carrier: Peer<'_>, user: &str) {
     let callee = carrier.answers(caller);
-    assert!(callee.first().uri().starts_with(&format!("sip:{user}@")), "{}", callee.first().uri());
+    assert!(
+        callee.first().uri().starts_with(&format!("sip:{user}@")),
+        "{}",
+        callee.first().uri()
+    );
     caller.hangs_up_on(callee);
 }
 
@@ -98,13 +107,23 @@ fn a_ported_number_is_routed_reserved_and_rated_by_its_routing_number_across_a_t
     let query = redirects(server, PORTED);
     assert_eq!(query.first().user(), DIALLED);
     let callee = second.answers(caller);
-    assert_eq!(callee.first().uri(), format!("sip:{PORTED}@198.51.100.2:5060;user=phone"));
+    assert_eq!(
+        callee.first().uri(),
+        format!("sip:{PORTED}@198.51.100.2:5060;user=phone")
+    );
     assert!(query.is_refusal_acknowledged());
     ladder.take_over();
-    assert_eq!(ladder.balance("acme").1, "0.05", "the first minute is reserved");
+    assert_eq!(
+        ladder.balance("acme").1,
+        "0.05",
+        "the first minute is reserved"
+    );
     caller.hangs_up_on(callee);
     let record = ladder.record();
-    assert_eq!((rated(&record), record["to"].as_str()), ([LRN, "0.05", "0.03"], Some(DIALLED)));
+    assert_eq!(
+        (rated(&record), record["to"].as_str()),
+        ([LRN, "0.05", "0.03"], Some(DIALLED))
+    );
     assert_eq!(ladder.balance("acme").0, "-0.05");
 }
 
@@ -115,7 +134,11 @@ fn a_result_is_cached_for_its_time_and_a_customers_rn_does_not_count() {
     let caller = pbx.calls(DIALLED);
     redirects(server, PORTED);
     completes(caller, second, PORTED);
-    completes(pbx.calls("+12025331234;npdi;rn=+12025330000"), second, PORTED);
+    completes(
+        pbx.calls("+12025331234;npdi;rn=+12025330000"),
+        second,
+        PORTED,
+    );
     server.is_not_called();
     assert_eq!(rated(&ladder.record()), [LRN, "0.05", "0.03"]);
 
@@ -131,14 +154,21 @@ fn the_carrier_gets_no_npdi_after_an_answer_without_a_routing_result() {
     for (parameters, warning) in [
         (";npdi=no", None),
         (";npdi;rn=0000000000", None),
-        (";cic=+1-6789", Some("portability: +12025331234: its carrier code (cic) is not passed on")),
+        (
+            ";cic=+1-6789",
+            Some("portability: +12025331234: its carrier code (cic) is not passed on"),
+        ),
     ] {
         let ladder = cluster(SERVER);
         let [pbx, first, _, server] = peers(&ladder);
         let caller = pbx.calls(DIALLED);
         redirects(server, &format!("{DIALLED}{parameters}"));
         completes(caller, first, DIALLED);
-        assert_eq!(ladder.record()["warnings"][0].as_str(), warning, "{parameters}");
+        assert_eq!(
+            ladder.record()["warnings"][0].as_str(),
+            warning,
+            "{parameters}"
+        );
     }
 }
 
@@ -164,7 +194,10 @@ fn without_a_result_in_time_the_call_continues_by_the_dialled_number() {
     query.receives("CANCEL");
     let record = ladder.record();
     assert_eq!(rated(&record), ["-", "0.01", "0.001"]);
-    assert_eq!(record["warnings"][0], "portability: +12025331234: no answer in time");
+    assert_eq!(
+        record["warnings"][0],
+        "portability: +12025331234: no answer in time"
+    );
 }
 
 #[test]
@@ -176,7 +209,9 @@ fn a_failure_can_refuse_the_call_but_never_an_emergency_call() {
 
     let caller = pbx.calls(DIALLED);
     server.is_called().responds(500);
-    caller.receives(503).with("portability.on_failure: the server answered 500");
+    caller
+        .receives(503)
+        .with("portability.on_failure: the server answered 500");
     // A failure is not cached.
     let caller = pbx.calls(DIALLED);
     redirects(server, PORTED);
@@ -189,11 +224,17 @@ fn the_next_server_is_asked_and_one_that_answers_the_call_is_hung_up_on() {
         "servers = ['sip:198.51.100.7:5060', 'sip:198.51.100.9:5060', 'sip:198.51.100.8:5060;transport=tcp']",
     );
     let [pbx, second, silent, wrong] =
-        ["192.0.2.1", "198.51.100.2", "198.51.100.7", "198.51.100.9"].map(|at| ladder.udp(at).named(OURS));
+        ["192.0.2.1", "198.51.100.2", "198.51.100.7", "198.51.100.9"]
+            .map(|at| ladder.udp(at).named(OURS));
     let server = ladder.tcp("198.51.100.8");
     let caller = pbx.calls(DIALLED);
     silent.is_called();
-    wrong.is_called().responds(200).receives("ACK").receives("BYE").responds(200);
+    wrong
+        .is_called()
+        .responds(200)
+        .receives("ACK")
+        .receives("BYE")
+        .responds(200);
     redirects(server, PORTED);
     completes(caller, second, PORTED);
 }
@@ -218,8 +259,16 @@ fn a_forwarded_leg_is_rated_by_its_routing_number_in_its_own_record() {
     redirects(server, PORTED);
     completes(caller, second, PORTED);
     let records = ladder.records();
-    let of = |direction: &str| records.iter().find(|it| it["direction"] == direction).map(rated);
-    assert_eq!([of("in"), of("forward")], [Some(["-"; 3]), Some([LRN, "0.05", "0.03"])]);
+    let of = |direction: &str| {
+        records
+            .iter()
+            .find(|it| it["direction"] == direction)
+            .map(rated)
+    };
+    assert_eq!(
+        [of("in"), of("forward")],
+        [Some(["-"; 3]), Some([LRN, "0.05", "0.03"])]
+    );
 }
 
 #[test]
@@ -229,7 +278,9 @@ fn enum_is_asked_and_kept_for_its_ttl_and_a_carrier_without_rn_gets_no_npdi() {
     ladder.set("gateway second", "outbound.number_parameters = ['npdi']");
     let [pbx, first, second, _] = peers(&ladder);
     completes(pbx.calls(DIALLED), first, DIALLED);
-    ladder.outside().enum_record(NAME, r"!^(.*)$!tel:\1;npdi;rn=+1-202-544-0000!");
+    ladder
+        .outside()
+        .enum_record(NAME, r"!^(.*)$!tel:\1;npdi;rn=+1-202-544-0000!");
     completes(pbx.calls(DIALLED), first, DIALLED);
     ladder.wait(Duration::from_secs(2));
     completes(pbx.calls(DIALLED), second, DIALLED);

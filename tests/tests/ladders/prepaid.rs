@@ -17,7 +17,10 @@ fn a_call_ends_with_its_money_also_after_a_takeover() {
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx.calls(NUMBER);
     let callee = carrier.answers(caller);
-    assert_eq!(ladder.balance("house"), ("0.08".to_owned(), "0.08".to_owned()));
+    assert_eq!(
+        ladder.balance("house"),
+        ("0.08".to_owned(), "0.08".to_owned())
+    );
 
     ladder.wait(Duration::from_secs(2));
     ladder.take_over();
@@ -25,8 +28,17 @@ fn a_call_ends_with_its_money_also_after_a_takeover() {
     callee.receives("BYE").responds(200);
 
     let record = ladder.record();
-    assert!(record["reason"].as_str().unwrap().starts_with("tenant.credit"), "{record}");
-    assert!((7_000..=8_000).contains(&record["duration_ms"].as_u64().unwrap()), "{record}");
+    assert!(
+        record["reason"]
+            .as_str()
+            .unwrap()
+            .starts_with("tenant.credit"),
+        "{record}"
+    );
+    assert!(
+        (7_000..=8_000).contains(&record["duration_ms"].as_u64().unwrap()),
+        "{record}"
+    );
     assert_eq!(record["amount"], "0.08");
     assert_eq!(record["hangup_by"], "system");
     assert_eq!(ladder.balance("house"), ("0".to_owned(), "0".to_owned()));

@@ -10,8 +10,11 @@ use trunk::{Name, Shortfall};
 use super::{NUMBER, cluster};
 
 fn peers(ladder: &Ladder) -> [Peer<'_>; 3] {
-    ["192.0.2.1", "198.51.100.1", "198.51.100.2"]
-        .map(|at| ladder.udp(at).answers_by_itself(&["OPTIONS", "OPTIONS in a dialog"]))
+    ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| {
+        ladder
+            .udp(at)
+            .answers_by_itself(&["OPTIONS", "OPTIONS in a dialog"])
+    })
 }
 
 /// A call that the first carrier fails and the second answers.
@@ -24,15 +27,22 @@ fn fails_over<'a>([pbx, first, second]: [Peer<'a>; 3]) -> (Leg<'a>, Leg<'a>) {
 fn read<T>(ladder: &Ladder, node: u64, what: impl Fn(&State, &Name) -> T) -> T {
     let first = Name::new("first").expect("a name");
     ladder.wait(Duration::from_millis(300));
-    ladder.node(node).cluster().read(|state| what(state, &first))
+    ladder
+        .node(node)
+        .cluster()
+        .read(|state| what(state, &first))
 }
 
 fn shortfall(ladder: &Ladder, node: u64) -> Option<Shortfall> {
-    read(ladder, node, |state, first| Some(state.demotion(first)?.shortfall))
+    read(ladder, node, |state, first| {
+        Some(state.demotion(first)?.shortfall)
+    })
 }
 
 fn sums(ladder: &Ladder) -> AttemptSums {
-    read(ladder, ladder.holder(), |state, first| state.attempt_sums(first, Duration::from_secs(3_600)))
+    read(ladder, ladder.holder(), |state, first| {
+        state.attempt_sums(first, Duration::from_secs(3_600))
+    })
 }
 
 #[test]
@@ -57,11 +67,23 @@ fn a_carrier_that_fails_every_call_is_counted_and_found_but_not_demoted_by_defau
         assert!(metrics.lines().any(|it| it == line), "{line}\n{metrics}");
     }
     assert!(!metrics.contains(r#"calls_total{gateway="first",outcome="failed"#));
-    let AttemptSums { attempts, answered, failed, durations, .. } = sums(&ladder);
+    let AttemptSums {
+        attempts,
+        answered,
+        failed,
+        durations,
+        ..
+    } = sums(&ladder);
     assert_eq!((attempts, answered, failed, durations), (4, 1, 3, 1));
     let found = ["first", "second", "third"].map(|gateway| {
-        let filter = CdrFilter { gateway: Some(gateway.to_owned()), ..CdrFilter::default() };
-        ladder.at(1, |node| node.cluster().cdrs(&filter)).unwrap().len()
+        let filter = CdrFilter {
+            gateway: Some(gateway.to_owned()),
+            ..CdrFilter::default()
+        };
+        ladder
+            .at(1, |node| node.cluster().cdrs(&filter))
+            .unwrap()
+            .len()
     });
     assert_eq!(found, [4, 3, 0]);
 }
@@ -69,12 +91,18 @@ fn a_carrier_that_fails_every_call_is_counted_and_found_but_not_demoted_by_defau
 #[test]
 fn a_demotion_is_the_same_on_all_nodes_outlives_one_and_ends() {
     let ladder = cluster(2);
-    ladder.set("gateway first", "quality = { asr_min = 50, calls_min = 3, retry_after = '1m' }");
+    ladder.set(
+        "gateway first",
+        "quality = { asr_min = 50, calls_min = 3, retry_after = '1m' }",
+    );
     let peers @ [pbx, first, second] = peers(&ladder);
     // The calls are still up when the gateway is demoted.
     let calls = [(); 3].map(|()| fails_over(peers));
     let expected = Some(Shortfall::Asr { answered: 0, of: 3 });
-    assert_eq!([1, 2, 3].map(|node| shortfall(&ladder, node)), [expected; 3]);
+    assert_eq!(
+        [1, 2, 3].map(|node| shortfall(&ladder, node)),
+        [expected; 3]
+    );
     let copy = read(&ladder, 1, |state, first| {
         let bytes: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
         let (_, copy) = State::from_snapshot(&bytes).unwrap();
@@ -97,16 +125,24 @@ fn a_demotion_is_the_same_on_all_nodes_outlives_one_and_ends() {
     first.answers(caller).hangs_up_on(caller);
 
     ladder.wait(Duration::from_secs(62));
-    calls.into_iter().for_each(|(caller, callee)| caller.hangs_up_on(callee));
+    calls
+        .into_iter()
+        .for_each(|(caller, callee)| caller.hangs_up_on(callee));
     let caller = pbx.calls(NUMBER);
     first.answers(caller).hangs_up_on(caller);
-    assert_eq!((shortfall(&ladder, ladder.holder()), sums(&ladder).failed), (None, 3));
+    assert_eq!(
+        (shortfall(&ladder, ladder.holder()), sums(&ladder).failed),
+        (None, 3)
+    );
 }
 
 #[test]
 fn busy_callees_early_cancels_and_one_customers_wrong_numbers_demote_nothing() {
     let ladder = cluster(3);
-    ladder.set("gateway first", "quality = { asr_min = 90, pdd_max = '5s', calls_min = 2 }");
+    ladder.set(
+        "gateway first",
+        "quality = { asr_min = 90, pdd_max = '5s', calls_min = 2 }",
+    );
     let [pbx, first, second] = peers(&ladder);
     for _ in 0..3 {
         for status in [486, 404, 403] {
@@ -115,7 +151,9 @@ fn busy_callees_early_cancels_and_one_customers_wrong_numbers_demote_nothing() {
             caller.receives(status);
         }
         let caller = pbx.calls(NUMBER);
-        [first, second].into_iter().for_each(|carrier| _ = carrier.is_called().responds(503));
+        [first, second]
+            .into_iter()
+            .for_each(|carrier| _ = carrier.is_called().responds(503));
         caller.receives(500);
 
         let caller = pbx.calls(NUMBER);
@@ -125,13 +163,23 @@ fn busy_callees_early_cancels_and_one_customers_wrong_numbers_demote_nothing() {
         callee.receives("CANCEL").responds(200).responds(487);
         caller.receives(487);
     }
-    assert_eq!((shortfall(&ladder, 1), sums(&ladder).attempts, sums(&ladder).failed), (None, 15, 6));
+    assert_eq!(
+        (
+            shortfall(&ladder, 1),
+            sums(&ladder).attempts,
+            sums(&ladder).failed
+        ),
+        (None, 15, 6)
+    );
 }
 
 #[test]
 fn a_slow_carrier_is_demoted_until_its_limits_change() {
     let ladder = cluster(4);
-    ladder.set("gateway first", "quality = { pdd_max = '5s', calls_min = 2 }");
+    ladder.set(
+        "gateway first",
+        "quality = { pdd_max = '5s', calls_min = 2 }",
+    );
     let [pbx, first, second] = peers(&ladder);
     for _ in 0..2 {
         let caller = pbx.calls(NUMBER);
@@ -142,7 +190,10 @@ fn a_slow_carrier_is_demoted_until_its_limits_change() {
         ladder.wait(Duration::from_secs(10));
         callee.answers(caller).hangs_up_on(caller);
     }
-    assert_eq!(shortfall(&ladder, 1), Some(Shortfall::Pdd { slow: 2, of: 2 }));
+    assert_eq!(
+        shortfall(&ladder, 1),
+        Some(Shortfall::Pdd { slow: 2, of: 2 })
+    );
     assert!((12_000..12_200).contains(&sums(&ladder).delay_ms));
     second.answers(pbx.calls(NUMBER));
     ladder.set("gateway first", "quality.pdd_max = '8s'");
@@ -158,7 +209,12 @@ fn mos_is_that_of_the_negotiated_codec() {
         .for_each(|it| ladder.set(it, "media.codecs = ['GSM', 'PCMA']"));
     let [pbx, first, _] = peers(&ladder);
     let caller = pbx.invite(NUMBER).audio("3").send();
-    let callee = first.is_called().response(200).audio("3").send().is_acknowledged_by(caller);
+    let callee = first
+        .is_called()
+        .response(200)
+        .audio("3")
+        .send()
+        .is_acknowledged_by(caller);
     caller.talks_with(callee).hangs_up_on(callee);
     let mos = ladder.record()["mos"].as_f64().unwrap();
     assert!((3.70..=3.72).contains(&mos), "{mos}");
@@ -190,17 +246,32 @@ fn the_side_that_loses_packets_is_named_by_its_record_the_filter_and_the_doctor(
     let found = ladder.api().get("/v1/cdrs?bad_audio=true");
     let records = found["items"].as_array().unwrap().iter();
     let sides: Vec<_> = records
-        .map(|record| json!([record["bad_audio"], record["loss_percent_a"], record["loss_percent_b"]]))
+        .map(|record| {
+            json!([
+                record["bad_audio"],
+                record["loss_percent_a"],
+                record["loss_percent_b"]
+            ])
+        })
         .collect();
-    assert_eq!(sides, [json!(["callee", 0.0, 19.8]), json!(["caller", 19.8, 0.0])]);
+    assert_eq!(
+        sides,
+        [json!(["callee", 0.0, 19.8]), json!(["caller", 19.8, 0.0])]
+    );
 
     let diagnosis = ladder.api().get("/v1/doctor/pbx");
     let findings = diagnosis["findings"].as_array().unwrap().iter();
-    let sound: Vec<_> = findings.filter(|finding| finding["check"] == "sound").collect();
+    let sound: Vec<_> = findings
+        .filter(|finding| finding["check"] == "sound")
+        .collect();
     assert_eq!(sound.len(), 2, "{sound:?}");
     for (finding, source) in sound.into_iter().zip(["this trunk's PBX", "the far side"]) {
-        let expected = format!("1 of the last 3 answered calls had bad audio from {source}; 19.8 % loss");
-        assert!(finding["found"].as_str().unwrap().starts_with(&expected), "{finding}");
+        let expected =
+            format!("1 of the last 3 answered calls had bad audio from {source}; 19.8 % loss");
+        assert!(
+            finding["found"].as_str().unwrap().starts_with(&expected),
+            "{finding}"
+        );
         assert_eq!(finding["result"], "failed");
     }
 }
@@ -209,7 +280,8 @@ fn the_side_that_loses_packets_is_named_by_its_record_the_filter_and_the_doctor(
 fn a_route_changes_when_its_schedule_closes() {
     let ladder = cluster(6);
     let minute = ladder.seconds() / 60;
-    let [from, until] = [minute, minute + 2].map(|it| format!("{:02}:{:02}", it / 60 % 24, it % 60));
+    let [from, until] =
+        [minute, minute + 2].map(|it| format!("{:02}:{:02}", it / 60 % 24, it % 60));
     ladder.add(&format!(
         "[[schedule]]\nname = 'peak'\ntime_zone = 'UTC'\nhours = ['{from}-{until}']\n\
          [[route]]\nname = 'peak'\nduring = 'peak'\ngateways = ['second']"

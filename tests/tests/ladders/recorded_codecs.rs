@@ -34,10 +34,24 @@ fn has_g729(leg: Leg<'_>) -> bool {
 #[track_caller]
 fn assert_recording_events(ladder: &Ladder, expected: &[&str]) {
     let record = ladder.record();
-    let events = record["events"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
-    let events =
-        events.map(|event| if event.starts_with("recording-gap:") { "recording-gap" } else { event });
-    assert_eq!(events.filter(|it| it.starts_with("record")).collect::<Vec<_>>(), expected);
+    let events = record["events"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|it| it.as_str());
+    let events = events.map(|event| {
+        if event.starts_with("recording-gap:") {
+            "recording-gap"
+        } else {
+            event
+        }
+    });
+    assert_eq!(
+        events
+            .filter(|it| it.starts_with("record"))
+            .collect::<Vec<_>>(),
+        expected
+    );
 }
 
 #[test]
@@ -48,7 +62,11 @@ fn first_late_and_later_offers_lose_g729_where_samples_are_needed() {
         let caller = pbx.invite(NUMBER).audio("18 8 101").send();
         let callee = carrier.is_called();
         assert_eq!(has_g729(callee), is_kept, "{settings}");
-        callee.response(200).audio("8 101").send().is_acknowledged_by(caller);
+        callee
+            .response(200)
+            .audio("8 101")
+            .send()
+            .is_acknowledged_by(caller);
 
         callee.request("INVITE").audio("18 0 101").send();
         assert_eq!(has_g729(caller.receives("INVITE")), is_kept, "{settings}");
@@ -66,11 +84,20 @@ fn a_callee_with_only_g729_is_reached_and_the_recording_fails() {
     let caller = pbx.invite(NUMBER).audio("18 8 101").send();
     let callee = carrier.is_called().responds(488).receives("INVITE");
     assert!(has_g729(callee));
-    callee.response(200).audio("18 101").send().is_acknowledged_by(caller);
+    callee
+        .response(200)
+        .audio("18 101")
+        .send()
+        .is_acknowledged_by(caller);
 
     caller.request("INVITE").audio("18 0 101").send();
     assert!(has_g729(callee.receives("INVITE")));
-    callee.response(200).audio("18 101").send().is_acknowledged_by(caller).hangs_up_on(caller);
+    callee
+        .response(200)
+        .audio("18 101")
+        .send()
+        .is_acknowledged_by(caller)
+        .hangs_up_on(caller);
     assert_recording_events(&ladder, &["recording-failed:codec"]);
 }
 
@@ -78,11 +105,19 @@ fn a_callee_with_only_g729_is_reached_and_the_recording_fails() {
 fn a_required_recording_refuses_offers_of_only_g729() {
     let ladder = cluster(REQUIRED);
     let [pbx, carrier] = peers(&ladder);
-    pbx.invite(NUMBER).audio("18 101").send().receives(488).with("recording.required");
+    pbx.invite(NUMBER)
+        .audio("18 101")
+        .send()
+        .receives(488)
+        .with("recording.required");
 
     let caller = pbx.calls(NUMBER);
     let callee = carrier.answers(caller);
-    caller.request("INVITE").audio("18 101").send().receives(488);
+    caller
+        .request("INVITE")
+        .audio("18 101")
+        .send()
+        .receives(488);
     caller.talks_with(callee).hangs_up_on(callee);
     assert_recording_events(&ladder, &["recorded"]);
 }
@@ -97,18 +132,37 @@ fn a_recording_by_order_fails_on_g729_and_otherwise_keeps_it_out_after_a_takeove
         let ladder = cluster("");
         let [pbx, carrier] = peers(&ladder);
         let caller = pbx.invite(NUMBER).audio(offer).send();
-        let callee = carrier.is_called().response(200).audio(formats).send().is_acknowledged_by(caller);
+        let callee = carrier
+            .is_called()
+            .response(200)
+            .audio(formats)
+            .send()
+            .is_acknowledged_by(caller);
         ladder.wait(Duration::from_millis(200));
         let path = format!("/v1/calls/{}/recording", ladder.api().only_call());
         let response = ladder.api().request("POST", &path, r#"{"action":"start"}"#);
-        assert_eq!(response.status, if event == "recorded" { 200 } else { 409 }, "{}", response.body);
+        assert_eq!(
+            response.status,
+            if event == "recorded" { 200 } else { 409 },
+            "{}",
+            response.body
+        );
         ladder.take_over();
 
         caller.request("INVITE").audio("18 8 101").send();
         assert_eq!(has_g729(callee.receives("INVITE")), event != "recorded");
-        callee.response(200).audio(formats).send().is_acknowledged_by(caller).hangs_up_on(caller);
+        callee
+            .response(200)
+            .audio(formats)
+            .send()
+            .is_acknowledged_by(caller)
+            .hangs_up_on(caller);
         // The takeover interrupts a recording.
-        let expected: &[&str] = if event == "recorded" { &[event, "recording-gap"] } else { &[event] };
+        let expected: &[&str] = if event == "recorded" {
+            &[event, "recording-gap"]
+        } else {
+            &[event]
+        };
         assert_recording_events(&ladder, expected);
     }
 }
@@ -135,7 +189,10 @@ fn a_call_that_only_passes_through_a_trunk_with_a_required_file_is_recorded() {
             .receives_nothing(1)
             .hangs_up_on(caller);
         assert!(
-            ladder.records().iter().any(|record| record["events"].to_string().contains("\"recorded\"")),
+            ladder
+                .records()
+                .iter()
+                .any(|record| record["events"].to_string().contains("\"recorded\"")),
             "{called}"
         );
     }
@@ -146,9 +203,18 @@ fn a_takeover_ends_no_call_that_was_answered_with_g729() {
     let ladder = cluster("");
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx.invite(NUMBER).audio("18 101").send();
-    let callee = carrier.is_called().response(200).audio("18 101").send().is_acknowledged_by(caller);
+    let callee = carrier
+        .is_called()
+        .response(200)
+        .audio("18 101")
+        .send()
+        .is_acknowledged_by(caller);
     ladder.set("trunk pbx", REQUIRED);
     ladder.take_over();
     callee.receives_nothing(2).hangs_up_on(caller);
-    assert!(ladder.record()["events"].to_string().contains("recording-failed:codec"));
+    assert!(
+        ladder.record()["events"]
+            .to_string()
+            .contains("recording-failed:codec")
+    );
 }

@@ -19,7 +19,11 @@ fn redirecting(settings: &str) -> Ladder {
 
 fn redirected<'a>([pbx, server]: [Peer<'a>; 2], contacts: &str) -> Leg<'a> {
     let caller = pbx.calls(NUMBER);
-    server.is_called().response(302).with(&format!("Contact: {contacts}")).send();
+    server
+        .is_called()
+        .response(302)
+        .with(&format!("Contact: {contacts}"))
+        .send();
     caller
 }
 
@@ -33,12 +37,21 @@ fn last_events(ladder: &Ladder) -> Vec<String> {
 #[test]
 fn maddr_is_called_and_judged_in_place_of_the_host() {
     let ladder = redirecting("deny = ['203.0.113.2']");
-    let [pbx, server, trusted, denied, stranger] =
-        ["192.0.2.1", "198.51.100.1", "203.0.113.1", "203.0.113.2", "203.0.113.99"].map(|at| ladder.udp(at));
+    let [pbx, server, trusted, denied, stranger] = [
+        "192.0.2.1",
+        "198.51.100.1",
+        "203.0.113.1",
+        "203.0.113.2",
+        "203.0.113.99",
+    ]
+    .map(|at| ladder.udp(at));
     let contacts = "<sip:1@203.0.113.1;maddr=203.0.113.99>, <sip:1@203.0.113.1;maddr=203.0.113.2>, \
         <sip:1@elsewhere.example;maddr=203.0.113.1>";
     let caller = redirected([pbx, server], contacts);
-    trusted.is_called().with("INVITE sip:1@elsewhere.example;maddr=203.0.113.1 ").answers(caller);
+    trusted
+        .is_called()
+        .with("INVITE sip:1@elsewhere.example;maddr=203.0.113.1 ")
+        .answers(caller);
     denied.is_not_called();
     stranger.is_not_called();
 }
@@ -50,12 +63,16 @@ fn a_passport_reaches_the_callee_and_a_dropped_field_is_recorded() {
         let ladder = redirecting(&format!("embedded_headers = '{setting}'"));
         let [pbx, server] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
         let carrier = ladder.tcp("203.0.113.1");
-        let contact = format!("<sip:1@203.0.113.1;transport=tcp?Identity={passport}&From=sip:bank>");
+        let contact =
+            format!("<sip:1@203.0.113.1;transport=tcp?Identity={passport}&From=sip:bank>");
         let caller = redirected([pbx, server], &contact);
         let callee = carrier.is_called();
         assert_eq!(callee.first().header("Identity") == passport, passes);
         caller.hangs_up_on(callee.answers(caller));
-        let dropped = ["redirect-header-dropped:From", "redirect-header-dropped:Identity"];
+        let dropped = [
+            "redirect-header-dropped:From",
+            "redirect-header-dropped:Identity",
+        ];
         assert_eq!(last_events(&ladder), dropped[..if passes { 1 } else { 2 }]);
     }
 }
@@ -66,7 +83,10 @@ fn a_silent_contact_is_skipped_until_it_responds_unless_it_is_the_last_target() 
     let [pbx, server, live] = ["192.0.2.1", "198.51.100.1", "203.0.113.2"].map(|at| ladder.udp(at));
     let wait_ms = |callee: Peer<'_>| {
         let began = ladder.elapsed();
-        let caller = redirected([pbx, server], "<sip:1@203.0.113.1>, <sip:1@203.0.113.2>;q=0.5");
+        let caller = redirected(
+            [pbx, server],
+            "<sip:1@203.0.113.1>, <sip:1@203.0.113.2>;q=0.5",
+        );
         let leg = callee.within(10).is_called();
         let waited = ladder.elapsed() - began;
         caller.hangs_up_on(leg.answers(caller));
@@ -89,7 +109,12 @@ fn a_silent_contact_is_skipped_until_it_responds_unless_it_is_the_last_target() 
 fn a_silent_contact_is_called_again_once_it_responds_to_options() {
     let ladder = redirecting("max_hops = 1");
     let [pbx, server, live] = ["192.0.2.1", "198.51.100.1", "203.0.113.2"].map(|at| ladder.udp(at));
-    let call = || redirected([pbx, server], "<sip:1@203.0.113.1>, <sip:1@203.0.113.2>;q=0.5");
+    let call = || {
+        redirected(
+            [pbx, server],
+            "<sip:1@203.0.113.1>, <sip:1@203.0.113.2>;q=0.5",
+        )
+    };
     live.within(10).answers(call());
     let recovered = ladder.udp("203.0.113.1");
     ladder.wait(Duration::from_secs(6));

@@ -21,21 +21,31 @@ fn a_successor_passes_a_pending_hold_on() {
         let [pbx, carrier] = peers(&ladder);
         let caller = pbx.calls(NUMBER);
         let callee = carrier.answers(caller);
-        let [holding, held] = if is_from_callee { [callee, caller] } else { [caller, callee] };
+        let [holding, held] = if is_from_callee {
+            [callee, caller]
+        } else {
+            [caller, callee]
+        };
         holding.request("INVITE").media(HOLD).send();
         let first_cseq = held.receives("INVITE").last().cseq().0;
         ladder.wait(Duration::from_millis(200));
         ladder.kill(ladder.holder());
         held.responds(200);
 
-        let mut next = held.within(5).next().expect("the successor sends a request");
+        let mut next = held
+            .within(5)
+            .next()
+            .expect("the successor sends a request");
         if next.name() == "ACK" {
             assert_eq!(next.cseq().0, first_cseq);
             next = held.next().expect("the re-INVITE follows");
         }
         assert_eq!(next.name(), "INVITE");
         held.with("a=sendonly").answers(holding);
-        holding.with("a=recvonly").receives_nothing(40).hangs_up_on(held);
+        holding
+            .with("a=recvonly")
+            .receives_nothing(40)
+            .hangs_up_on(held);
         ladder.all_is_over_and_recorded(1);
     }
 }
@@ -46,7 +56,12 @@ fn a_successor_repeats_a_200_that_was_not_acknowledged() {
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx.calls(NUMBER);
     let callee = carrier.answers(caller);
-    caller.request("INVITE").media(HOLD).with("Supported: timer").with(TIMER).send();
+    caller
+        .request("INVITE")
+        .media(HOLD)
+        .with("Supported: timer")
+        .with(TIMER)
+        .send();
     callee.receives("INVITE");
     ladder.wait(Duration::from_millis(200));
     callee.responds(200);
@@ -54,7 +69,12 @@ fn a_successor_repeats_a_200_that_was_not_acknowledged() {
     callee.receives("ACK");
     ladder.kill(ladder.holder());
 
-    caller.within(5).receives(200).with("a=recvonly").with(TIMER).sends("ACK");
+    caller
+        .within(5)
+        .receives(200)
+        .with("a=recvonly")
+        .with(TIMER)
+        .sends("ACK");
     callee.receives_nothing(40).hangs_up_on(caller);
 }
 
@@ -81,11 +101,23 @@ fn a_successor_retries_at_a_slow_callee_and_needs_no_ack() {
     caller.request("INVITE").media(HOLD).send();
     callee.receives("INVITE");
     ladder.take_over();
-    callee.receives("INVITE").responds(500).responds(200).receives("ACK");
-    callee.within(3).receives("INVITE").with("a=sendonly").responds(200).receives("ACK");
+    callee
+        .receives("INVITE")
+        .responds(500)
+        .responds(200)
+        .receives("ACK");
+    callee
+        .within(3)
+        .receives("INVITE")
+        .with("a=sendonly")
+        .responds(200)
+        .receives("ACK");
     caller.receives(200).with("a=recvonly").receives_nothing(40);
 
-    callee.request("INVITE").media("m=audio PORT RTP/AVP 8\na=inactive").send();
+    callee
+        .request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\na=inactive")
+        .send();
     caller.receives("INVITE").with("a=inactive").answers(callee);
 }
 
@@ -99,8 +131,20 @@ fn a_successor_answers_the_offer_that_its_predecessor_asked_for() {
     caller.request("INVITE").body("").send();
     callee.receives("INVITE");
     ladder.take_over();
-    callee.receives("INVITE").responds(500).response(200).audio("8").send().receives("ACK").with("m=audio");
-    callee.within(3).receives("INVITE").response(200).audio("8").send();
+    callee
+        .receives("INVITE")
+        .responds(500)
+        .response(200)
+        .audio("8")
+        .send()
+        .receives("ACK")
+        .with("m=audio");
+    callee
+        .within(3)
+        .receives("INVITE")
+        .response(200)
+        .audio("8")
+        .send();
     caller.receives(200).request("ACK").audio("8").send();
     callee.receives("ACK").with("m=audio").talks_with(caller);
 }

@@ -42,7 +42,10 @@ fn fill<'a>(carrier: Peer<'a>, number: &str) -> Vec<Leg<'a>> {
     let call = || {
         let caller = carrier.calls(number);
         let response = caller.next().expect("a final response");
-        response.start().contains(" 200 ").then(|| caller.sends("ACK"))
+        response
+            .start()
+            .contains(" 200 ")
+            .then(|| caller.sends("ACK"))
     };
     std::iter::from_fn(call).collect()
 }
@@ -75,8 +78,15 @@ fn the_video_of_an_emergency_call_takes_no_reserved_ports() {
     for _ in 0..2 {
         let caller = pbx.invite("112").media(OFFER).send();
         let callee = carrier.is_called().with("m=video 0 ");
-        callee.response(200).media(ANSWER).send().is_acknowledged_by(caller);
-        caller.request("INVITE").media(&OFFER.replace("AVP 8", "AVP 8 0")).send();
+        callee
+            .response(200)
+            .media(ANSWER)
+            .send()
+            .is_acknowledged_by(caller);
+        caller
+            .request("INVITE")
+            .media(&OFFER.replace("AVP 8", "AVP 8 0"))
+            .send();
         callee
             .receives("INVITE")
             .with("m=video 0 ")
@@ -99,7 +109,11 @@ fn new_connections_beyond_the_limit_spare_that_of_an_emergency_call() {
     });
     let flood = |first: u8| {
         for host in first..first + 70 {
-            ladder.tcp(&format!("192.0.2.{host}")).request("OPTIONS", "ping").send().receives(200);
+            ladder
+                .tcp(&format!("192.0.2.{host}"))
+                .request("OPTIONS", "ping")
+                .send()
+                .receives(200);
         }
     };
     let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"));
@@ -110,7 +124,10 @@ fn new_connections_beyond_the_limit_spare_that_of_an_emergency_call() {
 
     ladder.take_over();
     pbx.disconnects();
-    caller.request("INVITE").media("m=audio PORT RTP/AVP 8\na=sendonly").send();
+    caller
+        .request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\na=sendonly")
+        .send();
     callee.receives("INVITE").answers(caller);
     flood(100);
     assert!(caller.is_connected());
@@ -124,7 +141,11 @@ fn waiting_callers_leave_a_quarter_of_the_ports_to_other_customers() {
     let waiting = fill(carrier, SHOP);
     assert_eq!(waiting.len(), 12);
     ladder.take_over();
-    assert_eq!(fill(carrier, SHOP).len(), 0, "the successor counts the callers that it has taken over");
+    assert_eq!(
+        fill(carrier, SHOP).len(),
+        0,
+        "the successor counts the callers that it has taken over"
+    );
     waiting[0].sends("BYE").receives(200);
     assert_eq!(fill(carrier, SHOP).len(), 1);
     assert_eq!(fill(carrier, CAFE).len(), 3);
@@ -137,13 +158,19 @@ fn a_queues_max_length_holds_over_all_nodes() {
     let ladder = cluster();
     ladder.set("flow line", "steps = [{ queue = { targets = ['account:1'], max_length = 2, overflow = 'sip:mail@192.0.2.1:5060' } }]");
     let voicemail = ladder.udp("192.0.2.1");
-    let carriers = [1, 2, 3].map(|node| ladder.udp(&format!("198.51.100.{node}")).to((node_sip(node), 5060)));
+    let carriers = [1, 2, 3].map(|node| {
+        ladder
+            .udp(&format!("198.51.100.{node}"))
+            .to((node_sip(node), 5060))
+    });
     let queued = || {
         ladder.wait(Duration::from_secs(1));
         ladder.node(1).cluster().read(|state| state.queued().len())
     };
     // All three join at the same moment.
-    let callers = carriers.map(|carrier| carrier.calls(SHOP).receives(200)).map(|caller| caller.sends("ACK"));
+    let callers = carriers
+        .map(|carrier| carrier.calls(SHOP).receives(200))
+        .map(|caller| caller.sends("ACK"));
     voicemail.is_called().responds(200).receives("ACK");
     assert_eq!(queued(), 2);
     voicemail.is_not_called();
@@ -152,7 +179,10 @@ fn a_queues_max_length_holds_over_all_nodes() {
     }
     let records = ladder.records();
     assert_eq!(
-        records.iter().filter(|record| record["events"].to_string().contains("queue-full")).count(),
+        records
+            .iter()
+            .filter(|record| record["events"].to_string().contains("queue-full"))
+            .count(),
         1
     );
     carriers[0].calls(SHOP).receives(200).sends("ACK");
@@ -162,10 +192,19 @@ fn a_queues_max_length_holds_over_all_nodes() {
 #[test]
 fn an_emergency_invite_may_be_larger_than_others() {
     let ladder = cluster();
-    ladder.set("gateway carrier", "targets = ['sip:198.51.100.1:5060;transport=tcp']");
+    ladder.set(
+        "gateway carrier",
+        "targets = ['sip:198.51.100.1:5060;transport=tcp']",
+    );
     let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.tcp(at));
     let location = format!("X-Location: {}", "x".repeat(3_000));
-    let call = |number: &str| pbx.invite(number).and(&location).and(&location).and(&location).send();
+    let call = |number: &str| {
+        pbx.invite(number)
+            .and(&location)
+            .and(&location)
+            .and(&location)
+            .send()
+    };
     call(NUMBER).receives(513);
     carrier.answers(call("112"));
 }
@@ -173,7 +212,9 @@ fn an_emergency_invite_may_be_larger_than_others() {
 #[test]
 fn every_example_reaches_its_emergency_numbers_and_refuses_unpriced_calls() {
     let deploy = tests::source::root().join("deploy");
-    let examples = std::fs::read_dir(deploy.join("examples")).unwrap().map(|entry| entry.unwrap().path());
+    let examples = std::fs::read_dir(deploy.join("examples"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     for path in examples.chain([deploy.join("resources.toml")]) {
         let source = config::Source {
             path: path.display().to_string(),
@@ -181,12 +222,18 @@ fn every_example_reaches_its_emergency_numbers_and_refuses_unpriced_calls() {
         };
         let checked = config::check(&[source]);
         assert!(
-            checked.problems.iter().all(|problem| !problem.message.contains("emergency")),
+            checked
+                .problems
+                .iter()
+                .all(|problem| !problem.message.contains("emergency")),
             "{:?}",
             checked.problems
         );
         assert!(
-            checked.resources.iter().any(|resource| resource.kind() == trunk::Kind::Emergency),
+            checked
+                .resources
+                .iter()
+                .any(|resource| resource.kind() == trunk::Kind::Emergency),
             "{path:?}"
         );
         for resource in &checked.resources {

@@ -69,10 +69,14 @@ fn a_tenant_leaves_a_tenth_of_the_media_ports() {
     add_cafe(&ladder);
     let [shop, cafe, carrier] = peers(&ladder);
     let calls = connect(shop, carrier, 18);
-    shop.calls(NUMBER).receives(503).with("media.ports: the tenant's share");
+    shop.calls(NUMBER)
+        .receives(503)
+        .with("media.ports: the tenant's share");
 
     ladder.take_over();
-    shop.calls(NUMBER).receives(503).with("media.ports: the tenant's share");
+    shop.calls(NUMBER)
+        .receives(503)
+        .with("media.ports: the tenant's share");
     calls[0][0].hangs_up_on(calls[0][1]);
     connect(shop, carrier, 1);
     let [caller, callee] = connect(cafe, carrier, 1)[0];
@@ -86,7 +90,10 @@ fn a_tenant_gets_no_ports_for_further_streams_beyond_its_share() {
     add_cafe(&ladder);
     let [shop, cafe, carrier] = peers(&ladder);
     let [caller, callee] = connect(shop, carrier, 18)[0];
-    caller.request("INVITE").media("m=audio PORT RTP/AVP 8\nm=video 5000 RTP/AVP 31").send();
+    caller
+        .request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\nm=video 5000 RTP/AVP 31")
+        .send();
     callee.receives("INVITE").with("m=video 0 ");
     connect(cafe, carrier, 1);
 }
@@ -96,7 +103,9 @@ fn the_only_tenant_may_use_all_ports_but_the_emergency_reserve() {
     let ladder = cluster(few_ports);
     let [shop, _, carrier] = peers(&ladder);
     connect(shop, carrier, 20);
-    shop.calls(NUMBER).receives(503).with("media.ports: none is free");
+    shop.calls(NUMBER)
+        .receives(503)
+        .with("media.ports: none is free");
 }
 
 #[test]
@@ -105,7 +114,9 @@ fn a_tenant_leaves_a_tenth_of_the_nodes_calls() {
     add_cafe(&ladder);
     let [shop, cafe, carrier] = peers(&ladder);
     connect(shop, carrier, 9);
-    shop.calls(NUMBER).receives(503).with("overload.calls: the tenant's share");
+    shop.calls(NUMBER)
+        .receives(503)
+        .with("overload.calls: the tenant's share");
     ladder.wait(Duration::from_secs(1));
     connect(cafe, carrier, 1);
 }
@@ -121,7 +132,9 @@ fn a_tenant_leaves_a_tenth_of_the_nodes_unanswered_calls() {
         carrier.is_called().responds(180);
         caller.receives(180);
     }
-    shop.calls(NUMBER).receives(503).with("overload.unanswered_calls: the tenant's share");
+    shop.calls(NUMBER)
+        .receives(503)
+        .with("overload.unanswered_calls: the tenant's share");
     connect(cafe, carrier, 1);
 }
 
@@ -137,11 +150,20 @@ fn a_tenant_leaves_a_tenth_of_the_transcoded_calls_unless_it_is_the_only_one() {
         let [shop, cafe, carrier] = peers(&ladder);
         let transcode = |pbx| {
             let caller = Peer::invite(pbx, NUMBER).audio("9 101").send();
-            let callee = carrier.is_called().with("RTP/AVP 8 ").response(200).audio("8 101").send();
+            let callee = carrier
+                .is_called()
+                .with("RTP/AVP 8 ")
+                .response(200)
+                .audio("8 101")
+                .send();
             [caller, callee.is_acknowledged_by(caller)]
         };
         let calls: Vec<_> = (0..shop_calls).map(|_| transcode(shop)).collect();
-        shop.invite(NUMBER).audio("9 101").send().receives(503).with("media.transcoded_calls");
+        shop.invite(NUMBER)
+            .audio("9 101")
+            .send()
+            .receives(503)
+            .with("media.transcoded_calls");
         calls[0][0].hangs_up_on(calls[0][1]);
         transcode(shop);
         if has_cafe {
@@ -155,9 +177,14 @@ fn a_tenant_leaves_a_quarter_of_the_look_ups_at_a_host() {
     let ladder = cluster(|_| ());
     add_cafe(&ladder);
     for number in [SHOP, CAFE] {
-        ladder.set(&format!("number {number}"), "delivery = ['lookup:https://crm.example/route']");
+        ladder.set(
+            &format!("number {number}"),
+            "delivery = ['lookup:https://crm.example/route']",
+        );
     }
-    ladder.services().set_health(Service::Lookups, Health::Hanging);
+    ladder
+        .services()
+        .set_health(Service::Lookups, Health::Hanging);
     let [_, _, carrier] = peers(&ladder);
     for (number, calls, asked) in [(SHOP, 64, 48), (CAFE, 1, 1)] {
         for _ in 0..calls {
@@ -181,7 +208,13 @@ fn a_tenants_flood_is_shed_before_the_calls_of_others() {
         ladder.while_halted(others[0], || {
             ladder.while_halted(others[1], || {
                 for _ in 0..30 {
-                    let invite = || if is_inbound { carrier.invite(SHOP) } else { shop.invite(NUMBER) };
+                    let invite = || {
+                        if is_inbound {
+                            carrier.invite(SHOP)
+                        } else {
+                            shop.invite(NUMBER)
+                        }
+                    };
                     sent.extend((0..5).map(|_| invite().send()));
                     ladder.wait(Duration::from_millis(2));
                 }
@@ -207,21 +240,32 @@ fn a_tenants_calls_do_not_displace_the_trace_of_another_tenants_leg() {
     let [caller, callee] = connect(cafe, carrier, 1)[0];
     let id = ladder.api().only_call();
     caller.hangs_up_on(callee);
-    let trace = |id: &str| ladder.api().request("GET", &format!("/v1/trace/{id}"), "").body;
+    let trace = |id: &str| {
+        ladder
+            .api()
+            .request("GET", &format!("/v1/trace/{id}"), "")
+            .body
+    };
     let client = ladder.api().for_tenant("cafe");
     let own_trace = || client.get(&format!("/v1/trace/{id}"))["messages"].clone();
     ladder.wait(Duration::from_secs(1));
     let before = own_trace();
     let mut first_of_flood = None;
     for round in 0..300 {
-        let caller = shop.invite(NUMBER).with(&format!("X-Padding: {}", "x".repeat(5_000))).send();
+        let caller = shop
+            .invite(NUMBER)
+            .with(&format!("X-Padding: {}", "x".repeat(5_000)))
+            .send();
         let callee = carrier.answers(caller);
         if round == 5 {
             first_of_flood = Some(ladder.api().only_call());
         }
         caller.hangs_up_on(callee);
     }
-    assert!(!trace(&first_of_flood.unwrap()).contains("INVITE"), "the buffer has turned over");
+    assert!(
+        !trace(&first_of_flood.unwrap()).contains("INVITE"),
+        "the buffer has turned over"
+    );
     assert!(before.to_string().contains("BYE"), "{before}");
     assert_eq!(own_trace(), before);
 }
@@ -246,8 +290,11 @@ fn a_tenant_leaves_a_quarter_of_the_registers_that_wait_for_their_commit() {
         });
     });
     sent.pop().unwrap().receives(200);
-    let refused =
-        sent.iter().filter(|register| register.next().is_some_and(|response| response.name() == "503"));
+    let refused = sent.iter().filter(|register| {
+        register
+            .next()
+            .is_some_and(|response| response.name() == "503")
+    });
     assert_eq!(refused.count(), 1_100 - 750);
 }
 
@@ -255,7 +302,11 @@ fn a_tenant_leaves_a_quarter_of_the_registers_that_wait_for_their_commit() {
 fn a_tenant_reads_no_name_of_the_staff_in_entries_from_before_an_upgrade() {
     let ladder = Ladder::with_versions(1, &customer("shop", SHOP, "192.0.2.1"), [15; 3]);
     let shop = ladder.api().for_tenant("shop");
-    assert_eq!(shop.request("PUT", "/v1/blocklists/callers/+49*", "").status, 200);
+    assert_eq!(
+        shop.request("PUT", "/v1/blocklists/callers/+49*", "")
+            .status,
+        200
+    );
     let audit = shop.get("/v1/audit");
     let authors: Vec<_> = audit["items"]
         .as_array()

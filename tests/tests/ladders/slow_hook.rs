@@ -16,8 +16,13 @@ fn cloud(pbx: &str) -> Ladder {
          [[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1:5060']"
     );
     let ladder = Ladder::configured(1, &resources, |mut config| {
-        let network = HomeNetwork { has_hook: true, ..HomeNetwork::default() };
-        config.home_networks.insert(config.floating[0].name.clone(), network);
+        let network = HomeNetwork {
+            has_hook: true,
+            ..HomeNetwork::default()
+        };
+        config
+            .home_networks
+            .insert(config.floating[0].name.clone(), network);
         config
     });
     ladder.delay_hook(HOOK);
@@ -36,8 +41,15 @@ fn call(ladder: &Ladder) -> (Leg<'_>, Leg<'_>) {
 #[track_caller]
 fn is_offered<'a>(ladder: &Ladder, leg: Leg<'a>) -> Leg<'a> {
     let (invite, holder) = (leg.within(3).receives("INVITE").last(), ladder.holder());
-    assert_eq!((invite.source().ip(), invite.media().ip()), (node_sip(holder), node_media(holder)));
-    assert!(invite.uri_in("Contact").contains(&format!("{}:5060", node_sip(holder))));
+    assert_eq!(
+        (invite.source().ip(), invite.media().ip()),
+        (node_sip(holder), node_media(holder))
+    );
+    assert!(
+        invite
+            .uri_in("Contact")
+            .contains(&format!("{}:5060", node_sip(holder)))
+    );
     leg
 }
 
@@ -58,7 +70,11 @@ fn audio_is_back_long_before_the_address_arrives() {
     a.talks_with(b).receives_nothing(0);
     b.hangs_up_on(a);
     ladder.all_is_over_and_recorded(1);
-    assert!(ladder.record()["events"].to_string().contains("moved-to-node-address"));
+    assert!(
+        ladder.record()["events"]
+            .to_string()
+            .contains("moved-to-node-address")
+    );
 }
 
 #[test]
@@ -92,7 +108,11 @@ fn a_leg_that_refuses_stays_on_the_floating_address() {
         is_offered(&ladder, b).responds(200).receives("ACK");
         ladder.wait(HOOK);
         b.talks_with(a).sends_audio([vec![0xd5; 160]]);
-        assert_eq!(a.packets().last().map(|it| it.source.ip()), Some(HOME), "after {status}");
+        assert_eq!(
+            a.packets().last().map(|it| it.source.ip()),
+            Some(HOME),
+            "after {status}"
+        );
         b.hangs_up_on(a);
         assert_eq!(a.last().source().ip(), HOME);
         ladder.all_is_over_and_recorded(1);
@@ -128,7 +148,11 @@ fn a_leg_that_takes_no_reinvite_is_not_offered_one() {
 #[test]
 fn a_leg_behind_nat_is_not_offered_another_address() {
     let ladder = cloud("");
-    let a = ladder.udp("192.0.2.1").invite(NUMBER).with("Contact: <sip:pbx@192.168.1.9:5060>").send();
+    let a = ladder
+        .udp("192.0.2.1")
+        .invite(NUMBER)
+        .with("Contact: <sip:pbx@192.168.1.9:5060>")
+        .send();
     let b = ladder.udp("198.51.100.1").answers(a);
     a.talks_with(b);
     ladder.kill(ladder.holder());

@@ -15,7 +15,10 @@ fn with_number(seed: u64) -> Ladder {
         "[emergency]\nnumbers = ['112']\ngateways = ['first']\n[[tenant]]\nname = 'house'\n[[tenant]]\nname = 'barn'\n\
          [[number]]\ne164 = '{OWN}'\ntrunk = 'pbx'"
     ));
-    ladder.set("trunk pbx", "tenant = 'house'\ndelivery.targets = ['sip:192.0.2.1:5060']");
+    ladder.set(
+        "trunk pbx",
+        "tenant = 'house'\ndelivery.targets = ['sip:192.0.2.1:5060']",
+    );
     ladder
 }
 
@@ -30,7 +33,9 @@ fn a_suspension_ends_calls_only_with_hang_up_and_never_an_emergency_call() {
 
     ladder.set("tenant house", "suspended = true");
     a.receives_nothing(2);
-    pbx.calls(NUMBER).receives(403).with("tenant house is suspended");
+    pbx.calls(NUMBER)
+        .receives(403)
+        .with("tenant house is suspended");
     carrier.calls(OWN).receives(480);
     let help = pbx.calls("112");
     let service = carrier.answers(help);
@@ -64,12 +69,20 @@ fn a_call_is_ended_by_the_node_that_takes_it_over() {
 }
 
 fn block(ladder: &Ladder, tenant: Option<&str>, kind: ListKind, entry: &str) {
-    let list = ListId { tenant: tenant.and_then(|it| Name::new(it).ok()), kind };
-    let change =
-        ListChange { list, add: Pattern::parse(entry, None).into_iter().collect(), remove: Vec::new() };
+    let list = ListId {
+        tenant: tenant.and_then(|it| Name::new(it).ok()),
+        kind,
+    };
+    let change = ListChange {
+        list,
+        add: Pattern::parse(entry, None).into_iter().collect(),
+        remove: Vec::new(),
+    };
     ladder.at(ladder.holder(), |node| {
         let node = node.clone();
-        drop(tokio::spawn(async move { node.cluster().change_blocklist(change).await }));
+        drop(tokio::spawn(async move {
+            node.cluster().change_blocklist(change).await
+        }));
     });
     ladder.wait(Duration::from_millis(500));
 }
@@ -87,7 +100,9 @@ fn block_lists_hold_for_their_tenant_after_a_takeover() {
     block(&ladder, None, ListKind::Destinations, "+882*");
     ladder.take_over();
     carrier.calls(OWN).receives(603).with("blocklist.callers");
-    pbx.calls("+88212345678").receives(403).with("blocklist.destinations");
+    pbx.calls("+88212345678")
+        .receives(403)
+        .with("blocklist.destinations");
 
     // The global list of callers also stops our own trunks.
     block(&ladder, None, ListKind::Callers, "+14155551234");

@@ -9,7 +9,8 @@ use node::NodeConfig;
 use passport::{Attestation, Authorities, Claims, Diversion, Signer};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
-    CrlDistributionPoint, CustomExtension, IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+    CrlDistributionPoint, CustomExtension, IsCa, KeyIdMethod, KeyPair, RevokedCertParams,
+    date_time_ymd,
 };
 use serde_json::Value;
 use tests::ladder::{Draft, Ladder, Leg, Message, Peer};
@@ -52,15 +53,23 @@ impl Network {
     fn new() -> Network {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a CA");
+        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"))
+            .expect("a CA");
         let authorities = Arc::new(Authorities::read(ca.pem().as_bytes()).expect("a CA"));
         let ladder = Ladder::configured(1, RESOURCES, |it| NodeConfig {
             authorities: Some(authorities.clone()),
             ..it
         });
-        ladder.outside().page("stir.pem", &KeyPair::generate().expect("a key").serialize_pem());
+        ladder.outside().page(
+            "stir.pem",
+            &KeyPair::generate().expect("a key").serialize_pem(),
+        );
         ladder.add("[stir]\nkey = 'stir.pem'\ncertificate_url = 'https://ours.example/sti.pem'");
-        let network = Network { theirs: publish(&ladder, &ca, THEIR_URL, 1), ladder, ca };
+        let network = Network {
+            theirs: publish(&ladder, &ca, THEIR_URL, 1),
+            ladder,
+            ca,
+        };
         network.revoke(&[]);
         network
     }
@@ -87,13 +96,23 @@ impl Network {
             revoked_certs: serials.iter().map(entry).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        self.ladder
-            .outside()
-            .page(CRL_URL, &list.signed_by(&self.ca).and_then(|it| it.pem()).expect("a CRL"));
+        self.ladder.outside().page(
+            CRL_URL,
+            &list
+                .signed_by(&self.ca)
+                .and_then(|it| it.pem())
+                .expect("a CRL"),
+        );
     }
 
     fn shaken(&self, signer: &Signer, attestation: Attestation, dest: &str) -> String {
-        let claims = Claims { attestation, orig: CALLER, dest, iat: self.ladder.seconds(), origid: "x" };
+        let claims = Claims {
+            attestation,
+            orig: CALLER,
+            dest,
+            iat: self.ladder.seconds(),
+            origid: "x",
+        };
         format!("Identity: {}", signer.sign(&claims).expect("a token"))
     }
 
@@ -103,7 +122,12 @@ impl Network {
     }
 
     fn div(&self, signer: &Signer, div: &str, dest: &str) -> String {
-        let claims = Diversion { orig: CALLER, div, dest, iat: self.ladder.seconds() };
+        let claims = Diversion {
+            orig: CALLER,
+            div,
+            dest,
+            iat: self.ladder.seconds(),
+        };
         format!("Identity: {}", signer.divert(&claims).expect("a token"))
     }
 
@@ -112,19 +136,35 @@ impl Network {
         let verstat = verstat(&refused(call.send(), pbx));
         let record = self.ladder.record();
         assert_eq!(record["verstat"], verstat);
-        (verstat, record["warnings"][0].as_str().unwrap_or_default().replace("identity.stir: ", ""))
+        (
+            verstat,
+            record["warnings"][0]
+                .as_str()
+                .unwrap_or_default()
+                .replace("identity.stir: ", ""),
+        )
     }
 }
 
 /// Publishes the certificate of a new key for the carrier 709J.
 fn publish(ladder: &Ladder, ca: &CertifiedIssuer<'_, KeyPair>, url: &str, serial: u64) -> Signer {
-    let (key, mut params) = (KeyPair::generate().expect("a key"), CertificateParams::default());
+    let (key, mut params) = (
+        KeyPair::generate().expect("a key"),
+        CertificateParams::default(),
+    );
     let carrier = b"\x30\x08\xA0\x06\x16\x04709J".to_vec();
-    params.custom_extensions =
-        vec![CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 26], carrier)];
-    params.crl_distribution_points = vec![CrlDistributionPoint { uris: vec![CRL_URL.to_owned()] }];
+    params.custom_extensions = vec![CustomExtension::from_oid_content(
+        &[1, 3, 6, 1, 5, 5, 7, 1, 26],
+        carrier,
+    )];
+    params.crl_distribution_points = vec![CrlDistributionPoint {
+        uris: vec![CRL_URL.to_owned()],
+    }];
     params.serial_number = Some(serial.into());
-    ladder.outside().page(url, &params.signed_by(&key, ca).expect("a certificate").pem());
+    ladder.outside().page(
+        url,
+        &params.signed_by(&key, ca).expect("a certificate").pem(),
+    );
     Signer::new(key.serialize_pem().as_bytes(), url).expect("a key")
 }
 
@@ -136,18 +176,27 @@ fn refused(caller: Leg<'_>, callee: Peer<'_>) -> Message {
 }
 
 fn verstat(invite: &Message) -> String {
-    invite.user_in("P-Asserted-Identity").split(";verstat=").nth(1).unwrap_or_default().to_owned()
+    invite
+        .user_in("P-Asserted-Identity")
+        .split(";verstat=")
+        .nth(1)
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Each token as `host of its certificate: level or diverting number > called number`.
 fn tokens(invite: &Message) -> Vec<String> {
     let describe = |value: &str| {
         let part = |place| {
-            let json = BASE64.decode(value.split('.').nth(place).expect("a part")).expect("base64");
+            let json = BASE64
+                .decode(value.split('.').nth(place).expect("a part"))
+                .expect("base64");
             serde_json::from_slice::<Value>(&json).expect("JSON")
         };
         let (header, claims) = (part(0), part(1));
-        let host = header["x5u"].as_str().and_then(|url| url.split(['/', '.']).nth(2));
+        let host = header["x5u"]
+            .as_str()
+            .and_then(|url| url.split(['/', '.']).nth(2));
         let parts = [
             host,
             claims["attest"].as_str().or(claims["div"]["tn"].as_str()),
@@ -156,7 +205,11 @@ fn tokens(invite: &Message) -> Vec<String> {
         let [host, what, dest] = parts.map(Option::unwrap_or_default);
         format!("{host}: {what} > {dest}")
     };
-    invite.headers("Identity").into_iter().map(describe).collect()
+    invite
+        .headers("Identity")
+        .into_iter()
+        .map(describe)
+        .collect()
 }
 
 fn result(verstat: &str, warning: &str) -> (String, String) {
@@ -177,30 +230,59 @@ fn a_call_to_a_carrier_is_signed_in_e164_or_keeps_its_signature() {
     );
 
     net.ladder.set("trunk pbx", "identity.on_foreign = 'pass'");
-    assert_eq!(sent(pbx.invite(OTHER).with(&net.signed(OTHER))), ["theirs: A > 12065550300"]);
+    assert_eq!(
+        sent(pbx.invite(OTHER).with(&net.signed(OTHER))),
+        ["theirs: A > 12065550300"]
+    );
     let diverted = ["theirs: A > 12065550201", "ours: 12065550201 > 12065550300"];
-    assert_eq!(sent(pbx.invite(OTHER).with(&net.signed(OURS))), diverted, "the PBX forwards");
+    assert_eq!(
+        sent(pbx.invite(OTHER).with(&net.signed(OURS))),
+        diverted,
+        "the PBX forwards"
+    );
     assert_eq!(
         sent(pbx.invite(OTHER).with(&net.signed("+12065550202"))),
         ["ours: B > 12065550300"],
         "not its number"
     );
     let iat = net.ladder.seconds() - 62;
-    let stale =
-        net.theirs.sign(&Claims { attestation: Attestation::A, orig: CALLER, dest: OTHER, iat, origid: "x" });
+    let stale = net.theirs.sign(&Claims {
+        attestation: Attestation::A,
+        orig: CALLER,
+        dest: OTHER,
+        iat,
+        origid: "x",
+    });
     let stale = format!("Identity: {}", stale.unwrap());
-    assert_eq!(sent(pbx.invite(OTHER).with(&stale)), ["ours: B > 12065550300"]);
+    assert_eq!(
+        sent(pbx.invite(OTHER).with(&stale)),
+        ["ours: B > 12065550300"]
+    );
 
-    net.ladder.set("trunk pbx", "redirect.follow = true\nredirect.untrusted = 'reauthorize'");
+    net.ladder.set(
+        "trunk pbx",
+        "redirect.follow = true\nredirect.untrusted = 'reauthorize'",
+    );
     let caller = carrier.invite(OURS).with(&net.signed(OURS)).send();
-    pbx.is_called().response(302).with(&format!("Contact: <sip:{OTHER}@sip.example.net>")).send();
-    assert_eq!(tokens(&refused(caller, carrier)), diverted, "the PBX redirects");
+    pbx.is_called()
+        .response(302)
+        .with(&format!("Contact: <sip:{OTHER}@sip.example.net>"))
+        .send();
+    assert_eq!(
+        tokens(&refused(caller, carrier)),
+        diverted,
+        "the PBX redirects"
+    );
 
-    net.ladder
-        .add(&format!("[[number]]\ne164 = '+12065550203'\ntrunk = 'pbx'\ndelivery = ['number:{OTHER}']"));
+    net.ladder.add(&format!(
+        "[[number]]\ne164 = '+12065550203'\ntrunk = 'pbx'\ndelivery = ['number:{OTHER}']"
+    ));
     let forwarded = || carrier.invite("+12065550203");
     let diverted = ["theirs: A > 12065550203", "ours: 12065550203 > 12065550300"];
-    assert_eq!(sent(forwarded().with(&net.signed("+12065550203"))), diverted);
+    assert_eq!(
+        sent(forwarded().with(&net.signed("+12065550203"))),
+        diverted
+    );
     assert_eq!(sent(forwarded()), ["ours: C > 12065550300"]);
 }
 
@@ -213,21 +295,34 @@ fn a_forwarded_call_passes_by_its_chain_of_tokens() {
     let to_first = format!("To: <sip:{OTHER}@sip.example.net>");
     let div = net.div(&net.theirs, OTHER, OURS);
     assert_eq!(net.verified(first().and(&div), pbx), result(PASSED, ""));
-    assert_eq!(net.verified(first().and(&div).with(&to_first), pbx), result(PASSED, ""));
-    let expected = result("No-TN-Validation", "the call was forwarded without a div token");
+    assert_eq!(
+        net.verified(first().and(&div).with(&to_first), pbx),
+        result(PASSED, "")
+    );
+    let expected = result(
+        "No-TN-Validation",
+        "the call was forwarded without a div token",
+    );
     assert_eq!(net.verified(first().with(&to_first), pbx), expected);
     let gap = net.div(&net.theirs, "+12065550301", OURS);
     assert_eq!(
         net.verified(first().and(&gap), pbx),
         result("TN-Validation-Failed", "it is for another called number")
     );
-    let forger = Signer::new(KeyPair::generate().unwrap().serialize_pem().as_bytes(), THEIR_URL).unwrap();
+    let forger = Signer::new(
+        KeyPair::generate().unwrap().serialize_pem().as_bytes(),
+        THEIR_URL,
+    )
+    .unwrap();
     let forged = net.div(&forger, OTHER, OURS);
     assert_eq!(
         net.verified(first().and(&forged), pbx),
         result("TN-Validation-Failed", "its signature is wrong")
     );
-    assert_eq!(net.verified(first().and(&forged).and(&div), pbx), result(PASSED, ""));
+    assert_eq!(
+        net.verified(first().and(&forged).and(&div), pbx),
+        result(PASSED, "")
+    );
 }
 
 #[test]
@@ -235,13 +330,21 @@ fn certificates_and_crls_are_cached_and_renewed() {
     let net = Network::new();
     let ([carrier, pbx], outside) = (net.peers(), net.ladder.outside());
     let call = |signer: &Signer| {
-        net.verified(carrier.invite(OURS).with(&net.shaken(signer, Attestation::A, OURS)), pbx)
+        net.verified(
+            carrier
+                .invite(OURS)
+                .with(&net.shaken(signer, Attestation::A, OURS)),
+            pbx,
+        )
     };
     let retry = || net.ladder.wait(Duration::from_secs(10));
     outside.page(CRL_URL, "<html>");
     assert_eq!(
         call(&net.theirs),
-        result(PASSED, "no current CRL from https://pa.example/crl: it is no CRL in DER or PEM form")
+        result(
+            PASSED,
+            "no current CRL from https://pa.example/crl: it is no CRL in DER or PEM form"
+        )
     );
     assert_eq!(outside.fetched(), [THEIR_URL, CRL_URL]);
 
@@ -250,21 +353,38 @@ fn certificates_and_crls_are_cached_and_renewed() {
     retry();
     assert_eq!(call(&net.theirs).0, PASSED);
     assert_eq!(outside.fetched(), [CRL_URL]);
-    assert_eq!(call(&net.theirs), result("TN-Validation-Failed", "its certificate is revoked"));
+    assert_eq!(
+        call(&net.theirs),
+        result("TN-Validation-Failed", "its certificate is revoked")
+    );
 
     let renewed = publish(&net.ladder, &net.ca, THEIR_URL, 2);
     retry();
     assert_eq!(call(&renewed), result(PASSED, ""));
     outside.fetched();
     retry();
-    assert_eq!((call(&renewed), outside.fetched()), (result(PASSED, ""), Vec::new()));
+    assert_eq!(
+        (call(&renewed), outside.fetched()),
+        (result(PASSED, ""), Vec::new())
+    );
 
     let key = KeyPair::generate().unwrap().serialize_pem();
     let at = |url| Signer::new(key.as_bytes(), url).unwrap();
-    let unfetched = |why| result("No-TN-Validation", &format!("its certificate can't be fetched: {why}"));
-    assert_eq!(call(&at("http://theirs.example/sti.pem")), unfetched("its URL is not https"));
+    let unfetched = |why| {
+        result(
+            "No-TN-Validation",
+            &format!("its certificate can't be fetched: {why}"),
+        )
+    };
+    assert_eq!(
+        call(&at("http://theirs.example/sti.pem")),
+        unfetched("its URL is not https")
+    );
     assert!(outside.fetched().is_empty());
-    assert_eq!(call(&at("https://late.example/sti.pem")), unfetched("there is none"));
+    assert_eq!(
+        call(&at("https://late.example/sti.pem")),
+        unfetched("there is none")
+    );
     let late = publish(&net.ladder, &net.ca, "https://late.example/sti.pem", 3);
     retry();
     assert_eq!(call(&late), result(PASSED, ""));
@@ -276,17 +396,32 @@ fn a_pbx_gets_the_level_of_a_signature_or_of_a_trusted_carrier() {
     let [carrier, pbx] = net.peers();
     let shown = |call: Draft<'_>| {
         let invite = refused(call.send(), pbx);
-        format!("{} {:?}", verstat(&invite), invite.headers("Attestation-Info"))
+        format!(
+            "{} {:?}",
+            verstat(&invite),
+            invite.headers("Attestation-Info")
+        )
     };
     let asserted = format!("P-Asserted-Identity: <sip:{CALLER};verstat={PASSED}@carrier.example>");
-    let claimed = || carrier.invite(OURS).with(&asserted).with("Attestation-Info: A");
+    let claimed = || {
+        carrier
+            .invite(OURS)
+            .with(&asserted)
+            .with("Attestation-Info: A")
+    };
     let signed = || claimed().with(&net.shaken(&net.theirs, Attestation::C, OURS));
     assert_eq!(shown(claimed()), "No-TN-Validation []");
-    net.ladder.set("gateway carrier", "identity.trust_verstat = true");
+    net.ladder
+        .set("gateway carrier", "identity.trust_verstat = true");
     assert_eq!(shown(claimed()), "TN-Validation-Passed [\"A\"]");
-    assert_eq!(shown(signed()), "TN-Validation-Passed [\"C\"]", "the signature counts for more");
+    assert_eq!(
+        shown(signed()),
+        "TN-Validation-Passed [\"C\"]",
+        "the signature counts for more"
+    );
     assert_eq!(shown(signed().with("Privacy: id")), " []");
-    net.ladder.set("trunk pbx", "identity.show_attestation = 'only_a'");
+    net.ladder
+        .set("trunk pbx", "identity.show_attestation = 'only_a'");
     assert_eq!(shown(signed()), "No-TN-Validation [\"C\"]");
     assert_eq!(shown(claimed()), "TN-Validation-Passed [\"A\"]");
 }
@@ -298,14 +433,25 @@ fn a_caller_gets_100_while_a_certificate_is_fetched_and_its_call_outlives_the_no
     let [carrier, pbx] = net.peers();
     net.ladder.outside().delay_pages(Duration::from_millis(700));
     let trying = |serial: u64| {
-        let signer = publish(&net.ladder, &net.ca, &format!("https://slow.example/{serial}.pem"), serial);
-        let caller = carrier.invite(OURS).with(&net.shaken(&signer, Attestation::B, OURS)).send();
+        let signer = publish(
+            &net.ladder,
+            &net.ca,
+            &format!("https://slow.example/{serial}.pem"),
+            serial,
+        );
+        let caller = carrier
+            .invite(OURS)
+            .with(&net.shaken(&signer, Attestation::B, OURS))
+            .send();
         net.ladder.wait(Duration::from_millis(190));
         assert!(caller.is_trying());
         caller
     };
     let invite = refused(trying(2), pbx);
-    assert_eq!((&*verstat(&invite), invite.header("Attestation-Info")), (PASSED, "B"));
+    assert_eq!(
+        (&*verstat(&invite), invite.header("Attestation-Info")),
+        (PASSED, "B")
+    );
     let record = net.ladder.record();
     assert_eq!([&record["verstat"], &record["attestation"]], [PASSED, "B"]);
 

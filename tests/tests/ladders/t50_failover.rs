@@ -7,7 +7,8 @@ use super::{NUMBER, cluster};
 fn kw6_a_full_trunk_fails_over() {
     let ladder = cluster(4);
     ladder.set("gateway first", "concurrent = 1");
-    let [pbx, first, second] = ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at));
+    let [pbx, first, second] =
+        ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at));
     let a = pbx.calls(NUMBER);
     let b = first.answers(a);
     ladder.take_over();
@@ -23,7 +24,8 @@ fn kw6_a_full_trunk_fails_over() {
 #[test]
 fn a_trunk_that_is_not_full_does_not_fail_over() {
     let ladder = cluster(5);
-    let [pbx, first, second] = ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at));
+    let [pbx, first, second] =
+        ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at));
     first.answers(pbx.calls(NUMBER));
     first.answers(pbx.calls(NUMBER));
     second.is_not_called();

@@ -17,7 +17,9 @@ fn partition_during_a_hold() {
     ladder.wait(Duration::from_secs(1));
     ladder.isolate(first);
     ladder.wait(Duration::from_millis(400));
-    a.request("INVITE").media("m=audio PORT RTP/AVP 8\na=sendonly").send();
+    a.request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\na=sendonly")
+        .send();
     b.within(8).receives("INVITE").with("a=sendonly").answers(a);
     a.with("a=recvonly");
     assert_ne!(ladder.holder(), first);

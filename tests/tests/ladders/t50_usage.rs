@@ -23,9 +23,21 @@ const TARIFFS: &str = "
     rates = [{ prefix = '+31', per_minute = '0.00413' }]";
 
 fn usage(ladder: &Ladder, node: u64, by: Dimension) -> Vec<Figures> {
-    let query = UsageQuery { by: vec![by], with_cost: true, ..UsageQuery::default() };
-    let report = ladder.at(node, |it| it.cluster().usage(&query, it.cluster().read(State::cdrs_made)));
-    report.expect("the node has all records").rows.iter().map(|row| row.figures).collect()
+    let query = UsageQuery {
+        by: vec![by],
+        with_cost: true,
+        ..UsageQuery::default()
+    };
+    let report = ladder.at(node, |it| {
+        it.cluster()
+            .usage(&query, it.cluster().read(State::cdrs_made))
+    });
+    report
+        .expect("the node has all records")
+        .rows
+        .iter()
+        .map(|row| row.figures)
+        .collect()
 }
 
 /// Of each ten calls, the first carrier completes six and is busy for one, and the second completes three.
@@ -38,10 +50,15 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
         "trunk pbx",
         "tenant = 'shop'\ntariff = 'price'\nlimits.per_minute = 1000\nlimits.concurrent = 20",
     );
-    ["gateway first", "gateway second"].into_iter().for_each(|it| ladder.set(it, "tariff = 'cost'"));
+    ["gateway first", "gateway second"]
+        .into_iter()
+        .for_each(|it| ladder.set(it, "tariff = 'cost'"));
     let peers = ["192.0.2.1", "198.51.100.1", "198.51.100.2"];
-    let [pbx, first, second] =
-        peers.map(|at| ladder.udp(at).answers_by_itself(&["OPTIONS", "OPTIONS in a dialog"]));
+    let [pbx, first, second] = peers.map(|at| {
+        ladder
+            .udp(at)
+            .answers_by_itself(&["OPTIONS", "OPTIONS in a dialog"])
+    });
     for round in 0..rounds {
         let busy = pbx.calls(NUMBER);
         first.is_called().responds(486);
@@ -53,7 +70,9 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
             }
             (a, if n % 3 == 0 { second } else { first }.answers(a))
         });
-        (1..=3).for_each(|node| _ = ladder.at(node, |it| it.cluster().tend_cdrs(Retention::default())));
+        (1..=3).for_each(|node| {
+            _ = ladder.at(node, |it| it.cluster().tend_cdrs(Retention::default()))
+        });
         let dies = (round % tests::length(2, 10) == 1).then(|| ladder.holder());
         dies.inspect(|_| ladder.take_over());
         ladder.wait(Duration::from_millis(round * 170 % 3_000));
@@ -69,13 +88,33 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
         records.iter().filter_map(|record| one(&record[key])).sum()
     };
     let expected = ["billed_s", "amount", "cost", "cost_billed_s", "duration_ms"].map(sum);
-    assert!(records.len() as u64 == 10 * rounds && expected.iter().all(|it| *it > 0), "{expected:?}");
+    assert!(
+        records.len() as u64 == 10 * rounds && expected.iter().all(|it| *it > 0),
+        "{expected:?}"
+    );
     for node in 1..=3 {
-        let [it] = usage(&ladder, node, Dimension::Tenant)[..] else { panic!("one tenant, one currency") };
+        let [it] = usage(&ladder, node, Dimension::Tenant)[..] else {
+            panic!("one tenant, one currency")
+        };
         assert_eq!((it.calls, it.answered), (10 * rounds, 9 * rounds));
-        assert_eq!([it.billed_s, it.amount, it.cost, it.cost_billed_s, it.duration_ms], expected);
+        assert_eq!(
+            [
+                it.billed_s,
+                it.amount,
+                it.cost,
+                it.cost_billed_s,
+                it.duration_ms
+            ],
+            expected
+        );
         let gateways = usage(&ladder, node, Dimension::Gateway);
-        let attempts: Vec<_> = gateways.iter().map(|it| (it.attempts_answered, it.attempts)).collect();
-        assert_eq!(attempts, [(6 * rounds, 10 * rounds), (3 * rounds, 3 * rounds)]);
+        let attempts: Vec<_> = gateways
+            .iter()
+            .map(|it| (it.attempts_answered, it.attempts))
+            .collect();
+        assert_eq!(
+            attempts,
+            [(6 * rounds, 10 * rounds), (3 * rounds, 3 * rounds)]
+        );
     }
 }

@@ -15,7 +15,11 @@ fn peers(ladder: &Ladder) -> [Peer<'_>; 3] {
     let proxy = |name, address: &str| {
         ladder.outside().host(name, address);
         ladder
-            .tls_as(&format!("{address}:5061"), &[PROXY, "*.pstnhub.microsoft.com"], Some(Ca::Public))
+            .tls_as(
+                &format!("{address}:5061"),
+                &[PROXY, "*.pstnhub.microsoft.com"],
+                Some(Ca::Public),
+            )
             .named(USER)
     };
     [
@@ -27,7 +31,9 @@ fn peers(ladder: &Ladder) -> [Peer<'_>; 3] {
 
 /// An INVITE of a Teams user to the SBC of this name, with the key lifetime and the attributes of a media processor.
 fn from_teams<'a>(teams: Peer<'a>, sbc: &str) -> Draft<'a> {
-    let invite = teams.invite(FAR).uri(&format!("sip:{FAR}@{sbc}:443;user=phone;transport=tls"));
+    let invite = teams
+        .invite(FAR)
+        .uri(&format!("sip:{FAR}@{sbc}:443;user=phone;transport=tls"));
     invite
         .with(&format!("From: <sip:{USER}@{PROXY}:5061;user=phone>;tag=1"))
         .with("Contact: <sip:api-du-a-euwe.pstnhub.microsoft.com:443;x-i=1>")
@@ -66,20 +72,37 @@ fn options_go_both_ways_and_ours_have_the_name_in_contact() {
 fn a_call_to_teams_has_the_name_a_plus_and_srtp_and_outlives_its_node() {
     let ladder = Ladder::example("teams");
     let [teams, _, carrier] = peers(&ladder);
-    let a = carrier.invite(USER).with("Diversion: <sip:+31207777777@198.51.100.10>;reason=no-answer").send();
+    let a = carrier
+        .invite(USER)
+        .with("Diversion: <sip:+31207777777@198.51.100.10>;reason=no-answer")
+        .send();
     let b = teams.is_called();
     let invite = b.first();
-    assert!(invite.uri().starts_with(&format!("sip:{USER}@{PROXY}:5061;")), "{invite:?}");
+    assert!(
+        invite
+            .uri()
+            .starts_with(&format!("sip:{USER}@{PROXY}:5061;")),
+        "{invite:?}"
+    );
     assert!(invite.uri().contains(";user=phone"), "{invite:?}");
     assert_eq!(
         (invite.header("Contact"), invite.uri_in("From")),
         (CONTACT, "sip:+14155551234@sbc.example.net;user=phone")
     );
-    invite.has("History-Info: <sip:+31207777777@").lacks("Diversion");
-    invite.has("RTP/SAVP").has("AES_CM_128_HMAC_SHA1_80").has("NOTIFY").lacks("REFER").lacks("sips:");
+    invite
+        .has("History-Info: <sip:+31207777777@")
+        .lacks("Diversion");
+    invite
+        .has("RTP/SAVP")
+        .has("AES_CM_128_HMAC_SHA1_80")
+        .has("NOTIFY")
+        .lacks("REFER")
+        .lacks("sips:");
     // Each of the user's devices rings with a tag of its own.
     for device in ["desk", "mobile"] {
-        b.response(180).with(&format!("To: {};tag={device}", invite.header("To"))).send();
+        b.response(180)
+            .with(&format!("To: {};tag={device}", invite.header("To")))
+            .send();
         a.receives(180);
     }
     b.answers(a).talks_with(a);
@@ -106,13 +129,22 @@ fn the_name_selects_the_trunk_and_other_customers_of_microsoft_are_refused() {
     let ladder = Ladder::example("teams");
     ladder.add("[[trunk]]\nname = 'other'\nprofile = 'teams'\ndefault_caller_id = '+31209999999'\ntls.contact_name = 'other.example.net'");
     let [teams, _, carrier] = peers(&ladder);
-    from_teams(teams, "stranger.example.org").send().receives(403).with("tls.requires_contact_name");
+    from_teams(teams, "stranger.example.org")
+        .send()
+        .receives(403)
+        .with("tls.requires_contact_name");
     let neighbour = ladder.tls_as("52.114.75.9:5061", &["vm.example.org"], None);
-    from_teams(neighbour, "sbc.example.net").send().receives(403).with("tls.peer_names");
+    from_teams(neighbour, "sbc.example.net")
+        .send()
+        .receives(403)
+        .with("tls.peer_names");
     for (name, trunk) in [("other.example.net", "other"), ("sbc.example.net", "teams")] {
         let a = from_teams(teams, name).send();
         let b = carrier.answers(a);
-        assert_eq!(a.last().header("Contact"), format!("<sip:{name}:443;transport=tls>"));
+        assert_eq!(
+            a.last().header("Contact"),
+            format!("<sip:{name}:443;transport=tls>")
+        );
         a.hangs_up_on(b);
         assert_eq!(ladder.record()["trunk"], trunk);
     }
@@ -123,13 +155,22 @@ fn hold_is_inactive_and_a_reinvite_without_sdp_resumes_with_an_offer() {
     let ladder = Ladder::example("teams");
     let [teams, _, carrier] = peers(&ladder);
     let (a, b) = to_teams(carrier, teams);
-    a.request("INVITE").media("m=audio PORT RTP/AVP 8\na=sendonly").send();
-    b.receives("INVITE").last().has("a=inactive").lacks("sendonly");
+    a.request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\na=sendonly")
+        .send();
+    b.receives("INVITE")
+        .last()
+        .has("a=inactive")
+        .lacks("sendonly");
     b.answers(a);
     a.last().has("a=inactive");
 
     a.request("INVITE").body("").send();
-    b.receives("INVITE").last().has("a=sendrecv").has("a=crypto").lacks("inactive");
+    b.receives("INVITE")
+        .last()
+        .has("a=sendrecv")
+        .has("a=crypto")
+        .lacks("inactive");
     b.responds(200).receives("ACK");
     a.receives(200).last().has("m=audio").lacks("inactive");
     a.request("ACK").audio("8").send();
@@ -167,8 +208,16 @@ fn a_caller_that_requires_100rel_answers_in_its_prack() {
     let a = carrier.invite(USER).body("").with("Require: 100rel").send();
     let b = teams.is_called();
     b.response(183).srtp().send();
-    let rack = format!("RAck: {} 1 INVITE", a.receives(183).with("m=audio").last().header("RSeq"));
-    a.request("PRACK").with(&rack).audio("8 101").send().receives(200).talks_with(b);
+    let rack = format!(
+        "RAck: {} 1 INVITE",
+        a.receives(183).with("m=audio").last().header("RSeq")
+    );
+    a.request("PRACK")
+        .with(&rack)
+        .audio("8 101")
+        .send()
+        .receives(200)
+        .talks_with(b);
     b.answers(a).talks_with(a).hangs_up_on(a);
 }
 
@@ -181,6 +230,10 @@ fn a_busy_datacenter_is_left_for_the_next_and_a_declined_call_is_not_retried() {
     a.receives(603);
     second.is_not_called();
     let a = carrier.calls(USER);
-    teams.is_called().response(503).with("Retry-After: 1").send();
+    teams
+        .is_called()
+        .response(503)
+        .with("Retry-After: 1")
+        .send();
     second.answers(a).hangs_up_on(a);
 }

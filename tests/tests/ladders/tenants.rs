@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tests::ladder::{Ladder, Peer};
 use trunk::{
-    Flow, FlowValue, Kind, ListChange, ListId, ListKind, Name, Party, Pattern, RecorderUri, Resource,
-    SipTarget, TargetSpec, Trunk,
+    Flow, FlowValue, Kind, ListChange, ListId, ListKind, Name, Party, Pattern, RecorderUri,
+    Resource, SipTarget, TargetSpec, Trunk,
 };
 
 const SHOP: &str = "+31201110001";
@@ -55,8 +55,12 @@ fn cluster() -> Ladder {
 
 /// The PBXs of the shop and of the bank, and the carrier.
 fn peers(ladder: &Ladder) -> [Peer<'_>; 3] {
-    [("192.0.2.1", SHOP), ("192.0.2.2", BANK), ("198.51.100.1", MOBILE)]
-        .map(|(at, number)| ladder.udp(at).named(number))
+    [
+        ("192.0.2.1", SHOP),
+        ("192.0.2.2", BANK),
+        ("198.51.100.1", MOBILE),
+    ]
+    .map(|(at, number)| ladder.udp(at).named(number))
 }
 
 fn spec(text: &str) -> TargetSpec {
@@ -72,25 +76,34 @@ fn tenant_changes(ladder: &Ladder, change: impl FnOnce(&mut Trunk)) {
         let mut new = Resource::Trunk(Box::new(trunk));
         new.record_authors(all.get(Kind::Trunk, "shop").as_ref(), true);
         let node = node.clone();
-        drop(tokio::spawn(async move { node.cluster().put(vec![new]).await }));
+        drop(tokio::spawn(
+            async move { node.cluster().put(vec![new]).await },
+        ));
     });
     ladder.wait(Duration::from_millis(100));
 }
 
 fn tenant_delivers_to(ladder: &Ladder, target: &str) {
-    tenant_changes(ladder, |it| it.settings.delivery.targets = vec![spec(target)]);
+    tenant_changes(ladder, |it| {
+        it.settings.delivery.targets = vec![spec(target)]
+    });
 }
 
 fn tenant_places(ladder: &Ladder, from: &str, caller_id: &str) {
     let placing = call::Placing {
-        party: Party::Trunk { name: Name::new("shop").expect("a name"), account: None },
+        party: Party::Trunk {
+            name: Name::new("shop").expect("a name"),
+            account: None,
+        },
         targets: [from, "number:+31612340000"].map(spec),
         is_restricted: true,
         caller_id: caller_id.to_owned(),
         key: format!("{:?}", ladder.elapsed()),
         fingerprint: None,
     };
-    ladder.at(ladder.holder(), |node| node.place(&placing)).expect("a home");
+    ladder
+        .at(ladder.holder(), |node| node.place(&placing))
+        .expect("a home");
     ladder.wait(Duration::from_millis(100));
 }
 
@@ -105,16 +118,30 @@ fn a_name_reaches_no_pbx_that_is_known_by_target_source_name_or_registration() {
     tenant_delivers_to(&ladder, "sip:204@shop.example.com:5060");
     ladder.take_over();
     let others = ["192.0.2.3", "192.0.2.4", "203.0.113.77"].map(|at| (at, ladder.udp(at)));
-    for (at, peer) in [("192.0.2.2", bank), ("192.0.2.5", device)].into_iter().chain(others) {
+    for (at, peer) in [("192.0.2.2", bank), ("192.0.2.5", device)]
+        .into_iter()
+        .chain(others)
+    {
         dns.host("shop.example.com", at);
         ladder.wait(Duration::from_secs(4));
         carrier.calls(SHOP).receives(480);
         tenant_places(&ladder, "sip:204@shop.example.com:5060", SHOP);
         peer.is_not_called();
     }
-    let events: Vec<_> = ladder.records().iter().map(|it| it["events"].to_string()).collect();
+    let events: Vec<_> = ladder
+        .records()
+        .iter()
+        .map(|it| it["events"].to_string())
+        .collect();
     let count = |event: &str| events.iter().filter(|it| it.contains(event)).count();
-    assert_eq!(["target-refused:foreign-address", "target-refused:private-address"].map(count), [8, 2]);
+    assert_eq!(
+        [
+            "target-refused:foreign-address",
+            "target-refused:private-address"
+        ]
+        .map(count),
+        [8, 2]
+    );
 
     dns.host("shop.example.com", "192.0.2.9");
     ladder.wait(Duration::from_secs(4));
@@ -126,22 +153,43 @@ fn redirects_paths_contacts_and_probes_reach_no_other_customer() {
     let ladder = cluster();
     let [shop, bank, carrier] = peers(&ladder);
     bank.answers_by_itself(&[]);
-    ladder.set("trunk shop", "redirect = { follow = true, trusted = ['192.0.2.0/24'] }");
+    ladder.set(
+        "trunk shop",
+        "redirect = { follow = true, trusted = ['192.0.2.0/24'] }",
+    );
     let a = carrier.calls(SHOP);
-    shop.is_called().response(302).with("Contact: <sip:204@192.0.2.2>").send();
+    shop.is_called()
+        .response(302)
+        .with("Contact: <sip:204@192.0.2.2>")
+        .send();
     a.receives(480);
 
     let a = carrier.calls(SHOP);
-    let b = shop.is_called().response(200).with("Contact: <sip:204@192.0.2.2>").send().is_acknowledged_by(a);
+    let b = shop
+        .is_called()
+        .response(200)
+        .with("Contact: <sip:204@192.0.2.2>")
+        .send()
+        .is_acknowledged_by(a);
     a.hangs_up_on(b);
 
-    ladder.set("trunk shop", "delivery.targets = ['account:1']\nprobe.interval = '1s'");
-    shop.account("shop-1", "canary").register(600).with("Path: <sip:192.0.2.2;lr>").send().receives(200);
+    ladder.set(
+        "trunk shop",
+        "delivery.targets = ['account:1']\nprobe.interval = '1s'",
+    );
+    shop.account("shop-1", "canary")
+        .register(600)
+        .with("Path: <sip:192.0.2.2;lr>")
+        .send()
+        .receives(200);
     carrier.calls(SHOP).receives(480);
     tenant_delivers_to(&ladder, "sip:192.0.2.2:5060");
     ladder.wait(Duration::from_secs(10));
     bank.is_not_called();
-    assert_eq!(ladder.node(1).cluster().read(|state| state.targets_down()), 0);
+    assert_eq!(
+        ladder.node(1).cluster().read(|state| state.targets_down()),
+        0
+    );
 }
 
 /// RFC 3327 §5.2: the edge proxy sends from one private address and names another.
@@ -154,7 +202,11 @@ fn a_registered_path_at_a_private_address_of_no_other_party_is_called() {
         ladder.outside().host("edge.example.com", "203.0.113.77");
         ladder.set("trunk shop", "delivery.targets = ['account:1']");
         let path = format!("Path: <sip:{host};lr>");
-        shop.account("shop-1", "canary").register(600).with(&path).send().receives(200);
+        shop.account("shop-1", "canary")
+            .register(600)
+            .with(&path)
+            .send()
+            .receives(200);
         edge.answers(carrier.calls(SHOP));
 
         // The registration is no claim for the tenant's other targets.
@@ -192,11 +244,26 @@ fn a_shared_pbx_takes_each_tenants_calls_but_not_to_the_others_number() {
 fn placed_and_forwarded_calls_obey_the_called_customers_block_list() {
     let ladder = cluster();
     let [_, bank, carrier] = peers(&ladder);
-    let list = ListId { tenant: Name::new("bank").ok(), kind: ListKind::Callers };
-    let add = [SHOP, MOBILE].iter().flat_map(|it| Pattern::parse(it, None)).collect();
+    let list = ListId {
+        tenant: Name::new("bank").ok(),
+        kind: ListKind::Callers,
+    };
+    let add = [SHOP, MOBILE]
+        .iter()
+        .flat_map(|it| Pattern::parse(it, None))
+        .collect();
     ladder.at(ladder.holder(), |node| {
-        let (node, change) = (node.clone(), ListChange { list, add, remove: Vec::new() });
-        drop(tokio::spawn(async move { node.cluster().change_blocklist(change).await }));
+        let (node, change) = (
+            node.clone(),
+            ListChange {
+                list,
+                add,
+                remove: Vec::new(),
+            },
+        );
+        drop(tokio::spawn(async move {
+            node.cluster().change_blocklist(change).await
+        }));
     });
     tenant_delivers_to(&ladder, &format!("number:{BANK}"));
     tenant_places(&ladder, &format!("number:{BANK}"), SHOP);
@@ -210,11 +277,17 @@ fn another_customers_pbx_is_not_passed_a_refer() {
     let ladder = cluster();
     let [shop, bank, carrier] = peers(&ladder);
     for trunk in ["trunk shop", "trunk bank"] {
-        ladder.set(trunk, "access.methods = ['INVITE', 'BYE', 'REFER', 'NOTIFY']");
+        ladder.set(
+            trunk,
+            "access.methods = ['INVITE', 'BYE', 'REFER', 'NOTIFY']",
+        );
     }
     let a = shop.calls(BANK);
     bank.answers(a);
-    a.request("REFER").with(&format!("Refer-To: <sip:{MOBILE}@192.0.2.2>")).send().receives(202);
+    a.request("REFER")
+        .with(&format!("Refer-To: <sip:{MOBILE}@192.0.2.2>"))
+        .send()
+        .receives(202);
     carrier.is_called();
 }
 
@@ -223,12 +296,21 @@ fn a_required_recorder_gets_forwarded_and_placed_calls_and_no_other_stands_in() 
     let ladder = cluster();
     let [_, bank, carrier] = peers(&ladder);
     let [providers, tenants] = ["192.0.2.8", "192.0.2.9"].map(|at| ladder.udp(at));
-    ladder.set("trunk shop", "recording = { siprec = ['sip:192.0.2.8;transport=udp'], required = true }");
+    ladder.set(
+        "trunk shop",
+        "recording = { siprec = ['sip:192.0.2.8;transport=udp'], required = true }",
+    );
     tenant_changes(&ladder, |trunk| {
         trunk.settings.delivery.targets = vec![spec("number:+31612340000")];
         for at in ["192.0.2.9", "192.0.2.2"] {
             let target = SipTarget::parse(&format!("sip:{at};transport=udp")).expect("a URI");
-            trunk.settings.recording.siprec.insert(0, RecorderUri { target, is_restricted: true });
+            trunk.settings.recording.siprec.insert(
+                0,
+                RecorderUri {
+                    target,
+                    is_restricted: true,
+                },
+            );
         }
     });
     let a = carrier.calls(SHOP);
@@ -247,13 +329,21 @@ fn a_required_recorder_gets_forwarded_and_placed_calls_and_no_other_stands_in() 
 
 /// Gives the shop a flow that connects to a target, as its tenant, past the API's early refusals.
 fn tenant_connects_to(ladder: &Ladder, target: &str) {
-    let step = FlowValue::Table(vec![("connect".to_owned(), FlowValue::Text(target.to_owned()))]);
+    let step = FlowValue::Table(vec![(
+        "connect".to_owned(),
+        FlowValue::Text(target.to_owned()),
+    )]);
     ladder.at(ladder.holder(), |node| {
         let all = node.cluster().read(|state| state.resources().clone());
-        let mut new = Resource::Flow(Flow { steps: vec![step], ..Flow::clone(&all.flows["menu"]) });
+        let mut new = Resource::Flow(Flow {
+            steps: vec![step],
+            ..Flow::clone(&all.flows["menu"])
+        });
         new.record_authors(all.get(Kind::Flow, "menu").as_ref(), true);
         let node = node.clone();
-        drop(tokio::spawn(async move { node.cluster().put(vec![new]).await }));
+        drop(tokio::spawn(
+            async move { node.cluster().put(vec![new]).await },
+        ));
     });
     ladder.wait(Duration::from_millis(100));
 }
@@ -276,7 +366,12 @@ fn a_tenants_flow_reaches_no_other_customer_and_takes_no_others_calls() {
     ladder.take_over();
     carrier.calls(SHOP).receives(480);
     bank.is_not_called();
-    assert!(ladder.records().iter().any(|record| record["events"].to_string().contains("foreign-address")));
+    assert!(
+        ladder
+            .records()
+            .iter()
+            .any(|record| record["events"].to_string().contains("foreign-address"))
+    );
 
     ladder.outside().host("shop.example.com", "192.0.2.1");
     ladder.wait(Duration::from_secs(4));
@@ -289,7 +384,10 @@ fn a_forward_comes_before_the_menu_until_it_is_switched_off() {
     let [shop, _, carrier] = peers(&ladder);
     let (number, caller) = (format!("number {SHOP}"), carrier.named("+31309990000"));
     ladder.add(MENU);
-    ladder.set(&number, "delivery = ['flow:menu']\nforward = ['number:0612340099']");
+    ladder.set(
+        &number,
+        "delivery = ['flow:menu']\nforward = ['number:0612340099']",
+    );
     ladder.take_over();
     let a = caller.calls(SHOP);
     let b = carrier.answers(a);
@@ -302,6 +400,9 @@ fn a_forward_comes_before_the_menu_until_it_is_switched_off() {
     a.hangs_up_on(shop.answers(a));
 
     ladder.set(&number, "forward = []");
-    assert_eq!(shop.answers(caller.calls(SHOP)).first().user_in("To"), "menu");
+    assert_eq!(
+        shop.answers(caller.calls(SHOP)).first().user_in("To"),
+        "menu"
+    );
     carrier.is_not_called();
 }

@@ -26,11 +26,15 @@ fn a_gateway_that_demands_a_certificate_admits_only_a_peer_with_its_name() {
     let ladder = Ladder::new(1, PARTIES);
     ladder.set("gateway carrier", "tls.peer_names = ['carrier.example']");
     let pbx = ladder.udp("192.0.2.40");
-    for other in [ladder.udp("198.51.100.11"), ladder.tls_as("198.51.100.12:5061", &["other.example"], None)]
-    {
+    for other in [
+        ladder.udp("198.51.100.11"),
+        ladder.tls_as("198.51.100.12:5061", &["other.example"], None),
+    ] {
         other.calls(OURS).receives(403).with("tls.peer_names");
     }
-    let a = ladder.tls_as("198.51.100.13:5061", &["carrier.example"], None).calls(OURS);
+    let a = ladder
+        .tls_as("198.51.100.13:5061", &["carrier.example"], None)
+        .calls(OURS);
     pbx.answers(a).hangs_up_on(a);
 }
 
@@ -41,9 +45,15 @@ fn a_certificate_adds_to_a_password_and_other_trunks_need_none() {
             "[[trunk]]\nname = '{name}'\naccount = [{{ username = '{name}', password = 'long enough' }}]\n{more}\n"
         )
     };
-    let ladder =
-        Ladder::new(1, &(trunk("any", "") + &trunk("strict", "tls.peer_names = ['strict.example']")));
-    let peer = |at, name, user| ladder.tls_as(at, &[name], None).account(user, "long enough");
+    let ladder = Ladder::new(
+        1,
+        &(trunk("any", "") + &trunk("strict", "tls.peer_names = ['strict.example']")),
+    );
+    let peer = |at, name, user| {
+        ladder
+            .tls_as(at, &[name], None)
+            .account(user, "long enough")
+    };
     peer("192.0.2.1:5061", "other.example", "any").registered();
     peer("192.0.2.2:5061", "other.example", "strict")
         .register(600)

@@ -18,26 +18,46 @@ fn t10_a_generated_client_applies_a_trunk_reads_calls_and_pages_through_records(
     let mut callees = Sipp::callee(node.dir(), "uas", callee(&node), Transport::Udp).start();
     let place = |calls: u32, hold: u64| {
         let sipp = Sipp::caller(node.dir(), "uac", caller(&node), node.sip(), Transport::Udp);
-        sipp.load(20, calls, Duration::from_millis(hold), FAR_NUMBER).start()
+        sipp.load(20, calls, Duration::from_millis(hold), FAR_NUMBER)
+            .start()
     };
     place(7, 100).finish();
     node.settle(7);
     let mut long = place(1, 300_000);
-    let is_up = || node.calls().is_some_and(|calls| calls.iter().any(|call| call["state"] == "answered"));
+    let is_up = || {
+        node.calls()
+            .is_some_and(|calls| calls.iter().any(|call| call["state"] == "answered"))
+    };
     wait::until("a call is up", is_up);
 
     let made = node.banyan(["token", "create", "crm", "--role", "admin", "-o", "json"]);
     let made: Value = serde_json::from_slice(&made.stdout).expect("a token in JSON");
     let mut program = stack::python_with("openapi");
-    program.arg(source::root().join("tests/peers/client.py")).arg(client);
-    program.arg(format!("http://{}", node.http())).arg(made["secret"].as_str().expect("its secret"));
+    program
+        .arg(source::root().join("tests/peers/client.py"))
+        .arg(client);
+    program
+        .arg(format!("http://{}", node.http()))
+        .arg(made["secret"].as_str().expect("its secret"));
     let found: Value = serde_json::from_str(&run(&mut program)).expect("what it found, in JSON");
     assert_eq!(found["changes"], json!(["changed", "created"]), "{found}");
-    assert_eq!((&found["late"][0], &found["limit"]), (&json!(412), &json!(77)), "{found}");
+    assert_eq!(
+        (&found["late"][0], &found["limit"]),
+        (&json!(412), &json!(77)),
+        "{found}"
+    );
     assert_eq!(found["trunks"], json!(["branch", "office"]), "{found}");
-    assert_eq!(found["calls"], json!([["answered", FAR_NUMBER, "office"]]), "{found}");
+    assert_eq!(
+        found["calls"],
+        json!([["answered", FAR_NUMBER, "office"]]),
+        "{found}"
+    );
     let records: Vec<Value> = (1..=7).map(|seq| json!([seq, "office", 200])).collect();
-    assert_eq!((&found["records"], &found["pages"]), (&json!(records), &json!(3)), "{found}");
+    assert_eq!(
+        (&found["records"], &found["pages"]),
+        (&json!(records), &json!(3)),
+        "{found}"
+    );
     assert_eq!(found["undescribed"], json!([]), "{found}");
     long.stop();
     callees.stop();
@@ -46,21 +66,38 @@ fn t10_a_generated_client_applies_a_trunk_reads_calls_and_pages_through_records(
 /// Generates a Python client from the node's OpenAPI document.
 fn generate(node: &Node) -> std::path::PathBuf {
     let (document, folder) = (node.dir().join("openapi.json"), node.dir().join("client"));
-    let said = http::get(node.http(), "/openapi.json").expect("the node answers").body;
+    let said = http::get(node.http(), "/openapi.json")
+        .expect("the node answers")
+        .body;
     fs::write(&document, said).expect("written");
     let config = node.dir().join("generator.json");
     // Skip the formatting hooks: the client is only run.
     fs::write(&config, "{\"post_hooks\": []}").expect("written");
     let mut generator = stack::python_with("openapi");
-    generator.args(["-m", "openapi_python_client", "generate", "--overwrite", "--path"]).arg(document);
-    generator.arg("--config").arg(config).arg("--output-path").arg(&folder);
+    generator
+        .args([
+            "-m",
+            "openapi_python_client",
+            "generate",
+            "--overwrite",
+            "--path",
+        ])
+        .arg(document);
+    generator
+        .arg("--config")
+        .arg(config)
+        .arg("--output-path")
+        .arg(&folder);
     run(&mut generator);
     folder
 }
 
 fn run(command: &mut Command) -> String {
     let output = command.output().expect("there is Python");
-    let (said, why) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (said, why) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
     assert!(output.status.success(), "{said}\n{why}");
     said.into_owned()
 }
@@ -76,9 +113,17 @@ fn t10_a_command_passes_over_endpoints_that_do_not_answer() {
     let endpoints = format!("http://{at}:8080, http://{at}:8081,http://{}", node.http());
     let output = node.banyan(["apply", "-f", "r.toml", "--endpoint", &endpoints]);
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.matches("cannot reach").count() == 2, "{said}");
+    assert!(
+        output.status.success() && said.matches("cannot reach").count() == 2,
+        "{said}"
+    );
     assert_eq!(node.get("tenants", &[]).len(), 1);
-    let output = node.banyan(["get", "tenants", "--endpoint", &format!("http://{at}:8080,http://{at}:8082")]);
+    let output = node.banyan([
+        "get",
+        "tenants",
+        "--endpoint",
+        &format!("http://{at}:8080,http://{at}:8082"),
+    ]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.code() == Some(3) && said.contains(":8080: ") && said.contains(":8082: "),

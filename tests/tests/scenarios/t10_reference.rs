@@ -45,29 +45,53 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
         if is_resource && !path.starts_with("/v1/trunks") {
             continue;
         }
-        let path = if is_resource { path.replace("/v1/trunks", "/v1/{kind}") } else { path.clone() };
+        let path = if is_resource {
+            path.replace("/v1/trunks", "/v1/{kind}")
+        } else {
+            path.clone()
+        };
         for (method, operation) in methods.as_object().expect("methods") {
             let parameters = operation["parameters"].as_array().into_iter().flatten();
             let names: Vec<String> = parameters
                 .filter(|it| it["in"] == "query")
                 .filter_map(|it| Some(format!("`{}`", it["name"].as_str()?)))
                 .collect();
-            let summary = operation["summary"].as_str().expect("every operation has a summary");
+            let summary = operation["summary"]
+                .as_str()
+                .expect("every operation has a summary");
             let role = operation["x-role"].as_str().unwrap_or("none");
-            let tenants = if operation["x-tenants"] == true { "yes" } else { "" };
+            let tenants = if operation["x-tenants"] == true {
+                "yes"
+            } else {
+                ""
+            };
             let (method, names) = (method.to_uppercase(), names.join(", "));
-            let _ = writeln!(page, "| `{method} {path}` | {names} | {role} | {tenants} | {summary} |");
+            let _ = writeln!(
+                page,
+                "| `{method} {path}` | {names} | {role} | {tenants} | {summary} |"
+            );
         }
     }
     list_errors(&document, &mut page);
     page.push_str(
         "\n## Metrics\n\n`/metrics`, for Prometheus.\n\n| name | type | meaning |\n| --- | --- | --- |\n",
     );
-    let metrics = http::get(node.http(), "/metrics").expect("the node answers").body;
-    for line in metrics.lines().filter_map(|line| line.strip_prefix("# HELP ")) {
+    let metrics = http::get(node.http(), "/metrics")
+        .expect("the node answers")
+        .body;
+    for line in metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("# HELP "))
+    {
         let (name, meaning) = line.split_once(' ').expect("a name and its meaning");
-        let kind = metrics.lines().find_map(|line| line.strip_prefix(&format!("# TYPE {name} ")[..]));
-        let _ = writeln!(page, "| `{name}` | {} | {meaning} |", kind.expect("every metric has a type"));
+        let kind = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(&format!("# TYPE {name} ")[..]));
+        let _ = writeln!(
+            page,
+            "| `{name}` | {} | {meaning} |",
+            kind.expect("every metric has a type")
+        );
     }
     compare("reference/http.md", &page);
 }
@@ -84,7 +108,13 @@ fn list_errors(document: &Value, page: &mut String) {
     let codes = &document["components"]["schemas"]["ProblemDocument"]["properties"]["error_code"]["x-extensible-enum"];
     for code in codes.as_array().expect("the codes are listed") {
         let text = |name: &str| code[name].as_str().expect("text");
-        let _ = writeln!(page, "| `{}` | {} | {} |", text("value"), code["status"], text("description"));
+        let _ = writeln!(
+            page,
+            "| `{}` | {} | {} |",
+            text("value"),
+            code["status"],
+            text("description")
+        );
     }
 }
 
@@ -92,7 +122,12 @@ fn list_errors(document: &Value, page: &mut String) {
 fn help(words: &[&str]) -> String {
     let mut command = Command::new(binary());
     command.args(words).arg("--help");
-    for name in ["BANYAN_ENDPOINT", "BANYAN_ENDPOINT_CA", "BANYAN_TOKEN", "COLUMNS"] {
+    for name in [
+        "BANYAN_ENDPOINT",
+        "BANYAN_ENDPOINT_CA",
+        "BANYAN_TOKEN",
+        "COLUMNS",
+    ] {
         command.env_remove(name);
     }
     let output = command.output().expect("the program runs");
@@ -102,8 +137,13 @@ fn help(words: &[&str]) -> String {
 /// The commands below these words.
 fn commands(words: &[&str]) -> Vec<String> {
     let text = help(words);
-    let Some((_, list)) = text.split_once("Commands:\n") else { return Vec::new() };
-    let names = list.lines().take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("    "));
+    let Some((_, list)) = text.split_once("Commands:\n") else {
+        return Vec::new();
+    };
+    let names = list
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .filter(|line| !line.starts_with("    "));
     names
         .filter_map(|line| line.split_whitespace().next())
         .filter(|name| *name != "help")
@@ -113,8 +153,12 @@ fn commands(words: &[&str]) -> Vec<String> {
 
 fn describe(words: &[&str], page: &mut String) {
     let depth = "#".repeat(words.len() + 1);
-    let _ =
-        write!(page, "\n{depth} banyan {}\n\n```text\n{}\n```\n", words.join(" "), help(words).trim_end());
+    let _ = write!(
+        page,
+        "\n{depth} banyan {}\n\n```text\n{}\n```\n",
+        words.join(" "),
+        help(words).trim_end()
+    );
 }
 
 #[track_caller]
@@ -124,24 +168,37 @@ fn compare(name: &str, page: &str) {
         fs::write(&path, page).expect("the manual can be written");
     }
     let stands = fs::read_to_string(&path).unwrap_or_default();
-    assert!(stands == page, "docs/{name} differs from the program: run this test with BANYAN_PAGES=write");
+    assert!(
+        stands == page,
+        "docs/{name} differs from the program: run this test with BANYAN_PAGES=write"
+    );
 }
 
 /// `docs/reference/http.md` has the names that a node exposes, by the test above.
 #[test]
 fn t10_alerts_and_dashboard_name_metrics_that_exist() {
-    let page = fs::read_to_string(source::root().join("docs/reference/http.md")).expect("the manual");
+    let page =
+        fs::read_to_string(source::root().join("docs/reference/http.md")).expect("the manual");
     for file in ["alerts.yml", "grafana.json"] {
-        let text = fs::read_to_string(source::root().join("deploy").join(file)).expect("it is there");
+        let text =
+            fs::read_to_string(source::root().join("deploy").join(file)).expect("it is there");
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let names: Vec<&str> = words.filter(|word| word.starts_with("banyan_")).collect();
         assert!(names.len() > 10, "{file}: {names:?}");
         for name in names {
             // Histograms and summaries have their parts under names of their own.
             let parts = ["_bucket", "_sum", "_count"];
-            let whole = parts.iter().find_map(|part| name.strip_suffix(part)).unwrap_or(name);
-            let is_listed = [name, whole].iter().any(|it| page.contains(&format!("| `{it}` |")));
-            assert!(is_listed, "deploy/{file}: {name} is no metric of docs/reference/http.md");
+            let whole = parts
+                .iter()
+                .find_map(|part| name.strip_suffix(part))
+                .unwrap_or(name);
+            let is_listed = [name, whole]
+                .iter()
+                .any(|it| page.contains(&format!("| `{it}` |")));
+            assert!(
+                is_listed,
+                "deploy/{file}: {name} is no metric of docs/reference/http.md"
+            );
         }
     }
 }

@@ -23,17 +23,32 @@ fn said(output: &Output) -> String {
 #[test]
 fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
     let trio = Trio::start(&Setup::default(), office);
-    let made = trio.node(1).banyan(["token", "create", "looks", "-o", "json"]);
-    let secret = serde_json::from_slice::<Value>(&made.stdout).expect("a token in JSON")["secret"].clone();
+    let made = trio
+        .node(1)
+        .banyan(["token", "create", "looks", "-o", "json"]);
+    let secret =
+        serde_json::from_slice::<Value>(&made.stdout).expect("a token in JSON")["secret"].clone();
     let secret = secret.as_str().expect("a secret");
     let ask = |id: u8, words: &[&str]| trio.node(id).banyan([&["--token", secret], words].concat());
     assert!(ask(2, &["get", "trunks"]).status.success());
     let refused = ask(3, &["delete", "trunk", "office"]);
-    assert!(!refused.status.success() && said(&refused).contains("the token looks has the role read"));
-    assert!(trio.node(3).banyan(["token", "revoke", "looks"]).status.success());
+    assert!(
+        !refused.status.success() && said(&refused).contains("the token looks has the role read")
+    );
+    assert!(
+        trio.node(3)
+            .banyan(["token", "revoke", "looks"])
+            .status
+            .success()
+    );
     assert!(said(&ask(1, &["get", "trunks"])).contains("no such token is known"));
     let audit = trio.node(2).get("audit", &[]);
-    let last: Vec<&Value> = audit.iter().rev().take(2).map(|change| &change["what"]).collect();
+    let last: Vec<&Value> = audit
+        .iter()
+        .rev()
+        .take(2)
+        .map(|change| &change["what"])
+        .collect();
     assert_eq!(last, [&json!("withdrawn"), &json!("created")]);
 }
 
@@ -47,12 +62,22 @@ fn t20_an_editor_overwrites_nobody() {
         let place = editor.to_str().expect("text");
         // The command takes its editor from where it runs.
         let mut command = std::process::Command::new(tests::node::binary());
-        command.args(["edit", "trunk", "office"]).env("VISUAL", place).env("TMPDIR", node.dir());
-        command.env("BANYAN_ENDPOINT", format!("http://{}", node.http())).output().expect("it starts")
+        command
+            .args(["edit", "trunk", "office"])
+            .env("VISUAL", place)
+            .env("TMPDIR", node.dir());
+        command
+            .env("BANYAN_ENDPOINT", format!("http://{}", node.http()))
+            .output()
+            .expect("it starts")
     };
     let limit = || node.get("trunks", &[])[0]["limits"]["concurrent"].clone();
     let done = edit("sed -i 's/concurrent = 10$/concurrent = 20/' \"$1\"");
-    assert!(done.status.success() && said(&done).contains("trunk office changed"), "{}", said(&done));
+    assert!(
+        done.status.success() && said(&done).contains("trunk office changed"),
+        "{}",
+        said(&done)
+    );
     assert_eq!(limit(), json!(20));
     assert!(said(&edit("true")).contains("unchanged"));
 
@@ -66,14 +91,17 @@ fn t20_an_editor_overwrites_nobody() {
         file.display()
     ));
     assert!(
-        !late.status.success() && said(&late).contains("somebody has changed the trunk office since"),
+        !late.status.success()
+            && said(&late).contains("somebody has changed the trunk office since"),
         "{}",
         said(&late)
     );
     assert_eq!(limit(), json!(30));
     let words = said(&late);
-    let kept =
-        words.lines().find_map(|line| line.strip_prefix("your text is kept in ")).expect("it says where");
+    let kept = words
+        .lines()
+        .find_map(|line| line.strip_prefix("your text is kept in "))
+        .expect("it says where");
     assert!(fs::read_to_string(kept).is_ok_and(|text| text.contains("concurrent = 40")));
 }
 
@@ -83,13 +111,22 @@ struct Stream(BufReader<TcpStream>, u16);
 impl Stream {
     fn open(node: &Node, more: &str) -> Stream {
         let mut stream = TcpStream::connect(node.http()).expect("it listens");
-        stream.set_read_timeout(Some(wait::DEADLINE)).expect("a socket has one");
-        let request = format!("GET /v1/events HTTP/1.1\r\nHost: {}\r\n{more}\r\n", node.http());
+        stream
+            .set_read_timeout(Some(wait::DEADLINE))
+            .expect("a socket has one");
+        let request = format!(
+            "GET /v1/events HTTP/1.1\r\nHost: {}\r\n{more}\r\n",
+            node.http()
+        );
         stream.write_all(request.as_bytes()).expect("sent");
         let mut reader = BufReader::new(stream);
         let mut first = String::new();
         reader.read_line(&mut first).expect("an answer");
-        let status = first.split(' ').nth(1).and_then(|word| word.parse().ok()).expect("a status");
+        let status = first
+            .split(' ')
+            .nth(1)
+            .and_then(|word| word.parse().ok())
+            .expect("a status");
         Stream(reader, status)
     }
 
@@ -98,7 +135,10 @@ impl Stream {
         let (mut id, mut event) = (String::new(), String::new());
         loop {
             let mut line = String::new();
-            assert!(self.0.read_line(&mut line).expect("it goes on") > 0, "the stream has ended");
+            assert!(
+                self.0.read_line(&mut line).expect("it goes on") > 0,
+                "the stream has ended"
+            );
             match line.trim_end().split_once(": ") {
                 Some(("id", text)) => text.clone_into(&mut id),
                 Some(("event", text)) => text.clone_into(&mut event),
@@ -117,7 +157,9 @@ fn t20_events_tell_of_calls_and_go_on_after_a_lost_connection() {
     stream.read_until("reset", "read the lists");
     let place = || {
         let sipp = Sipp::caller(node.dir(), "uac", caller(&node), node.sip(), Transport::Udp);
-        sipp.load(10, 1, Duration::from_millis(300), FAR_NUMBER).start().finish()
+        sipp.load(10, 1, Duration::from_millis(300), FAR_NUMBER)
+            .start()
+            .finish()
     };
     place();
     stream.read_until("call", "\"state\":\"ringing\"");
@@ -152,8 +194,14 @@ mod timed {
         let count = |status: u16| streams.iter().filter(|stream| stream.1 == status).count();
         assert_eq!((count(200), count(503)), (200, 800));
         let figures = load.figures();
-        assert_eq!((&figures["answered"], &figures["placed"]), (&json!(100), &json!(100)), "{figures}");
+        assert_eq!(
+            (&figures["answered"], &figures["placed"]),
+            (&json!(100), &json!(100)),
+            "{figures}"
+        );
         drop(streams);
-        wait::until("there is room again", || Stream::open(trio.node(1), "").1 == 200);
+        wait::until("there is room again", || {
+            Stream::open(trio.node(1), "").1 == 200
+        });
     }
 }

@@ -17,18 +17,29 @@ fn t20_a_change_returns_only_when_a_slow_node_has_applied_it() {
     process.pause();
     thread::scope(|scope| {
         let change = scope.spawn(|| trio.node(leader).apply("[[tenant]]\nname = 'late'\n"));
-        wait::until("the leader has the change", || items(trio.node(leader), "tenants").len() == 2);
+        wait::until("the leader has the change", || {
+            items(trio.node(leader), "tenants").len() == 2
+        });
         wait::pass(Duration::from_millis(500));
         let has_returned = change.is_finished();
         // An evicted node is not waited for.
         let is_member = trio.row(leader, slow.id())["alive"] == true;
         process.signal(Signal::CONT);
-        assert!(!(has_returned && is_member), "the change has not waited for the paused node");
+        assert!(
+            !(has_returned && is_member),
+            "the change has not waited for the paused node"
+        );
     });
 }
 
 #[test]
 #[should_panic(expected = "put the test into a module `timed`")]
 fn t20_a_short_detect_is_refused_outside_the_timed_lane() {
-    Trio::start(&Setup { detect: Duration::from_secs(1), ..Setup::default() }, office);
+    Trio::start(
+        &Setup {
+            detect: Duration::from_secs(1),
+            ..Setup::default()
+        },
+        office,
+    );
 }

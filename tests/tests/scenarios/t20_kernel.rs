@@ -26,7 +26,11 @@ impl Lone {
         let net = Net::build(&["node", "carrier", "pbx"]);
         // Checksums are then completed when a packet leaves, and so the peers verify them.
         net.sh("node", "ethtool -K eth0 tx off");
-        Lone { process: None, dir: lane::node_dir(), net }
+        Lone {
+            process: None,
+            dir: lane::node_dir(),
+            net,
+        }
     }
 
     pub fn sip(&self) -> SocketAddr {
@@ -42,12 +46,20 @@ impl Lone {
     }
 
     pub fn spawn_with(&mut self, capabilities: &str, file: &str) {
-        fs::write(self.dir.path().join("node.toml"), file.to_owned() + lane::overload_table())
-            .expect("a file");
+        fs::write(
+            self.dir.path().join("node.toml"),
+            file.to_owned() + lane::overload_table(),
+        )
+        .expect("a file");
         let mut command = self.net.command("node", "setpriv");
-        command.args(["--inh-caps=-all", "--bounding-set", capabilities]).arg(node::binary());
-        command.args(["server", "--config", "node.toml"]).current_dir(self.dir.path());
-        self.process = Some(Process::start(&mut command, &self.dir.path().join("log")).expect("it starts"));
+        command
+            .args(["--inh-caps=-all", "--bounding-set", capabilities])
+            .arg(node::binary());
+        command
+            .args(["server", "--config", "node.toml"])
+            .current_dir(self.dir.path());
+        self.process =
+            Some(Process::start(&mut command, &self.dir.path().join("log")).expect("it starts"));
     }
 
     pub fn start(&mut self, capabilities: &str, kernel: &str) {
@@ -60,7 +72,10 @@ impl Lone {
     }
 
     pub fn get(&self, path: &str) -> Option<String> {
-        let answer = self.net.on("node", || http::get(([127, 0, 0, 1], 8080).into(), path)).ok()?;
+        let answer = self
+            .net
+            .on("node", || http::get(([127, 0, 0, 1], 8080).into(), path))
+            .ok()?;
         (answer.status == 200).then_some(answer.body)
     }
 
@@ -70,10 +85,18 @@ impl Lone {
     }
 
     pub fn banyan(&self, words: &[&str]) -> String {
-        let output =
-            self.net.command("node", node::binary()).args(words).current_dir(self.dir.path()).output();
+        let output = self
+            .net
+            .command("node", node::binary())
+            .args(words)
+            .current_dir(self.dir.path())
+            .output();
         let output = output.expect("it runs");
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{words:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
@@ -90,17 +113,23 @@ impl Lone {
     }
 
     pub fn has_filter(&self) -> bool {
-        let output =
-            self.net.command("node", "tc").args(["filter", "show", "dev", "eth0", "ingress"]).output();
+        let output = self
+            .net
+            .command("node", "tc")
+            .args(["filter", "show", "dev", "eth0", "ingress"])
+            .output();
         // The program may have no name.
-        String::from_utf8_lossy(&output.expect("tc runs").stdout).contains("pref 5060 bpf chain 0 handle")
+        String::from_utf8_lossy(&output.expect("tc runs").stdout)
+            .contains("pref 5060 bpf chain 0 handle")
     }
 }
 
 impl Drop for Lone {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let metrics = self.net.on("node", || http::try_get(([127, 0, 0, 1], 8080).into(), "/metrics"));
+            let metrics = self.net.on("node", || {
+                http::try_get(([127, 0, 0, 1], 8080).into(), "/metrics")
+            });
             let log = fs::read_to_string(self.dir.path().join("log")).unwrap_or_default();
             println!("{}", metrics::failure_report(1, metrics, &log));
         }
@@ -114,7 +143,8 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
     node.apply(&NumberedCalls::resources(&node.net, ""));
     let mut calls = node.offloaded(count);
     assert!(
-        node.banyan(&["node", "status"]).contains(&format!("the kernel forwards {} direction", count * 2))
+        node.banyan(&["node", "status"])
+            .contains(&format!("the kernel forwards {} direction", count * 2))
     );
     // The last process is killed as soon as it is ready, so only rules that it has adopted can carry the calls.
     for signal in [Signal::KILL, Signal::TERM, Signal::KILL] {
@@ -134,7 +164,10 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
     calls.talk(25);
     let arrived = calls.await_all_since(0);
     assert!(arrived.iter().all(|it| *it == count * 2), "{arrived:?}");
-    println!("{} packets of {count} calls, each once", arrived.iter().sum::<usize>());
+    println!(
+        "{} packets of {count} calls, each once",
+        arrived.iter().sum::<usize>()
+    );
 
     // A process that does not know the calls deletes their rules.
     node.kill();
@@ -142,7 +175,10 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
     node.start(CAPABILITIES, "auto");
     let first = calls.round();
     calls.talk(3);
-    assert_eq!((calls.arrived_since(first), node.has_filter()), (vec![0; 3], false));
+    assert_eq!(
+        (calls.arrived_since(first), node.has_filter()),
+        (vec![0; 3], false)
+    );
 }
 
 #[test]
@@ -157,7 +193,13 @@ fn t20_without_the_kernel_path_the_process_relays_and_says_why() {
     ];
     let policy = ["xfrm", "policy", "add", "dst", "192.0.2.1", "dir", "out"];
     // A kernel may lack IPsec.
-    if node.net.command("node", "ip").args(policy).output().is_ok_and(|it| it.status.success()) {
+    if node
+        .net
+        .command("node", "ip")
+        .args(policy)
+        .output()
+        .is_ok_and(|it| it.status.success())
+    {
         reasons.push((CAPABILITIES, "auto", "this host has IPsec policies"));
     }
     for (capabilities, kernel, why) in reasons {
@@ -165,12 +207,19 @@ fn t20_without_the_kernel_path_the_process_relays_and_says_why() {
         node.start(capabilities, kernel);
         assert!(
             node.banyan(&["node", "status"]).contains(why)
-                && node.process.as_ref().is_some_and(|it| it.output().contains(why))
+                && node
+                    .process
+                    .as_ref()
+                    .is_some_and(|it| it.output().contains(why))
         );
         calls.talk(10);
         let first = calls.round();
         calls.talk(25);
-        assert_eq!((calls.await_all_since(first), node.has_filter()), (vec![2; 25], false), "{why}");
+        assert_eq!(
+            (calls.await_all_since(first), node.has_filter()),
+            (vec![2; 25], false),
+            "{why}"
+        );
     }
 }
 
@@ -188,7 +237,9 @@ mod timed {
         node.banyan(&["pay", "shop", "6", "EUR", "--id", "first"]);
         let mut calls = NumberedCalls::place(&node.net, node.sip(), 1);
         let answered = wait::now();
-        calls.talk_while(|| node.rules() != Some(2) || answered.elapsed() < Duration::from_millis(1_500));
+        calls.talk_while(|| {
+            node.rules() != Some(2) || answered.elapsed() < Duration::from_millis(1_500)
+        });
         node.kill();
         let killed = calls.round();
         calls.talk_while(|| answered.elapsed() < Duration::from_secs(6));
@@ -203,7 +254,10 @@ mod timed {
     fn t20_the_kernel_of_a_floating_home_stops_with_the_lease_or_the_process() {
         let lease = Duration::from_secs(1);
         let mut hosts = Hosts::start_with(lease * 2, |file| {
-            file.replace("[cluster]\n", "[cluster]\non_quorum_loss = 'keep-floating'\n")
+            file.replace(
+                "[cluster]\n",
+                "[cluster]\non_quorum_loss = 'keep-floating'\n",
+            )
         });
         hosts.apply(&NumberedCalls::resources(&hosts.net, ""));
         for (node, signal) in [(1, Signal::STOP), (2, Signal::KILL)] {
@@ -213,7 +267,10 @@ mod timed {
             }
             let mut calls = NumberedCalls::place(&hosts.net, Hosts::home(home), 5);
             calls.talk_while(|| {
-                hosts.metric(node, "banyan_media_kernel_rules").and_then(|it| it.parse().ok()) < Some(10)
+                hosts
+                    .metric(node, "banyan_media_kernel_rules")
+                    .and_then(|it| it.parse().ok())
+                    < Some(10)
             });
             let (first, began) = (calls.round(), wait::now());
             if signal == Signal::KILL {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use ebpf::{FilterId, Forwarder};
 use env::{
-    Clock, Relay as _, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote, SideConfig, SideFigures,
+    Clock, Relay as _, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote, SideConfig,
+    SideFigures,
 };
 use machine::{Instant, Rng, WallTime};
 use node::SystemClock;
@@ -51,20 +52,37 @@ impl Bench {
     }
 
     /// `firewall` is a script for the node's host.
-    fn behind_firewall(is_ipv6: bool, has_kernel: bool, clock: Arc<dyn Clock>, firewall: &str) -> Bench {
+    fn behind_firewall(
+        is_ipv6: bool,
+        has_kernel: bool,
+        clock: Arc<dyn Clock>,
+        firewall: &str,
+    ) -> Bench {
         let net = Net::build(&["node", "pbx", "carrier"]);
         net.sh("node", firewall);
         net.join("node", "carrier");
         let (ip, add) = match is_ipv6 {
-            true => (["fd00::1", "fd00::2", "fd01::1", "fd01::2", "fd02::2"], "64 nodad"),
-            false => (["10.1.0.1", "10.1.0.2", "10.2.0.1", "10.2.0.2", "10.3.0.2"], "24"),
+            true => (
+                ["fd00::1", "fd00::2", "fd01::1", "fd01::2", "fd02::2"],
+                "64 nodad",
+            ),
+            false => (
+                ["10.1.0.1", "10.1.0.2", "10.2.0.1", "10.2.0.2", "10.3.0.2"],
+                "24",
+            ),
         };
         let [near, caller, far, router, callee] = ip;
-        net.sh("carrier", &format!("ip addr add {router}/{add} dev eth1; ip addr add {callee}/{add} dev lo"));
+        net.sh(
+            "carrier",
+            &format!("ip addr add {router}/{add} dev eth1; ip addr add {callee}/{add} dev lo"),
+        );
         net.sh("node", &format!("ip addr add {near}/{add} dev eth0; ip addr add {far}/{add} dev eth1; ip route add {callee} via {router}"));
         let at = |ip: &str, port| SocketAddr::new(ip.parse().expect("an address"), port);
         let side = |local, remote, latch| {
-            let remote = RelayRemote { rtp: at(remote, 6_000), rtcp: at(remote, 6_001) };
+            let remote = RelayRemote {
+                rtp: at(remote, 6_000),
+                rtcp: at(remote, 6_001),
+            };
             SideConfig {
                 local,
                 remote: Some(remote),
@@ -86,15 +104,21 @@ impl Bench {
             digits: None,
             audio: None,
         };
-        let way =
-            Way { hardware: net.hardware("node"), vlan: None, from: at(caller, 6_000), to: at(near, 20_000) };
+        let way = Way {
+            hardware: net.hardware("node"),
+            vlan: None,
+            from: at(caller, 6_000),
+            to: at(near, 20_000),
+        };
         let relay = net.on("node", || {
             let forwarder = if has_kernel {
                 Forwarder::load(FilterId::of(way.to), false, TRAFFIC_CLASS)
             } else {
                 Err(String::new())
             };
-            let relay = SocketRelay::start(1, clock).expect("it starts").with_traffic_class(TRAFFIC_CLASS);
+            let relay = SocketRelay::start(1, clock)
+                .expect("it starts")
+                .with_traffic_class(TRAFFIC_CLASS);
             let relay = relay.with_kernel(forwarder, BTreeSet::new());
             relay.install(ID, entry).expect("the ports are free");
             relay
@@ -104,9 +128,19 @@ impl Bench {
             let index = rustix::net::netdevice::name_to_index(&any, "eth0").expect("it has one");
             syscall::packet_socket(index, syscall::FrameFilter::Nothing).expect("root may")
         });
-        let callee = net.on("carrier", || UdpSocket::bind(at(callee, 6_000))).expect("the port is free");
-        callee.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
-        Bench { relay, way, wire, callee, net }
+        let callee = net
+            .on("carrier", || UdpSocket::bind(at(callee, 6_000)))
+            .expect("the port is free");
+        callee
+            .set_read_timeout(Some(wait::DEADLINE))
+            .expect("it is open");
+        Bench {
+            relay,
+            way,
+            wire,
+            callee,
+            net,
+        }
     }
 
     fn adopt(&self) {
@@ -123,7 +157,10 @@ impl Bench {
 
     fn receive(&self) -> (SocketAddr, Vec<u8>) {
         let mut buffer = [0; 2_048];
-        let (length, from) = self.callee.recv_from(&mut buffer).expect("a packet arrives");
+        let (length, from) = self
+            .callee
+            .recv_from(&mut buffer)
+            .expect("a packet arrives");
         (from, buffer[..length].to_vec())
     }
 }
@@ -144,10 +181,24 @@ fn rtp(kind: u8, sequence: u16, ssrc: u32, length: usize) -> Vec<u8> {
 /// The next frame of a stream, half of them unusual, and whether it gets as far as the relay.
 fn draw(rng: &mut Rng, mut way: Way, (sequence, ssrc): &mut (u16, u32)) -> (Vec<u8>, bool) {
     let odd = rng.below(32);
-    *sequence = sequence.wrapping_add([5, 0, u16::MAX - 2, 9_000].get(odd as usize).copied().unwrap_or(1));
+    *sequence = sequence.wrapping_add(
+        [5, 0, u16::MAX - 2, 9_000]
+            .get(odd as usize)
+            .copied()
+            .unwrap_or(1),
+    );
     *ssrc += u32::from(odd == 4);
     let kind = [8, 8, 8, 0x88, 18, 13, 101][rng.below(7) as usize];
-    let mut packet = rtp(kind, *sequence, *ssrc, if odd == 5 { 1_400 } else { rng.below(200) as usize });
+    let mut packet = rtp(
+        kind,
+        *sequence,
+        *ssrc,
+        if odd == 5 {
+            1_400
+        } else {
+            rng.below(200) as usize
+        },
+    );
     match odd {
         6 => packet[0] = rng.below(256) as u8,
         7 => packet[0] |= 0x10 | rng.below(3) as u8,
@@ -176,20 +227,25 @@ fn draw(rng: &mut Rng, mut way: Way, (sequence, ssrc): &mut (u16, u32)) -> (Vec<
 
 /// Gives what the callee receives, the figures, and the number of packets that a rule has forwarded.
 fn play(is_ipv6: bool, has_kernel: bool) -> (Vec<(SocketAddr, Vec<u8>)>, SideFigures, usize) {
-    let (bench, mut rng, mut stream) =
-        (Bench::new(is_ipv6, has_kernel, Arc::new(Frozen)), Rng::from_u64(45), (65_500, 1));
+    let (bench, mut rng, mut stream) = (
+        Bench::new(is_ipv6, has_kernel, Arc::new(Frozen)),
+        Rng::from_u64(45),
+        (65_500, 1),
+    );
     let (mut received, mut handled, mut by_rule) = (Vec::new(), 0, 0);
     bench.send(&frame::build(bench.way, &rtp(8, stream.0, 1, 160)));
     received.push(bench.receive());
     for _ in 0..400 {
         bench.adopt();
-        let (had_rule, (frame, is_handled)) =
-            (bench.relay.kernel_rules() == Ok(2), draw(&mut rng, bench.way, &mut stream));
+        let (had_rule, (frame, is_handled)) = (
+            bench.relay.kernel_rules() == Ok(2),
+            draw(&mut rng, bench.way, &mut stream),
+        );
         bench.send(&frame);
         handled += u64::from(is_handled);
         let is_done = |it: &SideFigures| it.packets + it.invalid + it.strange > handled;
-        let figures =
-            wait::for_some(|| (0..200).map(|_| bench.figures()).find(is_done)).expect("it is counted");
+        let figures = wait::for_some(|| (0..200).map(|_| bench.figures()).find(is_done))
+            .expect("it is counted");
         if figures.relayed > received.len() as u64 {
             received.push(bench.receive());
             by_rule += usize::from(had_rule && bench.relay.kernel_rules() == Ok(2));
@@ -201,14 +257,25 @@ fn play(is_ipv6: bool, has_kernel: bool) -> (Vec<(SocketAddr, Vec<u8>)>, SideFig
 #[test]
 fn t20_both_paths_send_and_count_the_same_packets() {
     for is_ipv6 in [false, true] {
-        let ((expected, theirs, _), (received, ours, by_rule)) = (play(is_ipv6, false), play(is_ipv6, true));
+        let ((expected, theirs, _), (received, ours, by_rule)) =
+            (play(is_ipv6, false), play(is_ipv6, true));
         assert!(
             received == expected,
             "IPv6: {is_ipv6}; {:?}",
             received.iter().zip(&expected).position(|(a, b)| a != b)
         );
-        assert_eq!(SideFigures { jitter_us: theirs.jitter_us, last_at: theirs.last_at, ..ours }, theirs);
-        assert!(ours.jitter_us.abs_diff(theirs.jitter_us) < theirs.jitter_us / 4, "{ours:?} {theirs:?}");
+        assert_eq!(
+            SideFigures {
+                jitter_us: theirs.jitter_us,
+                last_at: theirs.last_at,
+                ..ours
+            },
+            theirs
+        );
+        assert!(
+            ours.jitter_us.abs_diff(theirs.jitter_us) < theirs.jitter_us / 4,
+            "{ours:?} {theirs:?}"
+        );
         assert!(
             by_rule > 200 && theirs.lost > 0 && theirs.invalid > 0 && theirs.strange > 0,
             "{by_rule} {theirs:?}"
@@ -225,7 +292,10 @@ fn t20_a_packet_with_a_wrong_checksum_is_not_repaired() {
         damaged[100] ^= 1;
         bench.send(&damaged);
         bench.send(&frame::build(bench.way, &rtp(8, 2, 1, 160)));
-        assert_eq!((bench.receive().1, bench.relay.kernel_rules()), (rtp(8, 2, 1, 160), Ok(2)));
+        assert_eq!(
+            (bench.receive().1, bench.relay.kernel_rules()),
+            (rtp(8, 2, 1, 160), Ok(2))
+        );
     }
 }
 
@@ -248,36 +318,86 @@ fn t20_both_paths_mark_their_packets() {
 fn t20_a_stateless_rule_keeps_only_the_streams_that_it_can_translate_from_the_kernel() {
     // The node sends from 10.2.0.1 or fd01::1, port 20002, to port 6000. Each rule comes with the families that it translates.
     let rules = [
-        ("ip", "oif != lo ip saddr 10.2.0.1 ip saddr set 192.0.2.1", [true, false]),
-        ("ip", "ip saddr 10.2.0.2 ip saddr set 192.0.2.1", [false, false]),
-        ("ip", "ip saddr { 10.2.0.1, 10.9.0.1 } ip saddr set 192.0.2.1", [true, false]),
-        ("inet", "ip daddr 10.0.0.0/14 ip daddr != 10.1.0.0/16 ip daddr set 192.0.2.1", [true, false]),
-        ("inet", "ip daddr 10.4.0.0/14 ip daddr set 192.0.2.1", [false, false]),
-        ("inet", "ip6 saddr fd01::/64 ip6 saddr set fd09::1", [false, true]),
-        ("ip6", "ip6 saddr fd03::/64 ip6 saddr set fd09::1", [false, false]),
-        ("inet", "udp sport 20001-20002 udp sport set 7", [true, true]),
+        (
+            "ip",
+            "oif != lo ip saddr 10.2.0.1 ip saddr set 192.0.2.1",
+            [true, false],
+        ),
+        (
+            "ip",
+            "ip saddr 10.2.0.2 ip saddr set 192.0.2.1",
+            [false, false],
+        ),
+        (
+            "ip",
+            "ip saddr { 10.2.0.1, 10.9.0.1 } ip saddr set 192.0.2.1",
+            [true, false],
+        ),
+        (
+            "inet",
+            "ip daddr 10.0.0.0/14 ip daddr != 10.1.0.0/16 ip daddr set 192.0.2.1",
+            [true, false],
+        ),
+        (
+            "inet",
+            "ip daddr 10.4.0.0/14 ip daddr set 192.0.2.1",
+            [false, false],
+        ),
+        (
+            "inet",
+            "ip6 saddr fd01::/64 ip6 saddr set fd09::1",
+            [false, true],
+        ),
+        (
+            "ip6",
+            "ip6 saddr fd03::/64 ip6 saddr set fd09::1",
+            [false, false],
+        ),
+        (
+            "inet",
+            "udp sport 20001-20002 udp sport set 7",
+            [true, true],
+        ),
         ("inet", "udp sport > 20002 udp sport set 7", [false, false]),
         ("inet", "udp sport < 6000 udp sport set 7", [false, false]),
-        ("inet", "udp sport != 6000-20002 udp dport set 7", [false, false]),
+        (
+            "inet",
+            "udp sport != 6000-20002 udp dport set 7",
+            [false, false],
+        ),
         ("inet", "tcp dport set 7", [false, false]),
-        ("inet", "ip protocol icmp ip saddr set 192.0.2.1", [false, false]),
-        ("inet", "ip ttl set 9 ip dscp set ef; ip6 dscp set ef", [false, false]),
+        (
+            "inet",
+            "ip protocol icmp ip saddr set 192.0.2.1",
+            [false, false],
+        ),
+        (
+            "inet",
+            "ip ttl set 9 ip dscp set ef; ip6 dscp set ef",
+            [false, false],
+        ),
     ];
     let mut scripts = rules
         .map(|(family, rule, expected)| {
             let chain = format!("type filter hook postrouting priority 0; {rule}");
-            (format!("nft 'table {family} test {{ chain outbound {{ {chain}; }}; }}'"), expected)
+            (
+                format!("nft 'table {family} test {{ chain outbound {{ {chain}; }}; }}'"),
+                expected,
+            )
         })
         .to_vec();
-    let prefixes =
-        "ip6tables-nft -t mangle -A POSTROUTING -s fd01::/64 -j SNPT --src-pfx fd01::/64 --dst-pfx fd09::/64";
+    let prefixes = "ip6tables-nft -t mangle -A POSTROUTING -s fd01::/64 -j SNPT --src-pfx fd01::/64 --dst-pfx fd09::/64";
     scripts.push((prefixes.to_owned(), [false, true]));
     for (script, expected) in scripts {
         let is_translated = [false, true].map(|is_ipv6| {
             let bench = Bench::behind_firewall(is_ipv6, true, Arc::new(Frozen), &script);
             bench.adopt();
             let has_obstacle = bench.relay.kernel_obstacle().is_some();
-            assert_eq!(bench.relay.kernel_rules(), Ok(if has_obstacle { 0 } else { 2 }), "{script}");
+            assert_eq!(
+                bench.relay.kernel_rules(),
+                Ok(if has_obstacle { 0 } else { 2 }),
+                "{script}"
+            );
             has_obstacle
         });
         assert_eq!(is_translated, expected, "{script}");
@@ -290,12 +410,20 @@ fn t20_stateful_nat_over_ipv6_keeps_a_stream_from_the_kernel() {
     let bench = Bench::behind_firewall(true, true, Arc::new(Frozen), firewall);
     // Before the first packet, connection tracking has no answer.
     bench.adopt();
-    assert_eq!((bench.relay.kernel_rules(), bench.relay.kernel_obstacle()), (Ok(0), None));
+    assert_eq!(
+        (bench.relay.kernel_rules(), bench.relay.kernel_obstacle()),
+        (Ok(0), None)
+    );
     bench.send(&frame::build(bench.way, &rtp(8, 1, 1, 160)));
     assert_eq!(bench.receive().0.ip().to_string(), "fd01::9");
     bench.adopt();
     assert_eq!(bench.relay.kernel_rules(), Ok(0));
-    assert!(bench.relay.kernel_obstacle().is_some_and(|reason| reason.contains("media of fd01::1 (NAT)")));
+    assert!(
+        bench
+            .relay
+            .kernel_obstacle()
+            .is_some_and(|reason| reason.contains("media of fd01::1 (NAT)"))
+    );
 }
 
 /// The relay's silence timer runs on the real clock here.
@@ -330,14 +458,19 @@ mod timed {
             let mut new = Vec::new();
             bench.relay.poll_events(&mut new);
             events.extend(new.into_iter().filter_map(|it| match it {
-                RelayEvent::Silent { side: env::RelaySide::Ingress, .. } => Some(("silent", 0)),
+                RelayEvent::Silent {
+                    side: env::RelaySide::Ingress,
+                    ..
+                } => Some(("silent", 0)),
                 RelayEvent::Heard { .. } => Some(("resumed", 0)),
                 RelayEvent::Latched { remote, .. } => Some(("latched", remote.rtp.port())),
                 _ => None,
             }));
             events.clone()
         };
-        assert!((0..150).all(|_| talk(&bench, true).is_empty()) && bench.relay.kernel_rules() != Ok(0));
+        assert!(
+            (0..150).all(|_| talk(&bench, true).is_empty()) && bench.relay.kernel_rules() != Ok(0)
+        );
         bench.way.from.set_port(7_000);
         wait::until("the peer is followed", || !talk(&bench, true).is_empty());
         wait::until("its new port has a rule", || {
@@ -345,6 +478,9 @@ mod timed {
         });
         wait::until("it is silent", || talk(&bench, false).len() == 2);
         wait::until("it resumes", || talk(&bench, true).len() == 3);
-        assert_eq!(talk(&bench, true), [("latched", 7_000), ("silent", 0), ("resumed", 0)]);
+        assert_eq!(
+            talk(&bench, true),
+            [("latched", 7_000), ("silent", 0), ("resumed", 0)]
+        );
     }
 }

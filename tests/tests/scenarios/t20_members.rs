@@ -7,7 +7,13 @@ use tests::{length, wait};
 
 #[test]
 fn t20_a_node_joins_takes_its_share_and_goes_without_a_trace() {
-    let mut cluster = Trio::start(&Setup { homes: 6, ..Setup::default() }, office);
+    let mut cluster = Trio::start(
+        &Setup {
+            homes: 6,
+            ..Setup::default()
+        },
+        office,
+    );
     let (code, words) = cluster.order(1, &["join", "4@127.0.0.1"]);
     assert_eq!(code, 2, "{words}");
 
@@ -31,9 +37,16 @@ fn t20_a_node_joins_takes_its_share_and_goes_without_a_trace() {
     wait::until("it is not ready", || !cluster.node(4).ready());
     cluster.ordered(3, &["remove", "4"]);
     let status = cluster.node_mut(4).wait_end();
-    assert_eq!(status.and_then(|status| status.code()), Some(0), "{}", cluster.node(4).log_tail());
+    assert_eq!(
+        status.and_then(|status| status.code()),
+        Some(0),
+        "{}",
+        cluster.node(4).log_tail()
+    );
     for id in 1..=3 {
-        wait::until("every node has forgotten it", || cluster.row(id, 4) == Value::Null);
+        wait::until("every node has forgotten it", || {
+            cluster.row(id, 4) == Value::Null
+        });
         let homes = cluster.node(id).get("homes", &[]);
         assert_eq!(homes.len(), 6 + 3, "{homes:?}");
         assert!(homes.iter().all(|home| home["holder"] != 4), "{homes:?}");
@@ -53,21 +66,35 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
     let mut holders = Vec::new();
     while !left.is_empty() {
         // Start with the holder of the calls, so that they move from node to node.
-        let holder = cluster.holder(cluster.node(1), 1).expect("somebody holds the calls");
+        let holder = cluster
+            .holder(cluster.node(1), 1)
+            .expect("somebody holds the calls");
         holders.push(holder);
         let at = left.iter().position(|id| *id == holder).unwrap_or(0);
         let id = left.remove(at);
         let other = id % 3 + 1;
-        wait::until("calls are up", || cluster.node(other).calls().is_some_and(|it| it.len() > 20));
+        wait::until("calls are up", || {
+            cluster.node(other).calls().is_some_and(|it| it.len() > 20)
+        });
         cluster.ordered(other, &["drain", &id.to_string()]);
         assert_eq!(cluster.row(other, id)["calls"], 0);
-        assert!(cluster.node_mut(id).stop().success(), "{}", cluster.node(id).log_tail());
+        assert!(
+            cluster.node_mut(id).stop().success(),
+            "{}",
+            cluster.node(id).log_tail()
+        );
         wait::until("it has left", || cluster.row(other, id)["alive"] == false);
         // The node announced its shutdown, so no failure detection was needed.
         let row = cluster.row(other, id);
-        assert_eq!((&row["alive"], &row["state"]), (&Value::Bool(false), &Value::from("stopped")), "{row}");
+        assert_eq!(
+            (&row["alive"], &row["state"]),
+            (&Value::Bool(false), &Value::from("stopped")),
+            "{row}"
+        );
         cluster.node_mut(id).spawn();
-        wait::until("it is back", || cluster.row(other, id)["state"] == "drained");
+        wait::until("it is back", || {
+            cluster.row(other, id)["state"] == "drained"
+        });
         cluster.ordered(other, &["resume", &id.to_string()]);
         cluster.node_mut(id).wait_ready();
     }
@@ -76,13 +103,24 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
     let placed = figures["placed"].as_u64().unwrap_or(0);
     assert!(placed > 60, "calls were up before each drain: {figures}");
     for figure in ["answered", "completed", "received_answered"] {
-        assert_eq!(figures[figure].as_u64(), Some(placed), "{figure} in {figures}");
+        assert_eq!(
+            figures[figure].as_u64(),
+            Some(placed),
+            "{figure} in {figures}"
+        );
     }
     assert_eq!(figures["failed"], serde_json::json!({}), "{figures}");
-    assert!(holders[0] != holders[1] && holders[1] != holders[2], "the calls moved: {holders:?}");
+    assert!(
+        holders[0] != holders[1] && holders[1] != holders[2],
+        "the calls moved: {holders:?}"
+    );
     let records = cluster.settle(usize::try_from(placed).unwrap_or(0));
     assert_eq!(records.len() as u64, placed, "one record a call");
-    assert!(records.iter().all(|record| record.answered() && record.status() == 200));
+    assert!(
+        records
+            .iter()
+            .all(|record| record.answered() && record.status() == 200)
+    );
     cluster.assert_no_panic();
 }
 
@@ -93,7 +131,11 @@ fn t20_a_clean_restart_warns_of_nothing() {
     cluster.spread();
     let said: Vec<usize> = (1..=3).map(|id| cluster.node(id).log().len()).collect();
     for id in [1, 2, 3, 1, 2, 3] {
-        assert!(cluster.node_mut(id).stop().success(), "{}", cluster.node(id).log_tail());
+        assert!(
+            cluster.node_mut(id).stop().success(),
+            "{}",
+            cluster.node(id).log_tail()
+        );
         cluster.node_mut(id).spawn();
         cluster.node_mut(id).wait_ready();
         cluster.spread();
@@ -102,8 +144,11 @@ fn t20_a_clean_restart_warns_of_nothing() {
         let log = cluster.node(id).log().split_off(said);
         assert!(log.contains("drained"), "{log}");
         // Two warnings are legitimate here: the test's key is readable by others, and a busy machine pauses a node.
-        let is_true = |line: &str| line.contains("can be read by others") || line.contains("stood still");
-        let warnings = log.lines().filter(|line| line.contains(" WARN ") || line.contains("ERROR "));
+        let is_true =
+            |line: &str| line.contains("can be read by others") || line.contains("stood still");
+        let warnings = log
+            .lines()
+            .filter(|line| line.contains(" WARN ") || line.contains("ERROR "));
         let warnings: Vec<&str> = warnings.filter(|line| !is_true(line)).collect();
         assert!(warnings.is_empty(), "node {id}: {warnings:#?}");
     }

@@ -17,7 +17,15 @@ use tests::{lane, proving, wait};
 fn t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it() {
     let mut hosts = stage(lane::DETECT);
     let leader = hosts.leader(1);
-    one_kill(&mut hosts, Kill { victim: leader, guard_too: false, talking: 20, ringing: 3 });
+    one_kill(
+        &mut hosts,
+        Kill {
+            victim: leader,
+            guard_too: false,
+            talking: 20,
+            ringing: 3,
+        },
+    );
 }
 
 /// A node to kill, and its calls.
@@ -32,9 +40,17 @@ struct Kill {
 /// Kills a node amid calls that talk and calls that ring, and starts it again. Gives how long its home was silent, and
 /// the longest silence of any call, in milliseconds.
 fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
-    let Kill { victim, guard_too, talking, ringing } = kill;
+    let Kill {
+        victim,
+        guard_too,
+        talking,
+        ringing,
+    } = kill;
     let survivor = victim % 3 + 1;
-    let records_before = (1..=3).map(|node| hosts.records(node).len()).max().unwrap_or(0);
+    let records_before = (1..=3)
+        .map(|node| hosts.records(node).len())
+        .max()
+        .unwrap_or(0);
     let home = hosts.home_of(victim);
     let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
     let calls = [
@@ -49,7 +65,11 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     // Let signalling settle, so that any later message is caused by the kill.
     calls[0].await_audio(25);
     // A successor would have to resend anything that is not committed.
-    let is_recorded = || hosts.metric(victim, "banyan_proposals_waiting").is_some_and(|it| it == "0");
+    let is_recorded = || {
+        hosts
+            .metric(victim, "banyan_proposals_waiting")
+            .is_some_and(|it| it == "0")
+    };
     wait::until("all that was said is on record", is_recorded);
     if guard_too {
         hosts.kill_guard(victim);
@@ -57,7 +77,9 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     let killed = wait::now();
     hosts.kill(victim);
     wait::until("a survivor holds the home", || {
-        hosts.holder(survivor, home).is_some_and(|holder| holder != victim)
+        hosts
+            .holder(survivor, home)
+            .is_some_and(|holder| holder != victim)
     });
     calls[0].await_audio(75);
     let quiet_until = wait::now();
@@ -69,17 +91,39 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     let address = Hosts::home(home).ip();
     let of_home = |frame: &&Frame| *frame.from.ip() == address;
     // Only the calls' dialogs count: OPTIONS probes of the peers go on meanwhile.
-    let invites =
-        frames.iter().filter(|frame| frame.sip.as_ref().is_some_and(|line| line.starts_with("INVITE")));
+    let invites = frames.iter().filter(|frame| {
+        frame
+            .sip
+            .as_ref()
+            .is_some_and(|line| line.starts_with("INVITE"))
+    });
     let dialogs: BTreeSet<_> = invites.map(|frame| &frame.call_id).collect();
     assert_eq!(dialogs.len(), 2 * placed, "each call has two dialogs");
-    let spoken: Vec<_> =
-        frames.iter().filter(of_home).filter(|frame| dialogs.contains(&frame.call_id)).collect();
-    let because: Vec<_> = spoken.iter().filter(|it| it.at >= killed && it.at < quiet_until).collect();
-    assert!(because.is_empty(), "{} messages because of the takeover: {:?}", because.len(), because.first());
-    assert!(spoken.len() > placed, "the capture hears SIP at all: {} messages", spoken.len());
+    let spoken: Vec<_> = frames
+        .iter()
+        .filter(of_home)
+        .filter(|frame| dialogs.contains(&frame.call_id))
+        .collect();
+    let because: Vec<_> = spoken
+        .iter()
+        .filter(|it| it.at >= killed && it.at < quiet_until)
+        .collect();
+    assert!(
+        because.is_empty(),
+        "{} messages because of the takeover: {:?}",
+        because.len(),
+        because.first()
+    );
+    assert!(
+        spoken.len() > placed,
+        "the capture hears SIP at all: {} messages",
+        spoken.len()
+    );
     let dead = hosts.net.hardware(Hosts::host(victim));
-    let first = frames.iter().filter(of_home).find(|it| it.at >= killed && it.hardware != dead);
+    let first = frames
+        .iter()
+        .filter(of_home)
+        .find(|it| it.at >= killed && it.hardware != dead);
     let first = first.expect("the survivor relays media").at - killed;
     let gap = assert_ended(&reports);
 
@@ -99,12 +143,16 @@ fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
     let stopped = hosts.leader(1);
     let (survivor, home) = (stopped % 3 + 1, hosts.home_of(stopped));
     let calls = Calls::place(&hosts, home, Kind::Talk, 20);
-    wait::until("all calls talk", || calls_in_state(&hosts, survivor) == (20, 0));
+    wait::until("all calls talk", || {
+        calls_in_state(&hosts, survivor) == (20, 0)
+    });
 
     calls.await_audio(25);
     hosts.signal(stopped, Signal::STOP);
     wait::until("another holds the home", || {
-        hosts.holder(survivor, home).is_some_and(|holder| holder != stopped)
+        hosts
+            .holder(survivor, home)
+            .is_some_and(|holder| holder != stopped)
     });
     let holder = hosts.holder(survivor, home).expect("somebody does");
     calls.await_audio(35);
@@ -119,7 +167,9 @@ fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
     hosts.net.plug(host, false);
     let pulled = wait::now();
     wait::until("another holds the home", || {
-        hosts.holder(witness, home).is_some_and(|holder| holder != unplugged)
+        hosts
+            .holder(witness, home)
+            .is_some_and(|holder| holder != unplugged)
     });
     calls.await_audio(25);
     // The kernel queues the node's last datagrams while ARP is pending, and would send them on replugging.
@@ -128,7 +178,10 @@ fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
     hosts.wait_even();
     let report = calls.finish();
     let frames = capture.finish();
-    println!("node {stopped} stopped, {holder} took over; node {unplugged} unplugged; {:?}", report.1.rtp);
+    println!(
+        "node {stopped} stopped, {holder} took over; node {unplugged} unplugged; {:?}",
+        report.1.rtp
+    );
     assert_ended(&[report]);
     assert_one_sender_at_a_time(&hosts, &frames);
     assert_recorded(&hosts, survivor, 20);
@@ -141,10 +194,21 @@ fn t20_a_home_leaves_a_link_that_passes_only_the_clusters_packets() {
     let calls = Calls::place(&hosts, home, Kind::Talk, 3);
     // Long enough for the first probes to be answered.
     calls.await_audio(150);
-    let chain = "type filter hook prerouting priority 0; iif eth0 meta l4proto udp th sport != 7000 drop;";
-    hosts.net.sh(Hosts::host(3), &format!("nft 'table ip dead {{ chain inbound {{ {chain} }}; }}'"));
-    wait::until("another node holds the home", || hosts.holder(1, home).is_some_and(|holder| holder != 3));
-    assert_eq!(hosts.metric(3, "banyan_health{of=\"reachability\"}").as_deref(), Some("2"));
+    let chain =
+        "type filter hook prerouting priority 0; iif eth0 meta l4proto udp th sport != 7000 drop;";
+    hosts.net.sh(
+        Hosts::host(3),
+        &format!("nft 'table ip dead {{ chain inbound {{ {chain} }}; }}'"),
+    );
+    wait::until("another node holds the home", || {
+        hosts.holder(1, home).is_some_and(|holder| holder != 3)
+    });
+    assert_eq!(
+        hosts
+            .metric(3, "banyan_health{of=\"reachability\"}")
+            .as_deref(),
+        Some("2")
+    );
     calls.await_audio(25);
     assert_ended(&[calls.finish()]);
 }
@@ -153,16 +217,26 @@ fn t20_a_home_leaves_a_link_that_passes_only_the_clusters_packets() {
 fn t20_a_home_leaves_an_interface_without_a_link() {
     let net = Net::build(&["host-1", "host-2", "host-3"]);
     for node in 1..=3 {
-        net.sh(Hosts::host(node), "ip link add sip up type veth peer name cable; ip link set cable up");
+        net.sh(
+            Hosts::host(node),
+            "ip link add sip up type veth peer name cable; ip link set cable up",
+        );
     }
     let file = |hosts: &Hosts, node| hosts.node_file(node).replace("\"eth0\"", "\"sip\"");
     let hosts = Hosts::start_on(net, lane::DETECT, file);
     hosts.wait_even();
     let home = hosts.home_of(3);
     hosts.net.sh(Hosts::host(3), "ip link set cable down");
-    wait::until("another node holds the home", || hosts.holder(1, home).is_some_and(|holder| holder != 3));
+    wait::until("another node holds the home", || {
+        hosts.holder(1, home).is_some_and(|holder| holder != 3)
+    });
     assert_eq!(hosts.ask(3, "/readyz"), None);
-    assert_eq!(hosts.metric(3, "banyan_health{of=\"interface\"}").as_deref(), Some("2"));
+    assert_eq!(
+        hosts
+            .metric(3, "banyan_health{of=\"interface\"}")
+            .as_deref(),
+        Some("2")
+    );
     hosts.net.sh(Hosts::host(3), "ip link set cable up");
     hosts.wait_ready(3);
     assert_ne!(hosts.holder(1, home), Some(3));
@@ -184,10 +258,19 @@ enum Kind {
 }
 
 impl Kind {
-    const ALL: [Kind; 5] = [Kind::Talk, Kind::Answer, Kind::Cancel, Kind::Refuse, Kind::Brief];
+    const ALL: [Kind; 5] = [
+        Kind::Talk,
+        Kind::Answer,
+        Kind::Cancel,
+        Kind::Refuse,
+        Kind::Brief,
+    ];
 
     fn number(self) -> u8 {
-        Kind::ALL.iter().position(|it| *it == self).map_or(0, |at| at as u8 + 1)
+        Kind::ALL
+            .iter()
+            .position(|it| *it == self)
+            .map_or(0, |at| at as u8 + 1)
     }
 
     /// The callees' address.
@@ -196,11 +279,17 @@ impl Kind {
     }
 
     fn mix(self) -> Mix {
-        let rings = Mix { answer: UNTIL_RELEASED, ..Mix::default() };
+        let rings = Mix {
+            answer: UNTIL_RELEASED,
+            ..Mix::default()
+        };
         match self {
             Kind::Talk | Kind::Brief => Mix::default(),
             Kind::Answer | Kind::Cancel => rings,
-            Kind::Refuse => Mix { refuse: 1.0, ..rings },
+            Kind::Refuse => Mix {
+                refuse: 1.0,
+                ..rings
+            },
         }
     }
 }
@@ -215,7 +304,10 @@ struct Calls {
 
 impl Calls {
     fn place(hosts: &Hosts, home: u8, kind: Kind, count: usize) -> Calls {
-        let caller = SocketAddr::from((hosts.net.address("carrier"), 5080 + u16::from(kind.number())));
+        let caller = SocketAddr::from((
+            hosts.net.address("carrier"),
+            5080 + u16::from(kind.number()),
+        ));
         let calls = count as u64;
         let both = LoadArgs {
             rate: 100.0,
@@ -225,7 +317,12 @@ impl Calls {
             run: Some(RUN.fetch_add(1, Ordering::Relaxed)),
             ..LoadArgs::new(Hosts::home(home), caller)
         };
-        let callees = LoadArgs { listen: kind.callee(), calls: 0, awaits: calls, ..both.clone() };
+        let callees = LoadArgs {
+            listen: kind.callee(),
+            calls: 0,
+            awaits: calls,
+            ..both.clone()
+        };
         let callers = LoadArgs { calls, ..both };
         Calls {
             kind,
@@ -306,7 +403,10 @@ fn assert_ended(reports: &[(Kind, Report, Report)]) -> f64 {
         };
         let failed = if *kind == Kind::Refuse { 1 } else { 0 };
         let is_well = ended == count && callers.failed.len() == failed && callees.failed.is_empty();
-        assert!(is_well, "{kind:?}: {ended} of {count}\ncallers {callers:?}\ncallees {callees:?}");
+        assert!(
+            is_well,
+            "{kind:?}: {ended} of {count}\ncallers {callers:?}\ncallees {callees:?}"
+        );
         if *kind == Kind::Talk {
             for end in [callers, callees] {
                 longest = longest.max(end.rtp.longest_gap_ms);
@@ -330,18 +430,28 @@ fn assert_one_sender_at_a_time(hosts: &Hosts, frames: &[Frame]) {
         let address = home_address(home);
         let mut turns: Vec<([u8; 6], Instant)> = Vec::new();
         for frame in frames.iter().filter(|frame| *frame.from.ip() == address) {
-            if turns.last().is_none_or(|(hardware, _)| *hardware != frame.hardware) {
+            if turns
+                .last()
+                .is_none_or(|(hardware, _)| *hardware != frame.hardware)
+            {
                 turns.push((frame.hardware, frame.at));
             }
         }
-        let name = |hardware: [u8; 6]| (1..=3).find(|it| hosts.net.hardware(Hosts::host(*it)) == hardware);
-        let turns: Vec<_> = turns.into_iter().map(|(hardware, at)| (name(hardware), at)).collect();
+        let name =
+            |hardware: [u8; 6]| (1..=3).find(|it| hosts.net.hardware(Hosts::host(*it)) == hardware);
+        let turns: Vec<_> = turns
+            .into_iter()
+            .map(|(hardware, at)| (name(hardware), at))
+            .collect();
         println!(
             "home {home} was spoken for by {:?}",
             turns.iter().map(|(name, _)| name).collect::<Vec<_>>()
         );
         for pair in turns.windows(2) {
-            assert!(pair[1].1 - pair[0].1 >= TURN_MIN, "home {home}: two spoke at a time: {turns:?}");
+            assert!(
+                pair[1].1 - pair[0].1 >= TURN_MIN,
+                "home {home}: two spoke at a time: {turns:?}"
+            );
         }
     }
 }
@@ -353,9 +463,15 @@ fn assert_recorded(hosts: &Hosts, node: u8, count: usize) {
         records = hosts.records(node);
         (records.len() >= count).then_some(())
     });
-    let calls: BTreeSet<_> = records.iter().map(|record| record.text("call_id_a")).collect();
+    let calls: BTreeSet<_> = records
+        .iter()
+        .map(|record| record.text("call_id_a"))
+        .collect();
     let have = (records.len(), calls.len());
-    assert!(complete.is_some() && have == (count, count), "{have:?} records and calls, not {count}");
+    assert!(
+        complete.is_some() && have == (count, count),
+        "{have:?} records and calls, not {count}"
+    );
 }
 
 fn home_address(home: u8) -> Ipv4Addr {
@@ -383,7 +499,12 @@ mod timed {
         let (mut first_ms, mut gaps_ms) = (Vec::new(), Vec::new());
         for round in 0..30 {
             // In every fourth round the guard dies with its server, so only a timeout can detect the failure.
-            let kill = Kill { victim: round % 3 + 1, guard_too: round % 4 == 3, talking: 300, ringing: 34 };
+            let kill = Kill {
+                victim: round % 3 + 1,
+                guard_too: round % 4 == 3,
+                talking: 300,
+                ringing: 34,
+            };
             let (first, gap) = one_kill(&mut hosts, kill);
             assert!(gap < GAP_MS_MAX, "{gap} ms");
             first_ms.push(first);
@@ -404,14 +525,20 @@ mod timed {
         let (other, third) = (lone % 3 + 1, (lone + 1) % 3 + 1);
         let (home, others_home) = (hosts.home_of(lone), hosts.home_of(other));
         let calls = Calls::place(&hosts, home, Kind::Talk, 20);
-        wait::until("all calls talk", || calls_in_state(&hosts, other) == (20, 0));
+        wait::until("all calls talk", || {
+            calls_in_state(&hosts, other) == (20, 0)
+        });
 
         calls.await_audio(25);
         // The lone node still reaches the carrier and the PBX.
-        hosts.net.part(Hosts::host(lone), &[Hosts::host(other), Hosts::host(third)]);
+        hosts
+            .net
+            .part(Hosts::host(lone), &[Hosts::host(other), Hosts::host(third)]);
         let parted = wait::now();
         wait::until("the majority holds the home", || {
-            hosts.holder(other, home).is_some_and(|holder| holder != lone)
+            hosts
+                .holder(other, home)
+                .is_some_and(|holder| holder != lone)
         });
         // The majority takes calls and ends them.
         let more = Calls::place(&hosts, others_home, Kind::Brief, 10).finish();
@@ -423,9 +550,13 @@ mod timed {
         let digests = || [1, 2, 3].map(|node| hosts.metric(node, "banyan_state_digest"));
         wait::until("all nodes have one state", || {
             let all = digests();
-            all.iter().all(|digest| digest.is_some() && *digest == all[0])
+            all.iter()
+                .all(|digest| digest.is_some() && *digest == all[0])
         });
-        println!("one state {} ms after healing", (wait::now() - healed).as_millis());
+        println!(
+            "one state {} ms after healing",
+            (wait::now() - healed).as_millis()
+        );
         if proving() {
             assert!(wait::now() - healed < Duration::from_secs(2));
         }

@@ -40,16 +40,22 @@ const RESOURCES: &str = "
     probe.interval = '0s'";
 
 fn network() -> Net {
-    let net = Net::build(&["host-1", "host-2", "host-3", "pbx", "router", "carrier", "pbx-6"]);
+    let net = Net::build(&[
+        "host-1", "host-2", "host-3", "pbx", "router", "carrier", "pbx-6",
+    ]);
     net.nat("router", "10.77.0", &[1, 2, 3, 100]);
     let six = |address: &str| format!("ip address add 2001:db8:{address}/64 dev eth0 nodad\n");
     net.sh("router", &(six("77::fe") + &six("99::fe")));
     for node in 1..=3 {
-        let routes = "ip route add default via 10.77.0.254; ip route add default via 2001:db8:77::fe";
+        let routes =
+            "ip route add default via 10.77.0.254; ip route add default via 2001:db8:77::fe";
         net.sh(Hosts::host(node), &(six(&format!("77::{node}")) + routes));
     }
     net.renumber("carrier", "198.51.100.20/24", "via 198.51.100.254");
-    net.sh("pbx-6", &(six("99::6") + "ip route add default via 2001:db8:99::fe"));
+    net.sh(
+        "pbx-6",
+        &(six("99::6") + "ip route add default via 2001:db8:99::fe"),
+    );
     net
 }
 
@@ -103,8 +109,19 @@ fn calls() -> u64 {
 /// The callers and callees of calls from the carrier to the PBX inside.
 fn incoming(net: &Net) -> [HeldCalls; 2] {
     let to = LoadArgs::new(at("203.0.113.100:5060"), at("198.51.100.20:5081"));
-    let callers = LoadArgs { rate: 50.0, calls: calls(), media: true, run: Some(1), ..to };
-    let callees = LoadArgs { listen: at("10.77.0.4:5080"), calls: 0, awaits: calls(), ..callers.clone() };
+    let callers = LoadArgs {
+        rate: 50.0,
+        calls: calls(),
+        media: true,
+        run: Some(1),
+        ..to
+    };
+    let callees = LoadArgs {
+        listen: at("10.77.0.4:5080"),
+        calls: 0,
+        awaits: calls(),
+        ..callers.clone()
+    };
     let callees = HeldCalls::start_on(net, "pbx", callees);
     [HeldCalls::start_on(net, "carrier", callers), callees]
 }
@@ -121,17 +138,34 @@ fn outgoing(net: &Net, hold: Duration) -> [JoinHandle<plain_peer::Report>; 2] {
     let carrier = net.on("carrier", || PlainPeer::bind(at("198.51.100.20:5080")));
     let pbx = move || {
         let mut pbx = PlainPeer::bind(at("[2001:db8:99::6]:5080"));
-        (0..calls()).for_each(|_| pbx.call(at("[2001:db8:77::100]:5060"), "+31209876543", "+31612345678"));
+        (0..calls()).for_each(|_| {
+            pbx.call(
+                at("[2001:db8:77::100]:5060"),
+                "+31209876543",
+                "+31612345678",
+            )
+        });
         pbx.run(calls(), hold)
     };
-    [net.spawn("carrier", move || carrier.run(calls(), hold)), net.spawn("pbx-6", pbx)]
+    [
+        net.spawn("carrier", move || carrier.run(calls(), hold)),
+        net.spawn("pbx-6", pbx),
+    ]
 }
 
 /// Waits until the home's holder has all these addresses, and gives that node.
 fn holder_with(hosts: &Hosts, device: &str, addresses: &[&str]) -> u8 {
     let has_all = |node: &u8| {
-        let shown = hosts.net.command(Hosts::host(*node), "ip").args(["address", "show", device]).output();
-        shown.is_ok_and(|it| addresses.iter().all(|at| String::from_utf8_lossy(&it.stdout).contains(at)))
+        let shown = hosts
+            .net
+            .command(Hosts::host(*node), "ip")
+            .args(["address", "show", device])
+            .output();
+        shown.is_ok_and(|it| {
+            addresses
+                .iter()
+                .all(|at| String::from_utf8_lossy(&it.stdout).contains(at))
+        })
     };
     wait::for_some(|| hosts.holder(1, 1).filter(has_all)).expect("a node has the home's addresses")
 }
@@ -140,8 +174,14 @@ fn holder_with(hosts: &Hosts, device: &str, addresses: &[&str]) -> u8 {
 #[test]
 fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
     let (net, detect) = (network(), lane::DETECT);
-    net.sh("router", "nft add rule ip nat inbound ip daddr 203.0.113.101 dnat to 10.77.0.101");
-    net.sh("router", "nft add rule ip nat outbound ip saddr 10.77.0.101 snat to 203.0.113.101");
+    net.sh(
+        "router",
+        "nft add rule ip nat inbound ip daddr 203.0.113.101 dnat to 10.77.0.101",
+    );
+    net.sh(
+        "router",
+        "nft add rule ip nat outbound ip saddr 10.77.0.101 snat to 203.0.113.101",
+    );
     (1..=3).for_each(|node| {
         net.sh(
             Hosts::host(node),
@@ -166,12 +206,19 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
         holder_with(&hosts, "eth0", &["10.77.0.100", "10.77.0.101"])
     );
     for report in hang_up(incoming(&hosts.net)) {
-        assert!(report.is_good() && report.rtp.received > calls() * 10, "{report:?}");
+        assert!(
+            report.is_good() && report.rtp.received > calls() * 10,
+            "{report:?}"
+        );
     }
     let doctor = hosts.ask(1, "/v1/doctor/inside").unwrap();
-    for address in
-        ["203.0.113.1:5060", "203.0.113.2:5060", "203.0.113.3:5060", "203.0.113.100:5060", "203.0.113.101"]
-    {
+    for address in [
+        "203.0.113.1:5060",
+        "203.0.113.2:5060",
+        "203.0.113.3:5060",
+        "203.0.113.100:5060",
+        "203.0.113.101",
+    ] {
         assert!(doctor.contains(address), "{address} is missing: {doctor}");
     }
 }
@@ -211,7 +258,9 @@ mod timed {
                 .filter(|it| it["state"] == "answered")
                 .count()
         };
-        wait::until("all calls are answered", || answered() as u64 == 2 * calls());
+        wait::until("all calls are answered", || {
+            answered() as u64 == 2 * calls()
+        });
         wait::pass(Duration::from_secs(1));
         fs::write(dir.path().join("delay"), "15").unwrap();
         hosts.kill(victim);
@@ -229,9 +278,14 @@ mod timed {
             // Each end is sent 50 packets a second. Without the re-INVITE a third of them would arrive.
             assert!(received > calls() * 50 * hold.as_secs() * 2 / 3 && gap_ms < 2_000.0);
         }
-        wait::until("each call has its record", || hosts.records(survivor).len() as u64 == 2 * calls());
-        let moved =
-            |record: &tests::record::Record| record.0["events"].to_string().contains("moved-to-node-address");
+        wait::until("each call has its record", || {
+            hosts.records(survivor).len() as u64 == 2 * calls()
+        });
+        let moved = |record: &tests::record::Record| {
+            record.0["events"]
+                .to_string()
+                .contains("moved-to-node-address")
+        };
         assert!(hosts.records(survivor).iter().all(moved));
     }
 }

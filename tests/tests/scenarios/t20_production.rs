@@ -33,15 +33,24 @@ struct Site {
 impl Site {
     fn new(inside: &str, is_cloud: bool) -> Site {
         let net = Net::build(&[MACHINES.as_slice(), &["router", "carrier", "pbx"]].concat());
-        let route =
-            |network: &str| if is_cloud { format!("via {network}.254") } else { "dev eth0".to_owned() };
+        let route = |network: &str| {
+            if is_cloud {
+                format!("via {network}.254")
+            } else {
+                "dev eth0".to_owned()
+            }
+        };
         net.nat("router", inside, &[10, 11, 12, 13]);
         for (id, machine) in (1..).zip(MACHINES) {
             net.renumber(machine, &format!("{inside}.1{id}/24"), &route(inside));
         }
         net.renumber("carrier", "198.51.100.20/24", &route("198.51.100"));
         net.renumber("pbx", "198.51.100.30/24", &route("198.51.100"));
-        let site = Site { net, dir: lane::node_dir(), exports: Default::default() };
+        let site = Site {
+            net,
+            dir: lane::node_dir(),
+            exports: Default::default(),
+        };
         site.write_programs();
         site
     }
@@ -51,26 +60,36 @@ impl Site {
         fs::create_dir(&bin).expect("it is ours");
         symlink(node::binary(), bin.join("banyan")).expect("it is ours");
         for (name, script) in [
-            ("apt", "mkdir -p $HOME/etc/banyan $HOME/var/lib/banyan $HOME/var/backups"),
+            (
+                "apt",
+                "mkdir -p $HOME/etc/banyan $HOME/var/lib/banyan $HOME/var/backups",
+            ),
             ("chown", ""),
             ("scp", "cp -p $2 $3 $HOME/../${4%%:*}/etc/banyan/"),
             ("systemctl", SYSTEMCTL),
             ("aws", &self.net.reroute_script(&["router"])),
         ] {
             fs::write(bin.join(name), format!("#!/bin/sh\n{script}\n")).expect("it is ours");
-            fs::set_permissions(bin.join(name), fs::Permissions::from_mode(0o755)).expect("it is ours");
+            fs::set_permissions(bin.join(name), fs::Permissions::from_mode(0o755))
+                .expect("it is ours");
         }
     }
 
     /// Runs the blocks of these sections, and gives what they print.
     fn run(&mut self, sections: &[&str]) -> String {
-        let page =
-            fs::read_to_string(source::root().join("docs/start/production.md")).expect("the page is there");
+        let page = fs::read_to_string(source::root().join("docs/start/production.md"))
+            .expect("the page is there");
         let mut printed = String::new();
         for title in sections {
-            let section =
-                page.split("\n## ").find(|it| it.starts_with(title)).expect("the page has that section");
-            for block in section.split("```sh\n").skip(1).filter_map(|it| it.split("```").next()) {
+            let section = page
+                .split("\n## ")
+                .find(|it| it.starts_with(title))
+                .expect("the page has that section");
+            for block in section
+                .split("```sh\n")
+                .skip(1)
+                .filter_map(|it| it.split("```").next())
+            {
                 let machines: &[usize] = match block.lines().next().unwrap_or_default() {
                     "# on each machine" | "# on each machine, with its number" => &[0, 1, 2],
                     "# on machine 1" => &[0],
@@ -96,12 +115,20 @@ impl Site {
     /// Runs the PBX's block while the carrier answers one call.
     fn call(&self, block: &str) -> String {
         let at = "198.51.100.20:5060".parse().expect("an address");
-        let args = LoadArgs { calls: 0, awaits: 1, ..LoadArgs::new(at, at) };
+        let args = LoadArgs {
+            calls: 0,
+            awaits: 1,
+            ..LoadArgs::new(at, at)
+        };
         let carrier = HeldCalls::start_on(&self.net, "carrier", args);
         let printed = self.sh("pbx", 0, block);
         assert!(carrier.finish().is_good());
         for (at, machine) in MACHINES.into_iter().enumerate() {
-            self.sh(machine, at, "until banyan get cdrs -o json | grep -q sip_status; do sleep 0.5; done");
+            self.sh(
+                machine,
+                at,
+                "until banyan get cdrs -o json | grep -q sip_status; do sleep 0.5; done",
+            );
         }
         printed
     }
@@ -116,10 +143,20 @@ impl Site {
             script = script.replace(path, &format!("{}{path}", home.display()));
         }
         let script = script.replace("/usr/lib/banyan/hooks", &hooks.to_string_lossy());
-        let path = format!("{}/bin:{}", self.dir.path().display(), std::env::var("PATH").unwrap_or_default());
+        let path = format!(
+            "{}/bin:{}",
+            self.dir.path().display(),
+            std::env::var("PATH").unwrap_or_default()
+        );
         let mut shell = self.net.command(host, "timeout");
         shell
-            .args(["--foreground", &wait::DEADLINE.as_secs().to_string(), "sh", "-ec", &script])
+            .args([
+                "--foreground",
+                &wait::DEADLINE.as_secs().to_string(),
+                "sh",
+                "-ec",
+                &script,
+            ])
             .current_dir(&home)
             .env_clear();
         shell
@@ -129,15 +166,22 @@ impl Site {
             .env("OVERLOAD", lane::overload_table())
             .env("BANYAN_HOOKS_CONF", home.join("etc/banyan/hooks.conf"));
         let output = shell.output().expect("there is a shell");
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let printed =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         let log = fs::read_to_string(home.join("log")).unwrap_or_default();
-        assert!(output.status.success(), "on {host}:\n{block}\n{printed}\n{log}");
+        assert!(
+            output.status.success(),
+            "on {host}:\n{block}\n{printed}\n{log}"
+        );
         printed
     }
 
     fn first_call(&mut self) {
         let printed = self.run(&["The first call"]);
-        assert!(printed.contains("INVITE") && printed.contains("BYE"), "{printed}");
+        assert!(
+            printed.contains("INVITE") && printed.contains("BYE"),
+            "{printed}"
+        );
         let records = self.sh(MACHINES[0], 0, "banyan get cdrs -o json");
         let records: serde_json::Value = serde_json::from_str(&records).expect("JSON");
         assert_eq!(
@@ -167,8 +211,18 @@ fn t20_the_production_page_leads_to_a_first_call_behind_a_clouds_nat() {
 #[test]
 fn t20_the_production_page_grows_one_node_to_three() {
     let mut site = Site::new("192.0.2", false);
-    let printed = site.run(&["Install", "On bare metal", "Ports", "From one node to three"]);
+    let printed = site.run(&[
+        "Install",
+        "On bare metal",
+        "Ports",
+        "From one node to three",
+    ]);
     assert!(printed.contains("node-3"), "{printed}");
     let nodes = site.sh(MACHINES[0], 0, "banyan get nodes -o json");
-    assert_eq!(serde_json::from_str::<Vec<serde_json::Value>>(&nodes).unwrap().len(), 3);
+    assert_eq!(
+        serde_json::from_str::<Vec<serde_json::Value>>(&nodes)
+            .unwrap()
+            .len(),
+        3
+    );
 }

@@ -14,12 +14,23 @@ use tests::{lane, wait};
 #[test]
 fn t20_without_a_majority_a_node_refuses_new_calls_and_its_media_is_mute() {
     let report = one_call_through_a_cut(false, lane::DETECT);
-    assert!(report.rtp.longest_gap_ms > 3_000.0, "the call fell silent: {:?}", report.rtp);
+    assert!(
+        report.rtp.longest_gap_ms > 3_000.0,
+        "the call fell silent: {:?}",
+        report.rtp
+    );
 }
 
 /// A call with audio at a node's own address, while the two others are gone for a while.
 fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
-    let mut trio = Trio::start(&Setup { detect, keeps, ..Setup::default() }, office);
+    let mut trio = Trio::start(
+        &Setup {
+            detect,
+            keeps,
+            ..Setup::default()
+        },
+        office,
+    );
     let alone = 1;
     let own = trio.node(alone).sip();
     let pbx = trio.pbx();
@@ -42,10 +53,15 @@ fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
     // New calls are refused after the time that is allowed for an election.
     wait::pass(detect * 5);
     assert!(!trio.node(alone).ready());
-    let answer = wait::for_some(|| first_answer(stranger, own, "cut-own")).expect("its own address responds");
+    let answer = wait::for_some(|| first_answer(stranger, own, "cut-own"))
+        .expect("its own address responds");
     assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
-    let retry = answer.lines().find_map(|line| line.strip_prefix("Retry-After: "));
-    let retry: u32 = retry.and_then(|text| text.trim().parse().ok()).expect("Retry-After");
+    let retry = answer
+        .lines()
+        .find_map(|line| line.strip_prefix("Retry-After: "));
+    let retry: u32 = retry
+        .and_then(|text| text.trim().parse().ok())
+        .expect("Retry-After");
     assert!((2..=10).contains(&retry), "{answer}");
     assert_eq!(
         first_answer(stranger, floating, "cut-floating"),
@@ -61,7 +77,11 @@ fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
     let report = call.hang_up();
     assert_eq!((report.answered, report.completed), (1, 1), "{report:?}");
     let records = trio.settle(1);
-    assert_eq!(records.iter().filter(|record| record.answered()).count(), 1, "{records:?}");
+    assert_eq!(
+        records.iter().filter(|record| record.answered()).count(),
+        1,
+        "{records:?}"
+    );
     trio.assert_no_panic();
     report
 }
@@ -69,13 +89,17 @@ fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
 /// The first response to an INVITE within a second and a half.
 fn first_answer(from: SocketAddr, to: SocketAddr, name: &str) -> Option<String> {
     let socket = UdpSocket::bind(from).expect("a free address");
-    socket.set_read_timeout(Some(Duration::from_millis(1_500))).expect("a socket takes a timeout");
+    socket
+        .set_read_timeout(Some(Duration::from_millis(1_500)))
+        .expect("a socket takes a timeout");
     let invite = format!(
         "INVITE sip:{NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK{name}\r\nMax-Forwards: 70\r\n\
          From: <sip:{NUMBER}@{from}>;tag={name}\r\nTo: <sip:{NUMBER}@{to}>\r\nCall-ID: {name}@{from}\r\n\
          CSeq: 1 INVITE\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
     );
-    socket.send_to(invite.as_bytes(), to).expect("a datagram leaves");
+    socket
+        .send_to(invite.as_bytes(), to)
+        .expect("a datagram leaves");
     let mut buffer = [0; 4_096];
     let length = socket.recv(&mut buffer).ok()?;
     Some(String::from_utf8_lossy(buffer.get(..length)?).into_owned())
@@ -89,6 +113,10 @@ mod timed {
     #[test]
     fn t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on() {
         let report = one_call_through_a_cut(true, Duration::from_secs(1));
-        assert!(report.rtp.longest_gap_ms < 2_000.0, "the call went on: {:?}", report.rtp);
+        assert!(
+            report.rtp.longest_gap_ms < 2_000.0,
+            "the call went on: {:?}",
+            report.rtp
+        );
     }
 }

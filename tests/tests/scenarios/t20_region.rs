@@ -10,11 +10,24 @@ fn t20_a_home_goes_to_the_node_of_its_region() {
         let named = format!("name = \"{name}\"\n");
         file.replacen(&named, &format!("{named}region = \"{region}\"\n"), 1)
     };
-    let regions = [("a", "us"), ("b", "eu"), ("c", "asia"), ("h1", "eu"), ("h2", "us")];
-    let setup = Setup { homes: 2, ..Setup::default() };
+    let regions = [
+        ("a", "us"),
+        ("b", "eu"),
+        ("c", "asia"),
+        ("h1", "eu"),
+        ("h2", "us"),
+    ];
+    let setup = Setup {
+        homes: 2,
+        ..Setup::default()
+    };
     let trio = Trio::start_with(
         &setup,
-        |_, file| regions.iter().fold(file, |file, (name, region)| stands(file, name, region)),
+        |_, file| {
+            regions
+                .iter()
+                .fold(file, |file, (name, region)| stands(file, name, region))
+        },
         office,
     );
     wait::until("each home is in its region", || {

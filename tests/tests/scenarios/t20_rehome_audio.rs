@@ -13,24 +13,40 @@ const CALLEE_HERTZ: f64 = 1_100.0;
 #[test]
 fn t20_telephones_hear_each_other_again_when_their_node_is_dead() {
     let calls = length(2_u16, 10);
-    let setup = Setup { homes: 0, ..Setup::default() };
+    let setup = Setup {
+        homes: 0,
+        ..Setup::default()
+    };
     let mut trio = Trio::start(&setup, |_| house(calls));
     let dir = trio.node(2).dir().to_owned();
-    let mut pairs: Vec<(Telephone, Telephone)> = (0..calls).map(|pair| telephones(&dir, pair)).collect();
+    let mut pairs: Vec<(Telephone, Telephone)> =
+        (0..calls).map(|pair| telephones(&dir, pair)).collect();
     for (pair, (caller, callee)) in (0..calls).zip(&mut pairs) {
         callee.start();
         caller.call(&number(pair), &trio.node(1).sip().to_string());
     }
-    let sum = |trio: &Trio, metric| trio.running().filter_map(|node| node.metric(metric)).sum::<f64>();
-    wait::until("the calls are up", || sum(&trio, "banyan_calls_answered_total") >= f64::from(calls));
+    let sum = |trio: &Trio, metric| {
+        trio.running()
+            .filter_map(|node| node.metric(metric))
+            .sum::<f64>()
+    };
+    wait::until("the calls are up", || {
+        sum(&trio, "banyan_calls_answered_total") >= f64::from(calls)
+    });
     await_audio(&pairs);
     trio.node_mut(1).kill();
-    wait::until("the peers know", || sum(&trio, "banyan_rehomed_calls_total") >= f64::from(calls));
+    wait::until("the peers know", || {
+        sum(&trio, "banyan_rehomed_calls_total") >= f64::from(calls)
+    });
     await_audio(&pairs);
 
     // Half of the calls are ended by the caller, half by the callee.
     for (pair, (caller, callee)) in pairs.iter_mut().enumerate() {
-        let (first, second) = if pair % 2 == 0 { (caller, callee) } else { (callee, caller) };
+        let (first, second) = if pair % 2 == 0 {
+            (caller, callee)
+        } else {
+            (callee, caller)
+        };
         first.stop();
         second.await_hangup();
         second.stop();
@@ -38,16 +54,29 @@ fn t20_telephones_hear_each_other_again_when_their_node_is_dead() {
     let records = trio.settle(usize::from(calls));
     assert_eq!(records.len(), usize::from(calls), "one record each");
     for record in &records {
-        assert!(record.answered() && record.text("reason") == "BYE", "{}", record.0);
-        assert!(record.0["events"].to_string().contains("\"rehomed\""), "{}", record.0);
+        assert!(
+            record.answered() && record.text("reason") == "BYE",
+            "{}",
+            record.0
+        );
+        assert!(
+            record.0["events"].to_string().contains("\"rehomed\""),
+            "{}",
+            record.0
+        );
     }
     trio.assert_no_panic();
 }
 
 /// Waits until each telephone has received a further two seconds of the other's tone.
 fn await_audio(pairs: &[(Telephone, Telephone)]) {
-    let ends = pairs.iter().flat_map(|(caller, callee)| [(caller, CALLEE_HERTZ), (callee, CALLER_HERTZ)]);
-    let before: Vec<usize> = ends.clone().map(|(telephone, hertz)| telephone.tenths_heard(hertz)).collect();
+    let ends = pairs
+        .iter()
+        .flat_map(|(caller, callee)| [(caller, CALLEE_HERTZ), (callee, CALLER_HERTZ)]);
+    let before: Vec<usize> = ends
+        .clone()
+        .map(|(telephone, hertz)| telephone.tenths_heard(hertz))
+        .collect();
     for ((telephone, hertz), before) in ends.zip(before) {
         telephone.await_tone(hertz, before + 20);
     }
@@ -56,9 +85,19 @@ fn await_audio(pairs: &[(Telephone, Telephone)]) {
 fn telephones(dir: &std::path::Path, pair: u16) -> (Telephone, Telephone) {
     let of = |user: &str, at: u16, hertz| {
         let (port, rtp) = (5_100 + 4 * at, 31_000 + 40 * at);
-        Telephone::new(dir, &format!("{user}{pair}"), port, rtp, Transport::Udp, hertz)
+        Telephone::new(
+            dir,
+            &format!("{user}{pair}"),
+            port,
+            rtp,
+            Transport::Udp,
+            hertz,
+        )
     };
-    (of("caller", 2 * pair, CALLER_HERTZ), of("callee", 2 * pair + 1, CALLEE_HERTZ))
+    (
+        of("caller", 2 * pair, CALLER_HERTZ),
+        of("callee", 2 * pair + 1, CALLEE_HERTZ),
+    )
 }
 
 fn number(pair: u16) -> String {

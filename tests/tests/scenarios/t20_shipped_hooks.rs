@@ -16,11 +16,17 @@ const AWS: &str = "AWS_REGION=eu-west-1\nAWS_ENI=eni-1\n";
 #[track_caller]
 fn cycle(machine: &Machine<'_>, hook: &str, address: &str) -> Vec<String> {
     let calls = [(); 2].map(|()| {
-        assert_eq!((machine.hook(hook, "add", address), machine.has(address)), (Ok(()), true));
+        assert_eq!(
+            (machine.hook(hook, "add", address), machine.has(address)),
+            (Ok(()), true)
+        );
         machine.calls()
     });
     for _ in 0..2 {
-        assert_eq!((machine.hook(hook, "del", address), machine.has(address)), (Ok(()), false));
+        assert_eq!(
+            (machine.hook(hook, "del", address), machine.has(address)),
+            (Ok(()), false)
+        );
     }
     assert_eq!(machine.calls(), [""; 0]);
     calls[0].clone()
@@ -30,19 +36,29 @@ fn cycle(machine: &Machine<'_>, hook: &str, address: &str) -> Vec<String> {
 fn t20_aws_reassigns_a_private_address_and_replaces_or_creates_routes() {
     let net = Net::build(&["a"]);
     let machine = Machine::new(&net, "a", AWS);
-    machine.client("aws", "case $* in *replace*rtb-2* | *rtb-3*) echo \"denied: $2\" >&2; exit 254;; esac");
+    machine.client(
+        "aws",
+        "case $* in *replace*rtb-2* | *rtb-3*) echo \"denied: $2\" >&2; exit 254;; esac",
+    );
     assert_eq!(
         cycle(&machine, "aws-private-ip", ADDRESS),
-        ["aws ec2 assign-private-ip-addresses --region eu-west-1 --network-interface-id eni-1 \
-          --private-ip-addresses 192.0.2.10 --allow-reassignment"]
+        [
+            "aws ec2 assign-private-ip-addresses --region eu-west-1 --network-interface-id eni-1 \
+          --private-ip-addresses 192.0.2.10 --allow-reassignment"
+        ]
     );
-    let error = machine.hook("aws-route", "add", ADDRESS).expect_err("a setting is missing");
+    let error = machine
+        .hook("aws-route", "add", ADDRESS)
+        .expect_err("a setting is missing");
     assert!(
         error.starts_with("aws-route: AWS_ROUTE_TABLES is not set for 192.0.2.10: set it in /"),
         "{error}"
     );
 
-    machine.write("hooks.conf", &format!("{AWS}AWS_ROUTE_TABLES='rtb-1 rtb-2'"));
+    machine.write(
+        "hooks.conf",
+        &format!("{AWS}AWS_ROUTE_TABLES='rtb-1 rtb-2'"),
+    );
     let expected = [("replace", 1), ("replace", 2), ("create", 2)].map(|(verb, table)| {
         format!(
             "aws ec2 {verb}-route --region eu-west-1 --route-table-id rtb-{table} \
@@ -61,11 +77,18 @@ fn t20_an_elastic_ip_is_translated_to_its_private_address_and_back() {
     let net = Net::build(&["a", "peer"]);
     let machine = Machine::new(&net, "a", &format!("{AWS}AWS_PRIVATE_IP=10.77.0.1"));
     machine.client("aws", "echo eipalloc-7");
-    let error = machine.hook("aws-elastic-ip", "add", ADDRESS).expect_err("it is the machine's own");
-    assert!(error.ends_with("is this machine's primary address: name a secondary one"), "{error}");
+    let error = machine
+        .hook("aws-elastic-ip", "add", ADDRESS)
+        .expect_err("it is the machine's own");
+    assert!(
+        error.ends_with("is this machine's primary address: name a secondary one"),
+        "{error}"
+    );
 
-    machine
-        .write("hooks.conf", &format!("{AWS}case $ADDRESS in 192.0.2.10) AWS_PRIVATE_IP=10.77.0.50;; esac"));
+    machine.write(
+        "hooks.conf",
+        &format!("{AWS}case $ADDRESS in 192.0.2.10) AWS_PRIVATE_IP=10.77.0.50;; esac"),
+    );
     assert_eq!(
         cycle(&machine, "aws-elastic-ip", ADDRESS)[1],
         "aws ec2 associate-address --region eu-west-1 --allocation-id eipalloc-7 --network-interface-id eni-1 \
@@ -73,52 +96,76 @@ fn t20_an_elastic_ip_is_translated_to_its_private_address_and_back() {
     );
     assert_eq!(machine.sh("nft list ruleset"), "");
 
-    machine.hook("aws-elastic-ip", "add", ADDRESS).expect("it succeeds");
+    machine
+        .hook("aws-elastic-ip", "add", ADDRESS)
+        .expect("it succeeds");
     Machine::new(&net, "peer", "").sh("ip route add 10.77.0.50 via 10.77.0.1");
     let [home, peer] = [("a", "192.0.2.10:5060"), ("peer", "10.77.0.2:5060")].map(|(host, at)| {
         let socket = net.on(host, || UdpSocket::bind(at)).expect("it is bound");
-        socket.set_read_timeout(Some(wait::DEADLINE)).expect("a time limit");
+        socket
+            .set_read_timeout(Some(wait::DEADLINE))
+            .expect("a time limit");
         socket
     });
     let mut buffer = [7; 3_000];
     peer.send_to(&buffer, "10.77.0.50:5060").expect("sent");
-    let (_, from) = home.recv_from(&mut buffer).expect("it arrives at the Elastic IP");
+    let (_, from) = home
+        .recv_from(&mut buffer)
+        .expect("it arrives at the Elastic IP");
     home.send_to(&buffer, from).expect("sent");
     let (length, from) = peer.recv_from(&mut buffer).expect("the reply arrives");
-    assert_eq!((length, from.to_string().as_str()), (3_000, "10.77.0.50:5060"));
+    assert_eq!(
+        (length, from.to_string().as_str()),
+        (3_000, "10.77.0.50:5060")
+    );
 }
 
 #[test]
 fn t20_google_cloud_retargets_each_rule_of_the_address() {
     let net = Net::build(&["a"]);
-    let machine =
-        Machine::new(&net, "a", "GCP_PROJECT=p\nGCP_ZONE=europe-west4-a\nGCP_TARGET_INSTANCE=node-1");
-    machine
-        .client("gcloud", r"[ $3 != list ] || printf 'udp\t192.0.2.10\nweb\t192.0.2.100\ntcp\t192.0.2.10\n'");
+    let machine = Machine::new(
+        &net,
+        "a",
+        "GCP_PROJECT=p\nGCP_ZONE=europe-west4-a\nGCP_TARGET_INSTANCE=node-1",
+    );
+    machine.client(
+        "gcloud",
+        r"[ $3 != list ] || printf 'udp\t192.0.2.10\nweb\t192.0.2.100\ntcp\t192.0.2.10\n'",
+    );
     let expected = ["udp", "tcp"].map(|rule| {
         format!(
             "gcloud compute forwarding-rules set-target {rule} --quiet --project p --region europe-west4 \
              --target-instance node-1 --target-instance-zone europe-west4-a"
         )
     });
-    assert_eq!(cycle(&machine, "gcp-forwarding-rule", ADDRESS)[1..], expected);
+    assert_eq!(
+        cycle(&machine, "gcp-forwarding-rule", ADDRESS)[1..],
+        expected
+    );
     let none = "gcp-forwarding-rule: no forwarding rule in europe-west4 has the address 192.0.2.1";
-    assert_eq!(machine.hook("gcp-forwarding-rule", "add", "192.0.2.1"), Err(none.to_owned()));
+    assert_eq!(
+        machine.hook("gcp-forwarding-rule", "add", "192.0.2.1"),
+        Err(none.to_owned())
+    );
 }
 
 #[test]
 fn t20_azure_deletes_the_old_ip_configuration_unless_it_is_its_own() {
     let net = Net::build(&["a"]);
-    let machine = Machine::new(&net, "a", "AZURE_RESOURCE_GROUP=g\nAZURE_NIC=nic-a\nAZURE_PUBLIC_IP=sip");
+    let machine = Machine::new(
+        &net,
+        "a",
+        "AZURE_RESOURCE_GROUP=g\nAZURE_NIC=nic-a\nAZURE_PUBLIC_IP=sip",
+    );
     machine.client("az", "[ $3 != list ] || cat id");
     let changes = |nic: Option<&str>| {
-        let interfaces = "/subscriptions/0/resourceGroups/g/providers/Microsoft.Network/networkInterfaces";
+        let interfaces =
+            "/subscriptions/0/resourceGroups/g/providers/Microsoft.Network/networkInterfaces";
         let id = nic.map(|nic| format!("{interfaces}/{nic}/ipConfigurations/old\n"));
         machine.write("id", &id.unwrap_or_default());
         cycle(&machine, "azure-private-ip", ADDRESS).split_off(1)
     };
-    let delete =
-        "az network nic ip-config delete --resource-group g --nic-name nic-b --name old --output none";
+    let delete = "az network nic ip-config delete --resource-group g --nic-name nic-b --name old --output none";
     let create = "az network nic ip-config create --resource-group g --nic-name nic-a --name banyan-192.0.2.10 \
                   --private-ip-address 192.0.2.10 --public-ip-address sip --output none";
     assert_eq!(changes(Some("nic-b")), [delete, create]);
@@ -127,7 +174,10 @@ fn t20_azure_deletes_the_old_ip_configuration_unless_it_is_its_own() {
 
     // A failed look-up must not be mistaken for an address that nobody has.
     machine.client("az", "echo 'Please run az login' >&2; exit 1");
-    assert_eq!(machine.hook("azure-private-ip", "add", ADDRESS), Err("Please run az login".to_owned()));
+    assert_eq!(
+        machine.hook("azure-private-ip", "add", ADDRESS),
+        Err("Please run az login".to_owned())
+    );
     assert_eq!(machine.calls().len(), 1);
 }
 
@@ -141,7 +191,10 @@ fn t20_hetzner_assigns_one_floating_ip_at_a_time() {
          if [ $2 = list ]; then printf '41   192.0.2.100\\n42   192.0.2.10\\n'\n\
          else mkdir action; sleep 0.2; rmdir action; fi",
     );
-    assert_eq!(cycle(&machine, "hetzner-floating-ip", ADDRESS)[1], "hcloud floating-ip assign 42 node-1");
+    assert_eq!(
+        cycle(&machine, "hetzner-floating-ip", ADDRESS)[1],
+        "hcloud floating-ip assign 42 node-1"
+    );
     std::thread::scope(|scope| {
         let other = scope.spawn(|| machine.hook("hetzner-floating-ip", "add", "192.0.2.100"));
         assert_eq!(machine.hook("hetzner-floating-ip", "add", ADDRESS), Ok(()));
@@ -154,30 +207,51 @@ fn t20_hetzner_assigns_one_floating_ip_at_a_time() {
 fn t20_the_hook_of_a_killed_server_stops_and_releases_the_address() {
     let net = Net::build(&["a"]);
     let machine = Machine::new(&net, "a", AWS);
-    machine.client("aws", "trap 'touch stopped; exit 1' TERM; sleep 50 & touch begun; wait");
+    machine.client(
+        "aws",
+        "trap 'touch stopped; exit 1' TERM; sleep 50 & touch begun; wait",
+    );
     let hook = shipped("aws-private-ip").display().to_string();
     let home = format!("[[home]]\nname = \"h\"\naddress = \"{ADDRESS}/32\"\nhook = \"{hook}\"\n");
-    machine.write("node.toml", &format!("[node]\nid = 1\ndata_dir = \"data\"\n{home}"));
+    machine.write(
+        "node.toml",
+        &format!("[node]\nid = 1\ndata_dir = \"data\"\n{home}"),
+    );
     let mut command = machine.command(tests::node::binary());
     command.args(["server", "--config", "node.toml"]);
     let mut server = Process::start(&mut command, &machine.dir().join("log")).expect("it starts");
-    wait::until("the client is called", || machine.dir().join("begun").exists());
+    wait::until("the client is called", || {
+        machine.dir().join("begun").exists()
+    });
     assert!(machine.has(ADDRESS));
     server.kill();
-    wait::until("the client is stopped", || machine.dir().join("stopped").exists());
+    wait::until("the client is stopped", || {
+        machine.dir().join("stopped").exists()
+    });
     wait::until("the address is gone", || !machine.has(ADDRESS));
 }
 
 #[test]
 fn t20_the_manual_has_the_time_limit_that_each_hook_names() {
-    let page = fs::read_to_string(source::root().join("docs/operate/clouds.md")).expect("the manual");
-    let files = fs::read_dir(shipped("")).expect("the hooks").map(|it| it.expect("a file").file_name());
-    let names: Vec<String> =
-        files.filter_map(|it| it.into_string().ok()).filter(|it| it != "common.sh").collect();
+    let page =
+        fs::read_to_string(source::root().join("docs/operate/clouds.md")).expect("the manual");
+    let files = fs::read_dir(shipped(""))
+        .expect("the hooks")
+        .map(|it| it.expect("a file").file_name());
+    let names: Vec<String> = files
+        .filter_map(|it| it.into_string().ok())
+        .filter(|it| it != "common.sh")
+        .collect();
     assert_eq!(names.len(), 7);
     for name in names {
         let script = fs::read_to_string(shipped(&name)).expect("a script");
-        let limit = script.lines().find_map(|line| line.strip_prefix("TIMEOUT_S=")).expect("a limit");
-        assert!(page.contains(&format!("| `{name}` | `{limit}s` |")), "{name}: {limit}");
+        let limit = script
+            .lines()
+            .find_map(|line| line.strip_prefix("TIMEOUT_S="))
+            .expect("a limit");
+        assert!(
+            page.contains(&format!("| `{name}` | `{limit}s` |")),
+            "{name}: {limit}"
+        );
     }
 }

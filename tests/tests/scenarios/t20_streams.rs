@@ -41,8 +41,12 @@ const PBXS: [(Transport, Access); 6] = [
 ];
 
 /// The caller of each call that a PBX has during a fault, and the side that hangs up.
-const CALLS: [(Side, Side); 4] =
-    [(Side::Far, Side::Far), (Side::Far, Side::Pbx), (Side::Pbx, Side::Far), (Side::Pbx, Side::Pbx)];
+const CALLS: [(Side, Side); 4] = [
+    (Side::Far, Side::Far),
+    (Side::Far, Side::Pbx),
+    (Side::Pbx, Side::Far),
+    (Side::Pbx, Side::Pbx),
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transport {
@@ -98,9 +102,17 @@ impl Site {
         let mut pairs: Vec<Pair> = (0..PBXS.len()).map(start).collect();
         for pair in &mut pairs {
             pair.far.expect_output("ready");
-            pair.pbx.expect_output(if pair.access == Access::Address { "ready" } else { "registered 200" });
+            pair.pbx.expect_output(if pair.access == Access::Address {
+                "ready"
+            } else {
+                "registered 200"
+            });
         }
-        Site { pairs, hosts, _dir: dir }
+        Site {
+            pairs,
+            hosts,
+            _dir: dir,
+        }
     }
 
     /// Sets up these calls of each PBX. Returns the node that carries them.
@@ -135,7 +147,10 @@ impl Site {
             for pair in &mut self.pairs {
                 pair.continue_ending(began, reconnect, &mut durations);
             }
-            self.pairs.iter().flat_map(|pair| &pair.calls).all(|call| call.state == State::Over)
+            self.pairs
+                .iter()
+                .flat_map(|pair| &pair.calls)
+                .all(|call| call.state == State::Over)
         });
         durations
     }
@@ -152,10 +167,12 @@ impl Site {
 
     fn drain(&mut self) -> Durations {
         let holder = self.place_calls(&CALLS, 1);
-        self.hosts.order(next(holder), &["drain", &holder.to_string()]);
+        self.hosts
+            .order(next(holder), &["drain", &holder.to_string()]);
         await_holder(&self.hosts, next(holder), Some(holder));
         let durations = self.end_calls(Reconnect::ForBye);
-        self.hosts.order(next(holder), &["resume", &holder.to_string()]);
+        self.hosts
+            .order(next(holder), &["resume", &holder.to_string()]);
         self.hosts.wait_ready(holder);
         durations
     }
@@ -167,7 +184,9 @@ impl Site {
             let (other, id) = (next(node), node.to_string());
             let has_state = |hosts: &Hosts, state: &str| {
                 let nodes = hosts.items(other, "nodes").unwrap_or_default();
-                nodes.iter().any(|row| row["id"] == node && row["state"] == state)
+                nodes
+                    .iter()
+                    .any(|row| row["id"] == node && row["state"] == state)
             };
             self.hosts.order(other, &["drain", &id]);
             self.hosts.stop(node);
@@ -183,17 +202,27 @@ impl Site {
 
     /// Also returns a node that still runs.
     fn power_cut(&mut self) -> (Durations, u8) {
-        let idle = [("idle-4", Hosts::home(1)), ("idle-6", HOME_V6.parse().expect("an address"))]
-            .map(|(host, home)| (host, idle_connection(&self.hosts.net, host, home)));
+        let idle = [
+            ("idle-4", Hosts::home(1)),
+            ("idle-6", HOME_V6.parse().expect("an address")),
+        ]
+        .map(|(host, home)| (host, idle_connection(&self.hosts.net, host, home)));
         let holder = self.place_calls(&CALLS, 1);
         // A quiet period. The holder records a connection within 250 ms.
         wait::pass(Duration::from_secs(1));
-        assert!(idle.iter().all(|(_, reader)| !reader.is_finished()), "an idle connection has ended early");
+        assert!(
+            idle.iter().all(|(_, reader)| !reader.is_finished()),
+            "an idle connection has ended early"
+        );
 
         self.hosts.net.plug(Hosts::host(holder), false);
         self.hosts.kill(holder);
         // These BYEs go into dead connections. A PBX behind NAT stays silent, so that only a reset makes it connect.
-        for pair in self.pairs.iter_mut().filter(|pair| pair.access != Access::BehindNat) {
+        for pair in self
+            .pairs
+            .iter_mut()
+            .filter(|pair| pair.access != Access::BehindNat)
+        {
             pair.hang_up(pair.calls.len() - 1);
         }
         let successor = await_holder(&self.hosts, next(holder), Some(holder));
@@ -207,8 +236,10 @@ impl Site {
         let mut durations = self.end_calls(Reconnect::ForRegister);
         for (host, reader) in idle {
             let ended = reader.join().expect("the idle connection ends");
-            durations
-                .push((format!("the connection of {host}"), ended.saturating_duration_since(taken_over)));
+            durations.push((
+                format!("the connection of {host}"),
+                ended.saturating_duration_since(taken_over),
+            ));
         }
         (durations, successor)
     }
@@ -216,17 +247,30 @@ impl Site {
     /// Checks that each call so far has exactly one record, which names the side that hung up.
     fn assert_records(&self, node: u8) {
         let count: usize = self.pairs.iter().map(|pair| pair.calls.len()).sum();
-        wait::until("each call has a record", || self.hosts.records(node).len() >= count);
+        wait::until("each call has a record", || {
+            self.hosts.records(node).len() >= count
+        });
         let records = self.hosts.records(node);
         assert_eq!(records.len(), count, "{records:?}");
         for pair in &self.pairs {
             for call in &pair.calls {
-                let field = if call.caller == Side::Pbx { "call_id_a" } else { "call_id_b" };
-                let found: Vec<_> = records.iter().filter(|record| record.text(field) == call.id).collect();
+                let field = if call.caller == Side::Pbx {
+                    "call_id_a"
+                } else {
+                    "call_id_b"
+                };
+                let found: Vec<_> = records
+                    .iter()
+                    .filter(|record| record.text(field) == call.id)
+                    .collect();
                 let context = format!("{}: {call:?}: {found:?}", pair.name());
                 assert!(found.len() == 1 && found[0].answered(), "{context}");
                 if !call.may_lose_bye {
-                    let expected = if call.ended_by == call.caller { "caller" } else { "callee" };
+                    let expected = if call.ended_by == call.caller {
+                        "caller"
+                    } else {
+                        "callee"
+                    };
                     assert_eq!(found[0].text("hangup_by"), expected, "{context}");
                 }
             }
@@ -288,12 +332,22 @@ impl Pair {
                 pbx.arg("--tls").arg(authority.file()).arg(certificate)
             }
         };
-        pbx.args([address.to_string().as_str(), &port.to_string(), "440", &number(index, Side::Pbx)]);
+        pbx.args([
+            address.to_string().as_str(),
+            &port.to_string(),
+            "440",
+            &number(index, Side::Pbx),
+        ]);
         if access != Access::Address {
             pbx.args([host.as_str(), PASSWORD, &transport.uri_host(NAME)]);
         }
         let mut far = stack::pjsip_on(net, &far_host, &dir.join("hosts"));
-        far.args([net.address(&far_host).to_string().as_str(), "5060", "1100", &number(index, Side::Far)]);
+        far.args([
+            net.address(&far_host).to_string().as_str(),
+            "5060",
+            "1100",
+            &number(index, Side::Far),
+        ]);
         Pair {
             index,
             transport,
@@ -308,7 +362,10 @@ impl Pair {
     }
 
     fn name(&self) -> String {
-        format!("pbx-{} ({:?}, {:?})", self.index, self.transport, self.access)
+        format!(
+            "pbx-{} ({:?}, {:?})",
+            self.index, self.transport, self.access
+        )
     }
 
     fn dial(&mut self, caller: Side) {
@@ -318,7 +375,11 @@ impl Pair {
                 self.pbx.order(&format!("call <sip:{number}@{home}>"));
             }
             Side::Far => {
-                self.far.order(&format!("call <sip:{}@{}>", number(self.index, Side::Pbx), Hosts::home(1)));
+                self.far.order(&format!(
+                    "call <sip:{}@{}>",
+                    number(self.index, Side::Pbx),
+                    Hosts::home(1)
+                ));
             }
         }
     }
@@ -326,20 +387,38 @@ impl Pair {
     fn await_answer(&mut self, caller: Side, ended_by: Side) {
         let serial = self.calls.len();
         let id = wait::for_some(|| {
-            let has_failed = [&self.pbx, &self.far].iter().any(|end| event(end, serial, "over").is_some());
+            let has_failed = [&self.pbx, &self.far]
+                .iter()
+                .any(|end| event(end, serial, "over").is_some());
             assert!(!has_failed, "{}: call {serial} has failed", self.name());
             event(&self.far, serial, "up").and(event(&self.pbx, serial, "up"))
         });
-        assert!(id.is_some(), "{}: call {serial} is not answered", self.name());
+        assert!(
+            id.is_some(),
+            "{}: call {serial} is not answered",
+            self.name()
+        );
         let id = id.unwrap_or_default();
-        self.calls.push(Call { id, caller, ended_by, state: State::Up, may_lose_bye: false });
+        self.calls.push(Call {
+            id,
+            caller,
+            ended_by,
+            state: State::Up,
+            may_lose_bye: false,
+        });
         self.connections = self.pbx.words().matches(OPENED).count();
         self.reconnected = None;
     }
 
     fn hang_up(&mut self, serial: usize) {
-        let has_ended = [&self.pbx, &self.far].iter().any(|end| event(end, serial, "over").is_some());
-        assert!(!has_ended, "{}: call {serial} has ended before anyone hung up", self.name());
+        let has_ended = [&self.pbx, &self.far]
+            .iter()
+            .any(|end| event(end, serial, "over").is_some());
+        assert!(
+            !has_ended,
+            "{}: call {serial} has ended before anyone hung up",
+            self.name()
+        );
         let call = &mut self.calls[serial];
         call.state = State::HungUp;
         match call.ended_by {
@@ -353,11 +432,17 @@ impl Pair {
         if self.reconnected.is_none() && self.has_new_connection() {
             self.reconnected = Some(wait::now());
         }
-        let reachable = if self.access == Access::BehindNat { self.reconnected } else { Some(began) };
+        let reachable = if self.access == Access::BehindNat {
+            self.reconnected
+        } else {
+            Some(began)
+        };
         let may_hang_up = reachable.is_some() || reconnect == Reconnect::ForBye;
         for serial in 0..self.calls.len() {
             let is_over = |end: &Console| event(end, serial, "over").is_some();
-            let Call { state, ended_by, .. } = self.calls[serial];
+            let Call {
+                state, ended_by, ..
+            } = self.calls[serial];
             match state {
                 State::Up if ended_by == Side::Far || may_hang_up => self.hang_up(serial),
                 State::HungUp if is_over(&self.pbx) && is_over(&self.far) => {
@@ -372,7 +457,8 @@ impl Pair {
 
     fn has_new_connection(&self) -> bool {
         let output = self.pbx.words();
-        output.matches(OPENED).count() > self.connections && output.rfind(OPENED) > output.rfind(CLOSED)
+        output.matches(OPENED).count() > self.connections
+            && output.rfind(OPENED) > output.rfind(CLOSED)
     }
 }
 
@@ -382,8 +468,11 @@ impl Drop for Pair {
             return;
         }
         let log = String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned();
-        let is_of_transport =
-            |line: &&str| [" bytes Re", " tcp", " tls"].iter().any(|part| line.contains(part));
+        let is_of_transport = |line: &&str| {
+            [" bytes Re", " tcp", " tls"]
+                .iter()
+                .any(|part| line.contains(part))
+        };
         let messages: Vec<&str> = log.lines().filter(is_of_transport).collect();
         println!("{}:\n{}", self.name(), process::tail(&self.pbx.words(), 30));
         println!("its far end:\n{}", process::tail(&self.far.words(), 20));
@@ -420,8 +509,12 @@ fn event(end: &Console, serial: usize, what: &str) -> Option<String> {
 
 /// Opens a connection and sends one OPTIONS. The thread only reads, and returns when the connection has ended.
 fn idle_connection(net: &Net, host: &str, home: SocketAddr) -> JoinHandle<Instant> {
-    let mut stream = net.on(host, || TcpStream::connect(home)).expect("the home accepts");
-    stream.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
+    let mut stream = net
+        .on(host, || TcpStream::connect(home))
+        .expect("the home accepts");
+    stream
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a timeout");
     let own = stream.local_addr().expect("it is connected");
     let options = format!(
         "OPTIONS sip:{home} SIP/2.0\r\nVia: SIP/2.0/TCP {own};branch=z9hG4bK{host}\r\nMax-Forwards: 70\r\n\
@@ -434,7 +527,11 @@ fn idle_connection(net: &Net, host: &str, home: SocketAddr) -> JoinHandle<Instan
     assert_eq!(String::from_utf8_lossy(&status), "SIP/2.0 200");
     thread::spawn(move || {
         if let Err(error) = stream.read_to_end(&mut Vec::new()) {
-            assert_eq!(error.kind(), ErrorKind::ConnectionReset, "the connection from {own} is still open");
+            assert_eq!(
+                error.kind(),
+                ErrorKind::ConnectionReset,
+                "the connection from {own} is still open"
+            );
         }
         wait::now()
     })
@@ -447,7 +544,10 @@ fn await_holder(hosts: &Hosts, asked: u8, former: Option<u8>) -> u8 {
         let host = Hosts::host(*node);
         Some(*node) != former
             && hosts.net.on(host, || wait::is_listening(home))
-            && hosts.net.ip(host, &["address", "show", "eth0"]).contains(&home.ip().to_string())
+            && hosts
+                .net
+                .ip(host, &["address", "show", "eth0"])
+                .contains(&home.ip().to_string())
     };
     wait::for_some(|| hosts.holder(asked, 1).filter(serves)).expect("a node takes the home")
 }
@@ -464,8 +564,9 @@ fn number(index: usize, side: Side) -> String {
 }
 
 fn network() -> Net {
-    let mut hosts =
-        ["host-1", "host-2", "host-3", "nat-idle", "idle-4", "idle-6"].map(str::to_owned).to_vec();
+    let mut hosts = ["host-1", "host-2", "host-3", "nat-idle", "idle-4", "idle-6"]
+        .map(str::to_owned)
+        .to_vec();
     for (index, (_, access)) in PBXS.into_iter().enumerate() {
         hosts.extend([format!("pbx-{index}"), format!("far-{index}")]);
         if access == Access::BehindNat {
@@ -474,9 +575,15 @@ fn network() -> Net {
     }
     let net = Net::build(&hosts.iter().map(String::as_str).collect::<Vec<_>>());
     net.masquerade("nat-idle", "idle-4");
-    net.sh("idle-6", &format!("ip address add {IDLE_V6}/64 dev eth0 nodad"));
+    net.sh(
+        "idle-6",
+        &format!("ip address add {IDLE_V6}/64 dev eth0 nodad"),
+    );
     for node in 1..=3 {
-        net.sh(Hosts::host(node), &format!("ip address add 2001:db8:77::{node}/64 dev eth0 nodad"));
+        net.sh(
+            Hosts::host(node),
+            &format!("ip address add 2001:db8:77::{node}/64 dev eth0 nodad"),
+        );
     }
     net
 }
@@ -544,8 +651,11 @@ fn resources(net: &Net) -> String {
             }
         };
         resources += &trunk(&pbx, &number(index, Side::Pbx), &access);
-        resources +=
-            &trunk(&far, &number(index, Side::Far), &by_address(far_address, &far_address.to_string()));
+        resources += &trunk(
+            &far,
+            &number(index, Side::Far),
+            &by_address(far_address, &far_address.to_string()),
+        );
     }
     resources
 }
@@ -567,9 +677,12 @@ mod timed {
         site.assert_records(survivor);
 
         let mut late = Vec::new();
-        for (fault, durations) in
-            [("kill", kill), ("drain", drain), ("rolling restart", rolling_restart), ("power cut", power_cut)]
-        {
+        for (fault, durations) in [
+            ("kill", kill),
+            ("drain", drain),
+            ("rolling restart", rolling_restart),
+            ("power cut", power_cut),
+        ] {
             for (what, took) in durations {
                 if took > Duration::from_secs(5) {
                     late.push(format!("{fault}: {what}: {took:.1?}"));

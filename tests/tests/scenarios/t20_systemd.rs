@@ -15,7 +15,9 @@ fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
     let mut node = Node::new();
     let path = node.dir().join("notify");
     let manager = UnixDatagram::bind(&path).expect("a socket");
-    manager.set_read_timeout(Some(wait::DEADLINE)).expect("a socket can wait");
+    manager
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a socket can wait");
     let hear = || {
         let mut buffer = [0; 256];
         let length = manager.recv(&mut buffer).ok()?;
@@ -36,7 +38,9 @@ fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
     // A process that stands still is silent.
     let process = node.process().expect("it runs");
     process.pause();
-    manager.set_nonblocking(true).expect("a socket need not wait");
+    manager
+        .set_nonblocking(true)
+        .expect("a socket need not wait");
     while hear().is_some() {}
     wait::pass(Duration::from_millis(1_000));
     assert_eq!(hear(), None);
@@ -45,7 +49,9 @@ fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
     assert_eq!(hear().as_deref(), Some("WATCHDOG=1"));
 
     assert!(node.stop().success());
-    manager.set_nonblocking(true).expect("a socket need not wait");
+    manager
+        .set_nonblocking(true)
+        .expect("a socket need not wait");
     let last: Vec<String> = std::iter::from_fn(hear).collect();
     assert!(last.iter().any(|said| said == "STOPPING=1"), "{last:?}");
 }

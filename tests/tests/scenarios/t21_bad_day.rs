@@ -15,30 +15,47 @@ fn trio() -> Trio {
 
 /// The body of `/readyz` while a node is not ready.
 fn waits_for(node: &Node) -> String {
-    http::get(node.http(), "/readyz").map(|it| it.body).unwrap_or_default()
+    http::get(node.http(), "/readyz")
+        .map(|it| it.body)
+        .unwrap_or_default()
 }
 
 /// Calls through a node come about, as many as are placed.
 #[track_caller]
 fn assert_calls(cluster: &Trio, through: u8) {
     let figures = Load::start(cluster.node(through).sip(), cluster.pbx(), (5, 10), 0.2).figures();
-    assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
+    assert_eq!(
+        (&figures["completed"], &figures["failed"]),
+        (&5.into(), &serde_json::json!({})),
+        "{figures}"
+    );
 }
 
 /// The three steps for a lost disk, taken at node `at`, and then a majority that needs the new node.
 #[track_caller]
 fn replace(cluster: &mut Trio, lost: u8, at: u8, new: u8) {
     cluster.node_mut(lost).kill();
-    wait::until("it is held dead", || cluster.row(at, lost)["state"] == "dead");
+    wait::until("it is held dead", || {
+        cluster.row(at, lost)["state"] == "dead"
+    });
     cluster.ordered(at, &["remove", &lost.to_string(), "--force"]);
     cluster.add(new, false).spawn();
     let place = cluster.link(new);
     let words = cluster.ordered(at, &["join", &format!("{new}@{place}")]);
-    assert!(words.contains(&format!("node {new} joined and votes")), "{words}");
+    assert!(
+        words.contains(&format!("node {new} joined and votes")),
+        "{words}"
+    );
     cluster.node_mut(new).wait_ready();
-    let other = cluster.running().map(Node::id).find(|id| *id != at && *id != new).expect("three run");
+    let other = cluster
+        .running()
+        .map(Node::id)
+        .find(|id| *id != at && *id != new)
+        .expect("three run");
     cluster.node_mut(other).kill();
-    wait::until("there is a majority", || cluster.order(new, &["status"]).0 == 0);
+    wait::until("there is a majority", || {
+        cluster.order(new, &["status"]).0 == 0
+    });
     assert_calls(cluster, new);
     cluster.assert_no_panic();
 }
@@ -50,9 +67,14 @@ fn ended(node: &mut Node) -> (Option<i32>, String) {
 }
 
 fn file_of(dir: &Path, begins: &str) -> PathBuf {
-    let files = fs::read_dir(dir).expect("the node has been there").flatten().map(|file| file.path());
-    let begins =
-        |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(begins));
+    let files = fs::read_dir(dir)
+        .expect("the node has been there")
+        .flatten()
+        .map(|file| file.path());
+    let begins = |path: &PathBuf| {
+        path.file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with(begins))
+    };
     files.filter(begins).max().expect("the node has written it")
 }
 
@@ -77,7 +99,10 @@ fn t21_an_empty_disk_makes_no_majority_that_forgets_a_change() {
     cluster.node_mut(3).wait_ready();
     for id in [1, 3] {
         let tenants = cluster.node(id).get("tenants", &[]);
-        assert!(tenants.iter().any(|tenant| tenant["name"] == "late"), "node {id}: {tenants:?}");
+        assert!(
+            tenants.iter().any(|tenant| tenant["name"] == "late"),
+            "node {id}: {tenants:?}"
+        );
     }
     replace(&mut cluster, 2, 1, 4);
 }
@@ -86,12 +111,19 @@ fn t21_an_empty_disk_makes_no_majority_that_forgets_a_change() {
 #[test]
 fn t21_an_older_copy_of_a_disk_is_refused_and_stays_refused() {
     let mut cluster = trio();
-    let (disk, copy) = (cluster.node(3).data_dir(), cluster.node(3).dir().join("copy"));
+    let (disk, copy) = (
+        cluster.node(3).data_dir(),
+        cluster.node(3).dir().join("copy"),
+    );
     cluster.node_mut(3).kill();
     copy_of(&disk, &copy);
     cluster.node_mut(3).start();
-    cluster.node(1).apply(&(office(&cluster) + "[[tenant]]\nname = \"late\"\n"));
-    wait::until("it has the change", || cluster.node(3).get("tenants", &[]).len() == 2);
+    cluster
+        .node(1)
+        .apply(&(office(&cluster) + "[[tenant]]\nname = \"late\"\n"));
+    wait::until("it has the change", || {
+        cluster.node(3).get("tenants", &[]).len() == 2
+    });
     let figures = Load::start(cluster.node(3).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
     cluster.settle(5);
@@ -121,7 +153,10 @@ fn t21_an_older_copy_of_a_disk_is_refused_and_stays_refused() {
 
 fn copy_of(from: &Path, to: &Path) {
     fs::create_dir(to).expect("there is room");
-    for file in fs::read_dir(from).expect("the node has been there").flatten() {
+    for file in fs::read_dir(from)
+        .expect("the node has been there")
+        .flatten()
+    {
         fs::copy(file.path(), to.join(file.file_name())).expect("there is room");
     }
 }
@@ -129,13 +164,18 @@ fn copy_of(from: &Path, to: &Path) {
 /// The founding node's long log begins with a membership in which it is the only voter.
 #[test]
 fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
-    let setup = Setup { founders: 1, ..Setup::default() };
+    let setup = Setup {
+        founders: 1,
+        ..Setup::default()
+    };
     let mut cluster = Trio::start(&setup, office);
     // More than a follower is sent at once.
     for round in 0..5 {
-        let numbers =
-            (0..10_000).map(|n| format!("[[number]]\ne164 = \"+3120{round}{n:06}\"\ntrunk = \"office\"\n"));
-        cluster.node(1).apply(&(office(&cluster) + &numbers.collect::<String>()));
+        let numbers = (0..10_000)
+            .map(|n| format!("[[number]]\ne164 = \"+3120{round}{n:06}\"\ntrunk = \"office\"\n"));
+        cluster
+            .node(1)
+            .apply(&(office(&cluster) + &numbers.collect::<String>()));
     }
     for id in [2, 3] {
         cluster.add(id, false).spawn();
@@ -153,7 +193,10 @@ fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
     // Joining under the old id is refused, and the error names the id to use.
     let place = cluster.link(1);
     let (code, words) = cluster.order(2, &["join", &format!("1@{place}")]);
-    assert!(code == 1 && words.contains("set id = 4 in [node] of its file"), "{code} {words}");
+    assert!(
+        code == 1 && words.contains("set id = 4 in [node] of its file"),
+        "{code} {words}"
+    );
     cluster.node_mut(1).kill();
 
     cluster.add(4, false).spawn();
@@ -161,7 +204,9 @@ fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
     cluster.ordered(2, &["join", &format!("4@{place}")]);
     cluster.node_mut(4).wait_ready();
     cluster.node_mut(3).kill();
-    wait::until("there is a majority", || cluster.order(4, &["status"]).0 == 0);
+    wait::until("there is a majority", || {
+        cluster.order(4, &["status"]).0 == 0
+    });
     assert_eq!(cluster.node(4).get("numbers", &[]).len(), 50_001);
     assert_calls(&cluster, 4);
     cluster.assert_no_panic();
@@ -171,14 +216,18 @@ fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
 fn falsify(log: &Path, from: &[u8], to: &[u8]) {
     const BLOCK: usize = 4_096;
     let mut bytes = fs::read(log).expect("the log is there");
-    let number =
-        |bytes: &[u8], at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
+    let number = |bytes: &[u8], at: usize| {
+        u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+    };
     // The salt and the number of the segment, behind a magic and a version.
     let place = bytes[12..28].to_vec();
     let mut at = BLOCK;
     while bytes.get(at..at + 4) == Some(b"BGRP") {
         let (len, body) = (number(&bytes, at + 4) as usize, at + 20);
-        while let Some(found) = bytes[body..body + len].windows(from.len()).position(|it| it == from) {
+        while let Some(found) = bytes[body..body + len]
+            .windows(from.len())
+            .position(|it| it == from)
+        {
             bytes[body + found..body + found + to.len()].copy_from_slice(to);
         }
         let seed = [&place, &bytes[at + 8..at + 16], &(len as u64).to_le_bytes()].concat();
@@ -193,7 +242,11 @@ fn falsify(log: &Path, from: &[u8], to: &[u8]) {
 fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_disk() {
     let mut cluster = trio();
     cluster.node_mut(3).kill();
-    falsify(&cluster.node(3).data_dir().join("log-0000000001.seg"), b"house", b"mouse");
+    falsify(
+        &cluster.node(3).data_dir().join("log-0000000001.seg"),
+        b"house",
+        b"mouse",
+    );
     cluster.node_mut(3).spawn();
     let (code, said) = ended(cluster.node_mut(3));
     assert!(
@@ -202,12 +255,21 @@ fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_dis
     );
     cluster.node_mut(3).spawn();
     let (code, said) = ended(cluster.node_mut(3));
-    assert!(code == Some(1) && said.contains("`banyan node rebuild --config FILE`"), "{code:?} {said}");
+    assert!(
+        code == Some(1) && said.contains("`banyan node rebuild --config FILE`"),
+        "{code:?} {said}"
+    );
 
     cluster.ordered(3, &["rebuild", "--config", "node.toml"]);
     cluster.node_mut(3).start();
     let tenants = cluster.node(3).get("tenants", &[]);
-    assert_eq!(tenants.iter().map(|tenant| &tenant["name"]).collect::<Vec<_>>(), ["house"]);
+    assert_eq!(
+        tenants
+            .iter()
+            .map(|tenant| &tenant["name"])
+            .collect::<Vec<_>>(),
+        ["house"]
+    );
     assert_calls(&cluster, 3);
 
     cluster.node_mut(3).kill();
@@ -218,8 +280,15 @@ fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_dis
     fs::write(&snapshot, bytes).expect("written");
     cluster.node_mut(3).spawn();
     let (code, said) = ended(cluster.node_mut(3));
-    let name = snapshot.file_name().expect("it has a name").to_string_lossy().into_owned();
-    assert!(code == Some(1) && said.contains(&format!("{name} can't be read")), "{code:?} {said}");
+    let name = snapshot
+        .file_name()
+        .expect("it has a name")
+        .to_string_lossy()
+        .into_owned();
+    assert!(
+        code == Some(1) && said.contains(&format!("{name} can't be read")),
+        "{code:?} {said}"
+    );
     replace(&mut cluster, 3, 1, 4);
 }
 
@@ -231,7 +300,11 @@ fn t21_a_lone_node_with_a_damaged_log_goes_on_from_its_backup() {
     node.start();
     node.apply(&office_at(pbx));
     let saved = node.banyan(["backup", "night.backup"]);
-    assert!(saved.status.success(), "{}", String::from_utf8_lossy(&saved.stderr));
+    assert!(
+        saved.status.success(),
+        "{}",
+        String::from_utf8_lossy(&saved.stderr)
+    );
     let before = ["tenants", "trunks", "numbers"].map(|kind| node.get(kind, &[]));
     node.kill();
     let log = node.data_dir().join("log-0000000001.seg");
@@ -241,14 +314,24 @@ fn t21_a_lone_node_with_a_damaged_log_goes_on_from_its_backup() {
     fs::write(&log, bytes).expect("written");
     node.spawn();
     let (code, said) = ended(&mut node);
-    assert!(code == Some(1) && said.contains("the log is damaged"), "{code:?} {said}");
+    assert!(
+        code == Some(1) && said.contains("the log is damaged"),
+        "{code:?} {said}"
+    );
     assert!(said.contains("`banyan restore FILE`"), "{said}");
 
     fs::rename(node.data_dir(), node.dir().join("damaged")).expect("an empty data_dir");
     node.start();
     let restored = node.banyan(["restore", "night.backup"]);
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-    assert_eq!(["tenants", "trunks", "numbers"].map(|kind| node.get(kind, &[])), before);
+    assert!(
+        restored.status.success(),
+        "{}",
+        String::from_utf8_lossy(&restored.stderr)
+    );
+    assert_eq!(
+        ["tenants", "trunks", "numbers"].map(|kind| node.get(kind, &[])),
+        before
+    );
     let figures = Load::start(node.sip(), pbx, (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
 }
@@ -267,15 +350,22 @@ fn t21_damaged_call_records_are_put_aside_and_asked_of_the_others() {
     fs::write(&path, text.replacen(lines[9], &damaged, 1)).expect("written");
 
     cluster.node_mut(3).start();
-    wait::until("it has every record again", || cluster.node(3).cdrs().len() == records.len());
-    let name = path.file_name().expect("it has a name").to_string_lossy().into_owned();
+    wait::until("it has every record again", || {
+        cluster.node(3).cdrs().len() == records.len()
+    });
+    let name = path
+        .file_name()
+        .expect("it has a name")
+        .to_string_lossy()
+        .into_owned();
     let log = cluster.node(3).log();
     assert!(
         log.contains(&format!("{name}:10: the call detail records between")),
         "{}",
         cluster.node(3).log_tail()
     );
-    let aside = fs::read_to_string(file_of(&cluster.node(3).data_dir(), "damaged-")).expect("it is text");
+    let aside =
+        fs::read_to_string(file_of(&cluster.node(3).data_dir(), "damaged-")).expect("it is text");
     assert_eq!(aside, damaged + "\n");
     cluster.settle(20);
     cluster.assert_no_panic();
@@ -285,9 +375,17 @@ fn t21_damaged_call_records_are_put_aside_and_asked_of_the_others() {
 fn t21_with_all_disks_lost_a_new_cluster_has_what_the_backup_has() {
     let mut cluster = trio();
     let elsewhere = TempDir::new().expect("a temporary directory");
-    let backup = elsewhere.path().join("night.backup").to_string_lossy().into_owned();
+    let backup = elsewhere
+        .path()
+        .join("night.backup")
+        .to_string_lossy()
+        .into_owned();
     let saved = cluster.node(2).banyan(["backup", &backup]);
-    assert!(saved.status.success(), "{}", String::from_utf8_lossy(&saved.stderr));
+    assert!(
+        saved.status.success(),
+        "{}",
+        String::from_utf8_lossy(&saved.stderr)
+    );
     let before = cluster.node(1).get("trunks", &[]);
     cluster.nodes.iter_mut().for_each(Node::kill);
     for node in &mut cluster.nodes {
@@ -296,7 +394,11 @@ fn t21_with_all_disks_lost_a_new_cluster_has_what_the_backup_has() {
     }
     cluster.nodes.iter_mut().for_each(Node::wait_ready);
     let restored = cluster.node(1).banyan(["restore", &backup]);
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+    assert!(
+        restored.status.success(),
+        "{}",
+        String::from_utf8_lossy(&restored.stderr)
+    );
     for node in &cluster.nodes {
         wait::until("it has them", || node.get("trunks", &[]) == before);
     }

@@ -34,7 +34,12 @@ fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
     assert!(answer.contains("\r\nRetry-After: "), "{answer}");
     drop(pbx);
     let ready = tests::http::get(cluster.node(1).http(), "/readyz").expect("it answers");
-    assert_eq!((ready.status, ready.body.contains("no majority")), (503, true), "{}", ready.body);
+    assert_eq!(
+        (ready.status, ready.body.contains("no majority")),
+        (503, true),
+        "{}",
+        ready.body
+    );
     // An order is not decided now, and counts when a majority is back.
     let (code, words) = cluster.order(1, &["drain", "3"]);
     assert!(code == 3 && words.contains("no majority"), "{code} {words}");
@@ -42,10 +47,16 @@ fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
     // Control: with two of three nodes, service resumes.
     cluster.node_mut(2).start();
     cluster.node_mut(1).wait_ready();
-    wait::until("the status is good", || cluster.order(1, &["status"]).0 == 0);
+    wait::until("the status is good", || {
+        cluster.order(1, &["status"]).0 == 0
+    });
     wait::until("the order counts", || cluster.row(1, 3)["drained"] == true);
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (5, 10), 0.2).figures();
-    assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
+    assert_eq!(
+        (&figures["completed"], &figures["failed"]),
+        (&5.into(), &serde_json::json!({})),
+        "{figures}"
+    );
     cluster.assert_no_panic();
 }
 
@@ -56,7 +67,12 @@ fn t21_a_voter_that_is_lost_for_good_is_replaced() {
     cluster.node_mut(1).kill();
     cluster.nodes.retain(|node| node.id() != 1);
     wait::until("it is held dead", || cluster.row(2, 1)["state"] == "dead");
-    let sum = |name: &str| [2, 3].iter().filter_map(|id| cluster.node(*id).metric(name)).sum::<f64>();
+    let sum = |name: &str| {
+        [2, 3]
+            .iter()
+            .filter_map(|id| cluster.node(*id).metric(name))
+            .sum::<f64>()
+    };
     // Both saw it; one of them took its home.
     wait::until("its home was taken", || {
         (sum("banyan_evictions_total"), sum("banyan_takeovers_total")) >= (2.0, 1.0)
@@ -69,7 +85,10 @@ fn t21_a_voter_that_is_lost_for_good_is_replaced() {
     }
 
     let (code, words) = cluster.order(2, &["join", &format!("1@{}", cluster.link(1))]);
-    assert!(code == 1 && words.contains("set id = 4 in [node] of its file"), "{code} {words}");
+    assert!(
+        code == 1 && words.contains("set id = 4 in [node] of its file"),
+        "{code} {words}"
+    );
     cluster.add(4, false).spawn();
     let at = cluster.link(4);
     let words = cluster.ordered(2, &["join", &format!("4@{at}")]);
@@ -80,7 +99,11 @@ fn t21_a_voter_that_is_lost_for_good_is_replaced() {
     // A majority that needs it: it votes indeed.
     cluster.node_mut(3).kill();
     let figures = Load::start(cluster.node(2).sip(), cluster.pbx(), (5, 10), 0.2).figures();
-    assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
+    assert_eq!(
+        (&figures["completed"], &figures["failed"]),
+        (&5.into(), &serde_json::json!({})),
+        "{figures}"
+    );
     cluster.assert_no_panic();
 }
 
@@ -88,25 +111,50 @@ fn t21_a_voter_that_is_lost_for_good_is_replaced() {
 fn t21_a_stranger_and_an_id_that_is_taken_are_told_apart() {
     let mut cluster = trio();
     // Files that others can read are warned of.
-    assert!(cluster.node(1).log().contains("can be read by others"), "{}", cluster.node(1).log_tail());
+    assert!(
+        cluster.node(1).log().contains("can be read by others"),
+        "{}",
+        cluster.node(1).log_tail()
+    );
     let (code, words) = cluster.order(1, &["join", &format!("2@{}", cluster.link(9))]);
-    assert!(code == 1 && words.contains("node 2 is a member already"), "{code} {words}");
+    assert!(
+        code == 1 && words.contains("node 2 is a member already"),
+        "{code} {words}"
+    );
     let (code, words) = cluster.order(1, &["join", "4"]);
-    assert!(code == 2 && words.contains("ID@ADDR:PORT"), "{code} {words}");
+    assert!(
+        code == 2 && words.contains("ID@ADDR:PORT"),
+        "{code} {words}"
+    );
 
     let leader = cluster.await_leader();
     let node = cluster.add(4, false);
-    fs::write(node.dir().join("cluster.key"), "the key of some other cluster, as long as ours is\n")
-        .expect("written");
+    fs::write(
+        node.dir().join("cluster.key"),
+        "the key of some other cluster, as long as ours is\n",
+    )
+    .expect("written");
     node.spawn();
     let at = cluster.link(4);
     let (code, words) = cluster.order(1, &["join", &format!("4@{at}")]);
-    assert!(code == 1 && words.contains(&format!("node 4 does not answer at {at}")), "{code} {words}");
-    assert!(cluster.node(leader).log().contains("not of one cluster"), "{}", cluster.node(leader).log_tail());
+    assert!(
+        code == 1 && words.contains(&format!("node 4 does not answer at {at}")),
+        "{code} {words}"
+    );
+    assert!(
+        cluster.node(leader).log().contains("not of one cluster"),
+        "{}",
+        cluster.node(leader).log_tail()
+    );
     assert_eq!(cluster.row(1, 4), Value::Null, "nobody waits for it");
-    let starting = tests::http::get(cluster.node(4).http(), "/readyz").expect("it answers while it waits");
+    let starting =
+        tests::http::get(cluster.node(4).http(), "/readyz").expect("it answers while it waits");
     assert_eq!(starting.status, 503, "{}", starting.body);
-    assert_eq!(cluster.node_mut(4).stop().code(), Some(0), "SIGTERM ends it while it waits");
+    assert_eq!(
+        cluster.node_mut(4).stop().code(),
+        Some(0),
+        "SIGTERM ends it while it waits"
+    );
 }
 
 /// The operator means the dead node and names the other.
@@ -119,7 +167,10 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
         wait::until("it is held dead", || cluster.row(of, 2)["state"] == "dead");
         for how in [&["remove", "3"][..], &["remove", "3", "--force"]] {
             let (code, words) = cluster.order(of, how);
-            assert!(code == 1 && words.contains("node 3 is needed"), "{code} {words}");
+            assert!(
+                code == 1 && words.contains("node 3 is needed"),
+                "{code} {words}"
+            );
             assert!(words.contains("since node 2 does not"), "{words}");
             assert!(words.contains("`banyan node remove 2 --force`"), "{words}");
         }
@@ -131,7 +182,13 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
     cluster.ordered(1, &["remove", "2", "--force"]);
     cluster.ordered(1, &["drain", "3"]);
     cluster.ordered(1, &["remove", "3"]);
-    assert_eq!(cluster.node_mut(3).wait_end().and_then(|status| status.code()), Some(0));
+    assert_eq!(
+        cluster
+            .node_mut(3)
+            .wait_end()
+            .and_then(|status| status.code()),
+        Some(0)
+    );
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
 }
@@ -141,13 +198,19 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
 fn t21_a_node_that_stands_still_for_half_a_minute_loses_no_call() {
     let cluster = trio();
     let calls = held_office_calls(cluster.home(1), cluster.pbx(), 20);
-    let holder = cluster.holder(cluster.node(1), 1).expect("somebody holds them");
+    let holder = cluster
+        .holder(cluster.node(1), 1)
+        .expect("somebody holds them");
     // On this one machine the stopped process keeps its sockets, and what is sent to them.
     cluster.node(holder).await_acks(20);
     let other = holder % 3 + 1;
     let process = cluster.node(holder).process().expect("it runs");
     process.signal(Signal::STOP);
-    wait::until("another has them", || cluster.holder(cluster.node(other), 1).is_some_and(|it| it != holder));
+    wait::until("another has them", || {
+        cluster
+            .holder(cluster.node(other), 1)
+            .is_some_and(|it| it != holder)
+    });
     wait::pass(Duration::from_secs(30));
     process.signal(Signal::CONT);
     wait::until("it is back", || {
@@ -168,12 +231,18 @@ fn t21_the_last_disk_goes_on_alone_when_it_is_told_to() {
         cluster.order(1, &[&["alone", "--config", "node.toml"], more].concat())
     };
     let (code, words) = alone(&cluster, &["--yes"]);
-    assert!(code == 1 && words.contains("3 of 3 voters are there, which is a majority"), "{code} {words}");
+    assert!(
+        code == 1 && words.contains("3 of 3 voters are there, which is a majority"),
+        "{code} {words}"
+    );
 
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
     let (code, words) = alone(&cluster, &[]);
-    assert!(code == 1 && words.contains("What may be lost") && words.contains("add --yes"), "{code} {words}");
+    assert!(
+        code == 1 && words.contains("What may be lost") && words.contains("add --yes"),
+        "{code} {words}"
+    );
     let (code, words) = alone(&cluster, &["--yes"]);
     assert_eq!(code, 0, "{words}");
     cluster.node_mut(1).start();
@@ -187,7 +256,9 @@ fn t21_the_last_disk_goes_on_alone_when_it_is_told_to() {
         cluster.node_mut(id).wait_ready();
     }
     cluster.node_mut(1).kill();
-    wait::until("they are a majority", || cluster.order(4, &["status"]).0 == 0);
+    wait::until("they are a majority", || {
+        cluster.order(4, &["status"]).0 == 0
+    });
     let figures = Load::start(cluster.node(5).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
 }
@@ -215,15 +286,29 @@ fn t21_a_node_that_was_removed_says_so_and_ends() {
     paused.signal(Signal::STOP);
     wait::until("it is held dead", || cluster.row(1, 3)["state"] == "dead");
     cluster.ordered(1, &["remove", "3", "--force"]);
-    cluster.node(3).process().expect("it stands still").signal(Signal::CONT);
-    let ended = cluster.node_mut(3).wait_end().and_then(|status| status.code());
+    cluster
+        .node(3)
+        .process()
+        .expect("it stands still")
+        .signal(Signal::CONT);
+    let ended = cluster
+        .node_mut(3)
+        .wait_end()
+        .and_then(|status| status.code());
     assert_eq!(ended, Some(0), "{}", cluster.node(3).log_tail());
 
     cluster.node_mut(3).spawn();
-    let ended = cluster.node_mut(3).wait_end().and_then(|status| status.code());
+    let ended = cluster
+        .node_mut(3)
+        .wait_end()
+        .and_then(|status| status.code());
     let said = cluster.node(3).log_tail();
     assert_eq!(ended, Some(1), "{said}");
-    for words in ["node 3 was removed from the cluster", "id = 4 in [node]", "`banyan node join 4@ADDRESS`"] {
+    for words in [
+        "node 3 was removed from the cluster",
+        "id = 4 in [node]",
+        "`banyan node join 4@ADDRESS`",
+    ] {
         assert!(said.contains(words), "{said}");
     }
     // The suggested remedy works.
@@ -245,12 +330,22 @@ fn t21_a_damaged_log_is_refused_with_its_place_and_what_to_do() {
     bytes[4_096 + 20] ^= 4;
     fs::write(&path, bytes).expect("written");
     cluster.node_mut(3).spawn();
-    let ended = cluster.node_mut(3).wait_end().and_then(|status| status.code());
+    let ended = cluster
+        .node_mut(3)
+        .wait_end()
+        .and_then(|status| status.code());
     let said = cluster.node(3).log_tail();
     assert_eq!(ended, Some(1), "{said}");
-    for words in ["log-0000000001.seg: damaged at byte 4096", "`banyan node remove ID --force`"] {
+    for words in [
+        "log-0000000001.seg: damaged at byte 4096",
+        "`banyan node remove ID --force`",
+    ] {
         assert!(said.contains(words), "{said}");
     }
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (5, 10), 0.2).figures();
-    assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
+    assert_eq!(
+        (&figures["completed"], &figures["failed"]),
+        (&5.into(), &serde_json::json!({})),
+        "{figures}"
+    );
 }

@@ -31,9 +31,16 @@ fn assert_audio_in_both_calls(transport: Transport) {
         node.start();
         node.apply(&house(&alice, &bob));
         let numbers = [("alice", "+31201110001"), ("bob", "+31201110002")];
-        let number = numbers.iter().find(|(name, _)| *name == callee).map_or("", |(_, number)| number);
+        let number = numbers
+            .iter()
+            .find(|(name, _)| *name == callee)
+            .map_or("", |(_, number)| number);
 
-        let (calls, takes) = if caller == "alice" { (&mut alice, &mut bob) } else { (&mut bob, &mut alice) };
+        let (calls, takes) = if caller == "alice" {
+            (&mut alice, &mut bob)
+        } else {
+            (&mut bob, &mut alice)
+        };
         takes.start();
         calls.call(number, &node.sip().to_string());
         calls.talk_and_hang_up(takes);
@@ -50,11 +57,19 @@ fn assert_audio_in_both_calls(transport: Transport) {
 
 /// Most of a call of at least three seconds is the other's tone, and nothing of it is one's own.
 pub fn assert_heard(who: &str, samples: &[i16], other: f64, own: f64, ladder: &str) {
-    let (heard, echoed) =
-        (tests::tone::tenths_heard(samples, other), tests::tone::tenths_heard(samples, own));
+    let (heard, echoed) = (
+        tests::tone::tenths_heard(samples, other),
+        tests::tone::tenths_heard(samples, own),
+    );
     let tenths = samples.len() / 800;
-    assert!(tenths >= 30, "{who} recorded {tenths} tenths of a second\n{ladder}");
-    assert!(heard * 10 >= tenths * 9, "{who} heard the tone in {heard} of {tenths} tenths\n{ladder}");
+    assert!(
+        tenths >= 30,
+        "{who} recorded {tenths} tenths of a second\n{ladder}"
+    );
+    assert!(
+        heard * 10 >= tenths * 9,
+        "{who} heard the tone in {heard} of {tenths} tenths\n{ladder}"
+    );
     assert_eq!(echoed, 0, "{who} heard itself\n{ladder}");
 }
 

@@ -19,7 +19,8 @@ use crate::scenarios::t30_services::{Desk, at};
 
 /// A trunk's stream key, from a node that needs no token.
 pub(crate) fn stream_key(node: &Node, trunk: &str) -> String {
-    let answer = http::get(node.http(), &format!("/v1/trunks/{trunk}/stream-key")).expect("an answer");
+    let answer =
+        http::get(node.http(), &format!("/v1/trunks/{trunk}/stream-key")).expect("an answer");
     field(&answer, "key").as_str().expect("a key").to_owned()
 }
 
@@ -35,14 +36,19 @@ fn started() -> Node {
 
 fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = head.lines().filter_map(|line| line.split_once(": "));
-    fields.find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    fields
+        .find(|(known, _)| known.eq_ignore_ascii_case(name))
+        .map(|(_, value)| value)
 }
 
 /// Twilio's signature of a URL, by Python's HMAC.
 fn signature(key: &str, url: &str) -> String {
     let script = "import base64, hmac, sys\n\
         print(base64.b64encode(hmac.digest(*map(str.encode, sys.argv[1:]), 'sha1')).decode())";
-    let output = Command::new("python3").args(["-c", script, key, url]).output().expect("Python runs");
+    let output = Command::new("python3")
+        .args(["-c", script, key, url])
+        .output()
+        .expect("Python runs");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
@@ -51,18 +57,28 @@ fn signature(key: &str, url: &str) -> String {
 fn call_path(stream: &mut Stream) -> String {
     let (message, _) = stream.receive_event("start");
     let sid = |name: &str| message["start"][name].as_str().expect("a SID").to_owned();
-    format!("/2010-04-01/Accounts/{}/Calls/{}.json", sid("accountSid"), sid("callSid"))
+    format!(
+        "/2010-04-01/Accounts/{}/Calls/{}.json",
+        sid("accountSid"),
+        sid("callSid")
+    )
 }
 
 fn basic(password: &str) -> String {
-    format!("Authorization: Basic {}\r\n", BASE64.encode(format!("AC0:{password}")))
+    format!(
+        "Authorization: Basic {}\r\n",
+        BASE64.encode(format!("AC0:{password}"))
+    )
 }
 
 /// The authorization of a new token.
 fn bearer(node: &Node, name: &str, role: &str, tenant: Option<&str>) -> String {
     let wanted = json!({ "name": name, "role": role, "tenant": tenant }).to_string();
     let made = http::request(node.http(), "POST", "/v1/tokens", &wanted).expect("an answer");
-    format!("Authorization: Bearer {}\r\n", field(&made, "secret").as_str().expect("a secret"))
+    format!(
+        "Authorization: Bearer {}\r\n",
+        field(&made, "secret").as_str().expect("a secret")
+    )
 }
 
 fn post(node: &Node, path: &str, authorization: &str, body: &str) -> Answer {
@@ -74,14 +90,22 @@ fn t30_a_slow_bot_gets_a_signed_request_for_a_url_without_a_path() {
     let node = started();
     let address = at(&node, 4);
     let server = StreamServer::bind(address);
-    let targets =
-        [format!("stream:ws://ann:secret@{address}?agent=7#tier=2"), format!("stream:ws://{address}/slow")];
+    let targets = [
+        format!("stream:ws://ann:secret@{address}?agent=7#tier=2"),
+        format!("stream:ws://{address}/slow"),
+    ];
     let mut desk = Desk::new(node, "delivery.stream_timeout = '20s'", &targets);
     desk.call();
     let (bot, head) = server.accept_with_request();
     assert!(head.starts_with("GET /?agent=7 "), "{head}");
-    assert_eq!(header(&head, "authorization"), Some("Basic YW5uOnNlY3JldA=="));
-    let expected = signature(&stream_key(&desk.node, "desk"), &format!("ws://{address}/?agent=7"));
+    assert_eq!(
+        header(&head, "authorization"),
+        Some("Basic YW5uOnNlY3JldA==")
+    );
+    let expected = signature(
+        &stream_key(&desk.node, "desk"),
+        &format!("ws://{address}/?agent=7"),
+    );
     assert_eq!(header(&head, "x-twilio-signature"), Some(expected.as_str()));
     drop(bot);
 
@@ -95,7 +119,10 @@ fn t30_a_slow_bot_gets_a_signed_request_for_a_url_without_a_path() {
 #[test]
 fn t30_a_listener_is_signed_with_the_key_of_the_calls_trunk() {
     let node = started();
-    let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/listen", at(&node, 4)));
+    let (server, url) = (
+        StreamServer::bind(at(&node, 4)),
+        format!("ws://{}/listen", at(&node, 4)),
+    );
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
     desk.assert_connected();
@@ -108,18 +135,29 @@ fn t30_a_listener_is_signed_with_the_key_of_the_calls_trunk() {
 #[test]
 fn t30_a_stream_key_ends_the_calls_of_its_trunk_and_does_nothing_else() {
     let node = started();
-    let (server, target) = (StreamServer::bind(at(&node, 4)), format!("stream:ws://{}/", at(&node, 4)));
+    let (server, target) = (
+        StreamServer::bind(at(&node, 4)),
+        format!("stream:ws://{}/", at(&node, 4)),
+    );
     let mut desk = Desk::new(node, "", &[target]);
-    desk.node.apply("[[tenant]]\nname = 'other'\n[[trunk]]\nname = 'other'\ntenant = 'other'\n");
+    desk.node
+        .apply("[[tenant]]\nname = 'other'\n[[trunk]]\nname = 'other'\ntenant = 'other'\n");
     let replaced = stream_key(&desk.node, "other");
-    desk.node.apply("[[trunk]]\nname = 'other'\ntenant = 'other'\ndelivery.stream_key = 2\n");
-    let (own, foreign) = (stream_key(&desk.node, "desk"), stream_key(&desk.node, "other"));
-    let (reader, tenant) =
-        (bearer(&desk.node, "reader", "read", None), bearer(&desk.node, "tenant", "admin", Some("other")));
+    desk.node
+        .apply("[[trunk]]\nname = 'other'\ntenant = 'other'\ndelivery.stream_key = 2\n");
+    let (own, foreign) = (
+        stream_key(&desk.node, "desk"),
+        stream_key(&desk.node, "other"),
+    );
+    let (reader, tenant) = (
+        bearer(&desk.node, "reader", "read", None),
+        bearer(&desk.node, "tenant", "admin", Some("other")),
+    );
 
     desk.node.stop();
     fs::write(desk.node.dir().join("token"), "canary\n").expect("a token");
-    desk.node.write_node_file(&(desk.node.default_node_file() + "token_file = 'token'\n"));
+    desk.node
+        .write_node_file(&(desk.node.default_node_file() + "token_file = 'token'\n"));
     desk.node.spawn();
     wait::until("the node is ready", || desk.node.ready());
     desk.call();
@@ -137,13 +175,23 @@ fn t30_a_stream_key_ends_the_calls_of_its_trunk_and_does_nothing_else() {
         (reader.clone(), 403),
         (tenant.clone(), 404),
     ] {
-        assert_eq!(post(node, &path, &authorization, COMPLETED).status, status, "{authorization}");
+        assert_eq!(
+            post(node, &path, &authorization, COMPLETED).status,
+            status,
+            "{authorization}"
+        );
     }
     for body in ["", "Status=canceled", "Twiml=%3CResponse%2F%3E"] {
         assert_eq!(post(node, &path, &basic(&own), body).status, 400, "{body}");
     }
     assert_eq!(
-        post(node, "/2010-04-01/Accounts/AC0/Calls/CA%C3%A9.json", &basic(&own), COMPLETED).status,
+        post(
+            node,
+            "/2010-04-01/Accounts/AC0/Calls/CA%C3%A9.json",
+            &basic(&own),
+            COMPLETED
+        )
+        .status,
         404
     );
     let get = |path, authorization: &str| {
@@ -152,11 +200,17 @@ fn t30_a_stream_key_ends_the_calls_of_its_trunk_and_does_nothing_else() {
     assert_eq!(get("/v1/calls", &basic(&own)).status, 401);
     assert_eq!(get("/v1/trunks/desk/stream-key", &reader).status, 403);
     assert_eq!(get("/v1/trunks/desk/stream-key", &tenant).status, 404);
-    assert_eq!(field(&get("/v1/trunks/other/stream-key", &tenant), "key"), foreign.as_str());
+    assert_eq!(
+        field(&get("/v1/trunks/other/stream-key", &tenant), "key"),
+        foreign.as_str()
+    );
     assert_eq!(field(&get("/v1/calls", &reader), "count"), 1);
 
     let ended = post(node, &path, &basic(&own), COMPLETED);
-    assert_eq!((ended.status, field(&ended, "status")), (200, json!("completed")));
+    assert_eq!(
+        (ended.status, field(&ended, "status")),
+        (200, json!("completed"))
+    );
     assert_eq!(field(&get("/v1/calls", &reader), "count"), 0);
     bot.receive_event("stop");
     let again = post(node, &path, &basic(&own), COMPLETED);
@@ -167,7 +221,11 @@ fn t30_a_stream_key_ends_the_calls_of_its_trunk_and_does_nothing_else() {
 #[test]
 fn t30_a_bot_ends_its_call_at_any_node_but_not_because_its_node_has_died() {
     // The request must arrive before the takeover.
-    let setup = Setup { homes: 1, detect: Duration::from_secs(5), ..Setup::default() };
+    let setup = Setup {
+        homes: 1,
+        detect: Duration::from_secs(5),
+        ..Setup::default()
+    };
     let mut trio = Trio::start(&setup, |trio| {
         format!(
             "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{}']\nnetworks = ['{}/32']\n[[trunk]]\nname = 'desk'\n\
@@ -178,9 +236,17 @@ fn t30_a_bot_ends_its_call_at_any_node_but_not_because_its_node_has_died() {
         )
     });
     let server = StreamServer::bind(trio.peer(21));
-    let mut caller =
-        Telephone::start(Stack::Sofia, trio.node(1).dir(), trio.peer(20), CALLER_HERTZ, "+12025550111", None);
-    caller.console.order(&format!("call <sip:+12025550100@{}>", trio.home(1)));
+    let mut caller = Telephone::start(
+        Stack::Sofia,
+        trio.node(1).dir(),
+        trio.peer(20),
+        CALLER_HERTZ,
+        "+12025550111",
+        None,
+    );
+    caller
+        .console
+        .order(&format!("call <sip:+12025550100@{}>", trio.home(1)));
     let mut first = server.accept();
     let path = call_path(&mut first);
     let holder = trio.holder(trio.node(1), 1).expect("a node holds the home");
@@ -197,9 +263,17 @@ fn t30_a_bot_ends_its_call_at_any_node_but_not_because_its_node_has_died() {
     assert_eq!(call_path(&mut second), path);
 
     trio.await_replication();
-    let successor = trio.holder(trio.node(survivor), 1).expect("a node holds the home");
-    let third = trio.running().find(|node| ![holder, successor].contains(&node.id())).expect("a third node");
-    assert_eq!(post(third, &path, &basic("stream_desk_0"), COMPLETED).status, 401);
+    let successor = trio
+        .holder(trio.node(survivor), 1)
+        .expect("a node holds the home");
+    let third = trio
+        .running()
+        .find(|node| ![holder, successor].contains(&node.id()))
+        .expect("a third node");
+    assert_eq!(
+        post(third, &path, &basic("stream_desk_0"), COMPLETED).status,
+        401
+    );
     // This API needs no token, and pipecat always sends a password.
     assert_eq!(post(third, &path, &basic("unused"), COMPLETED).status, 200);
     second.receive_event("stop");

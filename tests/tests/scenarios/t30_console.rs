@@ -15,12 +15,18 @@ pub(super) fn run(file: &str) {
         .env("BANYAN_NET", format!("{a}.{b}.{c}"))
         .env("BANYAN_OVERLOAD", lane::overload_table())
         // `prove` runs it alone, and limits the time until a node's death is shown.
-        .env("BANYAN_DETECT_MS", length(lane::DETECT.as_millis(), 1_500).to_string())
+        .env(
+            "BANYAN_DETECT_MS",
+            length(lane::DETECT.as_millis(), 1_500).to_string(),
+        )
         .env("BANYAN_DEADLINE_MS", wait::DEADLINE.as_millis().to_string())
         .env("NODE_PATH", source::tools("browser").join("node_modules"))
         .status()
         .expect("`cargo xtask test` installs Node.js");
-    assert!(status.success(), "the output above names the step that failed");
+    assert!(
+        status.success(),
+        "the output above names the step that failed"
+    );
 }
 
 #[test]

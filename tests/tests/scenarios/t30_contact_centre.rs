@@ -18,8 +18,12 @@ use crate::scenarios::t30_flow::{
 use crate::scenarios::t30_identity::{bind, receive};
 
 fn json(node: &Node, path: &str) -> Value {
-    serde_json::from_str(&http::get(node.http(), path).map(|it| it.body).unwrap_or_default())
-        .unwrap_or_default()
+    serde_json::from_str(
+        &http::get(node.http(), path)
+            .map(|it| it.body)
+            .unwrap_or_default(),
+    )
+    .unwrap_or_default()
 }
 
 /// Kills the holder of the home, and starts it again once another node has the home.
@@ -27,7 +31,9 @@ fn kill_holder(trio: &mut Trio) {
     let holder = trio.holder(trio.node(1), 1).expect("a node holds the home");
     trio.node_mut(holder).kill();
     let other = trio.node(holder % 3 + 1);
-    wait::until("another node holds the home", || trio.holder(other, 1).is_some_and(|it| it != holder));
+    wait::until("another node holds the home", || {
+        trio.holder(other, 1).is_some_and(|it| it != holder)
+    });
     trio.node_mut(holder).start();
 }
 
@@ -39,22 +45,52 @@ pub(crate) fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] 
     };
     wait::until("the recording is assembled", || find().is_some());
     let file = find().unwrap_or_default();
-    [0, 2].map(|at| file[44..].chunks_exact(4).map(|it| i16::from_le_bytes([it[at], it[at + 1]])).collect())
+    [0, 2].map(|at| {
+        file[44..]
+            .chunks_exact(4)
+            .map(|it| i16::from_le_bytes([it[at], it[at + 1]]))
+            .collect()
+    })
 }
 
 #[test]
 fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let storage = tempfile::tempdir().expect("a directory");
-    let more = format!("[recording]\ndirectory = \"{}\"\n", storage.path().display());
-    let setup = Setup { homes: 1, more, ..Setup::default() };
+    let more = format!(
+        "[recording]\ndirectory = \"{}\"\n",
+        storage.path().display()
+    );
+    let setup = Setup {
+        homes: 1,
+        more,
+        ..Setup::default()
+    };
     let mut trio = Trio::start(&setup, |_| "[[tenant]]\nname = 'other'\n".to_owned());
-    trio.running().for_each(|node| put_prompt_as(node, "hold.wav", 120));
-    let example =
-        fs::read_to_string(source::root().join("deploy/examples/contact-centre.toml")).expect("the example");
+    trio.running()
+        .for_each(|node| put_prompt_as(node, "hold.wav", 120));
+    let example = fs::read_to_string(source::root().join("deploy/examples/contact-centre.toml"))
+        .expect("the example");
     let ip = |last| trio.peer(last).ip().to_string();
-    let (dir, bot) = (trio.node(1).dir().to_owned(), EchoBot::start((trio.peer(22).ip(), 8765).into()));
-    let mut caller = Telephone::start(Stack::Sofia, &dir, trio.peer(20), CALLER_HERTZ, "+12025550111", None);
-    let mut agent = Telephone::start(Stack::Sofia, &dir, trio.peer(21), AGENT_HERTZ, "+12025550100", None);
+    let (dir, bot) = (
+        trio.node(1).dir().to_owned(),
+        EchoBot::start((trio.peer(22).ip(), 8765).into()),
+    );
+    let mut caller = Telephone::start(
+        Stack::Sofia,
+        &dir,
+        trio.peer(20),
+        CALLER_HERTZ,
+        "+12025550111",
+        None,
+    );
+    let mut agent = Telephone::start(
+        Stack::Sofia,
+        &dir,
+        trio.peer(21),
+        AGENT_HERTZ,
+        "+12025550100",
+        None,
+    );
     let busy = "[[trunk]]\nname = 'colleague'\ndelivery.targets = ['flow:hold']\n[[number]]\ne164 = '+12025550199'\n\
         trunk = 'colleague'\n[[flow]]\nname = 'hold'\nsteps = [{ play = 'hold.wav' }]\n";
     let moved = example
@@ -64,12 +100,20 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
         .replace("192.0.2.20", &ip(21))
         .replace("192.0.2.30", &ip(22));
     trio.node(1).apply(&format!("{moved}{busy}"));
-    let queued = |trio: &Trio| json(trio.node(1), "/v1/queues")[0]["calls"][0].as_str().map(str::to_owned);
+    let queued = |trio: &Trio| {
+        json(trio.node(1), "/v1/queues")[0]["calls"][0]
+            .as_str()
+            .map(str::to_owned)
+    };
 
     // The agent's only channel is in use.
-    agent.console.order(&format!("call <sip:+12025550199@{}>", trio.home(1)));
+    agent
+        .console
+        .order(&format!("call <sip:+12025550199@{}>", trio.home(1)));
     agent.console.expect_output("media active");
-    caller.console.order(&format!("call <sip:+12025550100@{}>", trio.home(1)));
+    caller
+        .console
+        .order(&format!("call <sip:+12025550100@{}>", trio.home(1)));
     caller.console.expect_output("media active");
     caller.record();
     assert_tone(&caller, CALLER_HERTZ, 10);
@@ -79,7 +123,10 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let starts = bot.starts();
     let sid = starts[0]["callSid"].as_str().expect("an id");
     let id = sid[sid.len() - 16..].to_owned();
-    assert!(starts.len() >= 2 && starts.iter().all(|it| it["callSid"] == sid), "{starts:?}");
+    assert!(
+        starts.len() >= 2 && starts.iter().all(|it| it["callSid"] == sid),
+        "{starts:?}"
+    );
     assert_eq!(starts[0]["customParameters"]["language"], "en");
 
     bot.hand_over();
@@ -97,11 +144,20 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     caller.console.order("hangup");
 
     let records = trio.settle(2);
-    let record = records.iter().find(|it| it.text("id") == id).expect("the call's record");
-    assert_eq!((records.len(), record.text("hangup_by")), (2, "caller"), "{records:?}");
+    let record = records
+        .iter()
+        .find(|it| it.text("id") == id)
+        .expect("the call's record");
+    assert_eq!(
+        (records.len(), record.text("hangup_by")),
+        (2, "caller"),
+        "{records:?}"
+    );
     assert_recorded(record, storage.path());
     assert_eq!(
-        http::get(trio.node(1).http(), &format!("/v1/recordings/{id}")).expect("an answer").status,
+        http::get(trio.node(1).http(), &format!("/v1/recordings/{id}"))
+            .expect("an answer")
+            .status,
         200
     );
     trio.assert_no_panic();
@@ -123,7 +179,11 @@ fn assert_recorded(record: &Record, storage: &std::path::Path) {
         (&to_caller, SECOND_HERTZ),
         (&to_caller, AGENT_HERTZ),
     ] {
-        assert!(tone::tenths_heard(channel, hertz) >= 5, "{hertz} Hz are not recorded: {}", record.0);
+        assert!(
+            tone::tenths_heard(channel, hertz) >= 5,
+            "{hertz} Hz are not recorded: {}",
+            record.0
+        );
     }
     assert_eq!(tone::tenths_heard(&from_caller, AGENT_HERTZ), 0);
 }
@@ -133,9 +193,13 @@ fn transcodes(module: &str, rate_khz: f64) {
     netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
-    let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
+    let mut caller =
+        baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
     caller.has_only(module);
-    let said = speech::say(&dir, "Your order has left our warehouse, and will arrive on Monday morning.");
+    let said = speech::say(
+        &dir,
+        "Your order has left our warehouse, and will arrive on Monday morning.",
+    );
     tone::write_samples(&caller.played(), &said.repeat(5)).expect("the caller's speech");
     node.start();
     let at = SocketAddr::from((node.place().address(3), 5060));
@@ -148,12 +212,19 @@ fn transcodes(module: &str, rate_khz: f64) {
     caller.call("+12025550111", &node.sip().to_string());
     carrier.console.expect_output("confirmed");
     carrier.record();
-    wait::until("the carrier has 4.5 s of audio", || carrier.heard().len() >= 36_000);
+    wait::until("the carrier has 4.5 s of audio", || {
+        carrier.heard().len() >= 36_000
+    });
     caller.await_tone(hertz * 8.0 / rate_khz, 20);
     caller.stop();
-    let other = speech::say(&dir, "Please hold the line while we transfer you to the next free agent.");
+    let other = speech::say(
+        &dir,
+        "Please hold the line while we transfer you to the next free agent.",
+    );
     let [same, other] = [said, other].map(|it| speech::likeness(&it, &carrier.heard()));
-    eprintln!("{module}: the likeness to the original is {same:.2}, to another sentence {other:.2}");
+    eprintln!(
+        "{module}: the likeness to the original is {same:.2}, to another sentence {other:.2}"
+    );
     assert!(same > 0.85 && other < 0.7, "{same}, {other}");
     assert!(node.settle(1)[0].events().contains(&"transcoded"));
 }
@@ -171,8 +242,12 @@ fn t30_baresip_with_g722_reaches_a_carrier_with_pcma() {
 #[test]
 fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention() {
     let (mut node, storage) = (Node::new(), tempfile::tempdir().expect("a directory"));
-    let [old, kept] = ["2020-01-01", "2099-01-01"]
-        .map(|day| storage.path().join(day).join("_provider/0000000000000001.wav"));
+    let [old, kept] = ["2020-01-01", "2099-01-01"].map(|day| {
+        storage
+            .path()
+            .join(day)
+            .join("_provider/0000000000000001.wav")
+    });
     for file in [&old, &kept] {
         fs::create_dir_all(file.parent().expect("a folder"))
             .and_then(|()| fs::write(file, "RIFF"))
@@ -180,7 +255,10 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
     }
     let [pbx, carrier, allowed, other] =
         [2, 3, 4, 5].map(|last| SocketAddr::from((node.place().address(last), 5060)));
-    let media = format!("[media]\ntranscoded_calls = 1\ntenant_networks = ['{}/32']\n", allowed.ip());
+    let media = format!(
+        "[media]\ntranscoded_calls = 1\ntenant_networks = ['{}/32']\n",
+        allowed.ip()
+    );
     let recording = format!(
         "[recording]\ndirectory = {:?}\nkeep_days = 30\nplayback = ['token:may']\n",
         storage.path().display().to_string()
@@ -211,20 +289,36 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
             node.sip(),
             sdp.len()
         );
-        from.send_to(invite.as_bytes(), node.sip()).expect("it is sent");
+        from.send_to(invite.as_bytes(), node.sip())
+            .expect("it is sent");
     };
     let figures = || {
         let refusals = "banyan_refused_calls_total{reason=\"media.transcoded_calls\"}";
-        ["banyan_transcoded_calls", "banyan_transcoded_calls_limit", refusals].map(|name| node.metric(name))
+        [
+            "banyan_transcoded_calls",
+            "banyan_transcoded_calls_limit",
+            refusals,
+        ]
+        .map(|name| node.metric(name))
     };
     assert_eq!(figures(), [0.0, 1.0, 0.0].map(Some));
     call("first", "+12025550111");
     assert!(receive(&to, "INVITE", || {}).0.contains("RTP/AVP 8"));
     call("second", "+12025550111");
-    assert!(receive(&from, "SIP/2.0 503", || {}).0.contains("Call-ID: second"));
-    wait::until("the call and the refusal are counted", || figures() == [Some(1.0); 3]);
+    assert!(
+        receive(&from, "SIP/2.0 503", || {})
+            .0
+            .contains("Call-ID: second")
+    );
+    wait::until("the call and the refusal are counted", || {
+        figures() == [Some(1.0); 3]
+    });
     call("emergency", "911");
-    assert!(receive(&to, "INVITE sip:911@", || {}).0.contains("RTP/AVP 8"));
+    assert!(
+        receive(&to, "INVITE sip:911@", || {})
+            .0
+            .contains("RTP/AVP 8")
+    );
 
     assert_rights(&node, allowed, other);
 }
@@ -232,8 +326,9 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
 /// Of two tokens of a tenant, one may play recordings; a bot may be at one of two private addresses.
 fn assert_rights(node: &Node, allowed: SocketAddr, other: SocketAddr) {
     let [may, may_not] = ["may", "other"].map(|name| {
-        let made =
-            node.banyan(["token", "create", name, "--role", "admin", "--tenant", "shop", "-o", "json"]);
+        let made = node.banyan([
+            "token", "create", name, "--role", "admin", "--tenant", "shop", "-o", "json",
+        ]);
         serde_json::from_slice::<Value>(&made.stdout).expect("a token")["secret"]
             .as_str()
             .unwrap_or_default()
@@ -241,17 +336,26 @@ fn assert_rights(node: &Node, allowed: SocketAddr, other: SocketAddr) {
     });
     let play = |secret: &str| {
         let line = format!("Authorization: Bearer {secret}\r\n");
-        http::request_with(node.http(), "GET", "/v1/recordings/0000000000000001", &line, "")
-            .expect("an answer")
-            .status
+        http::request_with(
+            node.http(),
+            "GET",
+            "/v1/recordings/0000000000000001",
+            &line,
+            "",
+        )
+        .expect("an answer")
+        .status
     };
     assert_eq!([play(&may), play(&may_not)], [404, 403]);
     let sets_bot = |at: SocketAddr| {
         let file = node.dir().join("bot.toml");
-        let number =
-            format!("[[number]]\ne164 = '+12025550100'\ntrunk = 'pbx'\ndelivery = ['stream:ws://{at}/']\n");
+        let number = format!(
+            "[[number]]\ne164 = '+12025550100'\ntrunk = 'pbx'\ndelivery = ['stream:ws://{at}/']\n"
+        );
         fs::write(&file, number).expect("a file");
-        node.banyan(["--token", &may, "apply", "-f", &file.to_string_lossy()]).status.success()
+        node.banyan(["--token", &may, "apply", "-f", &file.to_string_lossy()])
+            .status
+            .success()
     };
     assert_eq!([sets_bot(allowed), sets_bot(other)], [true, false]);
 }

@@ -34,30 +34,58 @@ fn fr4_fr43_sipp_calls_with_its_password_and_not_with_another() {
     let dir = node.dir().to_owned();
     let mut carrier = Sipp::callee(&dir, "uas", callee(&node), Transport::Udp).start();
     let call = |password: &str| {
-        let mut office = Sipp::caller(&dir, "digest_caller", caller(&node), node.sip(), Transport::Udp)
-            .load(10, CALLS, Duration::from_millis(200), FAR_NUMBER)
-            .options(&["-au", "office-1", "-ap", password])
-            .start();
+        let mut office = Sipp::caller(
+            &dir,
+            "digest_caller",
+            caller(&node),
+            node.sip(),
+            Transport::Udp,
+        )
+        .load(10, CALLS, Duration::from_millis(200), FAR_NUMBER)
+        .options(&["-au", "office-1", "-ap", password])
+        .start();
         let counts = office.finish();
         (counts, office.errors())
     };
     let (counts, errors) = call("canary-4711");
-    assert_eq!((counts.successful, counts.failed), (u64::from(CALLS), 0), "{errors}");
+    assert_eq!(
+        (counts.successful, counts.failed),
+        (u64::from(CALLS), 0),
+        "{errors}"
+    );
     let records = node.settle(CALLS as usize);
-    assert!(records.iter().all(|record| record.answered() && record.0["account"] == 1), "{records:?}");
-    assert_eq!(node.metric("banyan_challenges_total"), Some(f64::from(CALLS)));
+    assert!(
+        records
+            .iter()
+            .all(|record| record.answered() && record.0["account"] == 1),
+        "{records:?}"
+    );
+    assert_eq!(
+        node.metric("banyan_challenges_total"),
+        Some(f64::from(CALLS))
+    );
 
     // The second 407 ends each of these calls: no call begins, and none is recorded.
     let (counts, errors) = call("another");
-    assert_eq!((counts.created, counts.failed), (u64::from(CALLS), 0), "{errors}");
-    assert_eq!(node.metric("banyan_wrong_credentials_total"), Some(f64::from(CALLS)));
+    assert_eq!(
+        (counts.created, counts.failed),
+        (u64::from(CALLS), 0),
+        "{errors}"
+    );
+    assert_eq!(
+        node.metric("banyan_wrong_credentials_total"),
+        Some(f64::from(CALLS))
+    );
     assert_eq!(node.metric("banyan_invites_total"), Some(f64::from(CALLS)));
     assert_eq!(node.settle(CALLS as usize).len(), CALLS as usize);
     // I-39: the log contains no password.
     assert!(!node.log().contains("canary-4711"), "{}", node.log_tail());
     let printed = node.banyan(["get", "trunk", "office", "-o", "toml"]).stdout;
     let printed = String::from_utf8_lossy(&printed).into_owned();
-    assert!(printed.contains("password_stored = true") && !printed.contains("canary"), "{printed}");
+    assert!(
+        printed.contains("password_stored = true") && !printed.contains("canary"),
+        "{printed}"
+    );
     node.apply(&printed);
     call("canary-4711");
     assert_eq!(
@@ -85,22 +113,37 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         };
         let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
         let mut bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
-        let number = if callee == "alice" { "+31201110001" } else { "+31201110002" };
-        let (calls, takes) = if caller == "alice" { (&mut alice, &mut bob) } else { (&mut bob, &mut alice) };
+        let number = if callee == "alice" {
+            "+31201110001"
+        } else {
+            "+31201110002"
+        };
+        let (calls, takes) = if caller == "alice" {
+            (&mut alice, &mut bob)
+        } else {
+            (&mut bob, &mut alice)
+        };
         takes.start();
         wait::until("the callee is registered", || {
-            node.get("registrations", &[]).iter().any(|it| it["name"] == callee)
+            node.get("registrations", &[])
+                .iter()
+                .any(|it| it["name"] == callee)
         });
         let registered = node.get("registrations", &[]);
         assert_eq!(registered[0]["trunk"], "office");
         assert_eq!(registered[0]["node"], 1);
         assert!(
-            registered[0]["expires_s"].as_u64().is_some_and(|left| (1..=60).contains(&left)),
+            registered[0]["expires_s"]
+                .as_u64()
+                .is_some_and(|left| (1..=60).contains(&left)),
             "{registered:?}"
         );
         let described = node.banyan(["describe", "trunk", "office"]).stdout;
         let described = String::from_utf8_lossy(&described).into_owned();
-        assert!(described.contains("alice") && described.contains("bob"), "{described}");
+        assert!(
+            described.contains("alice") && described.contains("bob"),
+            "{described}"
+        );
 
         calls.call(number, &registrar);
         calls.talk_and_hang_up(takes);
@@ -114,7 +157,9 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
         assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
         // The caller has registered too, and both have unregistered (Expires 0).
-        wait::until("both have taken leave", || node.get("registrations", &[]).is_empty());
+        wait::until("both have taken leave", || {
+            node.get("registrations", &[]).is_empty()
+        });
         assert!(!node.log().contains("canary"), "{}", node.log_tail());
     }
 }
@@ -134,7 +179,9 @@ fn t30_fr43_two_linphones_register_and_call_each_other() {
     };
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
     let mut bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
-    wait::until("both are registered", || node.get("registrations", &[]).len() == 2);
+    wait::until("both are registered", || {
+        node.get("registrations", &[]).len() == 2
+    });
 
     alice.order(&format!("call sip:+31201110002@{}", node.sip()));
     alice.expect_output("Media streams established");
@@ -157,7 +204,9 @@ fn t30_fr43_two_linphones_register_and_call_each_other() {
     assert!(packets > 300.0, "{packets}");
     alice.order("unregister");
     bob.order("unregister");
-    wait::until("both have taken leave", || node.get("registrations", &[]).is_empty());
+    wait::until("both have taken leave", || {
+        node.get("registrations", &[]).is_empty()
+    });
     assert!(!node.log().contains("canary"), "{}", node.log_tail());
 }
 

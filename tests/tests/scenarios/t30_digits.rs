@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use env::{
-    Digits, DigitsAs, Law, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote, RelaySide, SideConfig,
-    Tap,
+    Digits, DigitsAs, Law, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote, RelaySide,
+    SideConfig, Tap,
 };
 use machine::Instant;
 use media::{Component, GROWTH_MAX, REPLACED_MAX, RelaySession, Verdict};
@@ -29,7 +29,11 @@ fn t30_digits_are_tones_here_and_events_there() {
     tone::write_keys(&caller.played(), 4, KEYS, (50, 50)).expect("the tones of all keys");
     node.start();
     let desk = (node.place().address(3), 5060).into();
-    node.apply(&resources((std::net::Ipv4Addr::LOCALHOST, 5080).into(), desk, ["inband", "rfc4733"]));
+    node.apply(&resources(
+        (std::net::Ipv4Addr::LOCALHOST, 5080).into(),
+        desk,
+        ["inband", "rfc4733"],
+    ));
     let mut desk = Telephone::start(Stack::Pjsip, &dir, desk, 1_100.0, DESK, None);
     caller.call(DESK, &node.sip().to_string());
     desk.console.expect_output("confirmed");
@@ -37,31 +41,49 @@ fn t30_digits_are_tones_here_and_events_there() {
         desk.console.expect_output(&format!("digit {key}\n"));
     }
     desk.console.order(&format!("digits {KEYS}"));
-    wait::until("the last tone has arrived", || tone::keys(&caller.heard()).ends_with('D'));
+    wait::until("the last tone has arrived", || {
+        tone::keys(&caller.heard()).ends_with('D')
+    });
     caller.stop();
     desk.console.expect_output("disconnected");
     let digits = desk.console.words().matches("digit ").count();
-    assert_eq!((tone::keys(&caller.heard()).as_str(), digits), (KEYS, 16), "{}", caller.words());
+    assert_eq!(
+        (tone::keys(&caller.heard()).as_str(), digits),
+        (KEYS, 16),
+        "{}",
+        caller.words()
+    );
 }
 
 /// FreeSWITCH's stack has telephone-events, Asterisk's is set to INFO; the node that converts dies.
 #[test]
 fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
-    let setup = Setup { homes: 1, ..Setup::default() };
-    let mut trio = Trio::start(&setup, |trio| resources(trio.peer(20), trio.peer(21), ["rfc4733", "info"]));
+    let setup = Setup {
+        homes: 1,
+        ..Setup::default()
+    };
+    let mut trio = Trio::start(&setup, |trio| {
+        resources(trio.peer(20), trio.peer(21), ["rfc4733", "info"])
+    });
     let dir = trio.node(1).dir().to_owned();
     let mut caller = Telephone::start(Stack::Sofia, &dir, trio.peer(20), 440.0, "+4930555", None);
     let mut desk = Telephone::start(Stack::Pjsip, &dir, trio.peer(21), 1_100.0, DESK, None);
-    caller.console.order(&format!("call <sip:{DESK}@{}>", trio.home(1)));
+    caller
+        .console
+        .order(&format!("call <sip:{DESK}@{}>", trio.home(1)));
     caller.console.expect_output("media active");
     desk.console.expect_output("confirmed");
     for dies in [false, true] {
         if dies {
-            let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
+            let holder = trio
+                .holder(trio.node(1), 1)
+                .expect("somebody holds the home");
             trio.node_mut(holder).kill();
             // The caller receives the desk's audio again.
             caller.record();
-            wait::until("the call goes on", || tone::tenths_heard(&caller.heard(), 1_100.0) >= 5);
+            wait::until("the call goes on", || {
+                tone::tenths_heard(&caller.heard(), 1_100.0) >= 5
+            });
         }
         caller.console.order("digits 47");
         desk.console.expect_output("digit 4\n");
@@ -84,17 +106,27 @@ fn t30_digits_are_not_heard_in_ten_minutes_of_speech() {
     let text = fs::read_to_string(source::root().join("LICENSE-APACHE")).expect("the licence");
     let words: Vec<&str> = text.split_whitespace().collect();
     let (mut relay, mut packets, mut muted) = (Relay::new(), 0, 0);
-    for (passage, voice) in
-        words.chunks(400).cycle().zip(["en+m3", "en+f2", "en-us+m7", "en+f5"].iter().cycle())
+    for (passage, voice) in words
+        .chunks(400)
+        .cycle()
+        .zip(["en+m3", "en+f2", "en-us+m7", "en+f5"].iter().cycle())
     {
         let file = dir.path().join("speech.wav");
         let mut speaks = Command::new("espeak-ng");
-        speaks.args(["-v", voice, "-w"]).arg(&file).arg(passage.join(" "));
-        let status = speaks.status().expect("espeak-ng starts; install it with `apt-get install espeak-ng`");
+        speaks
+            .args(["-v", voice, "-w"])
+            .arg(&file)
+            .arg(passage.join(" "));
+        let status = speaks
+            .status()
+            .expect("espeak-ng starts; install it with `apt-get install espeak-ng`");
         assert!(status.success());
         let speech = media::read_wave(&fs::read(&file).expect("speech")).expect("a sound file");
         for part in speech.chunks_exact(160) {
-            let octets: Vec<u8> = part.iter().map(|sample| media::encode(Law::A, *sample)).collect();
+            let octets: Vec<u8> = part
+                .iter()
+                .map(|sample| media::encode(Law::A, *sample))
+                .collect();
             let after = relay.pass(&octets);
             packets += 1;
             muted += u32::from(after != octets);
@@ -123,15 +155,25 @@ impl Relay {
         let side = |port: u16, peer: SocketAddr| SideConfig {
             learned: None,
             local: at(1, port),
-            remote: Some(RelayRemote { rtp: peer, rtcp: peer }),
+            remote: Some(RelayRemote {
+                rtp: peer,
+                rtcp: peer,
+            }),
             latch: None,
             sends: true,
             receives: true,
             keys: None,
         };
         let digits = Digits {
-            ingress: DigitsAs::Tones { law: Law::A, relaxed: false },
-            egress: DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 },
+            ingress: DigitsAs::Tones {
+                law: Law::A,
+                relaxed: false,
+            },
+            egress: DigitsAs::Events {
+                heard: 101,
+                said: 101,
+                clock_rate: 8_000,
+            },
         };
         let entry = RelayEntry {
             kind: RelayKind::Rtp { clock_rate: 8_000 },
@@ -145,7 +187,11 @@ impl Relay {
             audio: None,
         };
         let session = RelaySession::new(Instant::ZERO, RelayId(1), entry);
-        Relay { session, caller: at(2, 4_000), sequence: 0 }
+        Relay {
+            session,
+            caller: at(2, 4_000),
+            sequence: 0,
+        }
     }
 
     /// Relays a packet; returns the audio that the callee receives.
@@ -156,21 +202,38 @@ impl Relay {
         let header = [0x80, 8, s0, s1, t0, t1, t2, t3, 0, 0, 0, 7];
         let mut buffer = [&header[..], octets, &[0; REPLACED_MAX + GROWTH_MAX]].concat();
         let (side, length) = (RelaySide::Ingress, header.len() + octets.len());
-        let told =
-            self.session.received(Instant::ZERO, side, Component::Rtp, self.caller, &mut buffer, length);
-        let length = if let Verdict::Forward { length, .. } = told { length } else { 0 };
+        let told = self.session.received(
+            Instant::ZERO,
+            side,
+            Component::Rtp,
+            self.caller,
+            &mut buffer,
+            length,
+        );
+        let length = if let Verdict::Forward { length, .. } = told {
+            length
+        } else {
+            0
+        };
         assert_eq!(length, header.len() + octets.len(), "{told:?}");
-        assert_eq!(buffer[..header.len()], header, "a digit at packet {}", self.sequence);
+        assert_eq!(
+            buffer[..header.len()],
+            header,
+            "a digit at packet {}",
+            self.sequence
+        );
         let typed = self.session.poll_event();
-        assert!(!matches!(typed, Some(RelayEvent::Typed { .. })), "{typed:?}");
+        assert!(
+            !matches!(typed, Some(RelayEvent::Typed { .. })),
+            "{typed:?}"
+        );
         buffer[header.len()..length].to_vec()
     }
 }
 
 /// A caller and a desk, whose digits travel so.
 fn resources(caller: SocketAddr, desk: SocketAddr, [theirs, ours]: [&str; 2]) -> String {
-    let methods =
-        "methods = [\"INVITE\", \"ACK\", \"BYE\", \"CANCEL\", \"OPTIONS\", \"PRACK\", \"UPDATE\", \"INFO\"]";
+    let methods = "methods = [\"INVITE\", \"ACK\", \"BYE\", \"CANCEL\", \"OPTIONS\", \"PRACK\", \"UPDATE\", \"INFO\"]";
     format!(
         "[[trunk]]\nname = \"caller\"\ncaller_ids = [\"+4930555\"]\ndefault_caller_id = \"+4930555\"\n\
          [trunk.access]\nnetworks = [\"{}/32\"]\n{methods}\n[trunk.media]\ndtmf = \"{theirs}\"\n\n\

@@ -60,9 +60,10 @@ fn asking(records: impl FnOnce(&Node) -> String) -> (Node, NameServer) {
     let mut node = Node::new();
     let dns: SocketAddr = (node.place().address(DNS), 5353).into();
     let file = node.default_node_file();
-    node.write_node_file(
-        &file.replace("domain = \"banyan.test\"", &format!("domain = \"banyan.test\"\ndns = [\"{dns}\"]")),
-    );
+    node.write_node_file(&file.replace(
+        "domain = \"banyan.test\"",
+        &format!("domain = \"banyan.test\"\ndns = [\"{dns}\"]"),
+    ));
     let server = NameServer::start(dns, "carrier.test", &records(&node));
     node.start();
     (node, server)
@@ -70,11 +71,22 @@ fn asking(records: impl FnOnce(&Node) -> String) -> (Node, NameServer) {
 
 /// Places `calls` calls to a number; each must be answered.
 fn call(node: &Node, calls: u32, number: &str) {
-    let mut caller = Sipp::caller(node.dir(), "uac", peer(node, CALLER), node.sip(), Transport::Udp)
-        .load(60, calls, Duration::from_millis(50), number)
-        .start();
+    let mut caller = Sipp::caller(
+        node.dir(),
+        "uac",
+        peer(node, CALLER),
+        node.sip(),
+        Transport::Udp,
+    )
+    .load(60, calls, Duration::from_millis(50), number)
+    .start();
     let counts = caller.finish();
-    assert_eq!((counts.successful, counts.failed), (u64::from(calls), 0), "{}", caller.errors());
+    assert_eq!(
+        (counts.successful, counts.failed),
+        (u64::from(calls), 0),
+        "{}",
+        caller.errors()
+    );
 }
 
 /// FR30: order, priority, weight, a dead host, a host that moves, a name server that dies.
@@ -82,28 +94,48 @@ fn call(node: &Node, calls: u32, number: &str) {
 fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     let (node, mut server) = asking(|node| zone(node, HOSTS[0]));
     node.apply(&resources(&node));
-    let mut hosts: Vec<Running> =
-        HOSTS.map(|host| Sipp::callee(node.dir(), "uas", peer(&node, host), Transport::Udp).start()).into();
+    let mut hosts: Vec<Running> = HOSTS
+        .map(|host| Sipp::callee(node.dir(), "uas", peer(&node, host), Transport::Udp).start())
+        .into();
 
     call(&node, 200, "+4910001");
     call(&node, 3, "+4920001");
     let tried = |number: &str| -> Vec<Vec<u64>> {
         let status = |it: &serde_json::Value| it["status"].as_u64().unwrap_or_default();
-        let records = node.settle(0).into_iter().filter(|it| it.text("to").contains(number));
+        let records = node
+            .settle(0)
+            .into_iter()
+            .filter(|it| it.text("to").contains(number));
         records
-            .map(|it| it.0["attempts"].as_array().expect("attempts").iter().map(status).collect())
+            .map(|it| {
+                it.0["attempts"]
+                    .as_array()
+                    .expect("attempts")
+                    .iter()
+                    .map(status)
+                    .collect()
+            })
             .collect()
     };
-    assert_eq!(tried("4920001"), vec![vec![408, 200]; 3], "the dead host, then the next");
+    assert_eq!(
+        tried("4920001"),
+        vec![vec![408, 200]; 3],
+        "the dead host, then the next"
+    );
 
     let [a, b, c] = [0, 1, 2].map(|host: usize| hosts[host].stop().created);
-    assert_eq!((a + b, c), (200, 3), "no call by TCP or to the second priority");
+    assert_eq!(
+        (a + b, c),
+        (200, 3),
+        "no call by TCP or to the second priority"
+    );
     // Of 200 by chance: 150 and 50, with a standard deviation of 6.1.
     assert!((20..=84).contains(&b), "{a} and {b}");
 
     // Only one host answers at a time. The ladder `dns` has the exact moment at which a record expires.
-    let only_host =
-        |host: usize| Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[host]), Transport::Udp).start();
+    let only_host = |host: usize| {
+        Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[host]), Transport::Udp).start()
+    };
     let first = only_host(0);
     call(&node, 1, "+4930001");
     call(&node, 1, "+4940001");
@@ -133,21 +165,31 @@ fn ex15_a_trunk_that_is_known_by_name_moves_with_it() {
     node.apply(
         &resources
             .replace(&known, "hosts = [\"office.carrier.test\"]")
-            .replace("sip:move.carrier.test:5080", &format!("sip:{}", peer(&node, HOSTS[0]))),
+            .replace(
+                "sip:move.carrier.test:5080",
+                &format!("sip:{}", peer(&node, HOSTS[0])),
+            ),
     );
-    let mut carrier = Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[0]), Transport::Udp).start();
+    let mut carrier =
+        Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[0]), Transport::Udp).start();
     let answers = |number: u8| {
         let (from, at) = (peer(&node, number), node.sip());
         let socket = UdpSocket::bind(from).expect("the peer's port is free");
-        socket.set_read_timeout(Some(Duration::from_millis(300))).expect("a socket has a timeout");
+        socket
+            .set_read_timeout(Some(Duration::from_millis(300)))
+            .expect("a socket has a timeout");
         let request = format!(
             "OPTIONS sip:{at} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK-{number}\r\nMax-Forwards: 70\r\n\
              From: <sip:a@{from}>;tag=1\r\nTo: <sip:{at}>\r\nCall-ID: {number}\r\nCSeq: 1 OPTIONS\r\n\
              Content-Length: 0\r\n\r\n"
         );
-        socket.send_to(request.as_bytes(), at).expect("loopback takes a datagram");
+        socket
+            .send_to(request.as_bytes(), at)
+            .expect("loopback takes a datagram");
         let mut buffer = [0; 2_048];
-        socket.recv(&mut buffer).is_ok_and(|length| buffer[..length].starts_with(b"SIP/2.0 200"))
+        socket
+            .recv(&mut buffer)
+            .is_ok_and(|length| buffer[..length].starts_with(b"SIP/2.0 200"))
     };
     wait::until("the name is followed", || answers(CALLER));
     call(&node, 1, "+4930001");
@@ -169,9 +211,14 @@ const NEXT: u8 = 22;
 #[test]
 fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_have_failed() {
     let mut node = Node::new();
-    let [refusing, working] = [DNS + 1, DNS].map(|host| SocketAddr::from((node.place().address(host), 5353)));
+    let [refusing, working] =
+        [DNS + 1, DNS].map(|host| SocketAddr::from((node.place().address(host), 5353)));
     let servers = format!("domain = \"banyan.test\"\ndns = [\"{refusing}\", \"{working}\"]");
-    node.write_node_file(&node.default_node_file().replace("domain = \"banyan.test\"", &servers));
+    node.write_node_file(
+        &node
+            .default_node_file()
+            .replace("domain = \"banyan.test\"", &servers),
+    );
     let _refusing = NameServer::start(refusing, "other.test", "");
     let mut working = NameServer::start(working, "carrier.test", &zone(&node, HOSTS[0]));
     node.start();
@@ -184,9 +231,15 @@ fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_
     ));
     for round in 1..=2 {
         call(&node, 1, "+4931234567");
-        let caller = Sipp::caller(node.dir(), "uac", peer(&node, CALLER), node.sip(), Transport::Udp)
-            .load(1, 1, Duration::from_secs(60), "+31201110000")
-            .start();
+        let caller = Sipp::caller(
+            node.dir(),
+            "uac",
+            peer(&node, CALLER),
+            node.sip(),
+            Transport::Udp,
+        )
+        .load(1, 1, Duration::from_secs(60), "+31201110000")
+        .start();
         wait::until("the bot has the call", || bot.starts().len() == round);
         drop(caller);
         working.stop();

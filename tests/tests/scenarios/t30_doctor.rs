@@ -14,22 +14,45 @@ fn t30_fl26_a_number_that_nobody_has_gets_its_answer_and_a_line_in_the_log() {
         office_and_carrier(node, Transport::Udp, 10).replace(carrier, &some)
             + "\n[trunk.delivery]\ntargets = []\nunmatched = 480\n"
     });
-    let (target, office, carrier) =
-        (node.sip().to_string(), caller(&node).to_string(), callee(&node).to_string());
-    let mut words = vec!["load", "--target", &target, "--listen", &office, "--callee", &carrier];
-    words.extend(["--calls", "1", "--rate", "1", "--hold", "0.2", "--to", FAR_NUMBER, "-o", "json"]);
+    let (target, office, carrier) = (
+        node.sip().to_string(),
+        caller(&node).to_string(),
+        callee(&node).to_string(),
+    );
+    let mut words = vec![
+        "load", "--target", &target, "--listen", &office, "--callee", &carrier,
+    ];
+    words.extend([
+        "--calls", "1", "--rate", "1", "--hold", "0.2", "--to", FAR_NUMBER, "-o", "json",
+    ]);
     drop(node.banyan(words));
     let record = node.settle(1).remove(0);
     assert_eq!(record.0["sip_status"], 480);
-    assert!(record.text("reason").contains("none of ours"), "{}", record.0);
-    let line =
-        || node.log().lines().any(|it| it.contains("number that nobody has") && it.contains(FAR_NUMBER));
+    assert!(
+        record.text("reason").contains("none of ours"),
+        "{}",
+        record.0
+    );
+    let line = || {
+        node.log()
+            .lines()
+            .any(|it| it.contains("number that nobody has") && it.contains(FAR_NUMBER))
+    };
     wait::until("the log names the number", line);
 
     let output = node.banyan(["doctor", "office"]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("failed  call") && text.contains("ended with 480"), "{text}");
-    assert!(text.contains(&format!("do: `banyan trace {}` shows it", record.text("id"))), "{text}");
+    assert!(
+        text.contains("failed  call") && text.contains("ended with 480"),
+        "{text}"
+    );
+    assert!(
+        text.contains(&format!(
+            "do: `banyan trace {}` shows it",
+            record.text("id")
+        )),
+        "{text}"
+    );
     assert_eq!(node.banyan(["doctor", "nobody"]).status.code(), Some(1));
 }

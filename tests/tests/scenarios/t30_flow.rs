@@ -19,15 +19,35 @@ pub(crate) const SECOND_HERTZ: f64 = 900.0;
 fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
     let node = Node::with_resources(|node| resources(peer(node, 2), peer(node, 3)));
     put_prompt(&node, 60);
-    let mut caller =
-        Telephone::start(Stack::Sofia, node.dir(), peer(&node, 2), CALLER_HERTZ, "+4930555", None);
-    let mut agent = Telephone::start(Stack::Sofia, node.dir(), peer(&node, 3), AGENT_HERTZ, "+4930666", None);
-    caller.console.order(&format!("call <sip:{MENU}@{}>", node.sip()));
+    let mut caller = Telephone::start(
+        Stack::Sofia,
+        node.dir(),
+        peer(&node, 2),
+        CALLER_HERTZ,
+        "+4930555",
+        None,
+    );
+    let mut agent = Telephone::start(
+        Stack::Sofia,
+        node.dir(),
+        peer(&node, 3),
+        AGENT_HERTZ,
+        "+4930666",
+        None,
+    );
+    caller
+        .console
+        .order(&format!("call <sip:{MENU}@{}>", node.sip()));
     caller.console.expect_output("media active");
     caller.record();
     assert_tone(&caller, FIRST_HERTZ, 10);
     // The agent is not connected yet: the caller receives only the prompt.
-    assert_eq!(tone::tenths_heard(&caller.heard(), AGENT_HERTZ), 0, "{}", caller.console.words());
+    assert_eq!(
+        tone::tenths_heard(&caller.heard(), AGENT_HERTZ),
+        0,
+        "{}",
+        caller.console.words()
+    );
 
     caller.console.order("digits 1");
     agent.console.expect_output("confirmed");
@@ -36,11 +56,25 @@ fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
     agent.console.expect_output("disconnected");
 
     let records = node.settle(1);
-    let [record] = &records[..] else { panic!("{records:?}") };
-    assert!(record.answered() && record.text("hangup_by") == "caller", "{}", record.0);
+    let [record] = &records[..] else {
+        panic!("{records:?}")
+    };
+    assert!(
+        record.answered() && record.text("hangup_by") == "caller",
+        "{}",
+        record.0
+    );
     let attempts = record.0["attempts"].as_array().expect("a list").iter();
-    let targets: Vec<_> = attempts.map(|it| it["target"].as_str().unwrap_or_default().to_owned()).collect();
-    assert_eq!(targets, ["flow:menu".to_owned(), format!("sip:agent@{}", peer(&node, 3))]);
+    let targets: Vec<_> = attempts
+        .map(|it| it["target"].as_str().unwrap_or_default().to_owned())
+        .collect();
+    assert_eq!(
+        targets,
+        [
+            "flow:menu".to_owned(),
+            format!("sip:agent@{}", peer(&node, 3))
+        ]
+    );
 }
 
 /// In-band DTMF only: baresip plays a file with the tones of the digit 1.
@@ -49,7 +83,8 @@ fn t30_flow_hears_a_key_as_tones() {
     netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
-    let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
+    let mut caller =
+        baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
     tone::write_keys(&caller.played(), 4, "1", (200, 0)).expect("the tones of 1");
     node.start();
     put_prompt(&node, 60);
@@ -63,7 +98,10 @@ fn t30_flow_hears_a_key_as_tones() {
     caller.stop();
     agent.console.expect_output("disconnected");
     let words = caller.words();
-    assert!(caller.tenths_heard(FIRST_HERTZ) >= 10, "the prompt: {words}");
+    assert!(
+        caller.tenths_heard(FIRST_HERTZ) >= 10,
+        "the prompt: {words}"
+    );
     assert!(caller.tenths_heard(AGENT_HERTZ) >= 10, "the agent: {words}");
     assert_eq!(node.settle(1).len(), 1);
 }
@@ -91,9 +129,10 @@ pub(crate) fn put_prompt_as(node: &Node, name: &str, seconds: u32) {
 }
 
 pub(crate) fn assert_tone(telephone: &Telephone, hertz: f64, tenths: usize) {
-    wait::until(&format!("{hertz} Hz are heard\n{}", telephone.console.words()), || {
-        tone::tenths_heard(&telephone.heard(), hertz) >= tenths
-    });
+    wait::until(
+        &format!("{hertz} Hz are heard\n{}", telephone.console.words()),
+        || tone::tenths_heard(&telephone.heard(), hertz) >= tenths,
+    );
 }
 
 pub(crate) fn assert_two_way_audio(caller: &mut Telephone, callee: &mut Telephone) {
@@ -104,7 +143,8 @@ pub(crate) fn assert_two_way_audio(caller: &mut Telephone, callee: &mut Telephon
     // The prompt is over.
     caller.record();
     assert_tone(caller, AGENT_HERTZ, 5);
-    let others = [FIRST_HERTZ, SECOND_HERTZ, CALLER_HERTZ].map(|it| tone::tenths_heard(&caller.heard(), it));
+    let others =
+        [FIRST_HERTZ, SECOND_HERTZ, CALLER_HERTZ].map(|it| tone::tenths_heard(&caller.heard(), it));
     assert_eq!(others, [0; 3], "{}", caller.console.words());
 }
 
@@ -115,7 +155,9 @@ fn peer(node: &Node, last: u8) -> SocketAddr {
 /// A menu in which 1 leads to an agent; without input the call goes to the main queue, at the next address.
 pub(crate) fn resources(caller: SocketAddr, agent: SocketAddr) -> String {
     let queue = match agent.ip() {
-        std::net::IpAddr::V4(ip) => SocketAddr::new((u32::from(ip) + 1).to_be_bytes().into(), agent.port()),
+        std::net::IpAddr::V4(ip) => {
+            SocketAddr::new((u32::from(ip) + 1).to_be_bytes().into(), agent.port())
+        }
         ip @ std::net::IpAddr::V6(_) => SocketAddr::new(ip, agent.port()),
     };
     let mut toml = format!(

@@ -41,24 +41,48 @@ impl Chain {
         let (mut carrier, mut node) = (Node::new(), Node::new());
         let at: SocketAddr = (node.place().address(9), 8443).into();
         let authority = Authority::new(node.dir());
-        let signer =
-            fs::read_to_string(authority.issue("signer.pem", &[])).expect("a certificate and its key");
-        let (shown, key) = signer.split_at(signer.find("-----BEGIN PRIVATE").expect("the key stands behind"));
+        let signer = fs::read_to_string(authority.issue("signer.pem", &[]))
+            .expect("a certificate and its key");
+        let (shown, key) = signer.split_at(
+            signer
+                .find("-----BEGIN PRIVATE")
+                .expect("the key stands behind"),
+        );
         fs::write(carrier.dir().join("stir.pem"), key).expect("the carrier's key");
         let shown = shown.to_owned();
         let pages = Pages::start(at, move |path| page(path, &shown));
         carrier.start();
-        carrier.apply(&of_carrier(&carrier, &node, &format!("{scheme}://{at}{certificate}")));
-        let stir = format!("\n[sip.stir]\nauthorities = \"{}\"\n{}\n", authority.file().display(), hosts(at));
+        carrier.apply(&of_carrier(
+            &carrier,
+            &node,
+            &format!("{scheme}://{at}{certificate}"),
+        ));
+        let stir = format!(
+            "\n[sip.stir]\nauthorities = \"{}\"\n{}\n",
+            authority.file().display(),
+            hosts(at)
+        );
         node.write_node_file(&(node.default_node_file() + &stir));
         node.start();
         node.apply(&of_node(&node, &carrier, at));
         let (office, pbx) = (bind(caller(&carrier)), bind(callee(&node)));
-        wait::until("the key is there", || carrier.log().contains("calls to carriers are signed"));
-        wait::until("the carrier has asked for its certificate", || {
-            !pages.asked().is_empty() || carrier.log().contains("can't be fetched to check its expiry")
+        wait::until("the key is there", || {
+            carrier.log().contains("calls to carriers are signed")
         });
-        Chain { carrier, node, own_requests: pages.asked().len(), pages, office, pbx }
+        wait::until("the carrier has asked for its certificate", || {
+            !pages.asked().is_empty()
+                || carrier
+                    .log()
+                    .contains("can't be fetched to check its expiry")
+        });
+        Chain {
+            carrier,
+            node,
+            own_requests: pages.asked().len(),
+            pages,
+            office,
+            pbx,
+        }
     }
 
     /// The paths that the node has requested.
@@ -68,7 +92,14 @@ impl Chain {
 
     /// A call through both nodes, which the PBX refuses: the INVITE that it got.
     fn call(&self, from: &str, number: &str, id: &str) -> String {
-        Call { office: &self.office, node: self.carrier.sip(), from, number, id }.place("", &self.pbx)
+        Call {
+            office: &self.office,
+            node: self.carrier.sip(),
+            from,
+            number,
+            id,
+        }
+        .place("", &self.pbx)
     }
 
     /// A socket at the address of another gateway of the node.
@@ -81,10 +112,14 @@ impl Chain {
 fn page(path: &str, certificate: &str) -> Page {
     match path {
         "/signer.pem" => Some(("200 OK".to_owned(), certificate.to_owned())),
-        "/moved.pem" => Some(("302 Found\r\nLocation: /signer.pem".to_owned(), String::new())),
-        "/names/%2B12065550100" => {
-            Some(("200 OK".to_owned(), "JANE \"JD\" DOE, INC.\r\nX-Evil: 1\n".to_owned()))
-        }
+        "/moved.pem" => Some((
+            "302 Found\r\nLocation: /signer.pem".to_owned(),
+            String::new(),
+        )),
+        "/names/%2B12065550100" => Some((
+            "200 OK".to_owned(),
+            "JANE \"JD\" DOE, INC.\r\nX-Evil: 1\n".to_owned(),
+        )),
         // This request gets no response.
         "/slow.pem" => None,
         _ => Some(("404 Not Found".to_owned(), String::new())),
@@ -129,7 +164,13 @@ pub(crate) struct Call<'a> {
 
 impl Call<'_> {
     fn request(&self, method: &str, to_tag: &str, more: &str) -> String {
-        let Call { node, from, number, id, .. } = self;
+        let Call {
+            node,
+            from,
+            number,
+            id,
+            ..
+        } = self;
         let at = self.office.local_addr().expect("it is bound");
         format!(
             "{method} sip:{number}@{node} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{id}\r\nMax-Forwards: 70\r\n\
@@ -144,25 +185,42 @@ impl Call<'_> {
             "v=0\r\no=- 1 1 IN IP4 {at}\r\ns=-\r\nc=IN IP4 {at}\r\nt=0 0\r\nm=audio 40000 RTP/AVP 0\r\n"
         );
         let length = sdp.len();
-        let body = format!("{more}Content-Type: application/sdp\r\nContent-Length: {length}\r\n\r\n{sdp}");
+        let body =
+            format!("{more}Content-Type: application/sdp\r\nContent-Length: {length}\r\n\r\n{sdp}");
         self.send(&self.request("INVITE", "", &body));
     }
 
     fn send(&self, text: &str) {
-        self.office.send_to(text.as_bytes(), self.node).expect("loopback takes a datagram");
+        self.office
+            .send_to(text.as_bytes(), self.node)
+            .expect("loopback takes a datagram");
     }
 
     /// The PBX is busy. Gives the INVITE that it got.
     pub(crate) fn place(&self, more: &str, pbx: &UdpSocket) -> String {
         self.invite(more);
         let (invite, node) = receive(pbx, "INVITE", || self.invite(more));
-        let is_copied =
-            |line: &&str| ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].iter().any(|it| line.starts_with(it));
-        let tagged = |line: &str| if line.starts_with("To:") { ";tag=pbx\r\n" } else { "\r\n" };
-        let copied: String = invite.lines().filter(is_copied).flat_map(|line| [line, tagged(line)]).collect();
+        let is_copied = |line: &&str| {
+            ["Via:", "From:", "To:", "Call-ID:", "CSeq:"]
+                .iter()
+                .any(|it| line.starts_with(it))
+        };
+        let tagged = |line: &str| {
+            if line.starts_with("To:") {
+                ";tag=pbx\r\n"
+            } else {
+                "\r\n"
+            }
+        };
+        let copied: String = invite
+            .lines()
+            .filter(is_copied)
+            .flat_map(|line| [line, tagged(line)])
+            .collect();
         let busy = format!("SIP/2.0 486 Busy Here\r\n{copied}Content-Length: 0\r\n\r\n");
         let refuse = || {
-            pbx.send_to(busy.as_bytes(), node).expect("loopback takes a datagram");
+            pbx.send_to(busy.as_bytes(), node)
+                .expect("loopback takes a datagram");
         };
         refuse();
         receive(pbx, "ACK", refuse);
@@ -173,7 +231,11 @@ impl Call<'_> {
     /// Takes the final answer that begins so.
     fn acknowledge(&self, answer: &str) {
         let (refusal, _) = receive(self.office, answer, || {});
-        let tag = line(&refusal, "To:").split_once('>').map(|(_, tag)| tag).unwrap_or_default().to_owned();
+        let tag = line(&refusal, "To:")
+            .split_once('>')
+            .map(|(_, tag)| tag)
+            .unwrap_or_default()
+            .to_owned();
         self.send(&self.request("ACK", &tag, "Content-Length: 0\r\n\r\n"));
     }
 }
@@ -181,7 +243,9 @@ impl Call<'_> {
 /// A socket whose reads time out after T1, for retransmission (RFC 3261 §17.1.1.1).
 pub(crate) fn bind(at: SocketAddr) -> UdpSocket {
     let socket = UdpSocket::bind(at).expect("the peer's port is free");
-    socket.set_read_timeout(Some(Duration::from_millis(500))).expect("a socket has a timeout");
+    socket
+        .set_read_timeout(Some(Duration::from_millis(500)))
+        .expect("a socket has a timeout");
     socket
 }
 
@@ -202,12 +266,18 @@ pub(crate) fn receive(socket: &UdpSocket, begins: &str, again: impl Fn()) -> (St
 }
 
 pub(crate) fn line<'a>(message: &'a str, name: &str) -> &'a str {
-    message.lines().find(|line| line.starts_with(name)).unwrap_or_default()
+    message
+        .lines()
+        .find(|line| line.starts_with(name))
+        .unwrap_or_default()
 }
 
 /// The record of a call by its number among those of a node.
 fn record(node: &Node, number: usize) -> Record {
-    node.settle(number + 1).into_iter().nth(number).expect("it is there")
+    node.settle(number + 1)
+        .into_iter()
+        .nth(number)
+        .expect("it is there")
 }
 
 /// The web server has a loopback address. Unless the operator names it, a caller can't make the node ask there.
@@ -215,10 +285,18 @@ fn record(node: &Node, number: usize) -> Record {
 fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
     let chain = Chain::with_scheme("https", "/signer.pem", |_| String::new());
     let invite = chain.call(OWN, UNNAMED, "one");
-    assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"), "{invite}");
+    assert!(
+        line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"),
+        "{invite}"
+    );
     assert!(chain.asked().is_empty());
     let record = record(&chain.node, 0);
-    assert!(record.0["warnings"][0].as_str().is_some_and(|it| it.contains("private address")), "{record:?}");
+    assert!(
+        record.0["warnings"][0]
+            .as_str()
+            .is_some_and(|it| it.contains("private address")),
+        "{record:?}"
+    );
 }
 
 /// A call waits at most two seconds for a certificate or a name.
@@ -234,18 +312,31 @@ mod timed {
         let name = "\"JANE \\\"JD\\\" DOE, INC. X-Evil: 1\"";
         let from = format!("From: {name} <sip:{OWN}@banyan.test>;tag=");
         assert!(line(&invite, "From:").starts_with(&from), "{invite}");
-        let asserted =
-            format!("P-Asserted-Identity: {name} <sip:{OWN};verstat=TN-Validation-Passed@banyan.test>");
+        let asserted = format!(
+            "P-Asserted-Identity: {name} <sip:{OWN};verstat=TN-Validation-Passed@banyan.test>"
+        );
         assert_eq!(line(&invite, "P-Asserted-Identity:"), asserted, "{invite}");
-        assert!(!invite.contains("Somebody") && !invite.contains("\nX-Evil"), "{invite}");
+        assert!(
+            !invite.contains("Somebody") && !invite.contains("\nX-Evil"),
+            "{invite}"
+        );
         let (signed, checked) = (record(&chain.carrier, 0), record(&chain.node, 0));
-        assert_eq!((signed.text("attestation"), signed.text("cnam")), ("A", "ACME"));
-        assert_eq!((checked.text("attestation"), checked.text("verstat")), ("A", "TN-Validation-Passed"));
+        assert_eq!(
+            (signed.text("attestation"), signed.text("cnam")),
+            ("A", "ACME")
+        );
+        assert_eq!(
+            (checked.text("attestation"), checked.text("verstat")),
+            ("A", "TN-Validation-Passed")
+        );
         assert_eq!(checked.text("cnam"), "JANE \"JD\" DOE, INC. X-Evil: 1");
 
         // Control: no name is looked up, and this trunk does not get the carrier's. The number is not the office's.
         let invite = chain.call(FOREIGN, UNNAMED, "two");
-        assert!(line(&invite, "From:").starts_with(&format!("From: <sip:{FOREIGN}@")), "{invite}");
+        assert!(
+            line(&invite, "From:").starts_with(&format!("From: <sip:{FOREIGN}@")),
+            "{invite}"
+        );
         assert_eq!(record(&chain.node, 1).text("attestation"), "B");
         let mut asked = chain.asked();
         asked.sort_unstable();
@@ -255,23 +346,43 @@ mod timed {
         let thief = chain.other();
         let stolen = format!("{}\r\n", line(&invite, "Identity:"));
         let place = |id: &str, more: &str| {
-            Call { office: &thief, node: chain.node.sip(), from: OWN, number: UNNAMED, id }
-                .place(more, &chain.pbx)
+            Call {
+                office: &thief,
+                node: chain.node.sip(),
+                from: OWN,
+                number: UNNAMED,
+                id,
+            }
+            .place(more, &chain.pbx)
         };
         let invite = place("three", &stolen);
-        assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=TN-Validation-Failed@"), "{invite}");
+        assert!(
+            line(&invite, "P-Asserted-Identity:").contains(";verstat=TN-Validation-Failed@"),
+            "{invite}"
+        );
         // FR22: line information (`isup-oli`, `jip`) is forwarded and recorded; the other calls have none.
-        let line_of = format!("P-Asserted-Identity: <sip:{OWN};jip=206641@127.0.0.1;isup-oli=62>\r\n");
+        let line_of =
+            format!("P-Asserted-Identity: <sip:{OWN};jip=206641@127.0.0.1;isup-oli=62>\r\n");
         let invite = place("four", &line_of);
-        let asserted = format!("<sip:{OWN};verstat=No-TN-Validation@banyan.test;isup-oli=62;jip=206641>");
-        assert!(line(&invite, "P-Asserted-Identity:").ends_with(&asserted), "{invite}");
+        let asserted =
+            format!("<sip:{OWN};verstat=No-TN-Validation@banyan.test;isup-oli=62;jip=206641>");
+        assert!(
+            line(&invite, "P-Asserted-Identity:").ends_with(&asserted),
+            "{invite}"
+        );
         let said = [3, 2].map(|number| {
             let record = record(&chain.node, number);
             [record.text("isup_oli"), record.text("jip")].map(str::to_owned)
         });
-        assert_eq!(said, [["62", "206641"], ["", ""]].map(|it| it.map(str::to_owned)));
+        assert_eq!(
+            said,
+            [["62", "206641"], ["", ""]].map(|it| it.map(str::to_owned))
+        );
         let record = record(&chain.node, 2);
-        assert_eq!(record.0["warnings"][0], "identity.stir: it is for another caller");
+        assert_eq!(
+            record.0["warnings"][0],
+            "identity.stir: it is for another caller"
+        );
         for node in [&chain.carrier, &chain.node] {
             assert!(
                 !node.log().contains("PRIVATE") && !node.log().contains("panicked"),
@@ -284,15 +395,28 @@ mod timed {
     /// The wait for a certificate is bounded and redirects are not followed; in both cases the call continues unverified.
     #[test]
     fn t30_a_certificate_that_does_not_come_ends_no_call() {
-        for (page, why) in [("/slow.pem", "no answer in time"), ("/moved.pem", "the answer was 302 Found")] {
+        for (page, why) in [
+            ("/slow.pem", "no answer in time"),
+            ("/moved.pem", "the answer was 302 Found"),
+        ] {
             let chain = Chain::start(page, |at| format!("hosts = [\"{}\"]", at.ip()));
             let asked = wait::now();
             let invite = chain.call(OWN, UNNAMED, "one");
-            assert!(asked.elapsed() < Duration::from_secs(4), "{:?}", asked.elapsed());
-            assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"), "{invite}");
+            assert!(
+                asked.elapsed() < Duration::from_secs(4),
+                "{:?}",
+                asked.elapsed()
+            );
+            assert!(
+                line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"),
+                "{invite}"
+            );
             assert_eq!(chain.asked(), [page]);
             let record = record(&chain.node, 0);
-            let warning = record.0["warnings"][0].as_str().unwrap_or_default().to_owned();
+            let warning = record.0["warnings"][0]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned();
             assert!(
                 warning.starts_with("identity.stir: its certificate can't be fetched")
                     && warning.ends_with(why),

@@ -12,38 +12,72 @@ fn key(byte: u8) -> SrtpKey {
 }
 
 fn rtp(sequence: u16) -> Vec<u8> {
-    [&[0x80, 8][..], &sequence.to_be_bytes(), &[0, 0, 0, 160, 0, 0, 0, 7], b"speech"].concat()
+    [
+        &[0x80, 8][..],
+        &sequence.to_be_bytes(),
+        &[0, 0, 0, 160, 0, 0, 0, 7],
+        b"speech",
+    ]
+    .concat()
 }
 
 /// libsrtp's output for each packet under the key chosen by its byte; `None` for a rejected packet.
 fn libsrtp(method: &str, packets: impl IntoIterator<Item = (u8, Vec<u8>)>) -> Vec<Option<Vec<u8>>> {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let hex = |bytes: &[u8]| {
+        bytes
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect::<String>()
+    };
     let lines: String = packets
         .into_iter()
         .map(|(key, packet)| format!("{method} {} {}\n", hex(&[key; 30]), hex(&packet)))
         .collect();
     let mut command = stack::python();
-    command.arg(source::root().join("tests/peers/libsrtp.py")).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command
+        .arg(source::root().join("tests/peers/libsrtp.py"))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     let mut child = command.spawn().expect("python3 starts");
-    child.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("it reads");
+    child
+        .stdin
+        .take()
+        .expect("piped")
+        .write_all(lines.as_bytes())
+        .expect("it reads");
     let output = child.wait_with_output().expect("it ends");
-    assert!(output.status.success(), "pylibsrtp is missing: `cargo xtask test` installs it");
+    assert!(
+        output.status.success(),
+        "pylibsrtp is missing: `cargo xtask test` installs it"
+    );
     let bytes = |line: &str| {
-        (0..line.len()).step_by(2).map(|at| u8::from_str_radix(line.get(at..at + 2)?, 16).ok()).collect()
+        (0..line.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(line.get(at..at + 2)?, 16).ok())
+            .collect()
     };
-    String::from_utf8_lossy(&output.stdout).lines().map(bytes).collect()
+    String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .map(bytes)
+        .collect()
 }
 
 #[test]
 fn libsrtp_accepts_our_packets_after_a_rollover_and_a_sequence_restart() {
     let mut sender = Sender::new(key(1), None);
     let mut sent = Vec::new();
-    for sequence in (65_500..=65_535).chain(0..40).chain(20_000..20_040).chain(5_000..5_040) {
+    for sequence in (65_500..=65_535)
+        .chain(0..40)
+        .chain(20_000..20_040)
+        .chain(5_000..5_040)
+    {
         let mut buffer = rtp(sequence);
         let (length, header) = (buffer.len(), read_rtp(&buffer).expect("RTP"));
         buffer.resize(length + GROWTH_MAX, 0);
         sent.extend(
-            sender.seal_rtp(&mut buffer, length, &header).map(|length| (1, buffer[..length].to_vec())),
+            sender
+                .seal_rtp(&mut buffer, length, &header)
+                .map(|length| (1, buffer[..length].to_vec())),
         );
         while let Some(mark) = sender.poll_wanted() {
             sender.recorded(mark);
@@ -52,22 +86,37 @@ fn libsrtp_accepts_our_packets_after_a_rollover_and_a_sequence_restart() {
     // A restart is believed after a few packets (RFC 3550 A.1), and recorded before it is used.
     assert!(sent.len() >= 156 - 4, "{} of 156 were sent", sent.len());
     let opened = libsrtp("unprotect", sent);
-    assert!(opened.iter().all(|it| it.as_ref().is_some_and(|it| it.ends_with(b"speech"))), "{opened:?}");
+    assert!(
+        opened
+            .iter()
+            .all(|it| it.as_ref().is_some_and(|it| it.ends_with(b"speech"))),
+        "{opened:?}"
+    );
 }
 
 #[test]
 fn a_new_key_of_libsrtp_after_a_rollover_counts_from_zero() {
-    let before = (65_500..=65_535).chain(0..40).map(|sequence| (1, rtp(sequence)));
-    let packets = libsrtp("protect", before.chain((40..80).map(|sequence| (2, rtp(sequence)))));
+    let before = (65_500..=65_535)
+        .chain(0..40)
+        .map(|sequence| (1, rtp(sequence)));
+    let packets = libsrtp(
+        "protect",
+        before.chain((40..80).map(|sequence| (2, rtp(sequence)))),
+    );
     let mut receiver = Receiver::new(key(1), Vec::new());
     assert_eq!(packets.len(), 116);
-    for (number, mut packet) in packets.into_iter().map(|it| it.expect("protected")).enumerate() {
+    for (number, mut packet) in packets
+        .into_iter()
+        .map(|it| it.expect("protected"))
+        .enumerate()
+    {
         if number == 76 {
             receiver = receiver.rekeyed(key(2));
         }
         let header = read_rtp(&packet).expect("RTP");
-        let (length, _) =
-            receiver.open_rtp(&mut packet, &header).unwrap_or_else(|why| panic!("packet {number}: {why:?}"));
+        let (length, _) = receiver
+            .open_rtp(&mut packet, &header)
+            .unwrap_or_else(|why| panic!("packet {number}: {why:?}"));
         assert_eq!(packet[..length], rtp(header.sequence));
     }
 }

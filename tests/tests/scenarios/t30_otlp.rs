@@ -22,7 +22,9 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     let mut node = Node::new();
     node.write_node_file(&(node.default_node_file() + &collector.section()));
     let mut command = Command::new(binary());
-    command.args(["server", "--config"]).arg(node.dir().join("node.toml"));
+    command
+        .args(["server", "--config"])
+        .arg(node.dir().join("node.toml"));
     node.spawn_command(command.env("OTEL_EXPORTER_OTLP_HEADERS", "x-key=canary%20key"));
     node.wait_ready();
     let nobody = format!("{}:5099", node.place().address(4));
@@ -34,34 +36,71 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     assert_eq!(calls(&node, 1, FAR_NUMBER), 1);
     let record = node.settle(1).remove(0);
     let spans = collector.spans(1);
-    let named = |name: &str| spans.iter().filter(move |span| span["name"] == name).collect::<Vec<_>>();
+    let named = |name: &str| {
+        spans
+            .iter()
+            .filter(move |span| span["name"] == name)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(
-        spans.iter().map(|span| span["trace"].as_str()).collect::<BTreeSet<_>>().len(),
+        spans
+            .iter()
+            .map(|span| span["trace"].as_str())
+            .collect::<BTreeSet<_>>()
+            .len(),
         1,
         "{spans:#?}"
     );
     let (whole, attempts, talk) = (named("call")[0], named("attempt"), named("conversation")[0]);
     assert_eq!((spans.len(), attempts.len()), (4, 2), "{spans:#?}");
-    assert!(whole["parent"] == "" && spans.iter().all(|it| it == whole || it["parent"] == whole["id"]));
+    assert!(
+        whole["parent"] == ""
+            && spans
+                .iter()
+                .all(|it| it == whole || it["parent"] == whole["id"])
+    );
     assert_eq!(whole["service"]["service.name"], "banyan");
     assert_eq!(whole["service"]["service.instance.id"], "a");
     assert_eq!(whole["attributes"]["banyan.call.id"], record.0["id"]);
     assert_eq!(whole["attributes"]["sip.call_id"], record.0["call_id_a"]);
-    assert_eq!(whole["attributes"]["client.address"], caller(&node).ip().to_string());
-    assert_eq!((&whole["error"], &whole["events"]), (&Value::Null, &json!(["ringing", "answered"])));
+    assert_eq!(
+        whole["attributes"]["client.address"],
+        caller(&node).ip().to_string()
+    );
+    assert_eq!(
+        (&whole["error"], &whole["events"]),
+        (&Value::Null, &json!(["ringing", "answered"]))
+    );
     assert_eq!(talk["ms"], record.0["duration_ms"]);
     let of = |span: &Value, key: &str| span["attributes"][key].clone();
-    assert_eq!((of(attempts[0], "banyan.gateway"), of(attempts[0], "sip.code")), (json!("gone"), json!(503)));
+    assert_eq!(
+        (
+            of(attempts[0], "banyan.gateway"),
+            of(attempts[0], "sip.code")
+        ),
+        (json!("gone"), json!(503))
+    );
     assert_eq!(attempts[0]["error"], "Service Unavailable");
     assert_eq!(
-        (of(attempts[1], "banyan.gateway"), of(attempts[1], "sip.code")),
+        (
+            of(attempts[1], "banyan.gateway"),
+            of(attempts[1], "sip.code")
+        ),
         (json!("carrier"), json!(200))
     );
-    assert_eq!(of(attempts[1], "server.address"), callee(&node).ip().to_string());
+    assert_eq!(
+        of(attempts[1], "server.address"),
+        callee(&node).ip().to_string()
+    );
     assert_eq!(of(attempts[1], "network.peer.port"), callee(&node).port());
     let delay = of(attempts[1], "banyan.post_dial_delay_ms").as_u64();
-    assert!(delay.is_some_and(|ms| ms <= attempts[1]["ms"].as_u64().unwrap_or_default()), "{spans:#?}");
-    assert!(collector.words().contains("\"x-key\": \"canary key\"") && !node.log().contains("canary"));
+    assert!(
+        delay.is_some_and(|ms| ms <= attempts[1]["ms"].as_u64().unwrap_or_default()),
+        "{spans:#?}"
+    );
+    assert!(
+        collector.words().contains("\"x-key\": \"canary key\"") && !node.log().contains("canary")
+    );
     // A call that a rule refuses has no attempt.
     node.apply(
         &(office_and_carrier(&node, Transport::Udp, 10)
@@ -71,12 +110,19 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     let spans = collector.spans(2);
     let refused = spans.last().expect("it is there");
     assert!(
-        refused["error"].as_str().is_some_and(|why| why.starts_with("trunk.destinations.deny_prefixes")),
+        refused["error"]
+            .as_str()
+            .is_some_and(|why| why.starts_with("trunk.destinations.deny_prefixes")),
         "{refused}"
     );
-    assert_eq!(refused["attributes"]["error.type"], refused["attributes"]["sip.code"].to_string());
+    assert_eq!(
+        refused["attributes"]["error.type"],
+        refused["attributes"]["sip.code"].to_string()
+    );
     // The collector has the spans before the node has its response.
-    wait::until("the node has counted both calls", || node.metric("banyan_otlp_calls_total") == Some(2.0));
+    wait::until("the node has counted both calls", || {
+        node.metric("banyan_otlp_calls_total") == Some(2.0)
+    });
     // The last ones leave with the node.
     assert_eq!(calls(&node, 1, FAR_NUMBER), 0);
     node.stop();
@@ -88,8 +134,15 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
 fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     let mut node = Node::new();
     let places = [4, 5].map(|last| std::net::SocketAddr::from((node.place().address(last), 8_000)));
-    let servers =
-        places.map(|at| Webhook::start(at, |nth| if nth == 0 { Manner::Throttle } else { Manner::Take }));
+    let servers = places.map(|at| {
+        Webhook::start(at, |nth| {
+            if nth == 0 {
+                Manner::Throttle
+            } else {
+                Manner::Take
+            }
+        })
+    });
     node.write_node_file(&format!(
         "{}\n[trace]\notlp = \"http://{}\"\n",
         node.default_node_file(),
@@ -97,12 +150,19 @@ fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     ));
     node.start();
     node.apply(&office_and_carrier(&node, Transport::Udp, 10));
-    node.apply(&format!("[[sink]]\nname = \"hook\"\nhttp = \"http://{}/\"\n", places[1]));
+    node.apply(&format!(
+        "[[sink]]\nname = \"hook\"\nhttp = \"http://{}/\"\n",
+        places[1]
+    ));
     let began = wait::now();
     assert_eq!(calls(&node, 1, FAR_NUMBER), 1);
     wait::until("both have it", || {
         let taken = servers.iter().filter(|it| !it.taken().is_empty()).count();
-        assert!(taken == 0 || began.elapsed() >= Duration::from_secs(3), "after {:?}", began.elapsed());
+        assert!(
+            taken == 0 || began.elapsed() >= Duration::from_secs(3),
+            "after {:?}",
+            began.elapsed()
+        );
         taken == 2
     });
 }
@@ -114,7 +174,11 @@ fn calls(node: &Node, calls: u64, to: &str) -> u64 {
         to: to.to_owned(),
         calls,
         rate: 50.0,
-        mix: Mix { answer: Duration::from_millis(20), hold: Duration::from_millis(50), ..Mix::default() },
+        mix: Mix {
+            answer: Duration::from_millis(20),
+            hold: Duration::from_millis(50),
+            ..Mix::default()
+        },
         ..LoadArgs::new(node.sip(), caller(node))
     };
     run(&args).expect("the load can be made").answered
@@ -148,6 +212,9 @@ mod timed {
         assert!(log.contains("4318 that for HTTP"), "{log}");
         let began = wait::now();
         assert!(node.stop().success());
-        assert!(began.elapsed() < Duration::from_secs(10), "it does not wait for the collector");
+        assert!(
+            began.elapsed() < Duration::from_secs(10),
+            "it does not wait for the collector"
+        );
     }
 }

@@ -52,15 +52,29 @@ impl Outage {
     /// has one file, and gives what the files lack.
     pub fn play(&self, storage: &mut impl Storage) -> Vec<Loss> {
         let more = format!("\n[recording]\n{}", storage.settings());
-        let addresses =
-            |trio: &Trio| Addresses { caller: trio.peer(21), target: trio.home(1), callee: trio.peer(31) };
-        let setup = Setup { detect: self.detect, more, ..Setup::default() };
+        let addresses = |trio: &Trio| Addresses {
+            caller: trio.peer(21),
+            target: trio.home(1),
+            callee: trio.peer(31),
+        };
+        let setup = Setup {
+            detect: self.detect,
+            more,
+            ..Setup::default()
+        };
         let mut trio = Trio::start(&setup, |trio| addresses(trio).resources(self.format));
         wait::until("each node has probed the storage", || {
-            storage.names().iter().filter(|name| name.starts_with(".banyan/node-")).count() == 3
+            storage
+                .names()
+                .iter()
+                .filter(|name| name.starts_with(".banyan/node-"))
+                .count()
+                == 3
         });
         let starts = (0..self.calls as u32).map(|index| Duration::from_millis(40) * index);
-        let schedule: Vec<_> = starts.map(|start| start..Duration::from_secs(3_600)).collect();
+        let schedule: Vec<_> = starts
+            .map(|start| start..Duration::from_secs(3_600))
+            .collect();
         let calls = ToneCalls::start(addresses(&trio), &schedule);
         wait::until("the calls are answered", || calls.talking() == self.calls);
         wait::pass(Duration::from_secs(1));
@@ -83,9 +97,14 @@ impl Outage {
         let records = trio.settle(self.calls);
         let names = await_files(&trio, storage, &records);
         trio.assert_no_panic();
-        let losses: Vec<Loss> =
-            outcomes.iter().flat_map(|outcome| losses_of(outcome, &records, &names, storage)).collect();
-        let worst = losses.iter().max_by_key(|loss| loss.missing).expect("there are calls");
+        let losses: Vec<Loss> = outcomes
+            .iter()
+            .flat_map(|outcome| losses_of(outcome, &records, &names, storage))
+            .collect();
+        let worst = losses
+            .iter()
+            .max_by_key(|loss| loss.missing)
+            .expect("there are calls");
         println!(
             "call {} lacks the most: {:?}, of which {:?} were not relayed",
             worst.call, worst.missing, worst.not_relayed
@@ -110,7 +129,8 @@ fn lose_holder(trio: &mut Trio) {
     trio.node_mut(holder).kill();
     fs::remove_dir_all(trio.node(holder).data_dir()).expect("the data can be deleted");
     wait::until("another node has the home", || {
-        trio.running().all(|node| trio.holder(node, 1).is_some_and(|next| next != holder))
+        trio.running()
+            .all(|node| trio.holder(node, 1).is_some_and(|next| next != holder))
     });
 }
 
@@ -118,27 +138,41 @@ fn lose_holder(trio: &mut Trio) {
 fn await_files(trio: &Trio, storage: &impl Storage, records: &[Record]) -> Vec<String> {
     wait::for_some(|| {
         let mut spools = trio.running().flat_map(|node| {
-            ["banyan_recording_backlog", "banyan_recording_spool_bytes"].map(|name| node.metric(name))
+            ["banyan_recording_backlog", "banyan_recording_spool_bytes"]
+                .map(|name| node.metric(name))
         });
         if !spools.all(|value| value == Some(0.0)) {
             return None;
         }
         let names = storage.names();
-        let has_file =
-            |record: &Record| audio_of(record, &names).iter().any(|name| !name.starts_with("parts/"));
-        (records.iter().all(has_file) && names.iter().all(|name| !name.starts_with("parts/"))).then_some(())
+        let has_file = |record: &Record| {
+            audio_of(record, &names)
+                .iter()
+                .any(|name| !name.starts_with("parts/"))
+        };
+        (records.iter().all(has_file) && names.iter().all(|name| !name.starts_with("parts/")))
+            .then_some(())
     });
     storage.names()
 }
 
 /// The files and parts with a call's audio.
 fn audio_of<'a>(record: &Record, names: &'a [String]) -> Vec<&'a String> {
-    let is_audio =
-        |name: &str| name.starts_with("parts/") || name.ends_with(".wav") || name.ends_with(".opus");
-    names.iter().filter(|name| is_audio(name) && name.contains(record.text("id"))).collect()
+    let is_audio = |name: &str| {
+        name.starts_with("parts/") || name.ends_with(".wav") || name.ends_with(".opus")
+    };
+    names
+        .iter()
+        .filter(|name| is_audio(name) && name.contains(record.text("id")))
+        .collect()
 }
 
-fn losses_of(outcome: &Outcome, records: &[Record], names: &[String], storage: &impl Storage) -> [Loss; 2] {
+fn losses_of(
+    outcome: &Outcome,
+    records: &[Record],
+    names: &[String],
+    storage: &impl Storage,
+) -> [Loss; 2] {
     let record = outcome.record_in(records).expect("each call has a record");
     let files = audio_of(record, names);
     assert!(
@@ -148,7 +182,11 @@ fn losses_of(outcome: &Outcome, records: &[Record], names: &[String], storage: &
         record.0
     );
     let content = storage.read(files[0]);
-    let tracks = if files[0].ends_with(".opus") { opus_tracks(&content) } else { wave_tracks(&content) };
+    let tracks = if files[0].ends_with(".opus") {
+        opus_tracks(&content)
+    } else {
+        wave_tracks(&content)
+    };
     [0, 1].map(|party| Loss {
         call: outcome.index,
         missing: outcome.missing_in(party, &tracks[party]),
@@ -158,9 +196,15 @@ fn losses_of(outcome: &Outcome, records: &[Record], names: &[String], storage: &
 
 fn wave_tracks(file: &[u8]) -> [Vec<i16>; 2] {
     let (header, frames) = file.split_at(44);
-    assert_eq!(header[36..], [*b"data", (frames.len() as u32).to_le_bytes()].concat());
+    assert_eq!(
+        header[36..],
+        [*b"data", (frames.len() as u32).to_le_bytes()].concat()
+    );
     [0, 2].map(|at| {
-        frames.chunks_exact(4).map(|frame| i16::from_le_bytes([frame[at], frame[at + 1]])).collect()
+        frames
+            .chunks_exact(4)
+            .map(|frame| i16::from_le_bytes([frame[at], frame[at + 1]]))
+            .collect()
     })
 }
 
@@ -214,7 +258,11 @@ fn files_below(folder: &Path) -> Vec<String> {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         if entry.path().is_dir() {
-            names.extend(files_below(&entry.path()).iter().map(|inner| format!("{name}/{inner}")));
+            names.extend(
+                files_below(&entry.path())
+                    .iter()
+                    .map(|inner| format!("{name}/{inner}")),
+            );
         } else {
             names.push(name);
         }
@@ -224,10 +272,18 @@ fn files_below(folder: &Path) -> Vec<String> {
 
 /// In this lane a takeover may take seconds, in which the parties hear nothing either. Those do not count.
 fn assert_recordings_survive(format: &'static str) {
-    let outage =
-        Outage { calls: 3, format, length: Duration::from_secs(10), loses_node: true, detect: lane::DETECT };
+    let outage = Outage {
+        calls: 3,
+        format,
+        length: Duration::from_secs(10),
+        loses_node: true,
+        detect: lane::DETECT,
+    };
     for loss in outage.play(&mut Share(lane::node_dir())) {
-        assert!(loss.missing <= loss.not_relayed + Duration::from_secs(2), "{loss:?}");
+        assert!(
+            loss.missing <= loss.not_relayed + Duration::from_secs(2),
+            "{loss:?}"
+        );
     }
 }
 

@@ -21,7 +21,9 @@ fn start_cloud() -> (SocketAddr, mpsc::Receiver<String>) {
             let mut head = String::new();
             while reader.read_line(&mut head).is_ok_and(|length| length > 2) {}
             let head = head.to_lowercase();
-            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let length = head
+                .lines()
+                .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
             let _ = std::io::copy(&mut reader.take(length.unwrap_or(0)), &mut std::io::sink());
             let body = match head.split(' ').nth(1).unwrap_or_default() {
                 "/latest/api/token" => "metadata-token",
@@ -31,9 +33,13 @@ fn start_cloud() -> (SocketAddr, mpsc::Receiver<String>) {
                 }
                 _ => "<ListBucketResult></ListBucketResult>",
             };
-            let fields = "ETag: \"1\"\r\nLast-Modified: Thu, 01 Jan 2026 00:00:00 GMT\r\nConnection: close";
-            let _ =
-                write!(stream, "HTTP/1.1 200 OK\r\n{fields}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            let fields =
+                "ETag: \"1\"\r\nLast-Modified: Thu, 01 Jan 2026 00:00:00 GMT\r\nConnection: close";
+            let _ = write!(
+                stream,
+                "HTTP/1.1 200 OK\r\n{fields}\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
             let _ = sender.send(head);
         }
     });
@@ -53,12 +59,22 @@ fn first_requests(keys: &str) -> (Node, Vec<String>) {
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("AWS_")) {
         command.env_remove(name);
     }
-    command.env("AWS_EC2_METADATA_SERVICE_ENDPOINT", format!("http://{cloud}"));
+    command.env(
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+        format!("http://{cloud}"),
+    );
     node.spawn_command(command.args(["server", "--config"]).arg(file));
     node.wait_ready();
     let mut requests: Vec<String> = Vec::new();
-    while !requests.last().is_some_and(|head| head.starts_with("put /calls/")) {
-        requests.push(heads.recv_timeout(wait::DEADLINE).expect("the node probes its bucket"));
+    while !requests
+        .last()
+        .is_some_and(|head| head.starts_with("put /calls/"))
+    {
+        requests.push(
+            heads
+                .recv_timeout(wait::DEADLINE)
+                .expect("the node probes its bucket"),
+        );
     }
     (node, requests)
 }
@@ -66,21 +82,43 @@ fn first_requests(keys: &str) -> (Node, Vec<String>) {
 #[test]
 fn t30_the_node_file_sets_the_region_role_prefix_encryption_checksum_and_spool_of_recordings() {
     let (_, plain) = first_requests("s3_key_file = 'DIR/s3.key'");
-    let [put] = &plain[..] else { panic!("only the bucket is asked: {plain:?}") };
-    assert!(put.starts_with("put /calls/.banyan/node-1 ") && put.contains("credential=file-key/"), "{put}");
-    assert!(put.contains("x-amz-checksum-sha256") && !put.contains("encryption"), "{put}");
+    let [put] = &plain[..] else {
+        panic!("only the bucket is asked: {plain:?}")
+    };
+    assert!(
+        put.starts_with("put /calls/.banyan/node-1 ") && put.contains("credential=file-key/"),
+        "{put}"
+    );
+    assert!(
+        put.contains("x-amz-checksum-sha256") && !put.contains("encryption"),
+        "{put}"
+    );
 
-    let (_, requests) =
-        first_requests("s3_key_file = 'DIR/s3.key'\ns3_encryption = 'AES256'\ns3_region = 'eu-west-1'");
-    assert!(put.contains("/us-east-1/s3/") && requests[0].contains("/eu-west-1/s3/"), "{requests:?}");
-    assert!(requests[0].contains("x-amz-server-side-encryption: aes256"), "{requests:?}");
+    let (_, requests) = first_requests(
+        "s3_key_file = 'DIR/s3.key'\ns3_encryption = 'AES256'\ns3_region = 'eu-west-1'",
+    );
+    assert!(
+        put.contains("/us-east-1/s3/") && requests[0].contains("/eu-west-1/s3/"),
+        "{requests:?}"
+    );
+    assert!(
+        requests[0].contains("x-amz-server-side-encryption: aes256"),
+        "{requests:?}"
+    );
 
     let (node, requests) = first_requests(
         "s3_role = true\ns3_prefix = 'our/own'\ns3_encryption = 'kms-key'\ns3_checksum = false\nspool_mib = 3",
     );
     let put = requests.last().expect("a write");
-    assert!(put.starts_with("put /calls/our/own/.banyan/node-1 ") && !put.contains("checksum"), "{put}");
-    for text in ["credential=role-key/", "x-amz-security-token: role-session", "aws-kms-key-id: kms-key"] {
+    assert!(
+        put.starts_with("put /calls/our/own/.banyan/node-1 ") && !put.contains("checksum"),
+        "{put}"
+    );
+    for text in [
+        "credential=role-key/",
+        "x-amz-security-token: role-session",
+        "aws-kms-key-id: kms-key",
+    ] {
         assert!(put.contains(text), "{text}: {put}");
     }
     wait::until("the spool has its limit", || {
@@ -125,7 +163,8 @@ fn t30_apply_warns_of_a_recording_without_a_storage() {
     let mut without = Node::new();
     without.start();
     let warns = |node: &Node| {
-        let trunk = "[[trunk]]\nname = 'pbx'\naccess.networks = ['192.0.2.1/32']\nrecording.file = 'wav'\n";
+        let trunk =
+            "[[trunk]]\nname = 'pbx'\naccess.networks = ['192.0.2.1/32']\nrecording.file = 'wav'\n";
         fs::write(node.dir().join("recorded.toml"), trunk).expect("a file");
         let output = node.banyan(["apply", "-f", "recorded.toml"]);
         assert!(output.status.success(), "{output:?}");
@@ -141,14 +180,23 @@ fn t30_a_recording_without_a_cdr_is_played_whole_and_in_ranges() {
     let storage = TempDir::new().expect("a directory");
     let content: String = (0..200_000).map(|number| format!("{number:06}")).collect();
     fs::create_dir_all(storage.path().join("2026-03-01/shop")).expect("a folder");
-    fs::write(storage.path().join("2026-03-01/shop/00000000000000a1.wav"), &content).expect("a file");
+    fs::write(
+        storage.path().join("2026-03-01/shop/00000000000000a1.wav"),
+        &content,
+    )
+    .expect("a file");
     let node = start_with_directory(storage.path());
     let get = |query: &str, field: &str| {
         let path = format!("/v1/recordings/00000000000000a1{query}");
         http::request_with(node.http(), "GET", &path, field, "").expect("an answer")
     };
     let whole = get("", "");
-    assert!(whole.status == 200 && whole.body == content, "{} with {} bytes", whole.status, whole.body.len());
+    assert!(
+        whole.status == 200 && whole.body == content,
+        "{} with {} bytes",
+        whole.status,
+        whole.body.len()
+    );
     let part = get("?day=2026-03-01", "Range: bytes=600-611\r\n");
     assert_eq!((part.status, part.body.as_str()), (206, "000100000101"));
     assert_eq!(get("", "Range: bytes=1200000-\r\n").status, 416);

@@ -57,7 +57,10 @@ fn stage(contacts: impl Fn(&Node) -> Vec<String>, follow: bool, with_failover: b
 }
 
 impl Stage {
-    fn with(resources: impl FnOnce(&Node) -> String, contacts: impl Fn(&Node) -> Vec<String>) -> Stage {
+    fn with(
+        resources: impl FnOnce(&Node) -> String,
+        contacts: impl Fn(&Node) -> Vec<String>,
+    ) -> Stage {
         let node = Node::with_resources(resources);
         let dir = node.dir().to_owned();
         let list = dir.join("contacts.csv");
@@ -67,9 +70,13 @@ impl Stage {
         let server = Sipp::callee(&dir, "redirect_server", server(&node), Transport::Udp)
             .options(&["-inf", &list])
             .start();
-        let pbxs =
-            [1, 2, 3].map(|which| Sipp::callee(&dir, "uas", pbx(&node, which), Transport::Udp).start());
-        Stage { node, server, pbxs: pbxs.into() }
+        let pbxs = [1, 2, 3]
+            .map(|which| Sipp::callee(&dir, "uas", pbx(&node, which), Transport::Udp).start());
+        Stage {
+            node,
+            server,
+            pbxs: pbxs.into(),
+        }
     }
 
     /// Places `calls` calls from the PSTN. Returns the number answered, the records, and each PBX's count.
@@ -81,7 +88,10 @@ impl Stage {
             .start();
         let counts = pstn.finish();
         let records = self.node.settle(calls as usize);
-        assert!(self.node.get("calls", &[]).is_empty(), "no call, and no slot, is left");
+        assert!(
+            self.node.get("calls", &[]).is_empty(),
+            "no call, and no slot, is left"
+        );
         self.server.stop();
         let at_pbxs = self.pbxs.iter_mut().map(|pbx| pbx.stop().created).collect();
         (counts.successful, records, at_pbxs)
@@ -98,28 +108,59 @@ fn contact(at: SocketAddr) -> String {
 fn ps1_ps9_ps21_each_call_goes_where_the_redirect_server_sends_it() {
     let contacts = |node: &Node| vec![contact(pbx(node, 1)), contact(pbx(node, 2))];
     let stage = stage(contacts, true, false);
-    let (first, second, server) = (pbx(&stage.node, 1), pbx(&stage.node, 2), server(&stage.node));
+    let (first, second, server) = (
+        pbx(&stage.node, 1),
+        pbx(&stage.node, 2),
+        server(&stage.node),
+    );
     let (answered, records, at_pbxs) = stage.call(10);
     assert_eq!((answered, at_pbxs), (10, vec![5, 5, 0]));
     for record in &records {
         assert!(record.answered(), "{}", record.0);
-        assert_eq!((record.text("trunk"), record.text("direction")), ("easycall", "in"), "{}", record.0);
-        assert_eq!(record.text("redirect_server"), format!("sip:{NUMBER}@{server}"), "{}", record.0);
+        assert_eq!(
+            (record.text("trunk"), record.text("direction")),
+            ("easycall", "in"),
+            "{}",
+            record.0
+        );
+        assert_eq!(
+            record.text("redirect_server"),
+            format!("sip:{NUMBER}@{server}"),
+            "{}",
+            record.0
+        );
         assert_eq!(record.text("redirect_verdict"), "trusted");
         let to = record.text("redirected_to").to_owned();
         let rule = record.text("redirect_rule");
-        let expected = if to == format!("sip:{USER}@{first}") { first } else { second };
+        let expected = if to == format!("sip:{USER}@{first}") {
+            first
+        } else {
+            second
+        };
         assert_eq!(to, format!("sip:{USER}@{expected}"));
         assert_eq!(rule, format!("{}/32", expected.ip()));
-        let tried: Vec<_> = record.0["attempts"].as_array().expect("attempts").iter().collect();
-        assert_eq!((&tried[0]["status"], &tried[1]["status"]), (&302.into(), &200.into()));
+        let tried: Vec<_> = record.0["attempts"]
+            .as_array()
+            .expect("attempts")
+            .iter()
+            .collect();
+        assert_eq!(
+            (&tried[0]["status"], &tried[1]["status"]),
+            (&302.into(), &200.into())
+        );
     }
 }
 
 /// PS6, PS12, PS14, PS16: untrusted Contacts get no call, even beside a trusted one; with none followed, the failover does.
 #[test]
 fn ps12_strangers_get_no_call() {
-    let beside = |node: &Node| vec![format!("{}, {}", contact(pbx(node, 3)), contact(pbx(node, 1)))];
+    let beside = |node: &Node| {
+        vec![format!(
+            "{}, {}",
+            contact(pbx(node, 3)),
+            contact(pbx(node, 1))
+        )]
+    };
     let (answered, _, at_pbxs) = stage(beside, true, false).call(4);
     assert_eq!((answered, at_pbxs), (4, vec![4, 0, 0]));
 
@@ -128,7 +169,10 @@ fn ps12_strangers_get_no_call() {
     assert_eq!((answered, at_pbxs), (0, vec![0, 0, 0]));
     for record in &records {
         assert_eq!(record.status(), 480, "{}", record.0);
-        assert_eq!(record.0["events"], serde_json::json!(["redirect-untrusted"]));
+        assert_eq!(
+            record.0["events"],
+            serde_json::json!(["redirect-untrusted"])
+        );
         assert_eq!(record.text("redirected_to"), "");
     }
     let (answered, _, at_pbxs) = stage(alone, true, true).call(4);
@@ -143,7 +187,8 @@ fn ps12_strangers_get_no_call() {
 
 /// A second trunk that forwards calls to mobile numbers, five in an hour, through a carrier at the second PBX's address.
 fn mobile(node: &Node, untrusted: &str) -> String {
-    let forwards = format!("follow = true\nuntrusted = \"{untrusted}\"\nreauthorize_as = \"mobile\"\n");
+    let forwards =
+        format!("follow = true\nuntrusted = \"{untrusted}\"\nreauthorize_as = \"mobile\"\n");
     let carrier = pbx(node, 2);
     call_centre(node, true, "").replace("follow = true\n", &forwards)
         + &format!(
@@ -160,30 +205,54 @@ fn mobile(node: &Node, untrusted: &str) -> String {
 /// trunk's rules, limits and carriers, and its own CDR. Destinations barred for that trunk are not called.
 #[test]
 fn ps5_a_call_to_a_stranger_is_authorised_again_as_a_forwarded_one() {
-    let to = |number: &'static str| move |node: &Node| vec![format!("<sip:{number}@{}>", pbx(node, 3))];
-    let run =
-        |number, untrusted: &'static str| Stage::with(|node| mobile(node, untrusted), to(number)).call(7);
+    let to =
+        |number: &'static str| move |node: &Node| vec![format!("<sip:{number}@{}>", pbx(node, 3))];
+    let run = |number, untrusted: &'static str| {
+        Stage::with(|node| mobile(node, untrusted), to(number)).call(7)
+    };
     let (answered, records, at_pbxs) = run("+31612345678", "reauthorize");
     assert_eq!((answered, at_pbxs), (5, vec![0, 5, 0]), "five in an hour");
-    let (forwarded, called): (Vec<_>, Vec<_>) =
-        records.iter().partition(|record| record.text("direction") == "forward");
+    let (forwarded, called): (Vec<_>, Vec<_>) = records
+        .iter()
+        .partition(|record| record.text("direction") == "forward");
     assert_eq!((forwarded.len(), called.len()), (5, 7));
     for record in &called {
         assert_eq!(record.text("trunk"), "easycall", "{}", record.0);
         if !record.answered() {
             assert_eq!(record.status(), 480, "{}", record.0);
-            assert_eq!(record.0["events"], serde_json::json!(["redirect-unauthorized"]));
+            assert_eq!(
+                record.0["events"],
+                serde_json::json!(["redirect-unauthorized"])
+            );
             continue;
         }
         assert_eq!(
-            (record.text("redirect_verdict"), record.text("redirect_rule")),
+            (
+                record.text("redirect_verdict"),
+                record.text("redirect_rule")
+            ),
             ("reauthorized", "mobile")
         );
-        let own = forwarded.iter().find(|it| it.text("linked_id") == record.text("id"));
+        let own = forwarded
+            .iter()
+            .find(|it| it.text("linked_id") == record.text("id"));
         let own = own.expect("each has its forwarded call");
-        assert_eq!((own.text("trunk"), own.text("gateway")), ("mobile", "carrier"), "{}", own.0);
-        assert_eq!((own.text("to"), own.text("ended_at")), ("+31612345678", record.text("ended_at")));
-        assert_eq!(own.0["attempts"].as_array().map(Vec::len), Some(1), "{}", own.0);
+        assert_eq!(
+            (own.text("trunk"), own.text("gateway")),
+            ("mobile", "carrier"),
+            "{}",
+            own.0
+        );
+        assert_eq!(
+            (own.text("to"), own.text("ended_at")),
+            ("+31612345678", record.text("ended_at"))
+        );
+        assert_eq!(
+            own.0["attempts"].as_array().map(Vec::len),
+            Some(1),
+            "{}",
+            own.0
+        );
         assert_eq!(own.0["duration_ms"], record.0["duration_ms"]);
     }
 
@@ -194,7 +263,12 @@ fn ps5_a_call_to_a_stranger_is_authorised_again_as_a_forwarded_one() {
     ] {
         let (answered, records, at_pbxs) = run(number, untrusted);
         assert_eq!((answered, records.len(), at_pbxs), (0, 7, vec![0, 0, 0]));
-        assert!(records.iter().all(|record| record.0["events"] == serde_json::json!([event])), "{records:?}");
+        assert!(
+            records
+                .iter()
+                .all(|record| record.0["events"] == serde_json::json!([event])),
+            "{records:?}"
+        );
     }
 }
 
@@ -211,13 +285,20 @@ fn ps13_loops_end() {
     }
     let onward = |node: &Node| {
         let server = server(node);
-        (1..=20).map(|hop| format!("<sip:{hop}@{server}>")).collect()
+        (1..=20)
+            .map(|hop| format!("<sip:{hop}@{server}>"))
+            .collect()
     };
     let (answered, records, _) = stage(onward, true, false).call(1);
     assert_eq!(answered, 0);
     for record in &records {
         assert_eq!(record.status(), 480);
         assert_eq!(record.0["events"], serde_json::json!(["redirect-hops"]));
-        assert_eq!(record.0["attempts"].as_array().map(Vec::len), Some(4), "{}", record.0);
+        assert_eq!(
+            record.0["attempts"].as_array().map(Vec::len),
+            Some(4),
+            "{}",
+            record.0
+        );
     }
 }

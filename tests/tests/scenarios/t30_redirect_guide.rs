@@ -25,13 +25,21 @@ impl Drop for Kamailio {
 
 /// The page's block in a language, with the addresses of this test.
 fn block(node: &Node, language: &str) -> String {
-    let page = fs::read_to_string(source::root().join("docs/connect/redirect-server.md")).expect("the page");
-    let (_, rest) = page.split_once(&format!("```{language}\n")).expect("a block");
+    let page = fs::read_to_string(source::root().join("docs/connect/redirect-server.md"))
+        .expect("the page");
+    let (_, rest) = page
+        .split_once(&format!("```{language}\n"))
+        .expect("a block");
     let (block, _) = rest.split_once("```").expect("its end");
-    let mut text: String =
-        block.lines().map(|line| format!("{}\n", line.strip_prefix("   ").unwrap_or(line))).collect();
+    let mut text: String = block
+        .lines()
+        .map(|line| format!("{}\n", line.strip_prefix("   ").unwrap_or(line)))
+        .collect();
     for host in [60, 61, 62] {
-        text = text.replace(&format!("192.0.2.{host}"), &node.place().address(host).to_string());
+        text = text.replace(
+            &format!("192.0.2.{host}"),
+            &node.place().address(host).to_string(),
+        );
     }
     text
 }
@@ -51,7 +59,9 @@ fn call(node: &Node, before: usize, count: usize) -> Vec<Record> {
 fn the_guide_balances_two_pbxs_and_skips_a_dead_one() {
     let node = Node::with_resources(|node| {
         let carrier = caller(node);
-        format!("[[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nprobe.interval = '0s'\n")
+        format!(
+            "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nprobe.interval = '0s'\n"
+        )
     });
     let at = |host| SocketAddr::from((node.place().address(host), 5060));
     fs::write(node.dir().join("redirect.cfg"), block(&node, "text")).unwrap();
@@ -67,12 +77,20 @@ fn the_guide_balances_two_pbxs_and_skips_a_dead_one() {
     node.apply(&block(&node, "toml"));
 
     let records = call(&node, 0, 2);
-    let called: Vec<&str> = records.iter().map(|record| record.text("redirected_to")).collect();
-    assert_eq!(called, [61, 62].map(|host| format!("sip:+31201234569@{}", at(host))));
+    let called: Vec<&str> = records
+        .iter()
+        .map(|record| record.text("redirected_to"))
+        .collect();
+    assert_eq!(
+        called,
+        [61, 62].map(|host| format!("sip:+31201234569@{}", at(host)))
+    );
 
     first.stop();
     let records = call(&node, 2, 3);
-    let skipped: Vec<bool> =
-        records.iter().map(|record| record.events().contains(&"redirect-skipped")).collect();
+    let skipped: Vec<bool> = records
+        .iter()
+        .map(|record| record.events().contains(&"redirect-skipped"))
+        .collect();
     assert_eq!(skipped, [false, false, true]);
 }

@@ -40,13 +40,26 @@ impl Desk {
             carrier.ip(),
             agent.ip()
         ));
-        let caller = Telephone::start(Stack::Sofia, node.dir(), carrier, CALLER_HERTZ, "+12025550111", None);
+        let caller = Telephone::start(
+            Stack::Sofia,
+            node.dir(),
+            carrier,
+            CALLER_HERTZ,
+            "+12025550111",
+            None,
+        );
         let agent = Telephone::start(Stack::Sofia, node.dir(), agent, AGENT_HERTZ, NUMBER, None);
-        Desk { node, caller, agent }
+        Desk {
+            node,
+            caller,
+            agent,
+        }
     }
 
     pub fn call(&mut self) {
-        self.caller.console.order(&format!("call <sip:{NUMBER}@{}>", self.node.sip()));
+        self.caller
+            .console
+            .order(&format!("call <sip:{NUMBER}@{}>", self.node.sip()));
     }
 
     pub fn assert_connected(&mut self) {
@@ -57,8 +70,12 @@ impl Desk {
     /// Gives an order to the only call.
     pub fn order(&self, route: &str, body: &Value) {
         let calls = self.node.calls().expect("the calls");
-        let path = format!("/v1/calls/{}/{route}", calls[0]["id"].as_str().expect("an id"));
-        let answer = http::request(self.node.http(), "POST", &path, &body.to_string()).expect("an answer");
+        let path = format!(
+            "/v1/calls/{}/{route}",
+            calls[0]["id"].as_str().expect("an id")
+        );
+        let answer =
+            http::request(self.node.http(), "POST", &path, &body.to_string()).expect("an answer");
         assert_eq!(answer.status, 200, "{path}: {}", answer.body);
     }
 
@@ -80,7 +97,9 @@ fn started() -> Node {
 }
 
 fn media(hertz: f64, seconds: u32) -> Value {
-    let audio: Vec<u8> = tone::sine(hertz, seconds * 8_000).map(|it| codec::encode(Law::Mu, it)).collect();
+    let audio: Vec<u8> = tone::sine(hertz, seconds * 8_000)
+        .map(|it| codec::encode(Law::Mu, it))
+        .collect();
     json!({ "event": "media", "media": { "payload": BASE64.encode(audio) } })
 }
 
@@ -92,7 +111,9 @@ fn mark(name: &str) -> Value {
 fn tracks(stream: &mut Stream, messages: usize) -> [Vec<i16>; 2] {
     let mut tracks = [Vec::new(), Vec::new()];
     for (message, _) in (0..messages).map(|_| stream.receive_event("media")) {
-        let audio = BASE64.decode(message["media"]["payload"].as_str().expect("a text")).expect("base64");
+        let audio = BASE64
+            .decode(message["media"]["payload"].as_str().expect("a text"))
+            .expect("base64");
         let track = &mut tracks[usize::from(message["media"]["track"] == "outbound")];
         track.extend(audio.into_iter().map(|it| codec::decode(Law::Mu, it)));
     }
@@ -103,14 +124,22 @@ fn tracks(stream: &mut Stream, messages: usize) -> [Vec<i16>; 2] {
 #[test]
 fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() {
     let node = started();
-    let (server, target) =
-        (StreamServer::bind(at(&node, 4)), format!("stream:ws://{}/#tier=2", at(&node, 4)));
+    let (server, target) = (
+        StreamServer::bind(at(&node, 4)),
+        format!("stream:ws://{}/#tier=2", at(&node, 4)),
+    );
     let mut desk = Desk::new(node, "", &[target]);
     desk.call();
     let mut bot = server.accept();
-    assert_eq!(bot.receive(), json!({ "event": "connected", "protocol": "Call", "version": "1.0.0" }));
+    assert_eq!(
+        bot.receive(),
+        json!({ "event": "connected", "protocol": "Call", "version": "1.0.0" })
+    );
     let start = bot.receive();
-    assert_eq!((&start["sequenceNumber"], &start["start"]["tracks"]), (&json!("1"), &json!(["inbound"])));
+    assert_eq!(
+        (&start["sequenceNumber"], &start["start"]["tracks"]),
+        (&json!("1"), &json!(["inbound"]))
+    );
     assert_eq!(start["start"]["customParameters"]["tier"], "2");
     assert_eq!(
         ["banyan_bots", "banyan_listeners"].map(|name| desk.node.metric(name)),
@@ -118,14 +147,22 @@ fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() 
     );
     desk.caller.record();
 
-    for nonsense in ["", "[", "{\"event\":7}", "{\"event\":\"media\",\"media\":{\"payload\":\"?\"}}"] {
+    for nonsense in [
+        "",
+        "[",
+        "{\"event\":7}",
+        "{\"event\":\"media\",\"media\":{\"payload\":\"?\"}}",
+    ] {
         bot.send(&nonsense);
     }
     bot.send(&media(FIRST_HERTZ, 2));
     bot.send(&mark("played"));
     let (played, frames) = bot.receive_event("mark");
     // The caller's 100 frames of those two seconds came first, but for the 200 ms that a track may lag.
-    assert!(played["mark"]["name"] == "played" && frames >= 85, "{played} after {frames} frames");
+    assert!(
+        played["mark"]["name"] == "played" && frames >= 85,
+        "{played} after {frames} frames"
+    );
     assert_tone(&desk.caller, FIRST_HERTZ, 10);
 
     bot.send(&media(SECOND_HERTZ, 120));
@@ -136,54 +173,96 @@ fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() 
 
     desk.caller.console.order("digits 59");
     let digits = [(); 2].map(|()| bot.receive_event("dtmf").0["dtmf"].clone());
-    assert_eq!(digits, ["5", "9"].map(|it| json!({ "track": "inbound_track", "digit": it })));
+    assert_eq!(
+        digits,
+        ["5", "9"].map(|it| json!({ "track": "inbound_track", "digit": it }))
+    );
     assert!(tone::tenths_heard(&tracks(&mut bot, 75)[0], CALLER_HERTZ) >= 5);
     desk.caller.console.order("hangup");
-    assert_eq!(bot.receive_event("stop").0["stop"]["callSid"], start["start"]["callSid"]);
+    assert_eq!(
+        bot.receive_event("stop").0["stop"]["callSid"],
+        start["start"]["callSid"]
+    );
 }
 
 #[test]
 fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_the_next_target() {
     let node = started();
     let server = StreamServer::bind(at(&node, 4));
-    let targets = [(5, "absent"), (4, "silent"), (4, "foreign"), (4, "flood"), (4, "gone")]
-        .map(|(last, path)| format!("stream:ws://{}/{path}", at(&node, last)));
+    let targets = [
+        (5, "absent"),
+        (4, "silent"),
+        (4, "foreign"),
+        (4, "flood"),
+        (4, "gone"),
+    ]
+    .map(|(last, path)| format!("stream:ws://{}/{path}", at(&node, last)));
     let mut desk = Desk::new(node, "", &targets);
-    let failures =
-        |node: &Node, why: &str| node.metric(&format!("banyan_bot_failures_total{{reason=\"{why}\"}}"));
+    let failures = |node: &Node, why: &str| {
+        node.metric(&format!("banyan_bot_failures_total{{reason=\"{why}\"}}"))
+    };
     assert_eq!(failures(&desk.node, "flood"), Some(0.0));
     desk.call();
     let _silent = server.connection();
-    server.connection().write_all(b"HTTP/1.1 404 Not Found\r\n\r\n").expect("it is sent");
+    server
+        .connection()
+        .write_all(b"HTTP/1.1 404 Not Found\r\n\r\n")
+        .expect("it is sent");
     let (mut flooding, minute) = (server.accept(), media(FIRST_HERTZ, 60).to_string());
-    assert!((0..1_000).any(|_| !flooding.send(&minute)), "the node has queued 1,000 minutes");
+    assert!(
+        (0..1_000).any(|_| !flooding.send(&minute)),
+        "the node has queued 1,000 minutes"
+    );
     drop(server.accept());
     desk.assert_connected();
     assert_eq!(desk.node.metric("banyan_bots"), Some(0.0));
     assert_eq!(desk.node.metric("banyan_bot_failures_total"), Some(5.0));
     let record = desk.hang_up();
-    for why in ["unreachable", "timeout", "refused", "flood", "connection-lost"] {
+    for why in [
+        "unreachable",
+        "timeout",
+        "refused",
+        "flood",
+        "connection-lost",
+    ] {
         assert_eq!(failures(&desk.node, why), Some(1.0), "{why}");
-        assert!(record.events().contains(&format!("stream-failed:{why}").as_str()), "{why}: {}", record.0);
+        assert!(
+            record
+                .events()
+                .contains(&format!("stream-failed:{why}").as_str()),
+            "{why}: {}",
+            record.0
+        );
     }
 }
 
 #[test]
 fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
     let node = started();
-    let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
+    let (server, url) = (
+        StreamServer::bind(at(&node, 4)),
+        format!("ws://{}/", at(&node, 4)),
+    );
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
     desk.assert_connected();
     desk.order("stream", &json!({ "action": "start", "url": url }));
     let mut listener = server.accept();
-    assert_eq!(listener.receive_event("start").0["start"]["tracks"], json!(["inbound", "outbound"]));
+    assert_eq!(
+        listener.receive_event("start").0["start"]["tracks"],
+        json!(["inbound", "outbound"])
+    );
     listener.send(&media(SECOND_HERTZ, 10));
     let [inbound, outbound] = tracks(&mut listener, 150);
     assert!(
-        tone::tenths_heard(&inbound, CALLER_HERTZ) >= 5 && tone::tenths_heard(&outbound, AGENT_HERTZ) >= 5
+        tone::tenths_heard(&inbound, CALLER_HERTZ) >= 5
+            && tone::tenths_heard(&outbound, AGENT_HERTZ) >= 5
     );
-    assert_eq!(tone::tenths_heard(&desk.caller.heard(), SECOND_HERTZ), 0, "a listener can't send audio");
+    assert_eq!(
+        tone::tenths_heard(&desk.caller.heard(), SECOND_HERTZ),
+        0,
+        "a listener can't send audio"
+    );
 
     desk.order("digits", &json!({ "digits": "47" }));
     desk.agent.console.expect_output("digit 4");
@@ -197,7 +276,10 @@ fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
 #[test]
 fn t30_listeners_that_stop_reading_or_are_gone_are_in_the_metrics_and_the_record() {
     let node = started();
-    let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
+    let (server, url) = (
+        StreamServer::bind(at(&node, 4)),
+        format!("ws://{}/", at(&node, 4)),
+    );
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
     desk.assert_connected();
@@ -208,15 +290,21 @@ fn t30_listeners_that_stop_reading_or_are_gone_are_in_the_metrics_and_the_record
         ["banyan_bots", "banyan_listeners"].map(|name| desk.node.metric(name)),
         [Some(0.0), Some(1.0)]
     );
-    wait::until("the stall is counted", || desk.node.metric("banyan_listener_stalls_total") == Some(1.0));
+    wait::until("the stall is counted", || {
+        desk.node.metric("banyan_listener_stalls_total") == Some(1.0)
+    });
     // That is more than has waited, so the stream has gone on.
     tracks(&mut listener, 400);
 
     drop(listener);
     wait::until("the failure is counted", || {
-        desk.node.metric("banyan_listener_failures_total{reason=\"connection-lost\"}") == Some(1.0)
+        desk.node
+            .metric("banyan_listener_failures_total{reason=\"connection-lost\"}")
+            == Some(1.0)
     });
-    wait::until("the stream is gone", || desk.node.metric("banyan_listeners") == Some(0.0));
+    wait::until("the stream is gone", || {
+        desk.node.metric("banyan_listeners") == Some(0.0)
+    });
     assert_eq!(desk.node.metric("banyan_bot_failures_total"), Some(0.0));
     let record = desk.hang_up();
     for event in ["stream-stalled", "stream-failed:connection-lost"] {
@@ -231,10 +319,18 @@ fn posted(stream: &TcpStream) -> (String, String) {
         assert!(reader.read_line(&mut head).expect("a request") > 0);
     }
     let head = head.to_ascii_lowercase();
-    let field = |name: &str| head.lines().find_map(|it| it.strip_prefix(name)).expect("a field").to_owned();
+    let field = |name: &str| {
+        head.lines()
+            .find_map(|it| it.strip_prefix(name))
+            .expect("a field")
+            .to_owned()
+    };
     let mut body = vec![0; field("content-length: ").parse().expect("a number")];
     reader.read_exact(&mut body).expect("a body");
-    (field("banyan-signature: "), String::from_utf8(body).expect("UTF-8"))
+    (
+        field("banyan-signature: "),
+        String::from_utf8(body).expect("UTF-8"),
+    )
 }
 
 fn answer_lookup(server: &StreamServer, body: &str) -> (String, String) {
@@ -253,13 +349,16 @@ fn answer_lookup(server: &StreamServer, body: &str) -> (String, String) {
 fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     let node = started();
     let (server, routed) = (StreamServer::bind(at(&node, 4)), bind(at(&node, 5)));
-    let targets =
-        ["silent", "nonsense", "flood", "good"].map(|it| format!("lookup:http://{}/{it}", at(&node, 4)));
+    let targets = ["silent", "nonsense", "flood", "good"]
+        .map(|it| format!("lookup:http://{}/{it}", at(&node, 4)));
     let mut desk = Desk::new(node, "delivery.lookup_timeout = '5s'", &targets);
     desk.call();
     let _silent = server.connection();
     answer_lookup(&server, "<html>");
-    answer_lookup(&server, &format!("{}{{\"refuse\":603}}", " ".repeat(4 << 20)));
+    answer_lookup(
+        &server,
+        &format!("{}{{\"refuse\":603}}", " ".repeat(4 << 20)),
+    );
     let answer = json!({
         "targets": [format!("sip:{}", desk.node.sip()), format!("sip:vip@{}", at(&desk.node, 5))],
         "headers": { "X-Customer": "4711", "X-Split": "a\r\nRoute: <sip:b>", "From": "<sip:c@d>" },
@@ -267,31 +366,56 @@ fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     let (signature, body) = answer_lookup(&server, &answer.to_string());
     let (invite, _) = receive(&routed, "INVITE sip:vip@", || {});
     assert!(
-        invite.contains("\r\nX-Customer: 4711\r\n") && !invite.contains("sip:b>") && !invite.contains("c@d")
+        invite.contains("\r\nX-Customer: 4711\r\n")
+            && !invite.contains("sip:b>")
+            && !invite.contains("c@d")
     );
     let facts: Value = serde_json::from_str(&body).expect("JSON");
-    assert_eq!([&facts["from"], &facts["to"], &facts["trunk"]], ["+12025550111", NUMBER, "desk"]);
+    assert_eq!(
+        [&facts["from"], &facts["to"], &facts["trunk"]],
+        ["+12025550111", NUMBER, "desk"]
+    );
 
-    let key = http::get(desk.node.http(), "/v1/trunks/desk/lookup-key").expect("an answer").body;
+    let key = http::get(desk.node.http(), "/v1/trunks/desk/lookup-key")
+        .expect("an answer")
+        .body;
     let key: Value = serde_json::from_str(&key).expect("JSON");
-    let (time, digest) = signature.trim_start_matches("t=").split_once(",v1=").expect("a signature");
-    let script = "import hmac, sys; print(hmac.new(*map(str.encode, sys.argv[1:]), 'sha256').hexdigest())";
-    let signed = [key["key"].as_str().expect("a key"), &format!("{time}.{body}")];
-    let expected = Command::new("python3").args(["-c", script]).args(signed).output().expect("Python runs");
+    let (time, digest) = signature
+        .trim_start_matches("t=")
+        .split_once(",v1=")
+        .expect("a signature");
+    let script =
+        "import hmac, sys; print(hmac.new(*map(str.encode, sys.argv[1:]), 'sha256').hexdigest())";
+    let signed = [
+        key["key"].as_str().expect("a key"),
+        &format!("{time}.{body}"),
+    ];
+    let expected = Command::new("python3")
+        .args(["-c", script])
+        .args(signed)
+        .output()
+        .expect("Python runs");
     assert_eq!(String::from_utf8_lossy(&expected.stdout).trim(), digest);
 
     // The routed target is silent, so the agent is the fallback.
     desk.assert_connected();
     let record = desk.hang_up();
     assert!(
-        ["lookup-failed", "lookup-target-refused"].iter().all(|it| record.events().contains(it)),
+        ["lookup-failed", "lookup-target-refused"]
+            .iter()
+            .all(|it| record.events().contains(it)),
         "{}",
         record.0
     );
 
     desk.call();
     answer_lookup(&server, r#"{"refuse":603,"reason":"blocked"}"#);
-    assert!(desk.node.settle(2).iter().any(|it| it.status() == 603 && it.0.to_string().contains("blocked")));
+    assert!(
+        desk.node
+            .settle(2)
+            .iter()
+            .any(|it| it.status() == 603 && it.0.to_string().contains("blocked"))
+    );
 }
 
 /// The call has audio while its storage fails, and its record says so.
@@ -299,17 +423,26 @@ fn assert_survives_its_storage(node: Node) {
     let mut desk = Desk::new(node, "recording.file = 'wav'", &[]);
     desk.call();
     desk.assert_connected();
-    wait::until("the node reports the storage", || desk.node.log().contains("a recording can't be stored"));
+    wait::until("the node reports the storage", || {
+        desk.node.log().contains("a recording can't be stored")
+    });
     desk.caller.record();
     assert_tone(&desk.caller, AGENT_HERTZ, 5);
     let record = desk.hang_up();
-    assert!(record.events().contains(&"recording-delayed"), "{}", record.0);
+    assert!(
+        record.events().contains(&"recording-delayed"),
+        "{}",
+        record.0
+    );
 }
 
 #[test]
 fn t30_a_call_continues_when_the_disk_of_its_recording_is_full() {
     let mut node = Node::new();
-    let section = format!("[recording]\ndirectory = '{}/recordings'\n", node.dir().display());
+    let section = format!(
+        "[recording]\ndirectory = '{}/recordings'\n",
+        node.dir().display()
+    );
     node.write_node_file(&(node.default_node_file() + &section));
     node.spawn_by(&small_disk::launcher_for("recordings", "4k"));
     node.wait_ready();
@@ -321,8 +454,11 @@ fn t30_a_call_continues_when_the_s3_server_of_its_recording_is_silent() {
     let mut node = Node::new();
     let (_silent, keys) = (StreamServer::bind(at(&node, 4)), node.dir().join("s3.key"));
     std::fs::write(&keys, "mock\nmock\n").expect("a file");
-    let section =
-        format!("[recording]\ns3 = 'http://{}/calls'\ns3_key_file = '{}'\n", at(&node, 4), keys.display());
+    let section = format!(
+        "[recording]\ns3 = 'http://{}/calls'\ns3_key_file = '{}'\n",
+        at(&node, 4),
+        keys.display()
+    );
     node.write_node_file(&(node.default_node_file() + &section));
     node.start();
     assert_survives_its_storage(node);
@@ -334,11 +470,16 @@ mod timed {
     #[test]
     fn t30_a_listener_that_reads_its_audio_does_not_count_as_stalled() {
         let node = started();
-        let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
+        let (server, url) = (
+            StreamServer::bind(at(&node, 4)),
+            format!("ws://{}/", at(&node, 4)),
+        );
         let mut desk = Desk::new(node, "", &[]);
         desk.call();
         desk.agent.console.expect_output("confirmed");
-        wait::until("the call is answered", || desk.node.metric("banyan_calls_answered_total") == Some(1.0));
+        wait::until("the call is answered", || {
+            desk.node.metric("banyan_calls_answered_total") == Some(1.0)
+        });
         desk.order("stream", &json!({ "action": "start", "url": url }));
         let mut listener = server.accept();
         tracks(&mut listener, 300);

@@ -33,14 +33,20 @@ impl Stage {
         let authority = Authority::new(node.dir());
         let own = authority.issue("node", &["127.0.0.1"]);
         let file = node.default_node_file();
-        let (before, rest) = file.split_once("listen = [").expect("[sip] stands before [http]");
+        let (before, rest) = file
+            .split_once("listen = [")
+            .expect("[sip] stands before [http]");
         let (_, after) = rest.split_once("]\n").expect("a list");
         let listen = "\"udp://127.0.0.1:5060\", \"tls://127.0.0.1:5061\"";
         let tls = section(&own, &authority.file());
         let trace = "\n[trace]\nsound_bytes = 20000000\n";
         node.write_node_file(&format!("{before}listen = [{listen}]\n{after}{tls}{trace}"));
         node.start();
-        Stage { node, authority, media: "" }
+        Stage {
+            node,
+            authority,
+            media: "",
+        }
     }
 
     fn telephone(&self, name: &str, transport: Transport, media: Option<&str>) -> Telephone {
@@ -50,7 +56,13 @@ impl Stage {
         };
         let dir = self.node.dir().join(format!("{transport:?}-{media:?}"));
         fs::create_dir_all(&dir).expect("the telephone's place");
-        telephone(&dir, &self.authority, (name, port, rtp, hertz), transport, media)
+        telephone(
+            &dir,
+            &self.authority,
+            (name, port, rtp, hertz),
+            transport,
+            media,
+        )
     }
 
     /// Alice calls Bob; gives how that went.
@@ -59,9 +71,16 @@ impl Stage {
         bob.start();
         let before = self.node.cdrs().len();
         alice.call(BOB, "127.0.0.1:5061");
-        let is_answered =
-            || self.node.calls().unwrap_or_default().iter().any(|call| call["state"] == "answered");
-        wait::until("the call is answered or refused", || is_answered() || self.node.cdrs().len() > before);
+        let is_answered = || {
+            self.node
+                .calls()
+                .unwrap_or_default()
+                .iter()
+                .any(|call| call["state"] == "answered")
+        };
+        wait::until("the call is answered or refused", || {
+            is_answered() || self.node.cdrs().len() > before
+        });
         if is_answered() {
             alice.talk_and_hang_up(bob);
         } else {
@@ -69,7 +88,12 @@ impl Stage {
         }
         let records = self.node.settle(before + 1);
         bob.stop();
-        let ladder = format!("alice:\n{}\nbob:\n{}\n{}", alice.words(), bob.words(), self.node.log_tail());
+        let ladder = format!(
+            "alice:\n{}\nbob:\n{}\n{}",
+            alice.words(),
+            bob.words(),
+            self.node.log_tail()
+        );
         (records.last().expect("a record").clone(), ladder)
     }
 }
@@ -85,8 +109,18 @@ fn ex11_two_telephones_speak_srtp_over_tls_each_with_keys_of_its_own() {
     assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
     assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
     // This telephone's first RTCP goes out before its keys are in place.
-    assert!(stage.node.metric("banyan_srtp_forged_total").is_some_and(|forged| forged < 5.0), "{ladder}");
-    assert!(!stage.node.log().contains("inline:"), "{}", stage.node.log_tail());
+    assert!(
+        stage
+            .node
+            .metric("banyan_srtp_forged_total")
+            .is_some_and(|forged| forged < 5.0),
+        "{ladder}"
+    );
+    assert!(
+        !stage.node.log().contains("inline:"),
+        "{}",
+        stage.node.log_tail()
+    );
     assert_in_clear(&stage.node, record.text("id"));
 
     // Control: a caller without SRTP is refused if it is required, and served if it is off.
@@ -115,41 +149,70 @@ fn ex11_srtp_on_one_leg_and_rtp_on_the_other() {
 #[test]
 fn two_telephones_use_srtp_with_rtp_avp_where_it_is_required() {
     netns::isolate();
-    let mut stage = Stage { media: "srtp_as_avp = true\n", ..Stage::new() };
+    let mut stage = Stage {
+        media: "srtp_as_avp = true\n",
+        ..Stage::new()
+    };
     let mut alice = stage.telephone("alice", Transport::Tls, Some("srtp"));
     let mut bob = stage.telephone("bob", Transport::Tls, Some("srtp"));
     let (record, ladder) = stage.call(&mut alice, &mut bob, "required");
     assert!(record.answered(), "{}\n{ladder}", record.0);
     assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
     assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
-    assert!([&alice, &bob].iter().all(|it| it.words().contains("SRTP is Enabled")), "{ladder}");
+    assert!(
+        [&alice, &bob]
+            .iter()
+            .all(|it| it.words().contains("SRTP is Enabled")),
+        "{ladder}"
+    );
 }
 
 /// The capture has one stream of RTP from each telephone, with its tone.
 fn assert_in_clear(node: &Node, call: &str) {
     let file = node.dir().join("sound.pcapng");
     let output = node.banyan(["trace", call, "--sound", "--file", &file.to_string_lossy()]);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let tshark = |words: &[&str]| {
-        let output = Command::new("tshark").arg("-r").arg(&file).args(words).output();
+        let output = Command::new("tshark")
+            .arg("-r")
+            .arg(&file)
+            .args(words)
+            .output();
         let output = output.expect("tshark runs; install it with `apt-get install tshark`");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     let streams = tshark(&["-q", "-z", "rtp,streams"]);
-    assert_eq!(streams.lines().filter(|line| line.contains("0x")).count(), 2, "{streams}");
-    let fields = ["udp.srcport", "rtp.p_type", "rtp.payload"].map(|field| ["-e", field]).concat();
+    assert_eq!(
+        streams.lines().filter(|line| line.contains("0x")).count(),
+        2,
+        "{streams}"
+    );
+    let fields = ["udp.srcport", "rtp.p_type", "rtp.payload"]
+        .map(|field| ["-e", field])
+        .concat();
     let packets = tshark(&[&["-Y", "rtp", "-T", "fields"], &fields[..]].concat());
     let mut heard: BTreeMap<&str, Vec<i16>> = BTreeMap::new();
     for packet in packets.lines() {
         let fields: Vec<&str> = packet.split('\t').collect();
-        let [port, "8", payload] = fields[..] else { continue };
+        let [port, "8", payload] = fields[..] else {
+            continue;
+        };
         let byte = |at: usize| u8::from_str_radix(&payload[at..at + 2], 16).expect("hexadecimal");
         let bytes: Vec<u8> = (0..payload.len()).step_by(2).map(byte).collect();
-        heard.entry(port).or_default().extend(tone::from_a_law(&bytes));
+        heard
+            .entry(port)
+            .or_default()
+            .extend(tone::from_a_law(&bytes));
     }
     let tones: Vec<_> = heard
         .values()
-        .map(|samples| [ALICE_HERTZ, BOB_HERTZ].map(|hertz| tone::tenths_heard(samples, hertz) >= 20))
+        .map(|samples| {
+            [ALICE_HERTZ, BOB_HERTZ].map(|hertz| tone::tenths_heard(samples, hertz) >= 20)
+        })
         .collect();
     // Alice's port is the lower one.
     assert_eq!(tones, [[true, false], [false, true]], "{streams}");

@@ -25,12 +25,27 @@ fn t30_sofia_registers_and_pjsip_is_known_by_its_address() {
 fn two_trunks(registers: Stack, has_address: Stack) {
     let node = Node::with_resources(resources);
     let mut office = office(&node, registers);
-    let mut branch = Telephone::start(has_address, node.dir(), peer(&node, 3), 1_100.0, BRANCH, None);
+    let mut branch = Telephone::start(
+        has_address,
+        node.dir(),
+        peer(&node, 3),
+        1_100.0,
+        BRANCH,
+        None,
+    );
     let sip = node.sip();
-    talk(&mut office, &mut branch, &format!("<sip:{BRANCH}@{sip};user=phone>"));
+    talk(
+        &mut office,
+        &mut branch,
+        &format!("<sip:{BRANCH}@{sip};user=phone>"),
+    );
     fail_to_transfer(&mut office, &mut branch);
     hang_up(&mut office, &mut branch);
-    talk(&mut branch, &mut office, &format!("<sip:12345678*{OFFICE}@{sip}>"));
+    talk(
+        &mut branch,
+        &mut office,
+        &format!("<sip:12345678*{OFFICE}@{sip}>"),
+    );
     fail_to_transfer(&mut branch, &mut office);
     hang_up(&mut branch, &mut office);
     assert_two_calls(&node);
@@ -41,20 +56,46 @@ fn two_trunks(registers: Stack, has_address: Stack) {
 fn t30_fr43_sippy_is_the_carrier() {
     let node = Node::with_resources(resources);
     let mut office = office(&node, Stack::Pjsip);
-    let mut far = Telephone::start(Stack::Sofia, node.dir(), peer(&node, 6), 1_100.0, FAR_NUMBER, None);
+    let mut far = Telephone::start(
+        Stack::Sofia,
+        node.dir(),
+        peer(&node, 6),
+        1_100.0,
+        FAR_NUMBER,
+        None,
+    );
     let _out = sippy::start(node.dir(), peer(&node, 4).ip(), peer(&node, 6));
     let _back = sippy::start(node.dir(), peer(&node, 5).ip(), node.sip());
-    talk(&mut office, &mut far, &format!("<sip:{FAR_NUMBER}@{}>", node.sip()));
+    talk(
+        &mut office,
+        &mut far,
+        &format!("<sip:{FAR_NUMBER}@{}>", node.sip()),
+    );
     hang_up(&mut office, &mut far);
-    talk(&mut far, &mut office, &format!("<sip:{OFFICE}@{}>", peer(&node, 5)));
+    talk(
+        &mut far,
+        &mut office,
+        &format!("<sip:{OFFICE}@{}>", peer(&node, 5)),
+    );
     hang_up(&mut far, &mut office);
     assert_two_calls(&node);
 }
 
 /// The telephone that registers, once it has.
 fn office(node: &Node, stack: Stack) -> Telephone {
-    let account = Account { user: "office-1", password: "canary-4711", registrar: node.sip() };
-    let mut office = Telephone::start(stack, node.dir(), peer(node, 2), 440.0, OFFICE, Some(account));
+    let account = Account {
+        user: "office-1",
+        password: "canary-4711",
+        registrar: node.sip(),
+    };
+    let mut office = Telephone::start(
+        stack,
+        node.dir(),
+        peer(node, 2),
+        440.0,
+        OFFICE,
+        Some(account),
+    );
     office.console.expect_output("registered 200");
     office
 }
@@ -80,7 +121,10 @@ fn talk(caller: &mut Telephone, callee: &mut Telephone, to: &str) {
     callee.console.expect_output("digit 7");
     // A telephone may drop a key just after its stream restarts, so press it again.
     callee.console.order("digits 9");
-    if !caller.console.has_output_within(Duration::from_secs(5), "digit 9") {
+    if !caller
+        .console
+        .has_output_within(Duration::from_secs(5), "digit 9")
+    {
         callee.console.order("digits 9");
         caller.console.expect_output("digit 9");
     }
@@ -88,7 +132,8 @@ fn talk(caller: &mut Telephone, callee: &mut Telephone, to: &str) {
 
 /// The node serves no REFER. The call goes on.
 fn fail_to_transfer(one: &mut Telephone, other: &mut Telephone) {
-    one.console.order(&format!("transfer <sip:{FAR_NUMBER}@banyan.test>"));
+    one.console
+        .order(&format!("transfer <sip:{FAR_NUMBER}@banyan.test>"));
     one.console.expect_output("transfer 405");
     assert_two_way_audio(one, other);
 }
@@ -103,16 +148,34 @@ pub fn hang_up(one: &mut Telephone, other: &mut Telephone) {
 pub fn assert_two_way_audio(one: &mut Telephone, other: &mut Telephone) {
     one.record();
     other.record();
-    for (telephone, own, hertz) in [(&*one, one.hertz, other.hertz), (&*other, other.hertz, one.hertz)] {
-        wait::until("the other's tone is heard", || tone::tenths_heard(&telephone.heard(), hertz) >= 5);
-        assert_eq!(tone::tenths_heard(&telephone.heard(), own), 0, "{}", telephone.console.words());
+    for (telephone, own, hertz) in [
+        (&*one, one.hertz, other.hertz),
+        (&*other, other.hertz, one.hertz),
+    ] {
+        wait::until("the other's tone is heard", || {
+            tone::tenths_heard(&telephone.heard(), hertz) >= 5
+        });
+        assert_eq!(
+            tone::tenths_heard(&telephone.heard(), own),
+            0,
+            "{}",
+            telephone.console.words()
+        );
     }
 }
 
 fn assert_two_calls(node: &Node) {
     let records = node.settle(2);
-    assert!(records.len() == 2 && records.iter().all(|record| record.answered()), "{records:?}");
-    assert!(records.iter().all(|record| record.text("hangup_by") == "caller"), "{records:?}");
+    assert!(
+        records.len() == 2 && records.iter().all(|record| record.answered()),
+        "{records:?}"
+    );
+    assert!(
+        records
+            .iter()
+            .all(|record| record.text("hangup_by") == "caller"),
+        "{records:?}"
+    );
 }
 
 fn peer(node: &Node, last: u8) -> SocketAddr {

@@ -38,19 +38,32 @@ fn t30_a_call_between_accounts_over_tls_with_srtp_outlives_its_node() {
 fn outlives(transport: Transport) {
     let place = TempDir::new().expect("a directory");
     let authority = Authority::new(place.path());
-    let setup = Setup { homes: 1, ..Setup::default() };
+    let setup = Setup {
+        homes: 1,
+        ..Setup::default()
+    };
     let _trace_buffers = TraceBuffers;
     let collector = (transport == Transport::Udp).then(Collector::start);
     let alter = |trio: &Trio, file: String| {
         if transport != Transport::Tls {
-            return file + &collector.as_ref().map(Collector::section).unwrap_or_default();
+            return file
+                + &collector
+                    .as_ref()
+                    .map(Collector::section)
+                    .unwrap_or_default();
         }
         let trace_buffer = TraceBuffers::section(&file);
         let own = authority.issue("home", &[&trio.home(1).ip().to_string()]);
-        file.replace("\"tcp:5060\"]", "\"tls:5061\"]") + &section(&own, &authority.file()) + &trace_buffer
+        file.replace("\"tcp:5060\"]", "\"tls:5061\"]")
+            + &section(&own, &authority.file())
+            + &trace_buffer
     };
     let mut trio = Trio::start_with(&setup, alter, |_| house(transport));
-    let port = if transport == Transport::Tls { 5061 } else { 5060 };
+    let port = if transport == Transport::Tls {
+        5061
+    } else {
+        5060
+    };
     let home = format!("{}:{port}", trio.home(1).ip());
     let dir = trio.node(1).dir().to_owned();
     let telephone = |name: &str, port, rtp, hertz| {
@@ -71,7 +84,9 @@ fn outlives(transport: Transport) {
     alice.call("+31201110002", &home);
     alice.await_tone(BOB_HERTZ, 5);
     bob.await_tone(ALICE_HERTZ, 5);
-    let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
+    let holder = trio
+        .holder(trio.node(1), 1)
+        .expect("somebody holds the home");
     trio.node_mut(holder).kill();
     assert!(registered(&trio, "bob"), "the others know where Bob is");
     alice.talk_and_hang_up(&bob);
@@ -79,36 +94,70 @@ fn outlives(transport: Transport) {
     bob.stop();
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
     assert_eq!(records.len(), 1, "{ladder}");
-    assert!(records[0].answered() && records[0].text("reason") == "BYE", "{}\n{ladder}", records[0].0);
+    assert!(
+        records[0].answered() && records[0].text("reason") == "BYE",
+        "{}\n{ladder}",
+        records[0].0
+    );
     assert_eq!(records[0].0["account"], 1, "{}", records[0].0);
-    assert_ne!(records[0].0["node_start"], records[0].0["node_end"], "{}", records[0].0);
-    assert!(trio.running().all(|node| !node.log().contains("canary") && !node.log().contains("inline:")));
+    assert_ne!(
+        records[0].0["node_start"], records[0].0["node_end"],
+        "{}",
+        records[0].0
+    );
+    assert!(
+        trio.running()
+            .all(|node| !node.log().contains("canary") && !node.log().contains("inline:"))
+    );
     trio.assert_no_panic();
     if transport == Transport::Tls {
         assert_whole(&mut trio, holder, &records[0]);
     }
-    collector.into_iter().for_each(|collector| assert_one_trace(&collector, holder));
+    collector
+        .into_iter()
+        .for_each(|collector| assert_one_trace(&collector, holder));
 }
 
 /// The node that ended the call exported one trace for the whole call.
 fn assert_one_trace(collector: &Collector, holder: u8) {
     let spans = collector.spans(1);
-    let whole = spans.iter().find(|span| span["name"] == "call").expect("it was awaited");
-    assert_eq!(whole["attributes"]["banyan.node.start"], u64::from(holder), "{whole}");
-    assert_ne!(whole["attributes"]["banyan.node.end"], u64::from(holder), "{whole}");
-    assert!(spans.len() == 3 && spans.iter().all(|span| span["trace"] == whole["trace"]), "{spans:#?}");
+    let whole = spans
+        .iter()
+        .find(|span| span["name"] == "call")
+        .expect("it was awaited");
+    assert_eq!(
+        whole["attributes"]["banyan.node.start"],
+        u64::from(holder),
+        "{whole}"
+    );
+    assert_ne!(
+        whole["attributes"]["banyan.node.end"],
+        u64::from(holder),
+        "{whole}"
+    );
+    assert!(
+        spans.len() == 3 && spans.iter().all(|span| span["trace"] == whole["trace"]),
+        "{spans:#?}"
+    );
 }
 
 /// Whether every node knows where an account is.
 fn registered(trio: &Trio, name: &str) -> bool {
-    trio.running().all(|node| node.get("registrations", &[]).iter().any(|it| it["name"] == name))
+    trio.running().all(|node| {
+        node.get("registrations", &[])
+            .iter()
+            .any(|it| it["name"] == name)
+    })
 }
 
 /// linphone's command-line client does the same over UDP.
 #[test]
 fn t30_a_call_between_two_linphones_outlives_its_node() {
     netns::isolate();
-    let setup = Setup { homes: 1, ..Setup::default() };
+    let setup = Setup {
+        homes: 1,
+        ..Setup::default()
+    };
     let mut trio = Trio::start(&setup, |_| house(Transport::Udp));
     let home = trio.home(1);
     let dir = trio.node(1).dir().to_owned();
@@ -119,11 +168,15 @@ fn t30_a_call_between_two_linphones_outlives_its_node() {
     };
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
     let bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
-    wait::until("every node knows both", || registered(&trio, "alice") && registered(&trio, "bob"));
+    wait::until("every node knows both", || {
+        registered(&trio, "alice") && registered(&trio, "bob")
+    });
 
     alice.order(&format!("call sip:+31201110002@{home}"));
     alice.expect_output("Media streams established");
-    let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
+    let holder = trio
+        .holder(trio.node(1), 1)
+        .expect("somebody holds the home");
     trio.node_mut(holder).kill();
     for (telephone, hertz) in [(&alice, BOB_HERTZ), (&bob, ALICE_HERTZ)] {
         telephone.await_tone(hertz, tone::tenths_heard(&telephone.heard(), hertz) + 20);
@@ -132,8 +185,16 @@ fn t30_a_call_between_two_linphones_outlives_its_node() {
     let records = trio.settle(1);
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
     assert_eq!(records.len(), 1, "{ladder}");
-    assert!(records[0].answered() && records[0].text("hangup_by") == "caller", "{}\n{ladder}", records[0].0);
-    assert_ne!(records[0].0["node_start"], records[0].0["node_end"], "{}", records[0].0);
+    assert!(
+        records[0].answered() && records[0].text("hangup_by") == "caller",
+        "{}\n{ladder}",
+        records[0].0
+    );
+    assert_ne!(
+        records[0].0["node_start"], records[0].0["node_end"],
+        "{}",
+        records[0].0
+    );
     trio.assert_no_panic();
 }
 

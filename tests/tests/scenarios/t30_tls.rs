@@ -43,35 +43,57 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     let mut bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
     bob.start();
     wait::until("bob is registered", || {
-        node.get("registrations", &[]).iter().any(|it| it["name"] == "bob" && it["transport"] == "tls")
+        node.get("registrations", &[])
+            .iter()
+            .any(|it| it["name"] == "bob" && it["transport"] == "tls")
     });
     let registered = node.get("registrations", &[]);
     // At most 60 s over TLS.
-    assert!(registered[0]["expires_s"].as_u64().is_some_and(|left| left <= 60), "{registered:?}");
+    assert!(
+        registered[0]["expires_s"]
+            .as_u64()
+            .is_some_and(|left| left <= 60),
+        "{registered:?}"
+    );
     assert!(shown(&authority, "127.0.0.1:5061").contains("CN = first"));
 
     alice.call("+31201110002", "127.0.0.1:5061");
-    wait::until("the call is up", || node.metric("banyan_calls_answered_total") == Some(1.0));
+    wait::until("the call is up", || {
+        node.metric("banyan_calls_answered_total") == Some(1.0)
+    });
     reload(&node, &second, &own, "were read again");
     let now = shown(&authority, "127.0.0.1:5061");
-    assert!(now.contains("CN = second") && now.contains("Verify return code: 0"), "{now}");
+    assert!(
+        now.contains("CN = second") && now.contains("Verify return code: 0"),
+        "{now}"
+    );
     let check = || node.banyan(["check", "node.toml"]);
     assert!(check().status.success());
     // An unusable file is rejected, and the previous certificate stays.
     reload(&node, &authority.file(), &own, "holds no private key");
     assert!(shown(&authority, "127.0.0.1:5061").contains("CN = second"));
     let said = String::from_utf8_lossy(&check().stderr).into_owned();
-    assert!(said.starts_with("node.toml:") && said.contains("sip.tls.key holds no private key"), "{said}");
+    assert!(
+        said.starts_with("node.toml:") && said.contains("sip.tls.key holds no private key"),
+        "{said}"
+    );
 
     alice.talk_and_hang_up(&bob);
     let records = node.settle(1);
     bob.stop();
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
-    assert!(records.len() == 1 && records[0].answered(), "{records:?}\n{ladder}");
+    assert!(
+        records.len() == 1 && records[0].answered(),
+        "{records:?}\n{ladder}"
+    );
     assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
     assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
     // I-39: the log contains no key.
-    assert!(!node.log().contains("PRIVATE") && !node.log().contains("canary"), "{}", node.log_tail());
+    assert!(
+        !node.log().contains("PRIVATE") && !node.log().contains("canary"),
+        "{}",
+        node.log_tail()
+    );
 }
 
 /// A carrier with a valid certificate for its name is called; one without is not, and the log suggests a fix.
@@ -80,8 +102,10 @@ fn t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is() {
     netns::isolate();
     let mut node = Node::new();
     let dir = node.dir().to_owned();
-    let (authority, other) =
-        (Authority::new(&dir), Authority::new(&TempDir::new().expect("a directory").keep()));
+    let (authority, other) = (
+        Authority::new(&dir),
+        Authority::new(&TempDir::new().expect("a directory").keep()),
+    );
     let sip = format!("{}:5061", node.sip().ip());
     let own = authority.issue("node", &[&node.sip().ip().to_string()]);
     listen_under_tls(&node, &sip, &section(&own, &authority.file()));
@@ -90,26 +114,59 @@ fn t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is() {
     let (office, carrier) = (caller(&node).to_string(), callee(&node).to_string());
     let load = |node: &Node, certificate: &Path| {
         let (certificate, ca) = (certificate.to_string_lossy(), authority.file());
-        let mut words = vec!["load", "--target", &sip, "--listen", &office, "--callee", &carrier, "--media"];
-        words.extend(["--transport", "tls", "--certificate", &certificate, "--key", &certificate]);
-        words.extend(["--rate", "20", "--calls", "20", "--hold", "0.5", "--to", FAR_NUMBER, "-o", "json"]);
+        let mut words = vec![
+            "load", "--target", &sip, "--listen", &office, "--callee", &carrier, "--media",
+        ];
+        words.extend([
+            "--transport",
+            "tls",
+            "--certificate",
+            &certificate,
+            "--key",
+            &certificate,
+        ]);
+        words.extend([
+            "--rate", "20", "--calls", "20", "--hold", "0.5", "--to", FAR_NUMBER, "-o", "json",
+        ]);
         let ca = ca.to_string_lossy().into_owned();
         words.extend(["--ca", &ca]);
         let output = node.banyan(words);
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     let names = [&callee(&node).ip().to_string()];
-    let report = load(&node, &authority.issue("carrier", &names.map(String::as_str)));
-    assert!(report.contains("\"answered\": 20"), "{report}\n{}", node.log_tail());
+    let report = load(
+        &node,
+        &authority.issue("carrier", &names.map(String::as_str)),
+    );
+    assert!(
+        report.contains("\"answered\": 20"),
+        "{report}\n{}",
+        node.log_tail()
+    );
     // Control: the same names from an untrusted CA. Restart the node, since it may reuse an open connection.
     node.stop();
     node.start();
     let report = load(&node, &other.issue("impostor", &names.map(String::as_str)));
-    assert!(report.contains("\"answered\": 0"), "{report}\n{}", node.log_tail());
+    assert!(
+        report.contains("\"answered\": 0"),
+        "{report}\n{}",
+        node.log_tail()
+    );
     let says = format!("no TLS with {carrier}");
-    assert!(node.log().contains(&says) && node.log().contains("sip.tls.ca"), "{}", node.log_tail());
+    assert!(
+        node.log().contains(&says) && node.log().contains("sip.tls.ca"),
+        "{}",
+        node.log_tail()
+    );
     let records = node.settle(40);
-    assert!(records.iter().skip(20).all(|record| record.0["sip_status"] == 480), "{:?}", records.last());
+    assert!(
+        records
+            .iter()
+            .skip(20)
+            .all(|record| record.0["sip_status"] == 480),
+        "{:?}",
+        records.last()
+    );
 }
 
 /// From another machine the token travels under TLS, and so does the dashboard.
@@ -129,15 +186,28 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
     ));
     node.spawn();
     let endpoint = format!("https://{}", node.http());
-    wait::until("it serves", || node.log().contains(&format!("HTTP on {endpoint}; node 1 is ready")));
-    let (ca, ask) = (authority.file(), ["node", "status", "--endpoint", &endpoint]);
+    wait::until("it serves", || {
+        node.log()
+            .contains(&format!("HTTP on {endpoint}; node 1 is ready"))
+    });
+    let (ca, ask) = (
+        authority.file(),
+        ["node", "status", "--endpoint", &endpoint],
+    );
     let ca = ca.to_string_lossy();
     let answer = node.banyan([&ask[..], &["--endpoint-ca", &ca]].concat());
-    assert!(answer.status.success(), "{}", String::from_utf8_lossy(&answer.stderr));
+    assert!(
+        answer.status.success(),
+        "{}",
+        String::from_utf8_lossy(&answer.stderr)
+    );
     // A client without the CA fails, and so does one without TLS.
     let stranger = node.banyan(ask);
     let said = String::from_utf8_lossy(&stranger.stderr).into_owned();
-    assert!(stranger.status.code() == Some(3) && said.contains("--endpoint-ca"), "{said}");
+    assert!(
+        stranger.status.code() == Some(3) && said.contains("--endpoint-ca"),
+        "{said}"
+    );
     assert_eq!(node.banyan(["node", "status"]).status.code(), Some(3));
 
     assert!(shown(&authority, &node.http().to_string()).contains("CN = first"));
@@ -150,21 +220,35 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
 fn t30_check_warns_of_a_home_without_tls_and_of_a_contact_outside_the_certificate() {
     let node = Node::new();
     let authority = Authority::new(node.dir());
-    let tls = section(&authority.issue("node", &["sip.example.net"]), &authority.file());
+    let tls = section(
+        &authority.issue("node", &["sip.example.net"]),
+        &authority.file(),
+    );
     let warnings = |home: &str| {
         let cluster = "[cluster]\nlisten = '192.0.2.11:7000'\npeers = ['1@192.0.2.11:7000']\n\
                        secret_file = 'cluster.key'\n";
-        let home = format!("[[home]]\nname = 'sip'\naddress = '192.0.2.10/32'\ninterface = 'eth0'\n{home}");
+        let home = format!(
+            "[[home]]\nname = 'sip'\naddress = '192.0.2.10/32'\ninterface = 'eth0'\n{home}"
+        );
         listen_under_tls(&node, "192.0.2.11:5061", &format!("{tls}{cluster}{home}"));
         let output = node.banyan(["check", "node.toml"]);
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success(), "{text}");
-        [text.contains("home `sip` has no TLS"), text.contains("does not cover")]
+        [
+            text.contains("home `sip` has no TLS"),
+            text.contains("does not cover"),
+        ]
     };
     assert_eq!(warnings("sip = ['udp:5060']"), [true, false]);
     assert_eq!(warnings("sip = ['tls:5061']"), [false, true]);
-    assert_eq!(warnings("sip = ['tls:5061']\ntls_name = 'other.example.net'"), [false, true]);
-    assert_eq!(warnings("sip = ['tls:5061']\ntls_name = 'sip.example.net'"), [false, false]);
+    assert_eq!(
+        warnings("sip = ['tls:5061']\ntls_name = 'other.example.net'"),
+        [false, true]
+    );
+    assert_eq!(
+        warnings("sip = ['tls:5061']\ntls_name = 'sip.example.net'"),
+        [false, false]
+    );
 }
 
 /// OpenSSL prints the probes of two gateways, of which one is reached through an interface.
@@ -173,17 +257,27 @@ fn t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface() {
     netns::isolate();
     let mut node = Node::at_localhost();
     let authority = Authority::new(node.dir());
-    let certificate = authority.issue("all", &["127.0.0.1", "own.example.net", "second.example.net"]);
+    let certificate = authority.issue(
+        "all",
+        &["127.0.0.1", "own.example.net", "second.example.net"],
+    );
     let interface = "[[interface]]\nname = 'second'\nlisten = ['tls://127.0.0.2:5061']\n\
                      tls_name = 'second.example.net'\n";
-    let file = node.default_node_file().replace("\"]\ndomain", "\", 'tls://127.0.0.1:5061']\ndomain");
+    let file = node
+        .default_node_file()
+        .replace("\"]\ndomain", "\", 'tls://127.0.0.1:5061']\ndomain");
     let file = file.replace("[sip]\n", "[sip]\ntls_name = 'own.example.net'\n");
-    node.write_node_file(&format!("{file}{}{interface}", section(&certificate, &authority.file())));
+    node.write_node_file(&format!(
+        "{file}{}{interface}",
+        section(&certificate, &authority.file())
+    ));
     let servers = [5071, 5072].map(|port| {
         // It closes each connection at the end of its input, which a FIFO that it holds open never has.
         let script = "mkfifo $0; exec openssl s_server -quiet -accept 127.0.0.1:$0 -cert all <>$0";
         let mut command = Command::new("sh");
-        command.args(["-c", script, &port.to_string()]).current_dir(node.dir());
+        command
+            .args(["-c", script, &port.to_string()])
+            .current_dir(node.dir());
         Process::start(&mut command, &node.dir().join(format!("{port}.log"))).unwrap()
     });
     node.start();
@@ -192,18 +286,33 @@ fn t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface() {
          [[gateway]]\nname = 'second'\ntargets = ['sip:127.0.0.1:5072;transport=tls']\nprobe.interval = '1s'\n\
          access.interface = 'second'\n",
     );
-    for (server, name) in servers.iter().zip(["own.example.net", "second.example.net"]) {
-        wait::until("a probe arrives", || server.output().contains("Content-Length"));
-        assert!(server.output().contains(&format!("SIP/2.0/TLS {name}:5061")), "{}", server.output());
+    for (server, name) in servers
+        .iter()
+        .zip(["own.example.net", "second.example.net"])
+    {
+        wait::until("a probe arrives", || {
+            server.output().contains("Content-Length")
+        });
+        assert!(
+            server
+                .output()
+                .contains(&format!("SIP/2.0/TLS {name}:5061")),
+            "{}",
+            server.output()
+        );
     }
 }
 
 /// Its node file with this listener and no other.
 fn listen_under_tls(node: &Node, at: &str, section: &str) {
     let file = node.default_node_file();
-    let (before, rest) = file.split_once("listen = [").expect("[sip] stands before [http]");
+    let (before, rest) = file
+        .split_once("listen = [")
+        .expect("[sip] stands before [http]");
     let (_, after) = rest.split_once("]\n").expect("a list");
-    node.write_node_file(&format!("{before}listen = [\"tls://{at}\"]\n{after}{section}"));
+    node.write_node_file(&format!(
+        "{before}listen = [\"tls://{at}\"]\n{after}{section}"
+    ));
 }
 
 /// Replaces the node's certificate file and sends SIGHUP.
@@ -218,8 +327,13 @@ fn reload(node: &Node, file: &Path, own: &Path, says: &str) {
 /// The output of `openssl s_client` for a server.
 fn shown(authority: &Authority, at: &str) -> String {
     let mut command = Command::new("openssl");
-    command.args(["s_client", "-connect", at, "-CAfile"]).arg(authority.file()).stdin(Stdio::null());
-    let output = command.output().expect("openssl runs; install it with `apt-get install openssl`");
+    command
+        .args(["s_client", "-connect", at, "-CAfile"])
+        .arg(authority.file())
+        .stdin(Stdio::null());
+    let output = command
+        .output()
+        .expect("openssl runs; install it with `apt-get install openssl`");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 

@@ -20,8 +20,14 @@ pub struct TraceBuffers;
 impl TraceBuffers {
     /// The `[trace]` section for a node file.
     pub fn section(node_file: &str) -> String {
-        let id = node_file.lines().find_map(|line| line.strip_prefix("id = ")).expect("a node has an id");
-        format!("\n[trace]\nbytes = 4000000\nfile = \"{}{id}\"\n", TraceBuffers::prefix())
+        let id = node_file
+            .lines()
+            .find_map(|line| line.strip_prefix("id = "))
+            .expect("a node has an id");
+        format!(
+            "\n[trace]\nbytes = 4000000\nfile = \"{}{id}\"\n",
+            TraceBuffers::prefix()
+        )
     }
 
     fn prefix() -> String {
@@ -41,13 +47,30 @@ impl Drop for TraceBuffers {
 /// A call over TLS whose node was killed: once that runs again, the capture has one dialog on each side without a gap.
 pub fn assert_whole(trio: &mut Trio, killed: u8, record: &Record) {
     trio.node_mut(killed).start();
-    let node = trio.running().find(|node| node.id() != killed).expect("two others run");
+    let node = trio
+        .running()
+        .find(|node| node.id() != killed)
+        .expect("two others run");
     let (id, file) = (record.text("id").to_owned(), node.dir().join("call.pcapng"));
-    let output = node.banyan(["trace", &id, "-o", "pcap", "--file", &file.to_string_lossy()]);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = node.banyan([
+        "trace",
+        &id,
+        "-o",
+        "pcap",
+        "--file",
+        &file.to_string_lossy(),
+    ]);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let ladder = String::from_utf8_lossy(&node.banyan(["trace", &id]).stdout).into_owned();
     println!("{ladder}");
-    assert!(ladder.lines().all(|line| line.chars().count() <= 100), "{ladder}");
+    assert!(
+        ladder.lines().all(|line| line.chars().count() <= 100),
+        "{ladder}"
+    );
     let packets = read(
         &file,
         &[
@@ -76,31 +99,59 @@ pub fn assert_whole(trio: &mut Trio, killed: u8, record: &Record) {
         // RFC 3261 §12.2.1.1: each side numbers its requests one by one; ACK and CANCEL have the number of their INVITE.
         let mut numbers: BTreeMap<&str, BTreeSet<u32>> = BTreeMap::new();
         for it in its.iter().filter(|it| !it[1].is_empty()) {
-            numbers.entry(&it[5]).or_default().insert(it[3].parse().expect("a number"));
+            numbers
+                .entry(&it[5])
+                .or_default()
+                .insert(it[3].parse().expect("a number"));
         }
         // A successor begins a block of numbers of its own; our tags have 33 characters.
-        for numbers in numbers.iter().filter(|(tag, _)| tag.len() != 33).map(|(_, numbers)| numbers) {
+        for numbers in numbers
+            .iter()
+            .filter(|(tag, _)| tag.len() != 33)
+            .map(|(_, numbers)| numbers)
+        {
             let (first, last) = (numbers.first().expect("one"), numbers.last().expect("one"));
-            assert_eq!(numbers.len(), (last - first + 1) as usize, "{numbers:?}\n{ladder}");
+            assert_eq!(
+                numbers.len(),
+                (last - first + 1) as usize,
+                "{numbers:?}\n{ladder}"
+            );
         }
-        assert!(its.iter().any(|it| it[1] == "BYE") && its.iter().any(|it| it[1] == "INVITE"), "{ladder}");
+        assert!(
+            its.iter().any(|it| it[1] == "BYE") && its.iter().any(|it| it[1] == "INVITE"),
+            "{ladder}"
+        );
     }
     let bytes = fs::read(&file).expect("the capture");
     let text = String::from_utf8_lossy(&bytes);
-    assert!(text.contains("inline:*") && text.matches("inline:").count() == text.matches("inline:*").count());
+    assert!(
+        text.contains("inline:*")
+            && text.matches("inline:").count() == text.matches("inline:*").count()
+    );
     assert!(!text.contains("canary"));
 }
 
 /// The fields that tshark finds in each SIP message of a capture.
 fn read(file: &Path, fields: &[&str]) -> Vec<Vec<String>> {
     let mut command = Command::new("tshark");
-    command.arg("-r").arg(file).args(["-o", "udp.check_checksum:TRUE", "-Y", "sip", "-T", "fields"]);
+    command.arg("-r").arg(file).args([
+        "-o",
+        "udp.check_checksum:TRUE",
+        "-Y",
+        "sip",
+        "-T",
+        "fields",
+    ]);
     command.args(fields.iter().flat_map(|field| ["-e", field]));
-    let output = command.output().expect("tshark runs; install it with `apt-get install tshark`");
+    let output = command
+        .output()
+        .expect("tshark runs; install it with `apt-get install tshark`");
     let words = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{words}");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    text.lines().map(|line| line.split('\t').map(str::to_owned).collect()).collect()
+    text.lines()
+        .map(|line| line.split('\t').map(str::to_owned).collect())
+        .collect()
 }
 
 /// A HEP collector receives both legs of a call under the caller's Call-ID.
@@ -108,9 +159,14 @@ fn read(file: &Path, fields: &[&str]) -> Vec<Vec<String>> {
 fn t30_a_collector_hears_of_both_legs_under_one_name() {
     let mut node = Node::new();
     let collector = UdpSocket::bind((node.place().address(4), 0)).expect("a port is free");
-    collector.set_read_timeout(Some(wait::DEADLINE)).expect("a socket has a timeout");
+    collector
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a socket has a timeout");
     let at = collector.local_addr().expect("it is bound");
-    node.write_node_file(&format!("{}\n[trace]\nbytes = 0\nhep = \"{at}\"\n", node.default_node_file()));
+    node.write_node_file(&format!(
+        "{}\n[trace]\nbytes = 0\nhep = \"{at}\"\n",
+        node.default_node_file()
+    ));
     node.start();
     node.apply(&office_and_carrier(&node, Transport::Udp, 10));
     call(&node);
@@ -120,7 +176,9 @@ fn t30_a_collector_hears_of_both_legs_under_one_name() {
     // INVITE and 200, ACK, BYE and 200, on each side: what is sent at most once more is not counted.
     while said.matches("BYE sip:").count() < 2 {
         let mut datagram = vec![0; 65_536];
-        let length = collector.recv(&mut datagram).expect("the collector is told");
+        let length = collector
+            .recv(&mut datagram)
+            .expect("the collector is told");
         assert!(
             datagram.starts_with(b"HEP3")
                 && length == usize::from(u16::from_be_bytes([datagram[4], datagram[5]]))
@@ -139,17 +197,28 @@ fn t30_a_collector_hears_of_both_legs_under_one_name() {
             rest = after;
         }
     }
-    assert_eq!(names, BTreeSet::from([record.text("call_id_a").to_owned()]), "{said}");
+    assert_eq!(
+        names,
+        BTreeSet::from([record.text("call_id_a").to_owned()]),
+        "{said}"
+    );
     assert!(said.contains(record.text("call_id_b")), "{said}");
     let output = node.banyan(["trace", record.text("id")]);
     assert!(String::from_utf8_lossy(&output.stderr).contains("no node keeps SIP messages"));
 }
 
 fn call(node: &Node) {
-    let (target, office, carrier) =
-        (node.sip().to_string(), caller(node).to_string(), callee(node).to_string());
-    let mut words = vec!["load", "--target", &target, "--listen", &office, "--callee", &carrier];
-    words.extend(["--calls", "1", "--rate", "1", "--hold", "0.2", "--to", FAR_NUMBER, "-o", "json"]);
+    let (target, office, carrier) = (
+        node.sip().to_string(),
+        caller(node).to_string(),
+        callee(node).to_string(),
+    );
+    let mut words = vec![
+        "load", "--target", &target, "--listen", &office, "--callee", &carrier,
+    ];
+    words.extend([
+        "--calls", "1", "--rate", "1", "--hold", "0.2", "--to", FAR_NUMBER, "-o", "json",
+    ]);
     // The exit code only shows whether the call was answered; the CDR has the details.
     drop(node.banyan(words));
 }
@@ -158,16 +227,24 @@ fn call(node: &Node) {
 #[test]
 fn t30_ex31_a_refused_call_shows_what_was_said_and_why() {
     let mut node = Node::with_resources(|node| {
-        office_and_carrier(node, Transport::Udp, 10) + "\n[trunk.destinations]\ndeny_prefixes = [\"+49\"]\n"
+        office_and_carrier(node, Transport::Udp, 10)
+            + "\n[trunk.destinations]\ndeny_prefixes = [\"+49\"]\n"
     });
     call(&node);
     let record = node.settle(1).remove(0);
     let trace = |node: &Node, words: &[&str]| {
         let output = node.banyan(["trace"].iter().chain(words));
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        (output.status.code(), text(&output.stdout), text(&output.stderr))
+        (
+            output.status.code(),
+            text(&output.stdout),
+            text(&output.stderr),
+        )
     };
-    let (id, call_id) = (record.text("id").to_owned(), record.text("call_id_a").to_owned());
+    let (id, call_id) = (
+        record.text("id").to_owned(),
+        record.text("call_id_a").to_owned(),
+    );
     let status = record.0["sip_status"].to_string();
     let (code, ladder, words) = trace(&node, &[&id]);
     assert!(
@@ -175,23 +252,39 @@ fn t30_ex31_a_refused_call_shows_what_was_said_and_why() {
         "{ladder}{words}"
     );
     assert!(ladder.contains("deny_prefixes"), "the reason\n{ladder}");
-    assert_eq!(trace(&node, &[&call_id]).1, ladder, "the Call-ID leads there too");
+    assert_eq!(
+        trace(&node, &[&call_id]).1,
+        ladder,
+        "the Call-ID leads there too"
+    );
     let (_, document, _) = trace(&node, &[&id, "-o", "json"]);
     let document: Value = serde_json::from_str(&document).expect("JSON");
     assert_eq!(document["messages"][0]["method"], "INVITE");
     let (code, _, words) = trace(&node, &[&id, "--sound", "--file", "sound.pcapng"]);
-    assert!(code == Some(1) && words.contains("set `sound_bytes` in [trace]"), "{words}");
+    assert!(
+        code == Some(1) && words.contains("set `sound_bytes` in [trace]"),
+        "{words}"
+    );
 
     let (code, _, words) = trace(&node, &["0000010000abcdef"]);
-    assert!(code == Some(1) && words.contains("no message of a call 0000010000abcdef is kept"), "{words}");
+    assert!(
+        code == Some(1) && words.contains("no message of a call 0000010000abcdef is kept"),
+        "{words}"
+    );
     node.write_node_file(&(node.default_node_file() + "\n[trace]\nbytes = 0\n"));
     node.stop();
     node.start();
     call(&node);
     node.settle(2);
     let (code, _, words) = trace(&node, &[&id]);
-    assert!(code == Some(1) && words.contains("no node keeps SIP messages"), "{words}");
-    assert!(words.contains("its record says that it ended at"), "{words}");
+    assert!(
+        code == Some(1) && words.contains("no node keeps SIP messages"),
+        "{words}"
+    );
+    assert!(
+        words.contains("its record says that it ended at"),
+        "{words}"
+    );
 }
 
 /// The calls of a chosen trunk are on disk: memory may forget them, and the process may end.
@@ -200,7 +293,10 @@ fn t30_a_trace_on_disk_outlives_memory_and_process() {
     let mut node = Node::new();
     let chosen = |node: &Node| {
         let resources = office_and_carrier(node, Transport::Udp, 1_000);
-        resources.replace("name = \"office\"\n", "name = \"office\"\ntrace = \"disk\"\n")
+        resources.replace(
+            "name = \"office\"\n",
+            "name = \"office\"\ntrace = \"disk\"\n",
+        )
     };
     node.start();
     node.apply(&office_and_carrier(&node, Transport::Udp, 1_000));
@@ -208,31 +304,54 @@ fn t30_a_trace_on_disk_outlives_memory_and_process() {
     let forgotten = node.settle(1).remove(0);
     node.apply(&chosen(&node));
     call(&node);
-    let record = node.settle(2).into_iter().find(|it| it.text("id") != forgotten.text("id"));
+    let record = node
+        .settle(2)
+        .into_iter()
+        .find(|it| it.text("id") != forgotten.text("id"));
     let record = record.expect("the second call has a record");
     assert!(record.answered(), "{}", record.0);
     let trace = |node: &Node, name: &str| {
         let output = node.banyan(["trace", name]);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        (output.status.code(), text(&output.stdout), text(&output.stderr))
+        (
+            output.status.code(),
+            text(&output.stdout),
+            text(&output.stderr),
+        )
     };
     let (_, before, words) = trace(&node, record.text("id"));
-    assert!(before.matches("INVITE (SDP)").count() == 2 && before.contains("BYE"), "{before}{words}");
+    assert!(
+        before.matches("INVITE (SDP)").count() == 2 && before.contains("BYE"),
+        "{before}{words}"
+    );
     assert!(node.metric("banyan_trace_files_bytes") > Some(1_000.0));
     assert_eq!(node.metric("banyan_trace_messages_lost_total"), Some(0.0));
     node.stop();
     node.start();
-    assert_eq!(trace(&node, record.text("id")), (Some(0), before.clone(), words));
+    assert_eq!(
+        trace(&node, record.text("id")),
+        (Some(0), before.clone(), words)
+    );
     assert_eq!(trace(&node, record.text("call_id_b")).1, before);
-    assert_eq!(trace(&node, FAR_NUMBER).1, before, "a number leads there too");
+    assert_eq!(
+        trace(&node, FAR_NUMBER).1,
+        before,
+        "a number leads there too"
+    );
     let (code, _, words) = trace(&node, forgotten.text("id"));
-    assert!(code == Some(1) && words.contains("no message of a call"), "{words}");
+    assert!(
+        code == Some(1) && words.contains("no message of a call"),
+        "{words}"
+    );
     // Nor does it need memory.
     node.write_node_file(&(node.default_node_file() + "\n[trace]\nbytes = 0\n"));
     node.stop();
     node.start();
     assert_eq!(trace(&node, record.text("id")).1, before);
-    let file = fs::read_dir(node.data_dir().join("traces")).expect("it is there").flatten().next();
+    let file = fs::read_dir(node.data_dir().join("traces"))
+        .expect("it is there")
+        .flatten()
+        .next();
     let bytes = fs::read(file.expect("there is one").path()).expect("it can be read");
     assert!(!String::from_utf8_lossy(&bytes).contains("canary"));
 }
@@ -244,7 +363,10 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
     small_disk::start(&mut node, "400m");
     node.wait_ready();
     let resources = office_and_carrier(&node, Transport::Udp, 1_000);
-    node.apply(&resources.replace("name = \"office\"\n", "name = \"office\"\ntrace = \"disk\"\n"));
+    node.apply(&resources.replace(
+        "name = \"office\"\n",
+        "name = \"office\"\ntrace = \"disk\"\n",
+    ));
     // Between a tenth and a 32nd of it.
     small_disk::fill_but(&node, 27 << 20);
     let level = |level: f64| {
@@ -255,13 +377,23 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
     level(1.0);
     call(&node);
     assert!(node.settle(1)[0].answered());
-    wait::until("the log says so", || node.log().contains("SIP messages of chosen trunks are lost"));
+    wait::until("the log says so", || {
+        node.log()
+            .contains("SIP messages of chosen trunks are lost")
+    });
     assert!(node.metric("banyan_trace_messages_lost_total") > Some(0.0));
     small_disk::empty(&node);
     level(0.0);
     call(&node);
     let records = node.settle(2);
     assert!(records.iter().all(Record::answered));
-    wait::until("they are written again", || node.log().contains("written to the disk again"));
-    assert_eq!(node.log().matches("SIP messages of chosen trunks are lost").count(), 1);
+    wait::until("they are written again", || {
+        node.log().contains("written to the disk again")
+    });
+    assert_eq!(
+        node.log()
+            .matches("SIP messages of chosen trunks are lost")
+            .count(),
+        1
+    );
 }

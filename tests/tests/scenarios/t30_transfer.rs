@@ -52,12 +52,23 @@ fn transfers(transferor: Stack, others: Stack) {
 fn t30_the_command_transfers_a_call_and_trace_shows_all_legs() {
     let node = Node::with_resources(resources);
     let [mut agent, mut customer, mut target] = telephones(&node, [Stack::Sofia; 3]);
-    connect(&mut customer, &mut agent, &format!("<sip:{}@{}>", NUMBERS[0], node.sip()));
+    connect(
+        &mut customer,
+        &mut agent,
+        &format!("<sip:{}@{}>", NUMBERS[0], node.sip()),
+    );
     let id = node.calls().unwrap()[0]["id"].as_str().unwrap().to_owned();
 
     let refused = node.banyan(["call", "transfer", &id, "--to", "+31209999999"]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("can't call +31209999999"), "{refused:?}");
-    assert!(node.banyan(["call", "transfer", &id, "--to", NUMBERS[2]]).status.success());
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("can't call +31209999999"),
+        "{refused:?}"
+    );
+    assert!(
+        node.banyan(["call", "transfer", &id, "--to", NUMBERS[2]])
+            .status
+            .success()
+    );
     agent.console.expect_output("disconnected");
     target.console.expect_output("confirmed");
     assert_two_way_audio(&mut customer, &mut target);
@@ -65,27 +76,50 @@ fn t30_the_command_transfers_a_call_and_trace_shows_all_legs() {
     assert_linked(&node, 2);
 
     let trace = String::from_utf8(node.banyan(["trace", &id]).stdout).unwrap();
-    assert!((0..3).all(|place| trace.contains(&address(&node, place).to_string())), "{trace}");
+    assert!(
+        (0..3).all(|place| trace.contains(&address(&node, place).to_string())),
+        "{trace}"
+    );
 }
 
 #[test]
 fn t30_the_transferee_hears_the_ringing_tone() {
     let node = Node::with_resources(resources);
     let [mut agent, mut customer] = [0, 1].map(|place| {
-        Telephone::start(Stack::Sofia, node.dir(), address(&node, place), 1_100.0, NUMBERS[place], None)
+        Telephone::start(
+            Stack::Sofia,
+            node.dir(),
+            address(&node, place),
+            1_100.0,
+            NUMBERS[place],
+            None,
+        )
     });
     let _silent_target = UdpSocket::bind(address(&node, 2)).unwrap();
-    customer.console.order(&format!("call <sip:{}@{}>", NUMBERS[0], node.sip()));
+    customer
+        .console
+        .order(&format!("call <sip:{}@{}>", NUMBERS[0], node.sip()));
     agent.console.expect_output("confirmed");
     customer.record();
-    agent.console.order(&format!("transfer <sip:{}@{}>", NUMBERS[2], node.sip()));
+    agent
+        .console
+        .order(&format!("transfer <sip:{}@{}>", NUMBERS[2], node.sip()));
     // ETSI TR 101 041-2: 425 Hz.
-    wait::until("the ringing tone", || tone::tenths_heard(&customer.heard(), 425.0) >= 5);
+    wait::until("the ringing tone", || {
+        tone::tenths_heard(&customer.heard(), 425.0) >= 5
+    });
 }
 
 fn telephones(node: &Node, stacks: [Stack; 3]) -> [Telephone; 3] {
     [(0, 440.0), (1, 1_100.0), (2, 700.0)].map(|(place, hertz)| {
-        Telephone::start(stacks[place], node.dir(), address(node, place), hertz, NUMBERS[place], None)
+        Telephone::start(
+            stacks[place],
+            node.dir(),
+            address(node, place),
+            hertz,
+            NUMBERS[place],
+            None,
+        )
     })
 }
 
@@ -99,9 +133,16 @@ fn connect(caller: &mut Telephone, callee: &mut Telephone, to: &str) {
 /// There are so many answered calls, and of the last two, that to the target names the other.
 fn assert_linked(node: &Node, count: usize) {
     let records = node.settle(count);
-    assert!(records.len() == count && records.iter().all(|record| record.answered()), "{records:?}");
-    let [first, second] =
-        [0, 2].map(|place| records.iter().rfind(|it| it.text("to") == NUMBERS[place]).expect("a record"));
+    assert!(
+        records.len() == count && records.iter().all(|record| record.answered()),
+        "{records:?}"
+    );
+    let [first, second] = [0, 2].map(|place| {
+        records
+            .iter()
+            .rfind(|it| it.text("to") == NUMBERS[place])
+            .expect("a record")
+    });
     assert_eq!(second.text("linked_id"), first.text("id"));
 }
 
@@ -112,8 +153,11 @@ fn address(node: &Node, place: usize) -> SocketAddr {
 fn resources(node: &Node) -> String {
     let trunk = |place: usize| {
         let (number, at) = (NUMBERS[place], address(node, place));
-        let refer =
-            if place == 0 { "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'UPDATE', 'REFER']" } else { "" };
+        let refer = if place == 0 {
+            "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'UPDATE', 'REFER']"
+        } else {
+            ""
+        };
         format!(
             "[[trunk]]\nname = 't{place}'\naccess.networks = ['{}/32']\ndelivery.targets = ['sip:{at}']\n{refer}\n\
              [[number]]\ne164 = '{number}'\ntrunk = 't{place}'\n",

@@ -34,7 +34,11 @@ fn scene() -> Scene {
     let (office, stranger) = (node.place().address(2), node.place().address(9));
     node.start();
     node.apply(&house(office));
-    Scene { node, office, stranger }
+    Scene {
+        node,
+        office,
+        stranger,
+    }
 }
 
 impl Scene {
@@ -43,13 +47,21 @@ impl Scene {
         let (sip, source) = (self.node.sip(), source.to_string());
         let port = sip.port().to_string();
         let mut command = Command::new("timeout");
-        command.args(["30", tool, "-b", &source, "-x", &source, "-P", "5099", "-p", &port]);
+        command.args([
+            "30", tool, "-b", &source, "-x", &source, "-P", "5099", "-p", &port,
+        ]);
         command.args(arguments).arg(sip.ip().to_string());
         // Its sessions go to the home directory.
-        command.env("HOME", self.node.dir()).current_dir(self.node.dir()).stdin(Stdio::null());
-        let output =
-            command.output().expect("sipvicious starts; install it with `apt-get install sipvicious`");
-        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat()
+        command
+            .env("HOME", self.node.dir())
+            .current_dir(self.node.dir())
+            .stdin(Stdio::null());
+        let output = command
+            .output()
+            .expect("sipvicious starts; install it with `apt-get install sipvicious`");
+        [output.stdout, output.stderr]
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+            .concat()
     }
 
     fn list(&self, name: &str, words: impl Iterator<Item = String>) -> String {
@@ -67,7 +79,13 @@ fn t40_svmap_finds_nothing() {
     let is_found = |said: &str| said.contains(&scene.node.sip().to_string());
     let said = scene.run("svmap", scene.stranger, &[]);
     assert!(is_found(&said) && said.contains("unknown"), "{said}");
-    assert!(scene.node.banyan(["delete", "trunk", "homes"]).status.success());
+    assert!(
+        scene
+            .node
+            .banyan(["delete", "trunk", "homes"])
+            .status
+            .success()
+    );
     let said = scene.run("svmap", scene.stranger, &[]);
     assert!(!is_found(&said) && said.contains("found nothing"), "{said}");
     let said = scene.run("svmap", scene.office, &[]);
@@ -78,11 +96,24 @@ fn t40_svmap_finds_nothing() {
 #[test]
 fn t40_svwar_tells_nobody_from_somebody() {
     let scene = scene();
-    let names = scene.list("names", ["alice", "bob", "carol", "100", "101"].map(String::from).into_iter());
+    let names = scene.list(
+        "names",
+        ["alice", "bob", "carol", "100", "101"]
+            .map(String::from)
+            .into_iter(),
+    );
     for method in ["REGISTER", "INVITE", "OPTIONS"] {
-        let said = scene.run("svwar", scene.stranger, &["-m", method, "-d", &names, "--force"]);
+        let said = scene.run(
+            "svwar",
+            scene.stranger,
+            &["-m", method, "-d", &names, "--force"],
+        );
         let rows: Vec<&str> = said.lines().filter(|line| line.starts_with('|')).collect();
-        let of = |name: &str| rows.iter().find(|row| row.contains(name)).map(|row| row.replace(name, ""));
+        let of = |name: &str| {
+            rows.iter()
+                .find(|row| row.contains(name))
+                .map(|row| row.replace(name, ""))
+        };
         assert_eq!(of("alice"), of("carol"), "{method}: {said}");
     }
 }
@@ -91,10 +122,19 @@ fn t40_svwar_tells_nobody_from_somebody() {
 #[test]
 fn t40_svcrack_guesses_no_further_than_the_ban() {
     let scene = scene();
-    let words = (0..200).map(|i| if i == 150 { PASSWORD.to_owned() } else { format!("guess{i}") });
+    let words = (0..200).map(|i| {
+        if i == 150 {
+            PASSWORD.to_owned()
+        } else {
+            format!("guess{i}")
+        }
+    });
     let words = scene.list("words", words);
-    let said =
-        scene.run("svcrack", scene.stranger, &["-u", "alice", "-d", &words, "--domain", "banyan.test"]);
+    let said = scene.run(
+        "svcrack",
+        scene.stranger,
+        &["-u", "alice", "-d", &words, "--domain", "banyan.test"],
+    );
     assert!(!said.contains(PASSWORD), "{said}");
     let metric = |name: &str| scene.node.metric(name).unwrap_or_default();
     let wrong = metric("banyan_wrong_credentials_total");
@@ -112,6 +152,16 @@ fn t40_svcrack_guesses_no_further_than_the_ban() {
     .options(&["-au", "alice", "-ap", PASSWORD])
     .start();
     assert_eq!(telephone.finish().successful, 1, "{}", telephone.errors());
-    assert!(scene.node.get("registrations", &[]).iter().any(|it| it["name"] == "alice"));
-    assert!(!scene.node.log().contains(PASSWORD), "{}", scene.node.log_tail());
+    assert!(
+        scene
+            .node
+            .get("registrations", &[])
+            .iter()
+            .any(|it| it["name"] == "alice")
+    );
+    assert!(
+        !scene.node.log().contains(PASSWORD),
+        "{}",
+        scene.node.log_tail()
+    );
 }

@@ -14,7 +14,10 @@ fn t50_a_backup_is_restored_without_its_key_and_names_the_passwords_to_set_again
         )
     });
     let backup = node.banyan(["backup", "backup"]);
-    assert!(String::from_utf8_lossy(&backup.stderr).contains("secret.key"), "{backup:?}");
+    assert!(
+        String::from_utf8_lossy(&backup.stderr).contains("secret.key"),
+        "{backup:?}"
+    );
     let key = fs::read(node.data_dir().join("secret.key")).expect("the key is where the note says");
     for has_key in [false, true] {
         node.kill();
@@ -25,8 +28,15 @@ fn t50_a_backup_is_restored_without_its_key_and_names_the_passwords_to_set_again
         }
         node.start();
         let restore = node.banyan(["restore", "backup"]);
-        let warns = String::from_utf8_lossy(&restore.stderr).contains("gateway carrier: its password");
+        let warns =
+            String::from_utf8_lossy(&restore.stderr).contains("gateway carrier: its password");
         assert!(restore.status.success() && warns != has_key, "{restore:?}");
-        assert_eq!((node.get("tenants", &[]).len(), node.get("gateways", &[]).len()), (1, 1));
+        assert_eq!(
+            (
+                node.get("tenants", &[]).len(),
+                node.get("gateways", &[]).len()
+            ),
+            (1, 1)
+        );
     }
 }

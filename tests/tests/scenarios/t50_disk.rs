@@ -18,7 +18,10 @@ fn t50_a_disk_that_is_full_at_the_start_is_one_sentence_and_exit_1() {
     let status = node.wait_end();
     let log = node.log();
     assert_eq!(status.and_then(|status| status.code()), Some(1), "{log}");
-    assert!(log.to_lowercase().contains("space"), "the sentence says what is missing: {log}");
+    assert!(
+        log.to_lowercase().contains("space"),
+        "the sentence says what is missing: {log}"
+    );
     assert!(!log.contains("panicked"), "{log}");
 }
 
@@ -40,11 +43,18 @@ fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_but_no_promise() {
         }
     }
     let log = node.log();
-    assert!(noticed, "40,000 calls on a full disk and still ready; the log ends:\n{}", node.log_tail());
+    assert!(
+        noticed,
+        "40,000 calls on a full disk and still ready; the log ends:\n{}",
+        node.log_tail()
+    );
     assert!(!log.contains("panicked"), "{log}");
     if let Some(status) = node.ended() {
         assert_ne!(status.code(), Some(0), "{log}");
-        assert!(log.to_lowercase().contains("space"), "the sentence says what is missing: {log}");
+        assert!(
+            log.to_lowercase().contains("space"),
+            "the sentence says what is missing: {log}"
+        );
     }
 }
 
@@ -56,7 +66,10 @@ fn t50_a_log_torn_at_any_byte_of_its_end_is_cut_and_carried_on() {
     let before = records(&mut node);
     node.kill();
     let (path, bytes) = last_segment(&node.data_dir());
-    let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
+    let end = bytes
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |at| at + 1);
     let mut rng = Rng::from_u64(7);
     for _ in 0..tests::length(8, 100) {
         // Anywhere in the last pages: in a header, in an entry, between two.
@@ -66,7 +79,12 @@ fn t50_a_log_torn_at_any_byte_of_its_end_is_cut_and_carried_on() {
         fs::write(&path, &torn).expect("the segment is writable");
         node.start();
         let after = records(&mut node);
-        assert!(after.len() <= before.len(), "cut at {cut}: {} records of {}", after.len(), before.len());
+        assert!(
+            after.len() <= before.len(),
+            "cut at {cut}: {} records of {}",
+            after.len(),
+            before.len()
+        );
         assert_distinct(&after);
         node.kill();
     }
@@ -78,7 +96,10 @@ fn t50_a_log_damaged_in_its_middle_is_never_a_panic() {
     load(&node, "whole", 100, 200);
     node.kill();
     let (path, bytes) = last_segment(&node.data_dir());
-    let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
+    let end = bytes
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |at| at + 1);
     let mut rng = Rng::from_u64(11);
     for _ in 0..tests::length(8, 100) {
         let at = usize::try_from(rng.below(end as u64)).unwrap_or(0);
@@ -97,7 +118,11 @@ fn t50_a_log_damaged_in_its_middle_is_never_a_panic() {
         match ended {
             Some(Some(status)) => assert_eq!(status.code(), Some(1), "byte {at}: {log}"),
             Some(None) => {}
-            None => assert!(ended.is_some(), "byte {at}: neither ready nor ended; {}", node.log_tail()),
+            None => assert!(
+                ended.is_some(),
+                "byte {at}: neither ready nor ended; {}",
+                node.log_tail()
+            ),
         }
         node.kill();
     }
@@ -123,23 +148,34 @@ fn records(node: &mut Node) -> Vec<Record> {
 }
 
 fn assert_distinct(records: &[Record]) {
-    let ids: std::collections::BTreeSet<_> = records.iter().map(|record| record.text("id")).collect();
+    let ids: std::collections::BTreeSet<_> =
+        records.iter().map(|record| record.text("id")).collect();
     assert_eq!(ids.len(), records.len(), "ids of records are distinct");
 }
 
 /// The newest segment of the log: its path and its bytes.
 fn last_segment(data: &Path) -> (PathBuf, Vec<u8>) {
-    let segments = walk(data).into_iter().filter(|path| path.extension().is_some_and(|kind| kind == "seg"));
+    let segments = walk(data)
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|kind| kind == "seg"));
     let written = segments.filter_map(|path| {
         let bytes = fs::read(&path).ok()?;
         bytes.iter().any(|byte| *byte != 0).then_some((path, bytes))
     });
-    written.max_by(|a, b| a.0.cmp(&b.0)).expect("the data directory holds a segment")
+    written
+        .max_by(|a, b| a.0.cmp(&b.0))
+        .expect("the data directory holds a segment")
 }
 
 fn walk(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries
-        .flat_map(|entry| if entry.path().is_dir() { walk(&entry.path()) } else { vec![entry.path()] })
+        .flat_map(|entry| {
+            if entry.path().is_dir() {
+                walk(&entry.path())
+            } else {
+                vec![entry.path()]
+            }
+        })
         .collect()
 }

@@ -49,7 +49,10 @@ fn t50_a_limit_of_thirty_is_never_thirty_one_and_leaks_nothing() {
             && progress.answered.load(Ordering::Relaxed) > 500
     });
     progress.stop.store(true, Ordering::Relaxed);
-    let report = load.join().expect("the load ends").expect("the load can be made");
+    let report = load
+        .join()
+        .expect("the load ends")
+        .expect("the load can be made");
     println!("{report:?}\nat most {up_max} slots seen at once");
     assert!(up_max <= LIMIT, "{up_max} slots at once");
     assert!(up_max >= LIMIT - 2, "the load reached the limit: {up_max}");
@@ -58,8 +61,14 @@ fn t50_a_limit_of_thirty_is_never_thirty_one_and_leaks_nothing() {
     let calls = usize::try_from(report.placed).expect("a small number");
     let records = node.settle(calls);
     assert_records(&records, calls);
-    let refused = records.iter().filter(|it| it.text("reason").starts_with("limits.concurrent:")).count();
-    assert_eq!(node.metric("banyan_refused_calls_total"), Some(refused as f64));
+    let refused = records
+        .iter()
+        .filter(|it| it.text("reason").starts_with("limits.concurrent:"))
+        .count();
+    assert_eq!(
+        node.metric("banyan_refused_calls_total"),
+        Some(refused as f64)
+    );
     exactly_the_limit_is_free(&node);
     assert!(!node.log().contains("panicked"), "{}", node.log_tail());
 }
@@ -80,12 +89,20 @@ fn drifting() -> Mix {
 
 fn to_carrier(node: &Node) -> LoadArgs {
     let (caller, callee) = (caller(node), callee(node));
-    LoadArgs { callee_listen: Some(callee), to: FAR_NUMBER.to_owned(), ..LoadArgs::new(node.sip(), caller) }
+    LoadArgs {
+        callee_listen: Some(callee),
+        to: FAR_NUMBER.to_owned(),
+        ..LoadArgs::new(node.sip(), caller)
+    }
 }
 
 /// The limit refuses calls only with 503; any other failure is a defect.
 fn assert_only_refusals_failed(report: &Report) {
-    let other: Vec<_> = report.failed.iter().filter(|(reason, _)| *reason != "503").collect();
+    let other: Vec<_> = report
+        .failed
+        .iter()
+        .filter(|(reason, _)| *reason != "503")
+        .collect();
     assert!(other.is_empty(), "{other:?}");
     let refused = report.failed.get("503").copied().unwrap_or(0);
     assert!(
@@ -99,31 +116,62 @@ fn assert_records(records: &[Record], calls: usize) {
     assert_eq!(records.len(), calls, "one record a call, refused ones too");
     let ids: BTreeSet<_> = records.iter().map(|record| record.text("id")).collect();
     assert_eq!(ids.len(), calls, "no record twice");
-    let (refused, admitted): (Vec<_>, Vec<_>) = records.iter().partition(|record| record.status() == 503);
-    let admitted: Vec<_> = admitted.iter().map(|call| (call.seq(), call.time_ms("started_at"))).collect();
+    let (refused, admitted): (Vec<_>, Vec<_>) =
+        records.iter().partition(|record| record.status() == 503);
+    let admitted: Vec<_> = admitted
+        .iter()
+        .map(|call| (call.seq(), call.time_ms("started_at")))
+        .collect();
     for refusal in &refused {
         let refused_seq = refusal.seq();
         // A call held a slot if it began no later than the refused one, and its end is later in the log.
-        let at = refusal.time_ms("started_at").expect("a record has its times");
-        let starts = admitted.iter().filter(|(seq, _)| *seq > refused_seq).map(|(_, start)| *start);
+        let at = refusal
+            .time_ms("started_at")
+            .expect("a record has its times");
+        let starts = admitted
+            .iter()
+            .filter(|(seq, _)| *seq > refused_seq)
+            .map(|(_, start)| *start);
         let up = starts.clone().filter(|start| *start <= Some(at)).count();
-        assert!(up >= LIMIT, "refused at {} with {up} calls up: {}", refusal.text("started_at"), refusal.0);
+        assert!(
+            up >= LIMIT,
+            "refused at {} with {up} calls up: {}",
+            refusal.text("started_at"),
+            refusal.0
+        );
         // Within one millisecond the order is unknown.
         let earlier = starts.filter(|start| *start < Some(at)).count();
-        assert!(earlier <= LIMIT, "{earlier} calls were up at {}", refusal.text("started_at"));
+        assert!(
+            earlier <= LIMIT,
+            "{earlier} calls were up at {}",
+            refusal.text("started_at")
+        );
     }
 }
 
 /// Checks that no slot leaked: thirty concurrent calls are admitted, and a thirty-first is not.
 fn exactly_the_limit_is_free(node: &Node) {
-    let calls = HeldCalls::start(LoadArgs { calls: 31, rate: 100.0, ..to_carrier(node) });
+    let calls = HeldCalls::start(LoadArgs {
+        calls: 31,
+        rate: 100.0,
+        ..to_carrier(node)
+    });
     calls.await_final_responses(31);
     let report = calls.hang_up();
-    assert_eq!((report.answered, report.failed.get("503")), (30, Some(&1)), "{report:?}");
+    assert_eq!(
+        (report.answered, report.failed.get("503")),
+        (30, Some(&1)),
+        "{report:?}"
+    );
     node.settle(0);
 }
 
 fn slots_of_office(calls: &[Value]) -> usize {
-    let slots = calls.iter().filter_map(|call| call.get("slots")?.as_array());
-    slots.flatten().filter(|slot| slot["scope"] == "trunk" && slot["name"] == "office").count()
+    let slots = calls
+        .iter()
+        .filter_map(|call| call.get("slots")?.as_array());
+    slots
+        .flatten()
+        .filter(|slot| slot["scope"] == "trunk" && slot["name"] == "office")
+        .count()
 }

@@ -20,20 +20,28 @@ const TAKES_NO_MORE: &str = "the disk takes no more";
 
 /// The status and body of `/readyz`.
 fn readiness(node: &Node) -> (u16, String) {
-    http::get(node.http(), "/readyz").map(|it| (it.status, it.body)).unwrap_or_default()
+    http::get(node.http(), "/readyz")
+        .map(|it| (it.status, it.body))
+        .unwrap_or_default()
 }
 
 /// Asserts that `/readyz` reports `ready` and that new calls are refused with `reason`.
 fn assert_refuses(node: &Node, pbx: &UdpSocket, ready: &str, reason: &str) {
-    wait::until(ready, || readiness(node) == (503, format!("not ready: {ready}\n")));
+    wait::until(ready, || {
+        readiness(node) == (503, format!("not ready: {ready}\n"))
+    });
     let answer = answer_to_an_invite(pbx, node.sip());
     assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
-    assert!(answer.contains(reason) && answer.contains("\r\nRetry-After: "), "{answer}");
+    assert!(
+        answer.contains(reason) && answer.contains("\r\nRetry-After: "),
+        "{answer}"
+    );
 }
 
 /// The level of a system resource, from the metrics.
 fn level(node: &Node, supply: &str) -> f64 {
-    node.metric(&format!("banyan_supply_level{{of=\"{supply}\"}}")).unwrap_or(-1.0)
+    node.metric(&format!("banyan_supply_level{{of=\"{supply}\"}}"))
+        .unwrap_or(-1.0)
 }
 
 #[test]
@@ -52,7 +60,11 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     // A warning comes first, while calls are still taken.
     small_disk::fill_but(&node, DISK / 16);
     wait::until("the disk is low", || level(&node, "disk") == 1.0);
-    assert!(node.ready() && node.log().contains("little is left"), "{}", node.log_tail());
+    assert!(
+        node.ready() && node.log().contains("little is left"),
+        "{}",
+        node.log_tail()
+    );
     small_disk::fill(&node);
     assert_refuses(&node, &caller, TAKES_NO_MORE, TAKES_NO_MORE);
     small_disk::empty(&node);
@@ -69,21 +81,30 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     node.wait_ready();
 
     let little = shortage::memory(&node, 8 << 20);
-    assert_refuses(&node, &caller, "memory is nearly gone", "memory is nearly gone");
+    assert_refuses(
+        &node,
+        &caller,
+        "memory is nearly gone",
+        "memory is nearly gone",
+    );
     drop(little);
     node.wait_ready();
 
     // An hour forth, and two back.
     for (count, seconds) in [(1.0, 3_600), (2.0, -3_600)] {
         clock.turn(seconds);
-        wait::until("the jump is seen", || node.metric("banyan_clock_jumps_total") >= Some(count));
+        wait::until("the jump is seen", || {
+            node.metric("banyan_clock_jumps_total") >= Some(count)
+        });
         assert!(node.ready());
     }
     let process = node.process().expect("it runs");
     process.pause();
     wait::pass(Duration::from_secs(3));
     process.signal(Signal::CONT);
-    wait::until("it is seen", || node.metric("banyan_stood_still_total") >= Some(1.0));
+    wait::until("it is seen", || {
+        node.metric("banyan_stood_still_total") >= Some(1.0)
+    });
 
     let held_s_min = answered.elapsed().as_secs_f64() - 1.0;
     let report = calls.hang_up();
@@ -124,7 +145,11 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     small_disk::damage(&node);
     invite(&other, node.sip(), NOBODY);
     assert_refuses(&node, &caller, "the disk is read-only", TAKES_NO_MORE);
-    assert!(node.calls().is_some_and(|calls| calls.len() >= 5), "they go on: {}", node.log_tail());
+    assert!(
+        node.calls().is_some_and(|calls| calls.len() >= 5),
+        "they go on: {}",
+        node.log_tail()
+    );
 }
 
 /// Each response is far longer than its request. Unread data fills the kernel's buffer first, then the node's.
@@ -133,11 +158,17 @@ fn t50_a_client_of_the_api_that_does_not_read_loses_its_connection() {
     let mut node = Node::new();
     node.start();
     let mut client = TcpStream::connect(node.http()).expect("the node listens");
-    client.set_nonblocking(true).expect("the kernel can do that");
+    client
+        .set_nonblocking(true)
+        .expect("the kernel can do that");
     let question = format!("GET /metrics HTTP/1.1\r\nHost: {}\r\n\r\n", node.http());
     ask_until_it_ends(&mut client, &question);
     assert!(node.ready(), "{}", node.log_tail());
-    assert!(node.resident_kib() < 256 << 10, "{} KiB", node.resident_kib());
+    assert!(
+        node.resident_kib() < 256 << 10,
+        "{} KiB",
+        node.resident_kib()
+    );
 }
 
 /// Sends requests without reading. The node first stops reading them, then closes the connection.
@@ -172,7 +203,9 @@ mod timed {
         net::bind(&socket, &SocketAddr::new(pbx.ip(), 0)).expect("the PBX's address");
         net::connect(&socket, &node.sip()).expect("the node listens");
         let mut client = TcpStream::from(socket);
-        client.set_nonblocking(true).expect("the kernel can do that");
+        client
+            .set_nonblocking(true)
+            .expect("the kernel can do that");
         let (from, to) = (client.local_addr().expect("it is bound"), node.sip());
         let question = format!(
             "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/TCP {from};branch=z9hG4bKhangs\r\nMax-Forwards: 70\r\n\
@@ -187,6 +220,10 @@ mod timed {
             (&20.into(), &serde_json::json!({})),
             "{figures}"
         );
-        assert!(node.resident_kib() < 256 << 10, "{} KiB", node.resident_kib());
+        assert!(
+            node.resident_kib() < 256 << 10,
+            "{} KiB",
+            node.resident_kib()
+        );
     }
 }

@@ -25,8 +25,10 @@ const PLACED: &str = "00000122c529e7a2";
 const PLACED_TARGET: &str = "00000122c529e7a3";
 /// The call that occupies the only channel of the trunk `desks`, and the two callers who wait for it.
 const SERVED: &str = "00000122c529e7ab";
-const QUEUED: [(&str, &str); 2] =
-    [("00000122c529e7ac", "+31612349991"), ("00000122c529e7ad", "+31612349992")];
+const QUEUED: [(&str, &str); 2] = [
+    ("00000122c529e7ac", "+31612349991"),
+    ("00000122c529e7ad", "+31612349992"),
+];
 
 #[test]
 fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
@@ -36,7 +38,11 @@ fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
     let node = &sample.nodes[0];
 
     let legs = &sample.expected["more"]["up"]["Transferring"];
-    let text = |pointer: &str| legs.pointer(pointer).and_then(Value::as_str).expect("it was recorded");
+    let text = |pointer: &str| {
+        legs.pointer(pointer)
+            .and_then(Value::as_str)
+            .expect("it was recorded")
+    };
     carrier.answer(text("/far/asked/0"), text("/far/local"));
     carrier.receive("ACK ", &[text("/far/call_id")]);
     let call_id = text("/transferor/call_id");
@@ -45,7 +51,13 @@ fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
 
     hang_up(node, TRANSFERRED);
     let events = await_cdr(node, TRANSFERRED)["events"].clone();
-    assert!(events.as_array().expect("a list").contains(&json!("transferred")), "{events}");
+    assert!(
+        events
+            .as_array()
+            .expect("a list")
+            .contains(&json!("transferred")),
+        "{events}"
+    );
     let target = await_cdr(node, TRANSFER_TARGET);
     assert_eq!(target["linked_id"], TRANSFERRED);
     assert_eq!(target["canonical_number"], "+33612340010");
@@ -60,16 +72,29 @@ fn t50_a_placed_call_of_the_fourth_release_keeps_its_key_and_both_parties() {
     let sample = open(&[PLACED, PLACED_TARGET]);
     let node = &sample.nodes[0];
 
-    let order = json!({ "trunk": "clinic", "from": format!("sip:agent@{CLINIC}"), "to": "+33612340004" });
+    let order =
+        json!({ "trunk": "clinic", "from": format!("sip:agent@{CLINIC}"), "to": "+33612340004" });
     let headers = "Content-Type: application/json\r\nIdempotency-Key: sample-key\r\n";
-    let repeated = http::request_with(node.http(), "POST", "/v1/calls", headers, &order.to_string());
+    let repeated = http::request_with(
+        node.http(),
+        "POST",
+        "/v1/calls",
+        headers,
+        &order.to_string(),
+    );
     let repeated: Value = serde_json::from_str(&repeated.expect("a response").body).expect("JSON");
     assert_eq!(repeated["id"], PLACED, "{repeated}");
 
     hang_up(node, PLACED);
     let legs = &sample.expected["more"]["up"]["Placed"];
-    agent.receive("BYE ", &[legs["agent"]["call_id"].as_str().expect("it was recorded")]);
-    carrier.receive("BYE ", &[legs["far"]["call_id"].as_str().expect("it was recorded")]);
+    agent.receive(
+        "BYE ",
+        &[legs["agent"]["call_id"].as_str().expect("it was recorded")],
+    );
+    carrier.receive(
+        "BYE ",
+        &[legs["far"]["call_id"].as_str().expect("it was recorded")],
+    );
     let target = await_cdr(node, PLACED_TARGET);
     assert_eq!(target["linked_id"], PLACED);
     assert_eq!(target["amount"], "0.6");
@@ -86,7 +111,10 @@ fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
     for (call, caller) in QUEUED {
         hang_up(node, served);
         let invite = desks.receive("INVITE sip:desk@", &[]);
-        assert!(header(&invite, "From").contains(caller), "{caller} is next:\n{invite}");
+        assert!(
+            header(&invite, "From").contains(caller),
+            "{caller} is next:\n{invite}"
+        );
         desks.answer(&invite, &format!("{};tag=desk", header(&invite, "To")));
         desks.receive("ACK ", &[header(&invite, "Call-ID")]);
         served = call;
@@ -96,11 +124,21 @@ fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
 /// Starts the killed node at its SIP address, and asserts that it lists these calls as the release did.
 fn open(calls: &[&str]) -> Sample {
     let sample = Sample::start("fourth", "killed", 1, with_own_http_address);
-    let recorded = sample.expected["calls"].as_array().expect("calls were up at the kill");
+    let recorded = sample.expected["calls"]
+        .as_array()
+        .expect("calls were up at the kill");
     let mut lost = Vec::new();
     for id in calls {
-        let then = recorded.iter().find(|call| call["id"] == *id).expect("the call was recorded");
-        compare(id, then, Some(&get_json(&sample.nodes[0], &format!("/v1/calls/{id}"))), &mut lost);
+        let then = recorded
+            .iter()
+            .find(|call| call["id"] == *id)
+            .expect("the call was recorded");
+        compare(
+            id,
+            then,
+            Some(&get_json(&sample.nodes[0], &format!("/v1/calls/{id}"))),
+            &mut lost,
+        );
     }
     assert!(lost.is_empty(), "{}", lost.join("\n"));
     sample
@@ -117,7 +155,11 @@ fn hang_up(node: &Node, call: &str) {
 }
 
 fn await_cdr(node: &Node, call: &str) -> Value {
-    let found = wait::for_some(|| node.get("cdrs", &[]).into_iter().find(|cdr| cdr["id"] == call));
+    let found = wait::for_some(|| {
+        node.get("cdrs", &[])
+            .into_iter()
+            .find(|cdr| cdr["id"] == call)
+    });
     found.expect("an ended call has a CDR")
 }
 
@@ -137,7 +179,10 @@ impl Peer {
             while let Ok(length) = reader.recv(&mut buffer) {
                 let message = String::from_utf8_lossy(&buffer[..length]).into_owned();
                 let to = header(&message, "To");
-                if !message.starts_with("SIP/") && !message.starts_with("ACK ") && to.contains(";tag=") {
+                if !message.starts_with("SIP/")
+                    && !message.starts_with("ACK ")
+                    && to.contains(";tag=")
+                {
                     accept(&reader, &message, to);
                 }
                 if sender.send(message).is_err() {
@@ -151,8 +196,9 @@ impl Peer {
     /// Skips messages until one has this start and contains these texts.
     #[track_caller]
     fn receive(&self, start: &str, texts: &[&str]) -> String {
-        let matches =
-            |message: &String| message.starts_with(start) && texts.iter().all(|text| message.contains(text));
+        let matches = |message: &String| {
+            message.starts_with(start) && texts.iter().all(|text| message.contains(text))
+        };
         let found = wait::for_some(|| self.received.try_iter().find(matches));
         assert!(found.is_some(), "no {start} with {texts:?} has arrived");
         found.expect("it was checked")
@@ -180,10 +226,14 @@ fn accept(socket: &UdpSocket, request: &str, to: &str) {
         );
     }
     response += &format!("Content-Length: {}\r\n\r\n{body}", body.len());
-    socket.send_to(response.as_bytes(), NODE).expect("there is a route");
+    socket
+        .send_to(response.as_bytes(), NODE)
+        .expect("there is a route");
 }
 
 fn header<'a>(message: &'a str, name: &str) -> &'a str {
-    let value = message.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    let value = message
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
     value.expect("the message has this header")
 }

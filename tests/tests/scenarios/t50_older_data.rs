@@ -35,10 +35,17 @@ impl Sample {
     }
 
     /// The same in a network that is isolated already. `rewrite` gives each line of a node file.
-    pub(super) fn start(release: &str, name: &str, count: u8, rewrite: fn(&str, &Place) -> String) -> Sample {
+    pub(super) fn start(
+        release: &str,
+        name: &str,
+        count: u8,
+        rewrite: fn(&str, &Place) -> String,
+    ) -> Sample {
         let name = format!("{release}/{name}");
         let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
-        let mut nodes: Vec<Node> = (1..=count).map(|id| Node::member(place.clone(), id)).collect();
+        let mut nodes: Vec<Node> = (1..=count)
+            .map(|id| Node::member(place.clone(), id))
+            .collect();
         let archive = source::root().join(format!("tests/data/{name}.tar.gz"));
         for node in &mut nodes {
             let unpacked = Command::new("tar")
@@ -50,7 +57,12 @@ impl Sample {
                 .expect("tar");
             assert!(unpacked.success(), "{name}");
             let file = read(&node.dir().join(format!("node-{}.toml", node.id())));
-            node.write_node_file(&file.lines().map(|line| rewrite(line, &place) + "\n").collect::<String>());
+            node.write_node_file(
+                &file
+                    .lines()
+                    .map(|line| rewrite(line, &place) + "\n")
+                    .collect::<String>(),
+            );
         }
         let expected: Value =
             serde_json::from_str(&read(&nodes[0].dir().join("expected.json"))).expect("JSON");
@@ -58,13 +70,22 @@ impl Sample {
         for node in &mut nodes {
             let clock = Clock::new(node.dir());
             clock.set(&made);
-            let words = clock.environment().into_iter().map(|(key, value)| format!("{key}={value}"));
-            let launcher: Vec<String> =
-                ["env".to_owned(), "TZ=UTC".to_owned()].into_iter().chain(words).collect();
+            let words = clock
+                .environment()
+                .into_iter()
+                .map(|(key, value)| format!("{key}={value}"));
+            let launcher: Vec<String> = ["env".to_owned(), "TZ=UTC".to_owned()]
+                .into_iter()
+                .chain(words)
+                .collect();
             node.spawn_by(&launcher);
         }
         nodes.iter_mut().for_each(Node::wait_ready);
-        Sample { name, expected, nodes }
+        Sample {
+            name,
+            expected,
+            nodes,
+        }
     }
 
     /// Every node has everything that was recorded.
@@ -79,13 +100,22 @@ impl Sample {
                 compare_weekly_count(node, &mut lost);
                 lost.is_empty().then_some(())
             });
-            assert!(lost.is_empty(), "{}, node {}:\n{}", self.name, node.id(), lost.join("\n"));
+            assert!(
+                lost.is_empty(),
+                "{}, node {}:\n{}",
+                self.name,
+                node.id(),
+                lost.join("\n")
+            );
         }
     }
 
     /// Compares the output of `banyan get` for each recorded kind.
     fn compare_listings(&self, node: &Node, lost: &mut Vec<String>) {
-        for (kind, recorded) in self.expected["get"].as_object().expect("listings were recorded") {
+        for (kind, recorded) in self.expected["get"]
+            .as_object()
+            .expect("listings were recorded")
+        {
             // These have this test's addresses.
             if kind == "nodes" || kind == "homes" {
                 continue;
@@ -108,7 +138,12 @@ impl Sample {
         }
         // From 0.4 on: a tariff with an imported block and one made by hand.
         if let Some(rates) = self.expected.pointer("/more/rates") {
-            compare("rates", rates, Some(&get_json(node, "/v1/tariffs/wholesale/rates")), lost);
+            compare(
+                "rates",
+                rates,
+                Some(&get_json(node, "/v1/tariffs/wholesale/rates")),
+                lost,
+            );
         }
     }
 
@@ -118,11 +153,17 @@ impl Sample {
         let month = self.expected["at"].as_str()?.get(.."YYYY-MM".len())?;
         let get = |path: &str| get_json(node, path);
         let value = match key {
-            "balance" => get("/v1/balances/customer")["balance"].as_str()?.parse().ok()?,
+            "balance" => get("/v1/balances/customer")["balance"]
+                .as_str()?
+                .parse()
+                .ok()?,
             "balances" => {
                 json!({ "customer": get("/v1/balances/customer"), "shop": get("/v1/balances/shop") })
             }
-            "tokens" => list(node, &["token", "list"]).iter().map(|token| token["name"].clone()).collect(),
+            "tokens" => list(node, &["token", "list"])
+                .iter()
+                .map(|token| token["name"].clone())
+                .collect(),
             "users" => get("/v1/users")["items"].clone(),
             "sign-in" => sign_in(node, &others["users"][0]["name"])?,
             "deck" => get("/v1/tariffs/deck/rates?limit=1000"),
@@ -139,10 +180,13 @@ impl Sample {
             "payments" | "fees" => {
                 get(&format!("/v1/statements/shop?month={month}&format=json"))[key].clone()
             }
-            "usage" => get(&format!("/v1/usage?by=tenant,gateway,destination&since={month}")),
+            "usage" => get(&format!(
+                "/v1/usage?by=tenant,gateway,destination&since={month}"
+            )),
             "recordings" => {
                 let ids = others[key].as_object()?.keys();
-                ids.map(|id| (id, download(node, &format!("/v1/recordings/{id}")))).collect()
+                ids.map(|id| (id, download(node, &format!("/v1/recordings/{id}"))))
+                    .collect()
             }
             // An unknown key is reported as lost.
             _ => return None,
@@ -153,19 +197,33 @@ impl Sample {
 
 fn compare_registration(then: &Value, now: Option<&Value>, lost: &mut Vec<String>) {
     // Outbound registrations are made again, so only name and gateway must match.
-    let fields: &[&str] = if then["direction"] == "in" { &INBOUND } else { &["name", "gateway"] };
+    let fields: &[&str] = if then["direction"] == "in" {
+        &INBOUND
+    } else {
+        &["name", "gateway"]
+    };
     for field in fields {
         let path = format!("registration {} {field}", then["name"]);
-        compare(&path, &then[*field], now.and_then(|now| now.get(*field)), lost);
+        compare(
+            &path,
+            &then[*field],
+            now.and_then(|now| now.get(*field)),
+            lost,
+        );
     }
 }
 
 /// In each sample, the trunk `pbx` has one call left in its week.
 fn compare_weekly_count(node: &Node, lost: &mut Vec<String>) {
     let trunk = get_json(node, "/v1/trunks/pbx?describe=true");
-    match (trunk["in_use"]["week"].as_u64(), trunk["limits"]["per_week"].as_u64()) {
+    match (
+        trunk["in_use"]["week"].as_u64(),
+        trunk["limits"]["per_week"].as_u64(),
+    ) {
         (Some(used), Some(limit)) if used + 1 == limit => {}
-        (used, limit) => lost.push(format!("trunk pbx: had one call left, has used {used:?} of {limit:?}")),
+        (used, limit) => lost.push(format!(
+            "trunk pbx: had one call left, has used {used:?} of {limit:?}"
+        )),
     }
 }
 
@@ -178,7 +236,9 @@ fn list(node: &Node, command: &[&str]) -> Vec<Value> {
 
 /// The body of a response; null if there is none.
 pub(super) fn get_json(node: &Node, path: &str) -> Value {
-    let body = http::get(node.http(), path).map(|answer| answer.body).unwrap_or_default();
+    let body = http::get(node.http(), path)
+        .map(|answer| answer.body)
+        .unwrap_or_default();
     serde_json::from_str(&body).unwrap_or_default()
 }
 
@@ -187,20 +247,33 @@ fn sign_in(node: &Node, user: &Value) -> Option<Value> {
     let body = json!({ "name": user, "password": PASSWORD }).to_string();
     let header = "Content-Type: application/json\r\n";
     let answer = http::request_with(node.http(), "POST", "/v1/session", header, &body).ok()?;
-    Some(if answer.status < 300 { "works".into() } else { answer.body.into() })
+    Some(if answer.status < 300 {
+        "works".into()
+    } else {
+        answer.body.into()
+    })
 }
 
 /// The size and SHA-256 of a binary response. `http::get` returns only text.
 fn download(node: &Node, path: &str) -> Option<Value> {
     let mut stream = TcpStream::connect(node.http()).ok()?;
     // HTTP/1.0 has no chunked encoding.
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", node.http()).ok()?;
+    write!(
+        stream,
+        "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n",
+        node.http()
+    )
+    .ok()?;
     let mut response = Vec::new();
     stream.read_to_end(&mut response).ok()?;
     let body = response.get(memchr::memmem::find(&response, b"\r\n\r\n")? + 4..)?;
     let file = node.dir().join("download");
     fs::write(&file, body).expect("the test's directory is writable");
-    let sum = Command::new("sha256sum").arg(file).output().expect("sha256sum runs").stdout;
+    let sum = Command::new("sha256sum")
+        .arg(file)
+        .output()
+        .expect("sha256sum runs")
+        .stdout;
     Some(json!({ "bytes": body.len(), "sha256": String::from_utf8_lossy(&sum).split(' ').next() }))
 }
 
@@ -217,13 +290,23 @@ fn moved(line: &str, place: &Place) -> String {
     }
     // The floating home first: its number is the beginning of the nodes'.
     let line = line.replace(&format!("{THEN}1/32"), &format!("{}/32", place.address(99)));
-    let nodes =
-        (1..=3).fold(line, |line, id| line.replace(&format!("{THEN}1{id}"), &place.address(id).to_string()));
+    let nodes = (1..=3).fold(line, |line, id| {
+        line.replace(&format!("{THEN}1{id}"), &place.address(id).to_string())
+    });
     nodes.replace(&format!("{THEN}1"), &place.address(1).to_string())
 }
 
-const INBOUND: [&str; 9] =
-    ["name", "state", "trunk", "account", "contact", "path", "source", "transport", "user_agent"];
+const INBOUND: [&str; 9] = [
+    "name",
+    "state",
+    "trunk",
+    "account",
+    "contact",
+    "path",
+    "source",
+    "transport",
+    "user_agent",
+];
 
 fn read(path: &Path) -> String {
     fs::read_to_string(path).expect("it is in the archive")
@@ -231,7 +314,9 @@ fn read(path: &Path) -> String {
 
 /// The item that has the same name.
 fn find<'a>(items: &'a [Value], like: &Value) -> Option<&'a Value> {
-    let key = ["seq", "e164", "name"].into_iter().find(|key| !like[*key].is_null())?;
+    let key = ["seq", "e164", "name"]
+        .into_iter()
+        .find(|key| !like[*key].is_null())?;
     items.iter().find(|item| item[key] == like[key])
 }
 
@@ -239,11 +324,15 @@ fn find<'a>(items: &'a [Value], like: &Value) -> Option<&'a Value> {
 pub(super) fn compare(path: &str, then: &Value, now: Option<&Value>, lost: &mut Vec<String>) {
     match (then, now) {
         (Value::Object(then), Some(Value::Object(now))) => {
-            then.iter().for_each(|(key, value)| compare(&format!("{path}.{key}"), value, now.get(key), lost));
+            then.iter().for_each(|(key, value)| {
+                compare(&format!("{path}.{key}"), value, now.get(key), lost)
+            });
         }
         (Value::Array(then), Some(Value::Array(now))) if then.len() == now.len() => {
             let pairs = then.iter().zip(now).enumerate();
-            pairs.for_each(|(at, (then, now))| compare(&format!("{path}[{at}]"), then, Some(now), lost));
+            pairs.for_each(|(at, (then, now))| {
+                compare(&format!("{path}[{at}]"), then, Some(now), lost)
+            });
         }
         (then, now) if Some(then) == now => {}
         (then, now) => lost.push(format!("{path}: was {then}, is {now:?}")),
@@ -257,9 +346,16 @@ fn assert_data_opens(release: &str) {
     let killed = Sample::open(release, "killed", 1);
     killed.assert_whole();
     let node = &killed.nodes[0];
-    for call in killed.expected["calls"].as_array().expect("calls were up at the kill") {
+    for call in killed.expected["calls"]
+        .as_array()
+        .expect("calls were up at the kill")
+    {
         wait::until(&format!("call {} is live or has a CDR", call["id"]), || {
-            let known = [node.calls().unwrap_or_default(), list(node, &["get", "cdrs"])].concat();
+            let known = [
+                node.calls().unwrap_or_default(),
+                list(node, &["get", "cdrs"]),
+            ]
+            .concat();
             known.iter().any(|known| known["id"] == call["id"])
         });
     }
@@ -272,7 +368,11 @@ fn assert_backup_is_restored(release: &str) {
         get_json(node, "/v1/status")["apply_version"] == APPLY_VERSION
     });
     let restored = node.banyan(["restore", "sample.backup"]);
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+    assert!(
+        restored.status.success(),
+        "{}",
+        String::from_utf8_lossy(&restored.stderr)
+    );
     // The counters of spending caps start again after a restore.
     if let Some(Value::Object(balance)) = sample.expected.pointer_mut("/others/balances/shop") {
         balance.remove("spent_last_hour");

@@ -13,22 +13,35 @@ fn t50_a_node_sheds_calls_above_the_thresholds_of_its_file() {
     for (key, reason) in [("calls", "calls"), ("unanswered_calls", "setup")] {
         let mut node = Node::new();
         node.write_node_file(
-            &node.default_node_file().replace("[overload]\n", &format!("[overload]\n{key} = 2\n")),
+            &node
+                .default_node_file()
+                .replace("[overload]\n", &format!("[overload]\n{key} = 2\n")),
         );
         node.start();
         node.apply(&office_and_carrier(&node, Transport::Udp, 10));
         let args = LoadArgs {
             to: FAR_NUMBER.to_owned(),
-            mix: Mix { answer: UNTIL_RELEASED, ..Mix::default() },
+            mix: Mix {
+                answer: UNTIL_RELEASED,
+                ..Mix::default()
+            },
             ..LoadArgs::new(node.sip(), caller(&node))
         };
-        let ringing =
-            HeldCalls::start(LoadArgs { calls: 2, callee_listen: Some(callee(&node)), ..args.clone() });
-        wait::until("two calls ring", || node.metric("banyan_calls_admitted_total") == Some(2.0));
+        let ringing = HeldCalls::start(LoadArgs {
+            calls: 2,
+            callee_listen: Some(callee(&node)),
+            ..args.clone()
+        });
+        wait::until("two calls ring", || {
+            node.metric("banyan_calls_admitted_total") == Some(2.0)
+        });
 
-        let third =
-            HeldCalls::start(LoadArgs { calls: 1, listen: (caller(&node).ip(), 5082).into(), ..args })
-                .finish();
+        let third = HeldCalls::start(LoadArgs {
+            calls: 1,
+            listen: (caller(&node).ip(), 5082).into(),
+            ..args
+        })
+        .finish();
         assert_eq!(third.failed.get("503"), Some(&1), "{key}: {third:?}");
         let shed = node.metric(&format!("banyan_invites_shed_total{{reason=\"{reason}\"}}"));
         assert!(shed >= Some(1.0), "{key}: {shed:?}");
@@ -44,5 +57,8 @@ fn t50_a_delay_that_would_shed_all_calls_is_refused() {
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{error}");
     assert!(error.starts_with("node.toml:4:"), "{error}");
-    assert!(error.contains("`scheduling_delay` must be from 10ms to 1h"), "{error}");
+    assert!(
+        error.contains("`scheduling_delay` must be from 10ms to 1h"),
+        "{error}"
+    );
 }

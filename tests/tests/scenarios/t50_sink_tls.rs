@@ -19,12 +19,17 @@ const FAILS: Option<bool> = None;
 fn t50_each_sslmode_connects_as_libpq_does() {
     let mut node = Node::new();
     node.start();
-    let (at, dir) = (node.place().address(4), tempfile::tempdir().expect("a directory"));
+    let (at, dir) = (
+        node.place().address(4),
+        tempfile::tempdir().expect("a directory"),
+    );
     // The server's user reads its CA here.
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).expect("a mode");
     let (own, other) = (Authority::new(dir.path()), Authority::new(node.dir()));
-    let mut database =
-        Database::start_secured((at, 5432).into(), &own.issue("server.pem", &[&at.to_string()]));
+    let mut database = Database::start_secured(
+        (at, 5432).into(),
+        &own.issue("server.pem", &[&at.to_string()]),
+    );
     let client = own.issue("client", &["client"]);
     fs::set_permissions(&client, fs::Permissions::from_mode(0o600)).expect("a mode");
     database.ask("CREATE ROLE client LOGIN");
@@ -34,7 +39,8 @@ fn t50_each_sslmode_connects_as_libpq_does() {
     let hba = "host all banyan all scram-sha-256\nhostssl all tls all trust\nhostnossl all plain all trust\n\
                hostssl all client all cert\n";
     database.reconfigure(&[&format!("ssl_ca_file={}", own.file().display())], hba);
-    let [own, other, client] = [own.file(), other.file(), client].map(|it| it.display().to_string());
+    let [own, other, client] =
+        [own.file(), other.file(), client].map(|it| it.display().to_string());
     let misnamed = format!("host=db.invalid hostaddr={at} sslrootcert={own}");
     let cases: [(&str, _); 18] = [
         ("", TLS),
@@ -53,7 +59,10 @@ fn t50_each_sslmode_connects_as_libpq_does() {
         (&format!("sslmode=verify-full sslrootcert={own}"), TLS),
         ("sslmode=verify-full", FAILS),
         ("sslmode=require user=client", FAILS),
-        (&format!("sslmode=require user=client sslcert={client} sslkey={client}"), TLS),
+        (
+            &format!("sslmode=require user=client sslcert={client} sslkey={client}"),
+            TLS,
+        ),
         (&format!("host={at},{at} port=5433,5432 user=plain"), PLAIN),
     ];
     compare(&node, &database, &cases);
@@ -70,16 +79,36 @@ fn t50_certificates_made_as_the_manual_shows_are_accepted() {
                   -subj /CN=db.invalid && openssl req -new -key key -subj /CN=other | \
                   openssl x509 -req -CA root.crt -CAkey key -set_serial 2 -out old.crt && \
                   cat root.crt key > own.pem && cat old.crt key > old.pem";
-    let made = Command::new("sh").args(["-c", script]).current_dir(node.dir()).output().expect("sh runs");
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    let made = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(node.dir())
+        .output()
+        .expect("sh runs");
+    assert!(
+        made.status.success(),
+        "{}",
+        String::from_utf8_lossy(&made.stderr)
+    );
     let start = |file: &str| Database::start_secured((at, 5432).into(), &node.dir().join(file));
-    let verified = format!("hostaddr={at} sslmode=verify-full sslrootcert={}/root.crt", node.dir().display());
-    let (right, wrong) =
-        (format!("{verified} host=db.invalid channel_binding=require"), format!("{verified} host=x.invalid"));
+    let verified = format!(
+        "hostaddr={at} sslmode=verify-full sslrootcert={}/root.crt",
+        node.dir().display()
+    );
+    let (right, wrong) = (
+        format!("{verified} host=db.invalid channel_binding=require"),
+        format!("{verified} host=x.invalid"),
+    );
     compare(&node, &start("own.pem"), &[(&right, TLS), (&wrong, FAILS)]);
     let mut database = start("old.pem");
-    compare(&node, &database, &[("sslmode=require channel_binding=require", TLS)]);
-    database.reconfigure(&["ssl_max_protocol_version=TLSv1.2"], "host all all all scram-sha-256\n");
+    compare(
+        &node,
+        &database,
+        &[("sslmode=require channel_binding=require", TLS)],
+    );
+    database.reconfigure(
+        &["ssl_max_protocol_version=TLSv1.2"],
+        "host all all all scram-sha-256\n",
+    );
     compare(&node, &database, &[("sslmode=require", TLS)]);
 }
 
@@ -88,11 +117,18 @@ fn t50_certificates_made_as_the_manual_shows_are_accepted() {
 fn compare(node: &Node, database: &Database, cases: &[(&str, Option<bool>)]) {
     let connection = |more: &str| format!("{} {more}", database.connection());
     let sink = |(at, (more, _)): (usize, &(&str, _))| {
-        format!("[[sink]]\nname = \"s{at}\"\npostgres = \"{} application_name=s{at}\"\n", connection(more))
+        format!(
+            "[[sink]]\nname = \"s{at}\"\npostgres = \"{} application_name=s{at}\"\n",
+            connection(more)
+        )
     };
     node.apply(&cases.iter().enumerate().map(sink).collect::<String>());
     for (at, (more, expected)) in cases.iter().enumerate() {
-        assert_eq!(database.libpq_uses_tls(&connection(more)), *expected, "libpq with {more}");
+        assert_eq!(
+            database.libpq_uses_tls(&connection(more)),
+            *expected,
+            "libpq with {more}"
+        );
         let query = format!(
             "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 's{at}'"
         );
@@ -106,6 +142,10 @@ fn compare(node: &Node, database: &Database, cases: &[(&str, Option<bool>)]) {
             (shown["state"] == "failing").then_some(FAILS)
         });
         assert_eq!(found, Some(*expected), "the sink with {more}: {shown}");
-        assert!(node.banyan(["delete", "sink", &format!("s{at}")]).status.success());
+        assert!(
+            node.banyan(["delete", "sink", &format!("s{at}")])
+                .status
+                .success()
+        );
     }
 }

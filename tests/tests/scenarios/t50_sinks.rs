@@ -21,7 +21,9 @@ fn t50_a_table_of_something_else_is_left_alone_until_it_is_out_of_the_way() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
     let database = Database::start((node.place().address(4), 5432).into());
     let sink = |connection: &str| {
-        node.apply(&format!("[[sink]]\nname = \"billing\"\npostgres = \"{connection}\"\n"));
+        node.apply(&format!(
+            "[[sink]]\nname = \"billing\"\npostgres = \"{connection}\"\n"
+        ));
     };
     // A failed login is reported before the first call.
     sink(&database.connection().replace("canary", "wrong"));
@@ -33,14 +35,20 @@ fn t50_a_table_of_something_else_is_left_alone_until_it_is_out_of_the_way() {
     assert_eq!(database.ask("SELECT count(*) FROM calls"), ["0"]);
     database.ask("ALTER TABLE calls RENAME TO mine");
     await_delivered(&node, 5);
-    assert_eq!(database.ask("SELECT count(*), min(seq), max(seq) FROM calls"), ["5|1|5"]);
+    assert_eq!(
+        database.ask("SELECT count(*), min(seq), max(seq) FROM calls"),
+        ["5|1|5"]
+    );
     // Numbers of another cluster's records would hide this one's.
     database.ask("UPDATE calls SET id = 'x', started_at = started_at - interval '1 day'");
     let deleted = node.banyan(["delete", "sink", "billing"]);
     assert!(deleted.status.success());
     sink(&database.connection());
     await_error(&node, "belongs to another cluster; name another `table`");
-    sink(&format!("{}\"\ntable = \"Billing 2\"\nstart = \"first", database.connection()));
+    sink(&format!(
+        "{}\"\ntable = \"Billing 2\"\nstart = \"first",
+        database.connection()
+    ));
     await_delivered(&node, 5);
     assert_eq!(database.ask("SELECT count(*) FROM \"Billing 2\""), ["5"]);
 }
@@ -51,7 +59,9 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
     let database = Database::start((node.place().address(4), 5432).into());
     database.ask("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
     let ask = |sql: &str| database.ask_in("latin", sql).expect(sql);
-    let connection = database.connection().replace("dbname=postgres", "dbname=latin");
+    let connection = database
+        .connection()
+        .replace("dbname=postgres", "dbname=latin");
     let deliver_all = |table: &str| {
         node.apply(&format!(
             "[[sink]]\nname = \"billing\"\npostgres = \"{connection}\"\ntable = \"{table}\"\n"
@@ -60,7 +70,10 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
         assert!(node.banyan(["delete", "sink", "billing"]).status.success());
     };
     // ISO 8859-1 has é and lacks ę.
-    let (socket, to) = (UdpSocket::bind(caller(&node)).expect("the port is free"), node.sip());
+    let (socket, to) = (
+        UdpSocket::bind(caller(&node)).expect("the port is free"),
+        node.sip(),
+    );
     let from = caller(&node);
     let invite = format!(
         "INVITE sip:{FAR_NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK1\r\nMax-Forwards: 70\r\n\
@@ -68,19 +81,31 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
          Contact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
     );
     let carrier = UdpSocket::bind(callee(&node)).expect("the port is free");
-    carrier.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
+    carrier
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a timeout");
     socket.send_to(invite.as_bytes(), to).expect("sent");
     let mut buffer = [0; 4_096];
     let fields = loop {
         let length = carrier.recv(&mut buffer).expect("a request");
         let request = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        if let Some((_, fields)) = request.split_once("\r\n").filter(|(line, _)| line.starts_with("INVITE")) {
+        if let Some((_, fields)) = request
+            .split_once("\r\n")
+            .filter(|(line, _)| line.starts_with("INVITE"))
+        {
             break fields.to_owned();
         }
     };
-    carrier.send_to(format!("SIP/2.0 486 occupé, zajęty\r\n{fields}").as_bytes(), to).expect("sent");
+    carrier
+        .send_to(
+            format!("SIP/2.0 486 occupé, zajęty\r\n{fields}").as_bytes(),
+            to,
+        )
+        .expect("sent");
     deliver_all("model");
-    ask("CREATE TABLE parts (LIKE model, PRIMARY KEY (seq, ended_at)) PARTITION BY RANGE (ended_at)");
+    ask(
+        "CREATE TABLE parts (LIKE model, PRIMARY KEY (seq, ended_at)) PARTITION BY RANGE (ended_at)",
+    );
     ask("CREATE TABLE rest PARTITION OF parts DEFAULT");
     deliver_all("parts");
     deliver_all("parts");
@@ -94,7 +119,10 @@ fn t50_a_stopped_database_is_shown_as_such_before_a_record_needs_it() {
     let mut node = Node::new();
     node.start();
     let mut database = Database::start((node.place().address(4), 5432).into());
-    node.apply(&format!("[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n", database.connection()));
+    node.apply(&format!(
+        "[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n",
+        database.connection()
+    ));
     await_delivered(&node, 0);
     assert_eq!(node.metric("banyan_sink_failing"), Some(0.0));
     database.stop();
@@ -112,7 +140,10 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
     node.wait_ready();
     let records = node.dir().join("records/billing");
     node.apply(&office_and_carrier(&node, Transport::Udp, 1_000));
-    node.apply(&format!("[[sink]]\nname = \"billing\"\nfiles = \"{}\"\n", records.display()));
+    node.apply(&format!(
+        "[[sink]]\nname = \"billing\"\nfiles = \"{}\"\n",
+        records.display()
+    ));
     calls(&node, 20);
     await_delivered(&node, 20);
     // Room for some of the next records, and for a part of one.
@@ -123,9 +154,12 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
     small_disk::empty_folder(&node, "records");
     await_delivered(&node, made);
     let mut numbers = Vec::new();
-    for file in fs::read_dir(small_disk::seen(&node, "records/billing")).expect("the directory was made") {
+    for file in
+        fs::read_dir(small_disk::seen(&node, "records/billing")).expect("the directory was made")
+    {
         let text = fs::read_to_string(file.expect("an entry").path()).expect("lines of JSON");
-        let number = |line: &str| serde_json::from_str::<Value>(line).expect("a record")["seq"].as_u64();
+        let number =
+            |line: &str| serde_json::from_str::<Value>(line).expect("a record")["seq"].as_u64();
         numbers.extend(text.lines().map(number));
     }
     numbers.sort_unstable();
@@ -137,8 +171,10 @@ fn t50_not_every_secured_database_is_believed() {
     let mut node = Node::new();
     let authority = Authority::new(node.dir());
     let at = node.place().address(4);
-    let database =
-        Database::start_secured((at, 5432).into(), &authority.issue("server.pem", &[&at.to_string()]));
+    let database = Database::start_secured(
+        (at, 5432).into(),
+        &authority.issue("server.pem", &[&at.to_string()]),
+    );
     let sink = format!(
         "[[sink]]\nname = \"billing\"\npostgres = \"{} sslmode=verify-full\"\n",
         database.connection()
@@ -146,9 +182,10 @@ fn t50_not_every_secured_database_is_believed() {
     start_believing(&mut node, authority.file());
     node.apply(&sink);
     await_delivered(&node, 0);
-    let secured =
-        "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'banyan'";
-    wait::until("the connection is secured", || database.ask(secured) == ["t"]);
+    let secured = "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'banyan'";
+    wait::until("the connection is secured", || {
+        database.ask(secured) == ["t"]
+    });
     node.kill();
     let other = tempfile::tempdir().expect("a directory");
     start_believing(&mut node, Authority::new(other.path()).file());
@@ -158,7 +195,9 @@ fn t50_not_every_secured_database_is_believed() {
 /// Starts a node on a system that trusts these CAs.
 fn start_believing(node: &mut Node, authorities: PathBuf) {
     let mut command = Command::new(binary());
-    command.args(["server", "--config"]).arg(node.dir().join("node.toml"));
+    command
+        .args(["server", "--config"])
+        .arg(node.dir().join("node.toml"));
     node.spawn_command(command.env("SSL_CERT_FILE", authorities));
     node.wait_ready();
 }
@@ -174,7 +213,11 @@ fn place(node: &Node, calls: u64) -> Report {
         to: FAR_NUMBER.to_owned(),
         calls,
         rate: 50.0,
-        mix: Mix { answer: Duration::from_millis(20), hold: Duration::from_millis(50), ..Mix::default() },
+        mix: Mix {
+            answer: Duration::from_millis(20),
+            hold: Duration::from_millis(50),
+            ..Mix::default()
+        },
         ..LoadArgs::new(node.sip(), caller(node))
     };
     run(&args).expect("the load can be made")
@@ -185,7 +228,9 @@ fn await_error(node: &Node, words: &str) {
     wait::until(words, || {
         let shown = described(node, "billing");
         shown["state"] == "failing"
-            && shown["last_error"]["message"].as_str().is_some_and(|it| it.contains(words))
+            && shown["last_error"]["message"]
+                .as_str()
+                .is_some_and(|it| it.contains(words))
     });
 }
 
@@ -198,7 +243,10 @@ fn await_delivered(node: &Node, number: u64) {
 
 fn described(node: &Node, sink: &str) -> Value {
     let answer = tests::http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true"));
-    answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
+    answer
+        .ok()
+        .and_then(|answer| serde_json::from_str(&answer.body).ok())
+        .unwrap_or_default()
 }
 
 /// With the default thresholds, the node must shed no call meanwhile.
@@ -216,8 +264,13 @@ mod timed {
             node.dir().join("records").display()
         ));
         calls(&node, 100);
-        wait::until("the other sink has all", || described(&node, "other")["delivered_seq"] == 100);
+        wait::until("the other sink has all", || {
+            described(&node, "other")["delivered_seq"] == 100
+        });
         let hung = described(&node, "billing");
-        assert!(hung["behind"] == 100 && hung["delay_s"].as_i64() >= Some(0), "{hung}");
+        assert!(
+            hung["behind"] == 100 && hung["delay_s"].as_i64() >= Some(0),
+            "{hung}"
+        );
     }
 }

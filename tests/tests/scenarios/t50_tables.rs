@@ -8,13 +8,21 @@ use tests::{http, tables, wait};
 
 fn said(node: &Node, words: &[&str]) -> String {
     let output = node.banyan(words);
-    assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{words:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 fn count(node: &Node, kind: &str) -> u64 {
-    let body = http::get(node.http(), "/v1/overview").expect("the node answers").body;
-    serde_json::from_str::<serde_json::Value>(&body).expect("JSON")[kind].as_u64().expect("a count")
+    let body = http::get(node.http(), "/v1/overview")
+        .expect("the node answers")
+        .body;
+    serde_json::from_str::<serde_json::Value>(&body).expect("JSON")[kind]
+        .as_u64()
+        .expect("a count")
 }
 
 #[test]
@@ -22,21 +30,39 @@ fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
     let mut trio = Trio::start(&Setup::default(), |_| tables::trunks(10));
     let leader = trio.await_leader();
     let (asked, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    let written = |trio: &Trio| trio.node(other).metric("banyan_log_bytes_total").expect("the metric");
+    let written = |trio: &Trio| {
+        trio.node(other)
+            .metric("banyan_log_bytes_total")
+            .expect("the metric")
+    };
     let before = written(&trio);
-    fs::write(trio.node(asked).dir().join("all.toml"), tables::numbers(0..20_000, 10)).expect("written");
+    fs::write(
+        trio.node(asked).dir().join("all.toml"),
+        tables::numbers(0..20_000, 10),
+    )
+    .expect("written");
     thread::scope(|scope| {
         let apply = scope.spawn(|| said(trio.node(asked), &["apply", "-f", "all.toml"]));
         // The rows take about 600 KB.
         wait::until("some chunks are committed", || {
             written(&trio) >= before + 60_000.0 || apply.is_finished()
         });
-        trio.node(leader).process().expect("it runs").signal(rustix::process::Signal::KILL);
+        trio.node(leader)
+            .process()
+            .expect("it runs")
+            .signal(rustix::process::Signal::KILL);
         wait::until("the change is answered", || {
             assert!([0, 20_000].contains(&count(trio.node(other), "numbers")));
             apply.is_finished()
         });
-        assert_eq!(apply.join().expect("it succeeds").matches(" created\n").count(), 20_000);
+        assert_eq!(
+            apply
+                .join()
+                .expect("it succeeds")
+                .matches(" created\n")
+                .count(),
+            20_000
+        );
     });
     trio.node_mut(leader).kill();
     trio.node_mut(leader).start();
@@ -50,40 +76,71 @@ fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
 fn t50_large_tables_are_listed_compared_and_restored() {
     let file = tables::trunks(300) + &tables::numbers(0..3_000, 300) + &tables::deck("deck", 3_000);
     let mut node = Node::with_resources(|_| file.clone());
-    assert_eq!(said(&node, &["get", "tariffs"]), "NAME  CURRENCY  RATES\ndeck  USD       3000\n");
+    assert_eq!(
+        said(&node, &["get", "tariffs"]),
+        "NAME  CURRENCY  RATES\ndeck  USD       3000\n"
+    );
     let table = said(&node, &["get", "numbers"]);
     assert_eq!(
         (table.lines().count(), table.lines().last()),
         (3_001, Some("+12012002999  customer-299  -         -     -"))
     );
     assert_eq!(node.get("numbers", &["--limit", "2"]).len(), 2);
-    assert_eq!(node.get("tariffs", &[])[0]["rates"][2_999]["prefix"], "+1204199");
+    assert_eq!(
+        node.get("tariffs", &[])[0]["rates"][2_999]["prefix"],
+        "+1204199"
+    );
     let refusal = node.banyan(["delete", "trunk", "customer-0"]);
-    assert!(String::from_utf8_lossy(&refusal.stderr).contains("number +12012000300"), "{refusal:?}");
+    assert!(
+        String::from_utf8_lossy(&refusal.stderr).contains("number +12012000300"),
+        "{refusal:?}"
+    );
 
     let deck = said(&node, &["get", "tariffs", "-o", "toml"]);
-    let write = |node: &Node, text: &str| fs::write(node.dir().join("deck.toml"), text).expect("written");
+    let write =
+        |node: &Node, text: &str| fs::write(node.dir().join("deck.toml"), text).expect("written");
     write(&node, &deck);
-    assert_eq!(said(&node, &["apply", "-f", "deck.toml"]), "tariff/deck unchanged\n");
-    write(&node, &deck.replace("+1201200\"", "+44\"").replace("0.001001", "0.5"));
+    assert_eq!(
+        said(&node, &["apply", "-f", "deck.toml"]),
+        "tariff/deck unchanged\n"
+    );
+    write(
+        &node,
+        &deck
+            .replace("+1201200\"", "+44\"")
+            .replace("0.001001", "0.5"),
+    );
     assert_eq!(
         said(&node, &["apply", "-f", "deck.toml", "--dry-run"]),
         "tariff/deck would be changed\n  rates.+44: - -> { per_minute = \"0.001\", setup = \"0\" }\n  \
          rates.+1201201: { per_minute = \"0.001001\", setup = \"0\" } -> { per_minute = \"0.5\", setup = \"0\" }\n  \
          rates.+1201200: { per_minute = \"0.001\", setup = \"0\" } -> -\n"
     );
-    write(&node, &format!("[[tenant]]\nname = \"t\"\naccount_sid = \"{}\"\n", "x".repeat(70_000)));
+    write(
+        &node,
+        &format!(
+            "[[tenant]]\nname = \"t\"\naccount_sid = \"{}\"\n",
+            "x".repeat(70_000)
+        ),
+    );
     let refusal = node.banyan(["apply", "-f", "deck.toml"]);
-    assert!(String::from_utf8_lossy(&refusal.stderr).contains("at most 65536"), "{refusal:?}");
+    assert!(
+        String::from_utf8_lossy(&refusal.stderr).contains("at most 65536"),
+        "{refusal:?}"
+    );
 
-    let all =
-        |node: &Node| ["trunks", "numbers", "tariffs"].map(|kind| said(node, &["get", kind, "-o", "toml"]));
+    let all = |node: &Node| {
+        ["trunks", "numbers", "tariffs"].map(|kind| said(node, &["get", kind, "-o", "toml"]))
+    };
     let before = all(&node);
     said(&node, &["backup", "backup"]);
     node.kill();
     fs::remove_dir_all(node.data_dir()).expect("the disk is lost");
     node.start();
-    assert_eq!(said(&node, &["restore", "backup"]), "3301 resource(s), 0 registration(s)\n");
+    assert_eq!(
+        said(&node, &["restore", "backup"]),
+        "3301 resource(s), 0 registration(s)\n"
+    );
     node.kill();
     node.start();
     assert!(all(&node) == before);

@@ -47,7 +47,10 @@ struct House {
 impl House {
     fn start() -> House {
         let trio = Trio::start(&Setup::default(), |trio| resources(trio, 10_000, true));
-        House { trio, registered: Cell::new(0) }
+        House {
+            trio,
+            registered: Cell::new(0),
+        }
     }
 
     fn account(&self, number: u8) -> SocketAddr {
@@ -64,15 +67,30 @@ impl House {
         let lines = format!("Expires: {expires}\r\n");
         self.registered.set(self.registered.get() + 1);
         let call = format!("reg-{}", self.registered.get());
-        device.send(self.trio.home(1), "REGISTER", &format!("line-{number}"), &call, 1, &lines);
+        device.send(
+            self.trio.home(1),
+            "REGISTER",
+            &format!("line-{number}"),
+            &call,
+            1,
+            &lines,
+        );
         let challenge = device.expect("SIP/2.0 401");
         let answer = device.answer(&challenge, "REGISTER", 1) + &lines;
-        device.send(self.trio.home(1), "REGISTER", &format!("line-{number}"), &call, 2, &answer);
+        device.send(
+            self.trio.home(1),
+            "REGISTER",
+            &format!("line-{number}"),
+            &call,
+            2,
+            &answer,
+        );
         device.expect("SIP/2.0 200");
         wait::until("every node knows of it", || {
             let bound = |id: u8| {
                 let all = items(self.trio.node(id), "registrations");
-                all.iter().any(|it| it["name"] == format!("line-{number}").as_str())
+                all.iter()
+                    .any(|it| it["name"] == format!("line-{number}").as_str())
             };
             (1..=3).all(|id| bound(id) == (expires > 0))
         });
@@ -89,7 +107,9 @@ impl House {
         match how {
             How::Alive => self.callee(at, "callee"),
             How::Failing => self.callee(at, "unavailable_callee"),
-            How::Silent => Callee::Mute { _socket: UdpSocket::bind(at).expect("its address is free") },
+            How::Silent => Callee::Mute {
+                _socket: UdpSocket::bind(at).expect("its address is free"),
+            },
             How::Gone => Callee::Nobody,
             How::Unregistered => {
                 self.register(number, 0);
@@ -99,14 +119,25 @@ impl House {
     }
 
     fn calls(&self, count: u32, rate: u32, hold_s: f64) -> Value {
-        Load::start_to(LINE, self.trio.home(2), self.trio.pbx(), (count, rate), hold_s).figures()
+        Load::start_to(
+            LINE,
+            self.trio.home(2),
+            self.trio.pbx(),
+            (count, rate),
+            hold_s,
+        )
+        .figures()
     }
 
     /// Two calls, of which the first stays up until the second is answered or refused.
     fn two_calls_at_once(&self) -> Report {
         let to_line = LoadArgs::new(self.trio.home(2), self.trio.pbx());
-        let calls =
-            HeldCalls::start(LoadArgs { calls: 2, to: LINE.to_owned(), from: LINE.to_owned(), ..to_line });
+        let calls = HeldCalls::start(LoadArgs {
+            calls: 2,
+            to: LINE.to_owned(),
+            from: LINE.to_owned(),
+            ..to_line
+        });
         calls.await_final_responses(2);
         calls.hang_up()
     }
@@ -115,8 +146,11 @@ impl House {
     fn have_waited(&self, count: usize) -> bool {
         let mut records = self.trio.settle(count);
         records.sort_by_key(Record::seq);
-        let timed_out =
-            records.iter().rev().take(count).filter(|record| record.0["attempts"][0]["status"] == 408);
+        let timed_out = records
+            .iter()
+            .rev()
+            .take(count)
+            .filter(|record| record.0["attempts"][0]["status"] == 408);
         timed_out.count() * 2 > count
     }
 }
@@ -133,10 +167,16 @@ impl Callee {
 
 fn resources(trio: &Trio, concurrent: u32, fails_over: bool) -> String {
     let (pbx, reception) = (trio.pbx().ip(), trio.peer(30));
-    let networks: Vec<String> =
-        (21..=22).map(|number| format!("\"{}/32\"", trio.peer(number).ip())).collect();
-    let failover = if fails_over { format!("failover = [\"number:{RECEPTION}\"]\n") } else { String::new() };
-    let limits = "per_minute = 1000000\nper_hour = 1000000\nper_day = 1000000\nper_week = 1000000\n";
+    let networks: Vec<String> = (21..=22)
+        .map(|number| format!("\"{}/32\"", trio.peer(number).ip()))
+        .collect();
+    let failover = if fails_over {
+        format!("failover = [\"number:{RECEPTION}\"]\n")
+    } else {
+        String::new()
+    };
+    let limits =
+        "per_minute = 1000000\nper_hour = 1000000\nper_day = 1000000\nper_week = 1000000\n";
     format!(
         "[[tenant]]\nname = \"house\"\n\n\
          [[trunk]]\nname = \"line\"\ntenant = \"house\"\n\
@@ -165,7 +205,10 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
     (1..=2).for_each(|number| house.register(number, 3_600));
     for how in [How::Silent, How::Gone, How::Failing, How::Unregistered] {
         for dead in [1, 2] {
-            let (ill, well) = (house.becomes(dead, how), house.becomes(3 - dead, How::Alive));
+            let (ill, well) = (
+                house.becomes(dead, how),
+                house.becomes(3 - dead, How::Alive),
+            );
             let figures = house.calls(count, rate, 0.2);
             // Only the other account could have answered them.
             assert_eq!(
@@ -178,7 +221,10 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
             let silent = matches!(how, How::Silent | How::Gone) && dead == 1;
             assert_eq!(waited, silent, "account {dead} is {how:?}: {figures}");
             if silent {
-                assert!(figures["pdd_ms"]["p50"].as_f64() >= Some(4_000.0), "{figures}");
+                assert!(
+                    figures["pdd_ms"]["p50"].as_f64() >= Some(4_000.0),
+                    "{figures}"
+                );
             }
             drop((ill, well));
             if how == How::Unregistered {
@@ -186,7 +232,10 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
             }
         }
     }
-    assert_eq!(house.trio.settle(8 * count as usize).len(), 8 * count as usize);
+    assert_eq!(
+        house.trio.settle(8 * count as usize).len(),
+        8 * count as usize
+    );
     house.trio.assert_no_panic();
 }
 
@@ -198,21 +247,38 @@ fn t60_kw4_kw6_with_both_accounts_dead_or_the_trunk_full_the_failover_target_is_
     let reception = house.callee(house.reception(), "callee");
     // Nothing listens at either address.
     let figures = house.calls(5, 20, 0.2);
-    assert_eq!((figures["completed"].as_u64(), &figures["failed"]), (Some(5), &json!({})), "{figures}");
+    assert_eq!(
+        (figures["completed"].as_u64(), &figures["failed"]),
+        (Some(5), &json!({})),
+        "{figures}"
+    );
     assert_eq!(reception.had(), 5);
     // One slot: of two calls the first holds it.
     house.trio.node(1).apply(&resources(&house.trio, 1, true));
-    let (reception, line) = (house.callee(house.reception(), "callee"), house.becomes(1, How::Alive));
+    let (reception, line) = (
+        house.callee(house.reception(), "callee"),
+        house.becomes(1, How::Alive),
+    );
     let report = house.two_calls_at_once();
     assert_eq!((report.completed, report.failures()), (2, 0), "{report:?}");
     assert_eq!((line.had(), reception.had()), (1, 1));
 
     house.trio.node(1).apply(&resources(&house.trio, 1, false));
-    let (reception, line) = (house.callee(house.reception(), "callee"), house.becomes(1, How::Alive));
+    let (reception, line) = (
+        house.callee(house.reception(), "callee"),
+        house.becomes(1, How::Alive),
+    );
     let report = house.two_calls_at_once();
-    assert_eq!((report.completed, json!(report.failed)), (1, json!({"486": 1})), "{report:?}");
+    assert_eq!(
+        (report.completed, json!(report.failed)),
+        (1, json!({"486": 1})),
+        "{report:?}"
+    );
     assert_eq!((line.had(), reception.had()), (1, 0));
-    house.trio.node(1).apply(&resources(&house.trio, 10_000, false));
+    house
+        .trio
+        .node(1)
+        .apply(&resources(&house.trio, 10_000, false));
     let figures = house.calls(2, 4, 0.2);
     assert_eq!(
         (figures["completed"].as_u64(), &figures["failed"]),
@@ -235,22 +301,35 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     let house = House::start();
     (1..=2).for_each(|number| house.register(number, 3_600));
     let answering = |number: u8| {
-        let callee = Sipp::callee(house.trio.node(1).dir(), "callee", house.account(number), Transport::Udp);
+        let callee = Sipp::callee(
+            house.trio.node(1).dir(),
+            "callee",
+            house.account(number),
+            Transport::Udp,
+        );
         callee.answer_options().start()
     };
     let waits = || {
         let figures = house.calls(2, 20, 0.2);
-        assert_eq!((figures["completed"].as_u64(), &figures["failed"]), (Some(2), &json!({})), "{figures}");
+        assert_eq!(
+            (figures["completed"].as_u64(), &figures["failed"]),
+            (Some(2), &json!({})),
+            "{figures}"
+        );
         house.have_waited(2)
     };
     let down = |count: f64| {
         wait::until("every node knows what is down", || {
-            house.trio.running().all(|node| node.metric("banyan_targets_down") == Some(count))
+            house
+                .trio
+                .running()
+                .all(|node| node.metric("banyan_targets_down") == Some(count))
         });
     };
     let (mute, second) = (house.becomes(1, How::Silent), answering(2));
     assert!(waits(), "the twin: nobody has asked the first");
-    let asked = resources(&house.trio, 10_000, true).replace("interval = \"0s\"", "interval = \"2s\"");
+    let asked =
+        resources(&house.trio, 10_000, true).replace("interval = \"0s\"", "interval = \"2s\"");
     house.trio.node(1).apply(&asked);
     down(1.0);
     assert!(!waits(), "the first is known to be down");
@@ -259,7 +338,12 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     down(0.0);
     assert!(!waits());
     // SIPp counts each OPTIONS as a call that never ends, so it would not stop.
-    wait::until("SIPp has counted all calls", || first.counts().successful + second.counts().successful >= 6);
-    assert_eq!((first.counts().successful, second.counts().successful), (2, 4));
+    wait::until("SIPp has counted all calls", || {
+        first.counts().successful + second.counts().successful >= 6
+    });
+    assert_eq!(
+        (first.counts().successful, second.counts().successful),
+        (2, 4)
+    );
     house.trio.assert_no_panic();
 }

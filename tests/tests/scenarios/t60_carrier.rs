@@ -19,7 +19,8 @@ const DESK: u8 = 21;
 
 fn resources(trio: &Trio, register: bool) -> String {
     let (carrier, desk) = (trio.peer(CARRIER), trio.peer(DESK));
-    let numbers = NUMBERS.map(|number| format!("[[number]]\ne164 = \"{number}\"\ntrunk = \"desk\"\n"));
+    let numbers =
+        NUMBERS.map(|number| format!("[[number]]\ne164 = \"{number}\"\ntrunk = \"desk\"\n"));
     format!(
         "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}\"]\nnetworks = [\"{}/32\"]\n\
          register = {register}\n\
@@ -40,26 +41,41 @@ fn resources(trio: &Trio, register: bool) -> String {
 /// Our registrations with the carrier, as a running node knows them.
 fn ours(trio: &Trio) -> Vec<Value> {
     let node = trio.running().next().expect("a node runs");
-    items(node, "registrations").into_iter().filter(|it| it["direction"] == "out").collect()
+    items(node, "registrations")
+        .into_iter()
+        .filter(|it| it["direction"] == "out")
+        .collect()
 }
 
 /// Whether both accounts are registered, from two nodes that run.
 fn are_both_there(trio: &Trio) -> bool {
     let ours = ours(trio);
-    let runs = |it: &Value| trio.running().any(|node| Some(u64::from(node.id())) == it["node"].as_u64());
+    let runs = |it: &Value| {
+        trio.running()
+            .any(|node| Some(u64::from(node.id())) == it["node"].as_u64())
+    };
     ours.len() == 2
-        && ours.iter().all(|it| it["state"] == "registered" && runs(it))
+        && ours
+            .iter()
+            .all(|it| it["state"] == "registered" && runs(it))
         && ours[0]["node"] != ours[1]["node"]
 }
 
 fn node_of(trio: &Trio, account: &str) -> u8 {
-    let row = ours(trio).into_iter().find(|it| it["name"] == account).expect("the account is known");
+    let row = ours(trio)
+        .into_iter()
+        .find(|it| it["name"] == account)
+        .expect("the account is known");
     u8::try_from(row["node"].as_u64().expect("a node makes it")).expect("a small number")
 }
 
 /// A call to each of our numbers, each by another account, and two by way of the carrier to the world.
 fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
-    let mix = Mix { answer: Duration::from_millis(50), hold: Duration::from_millis(200), ..Mix::default() };
+    let mix = Mix {
+        answer: Duration::from_millis(50),
+        hold: Duration::from_millis(200),
+        ..Mix::default()
+    };
     let calls = |to: &str, calls, target, from, at| LoadArgs {
         callee_listen: Some(trio.peer(at)),
         to: to.to_owned(),
@@ -77,9 +93,19 @@ fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
     for args in all {
         // A process that another test is just starting has the sockets of the last calls until its `exec`.
         let is_taken = |error: &peer::load::LoadError| matches!(error, peer::load::LoadError::Socket(it) if it.kind() == std::io::ErrorKind::AddrInUse);
-        let ran = wait::for_some(|| Some(run(&args)).filter(|it| !it.as_ref().is_err_and(is_taken)));
-        let report = ran.expect("the addresses are free").expect("the calls can be made");
-        assert_eq!(report.completed, args.calls, "{}: {:?}\n{}", args.to, report.failed, carrier.tail());
+        let ran =
+            wait::for_some(|| Some(run(&args)).filter(|it| !it.as_ref().is_err_and(is_taken)));
+        let report = ran
+            .expect("the addresses are free")
+            .expect("the calls can be made");
+        assert_eq!(
+            report.completed,
+            args.calls,
+            "{}: {:?}\n{}",
+            args.to,
+            report.failed,
+            carrier.tail()
+        );
     }
 }
 
@@ -89,20 +115,32 @@ fn until_bound(carrier: &Carrier, since: usize, accounts: &[&str]) -> Duration {
     wait::until("the carrier has them again", || {
         let bound = carrier.bound();
         let fresh = bound.get(since..).unwrap_or_default();
-        accounts.iter().all(|account| fresh.iter().any(|it| it.account == *account))
+        accounts
+            .iter()
+            .all(|account| fresh.iter().any(|it| it.account == *account))
     });
     begun.elapsed()
 }
 
 fn assert_one_binding_each(carrier: &Carrier) {
     let bound = carrier.bound();
-    assert!(bound.iter().all(|it| it.count == 1), "{bound:?}\n{}", carrier.tail());
+    assert!(
+        bound.iter().all(|it| it.count == 1),
+        "{bound:?}\n{}",
+        carrier.tail()
+    );
 }
 
 /// Each node's own address: the Contact is another after its death, and takes the place of the former.
 #[test]
 fn a_registration_from_a_dead_nodes_own_address_is_replaced_and_not_joined() {
-    let mut trio = Trio::start(&Setup { homes: 0, ..Setup::default() }, |trio| resources(trio, true));
+    let mut trio = Trio::start(
+        &Setup {
+            homes: 0,
+            ..Setup::default()
+        },
+        |trio| resources(trio, true),
+    );
     let carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
     wait::until("both are there", || are_both_there(&trio));
     let (dies, stays) = (node_of(&trio, "acct-2"), node_of(&trio, "acct-1"));
@@ -124,10 +162,13 @@ mod timed {
     /// Two registrations from two nodes; one of the two dies; the carrier restarts.
     #[test]
     fn fr43_two_registrations_from_two_nodes_outlive_a_node_and_the_carriers_memory() {
-        let mut trio =
-            Trio::start(&Setup { detect: Duration::from_millis(500), ..Setup::default() }, |trio| {
-                resources(trio, false)
-            });
+        let mut trio = Trio::start(
+            &Setup {
+                detect: Duration::from_millis(500),
+                ..Setup::default()
+            },
+            |trio| resources(trio, false),
+        );
         let mut carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
         // Control: without `register` no REGISTER is sent.
         wait::pass(Duration::from_millis(600));
@@ -156,11 +197,18 @@ mod timed {
         carrier.up();
         let took = until_bound(&carrier, since, &["acct-1", "acct-2"]);
         println!("the carrier restarted: both are there again after {took:?}");
-        assert!(carrier.asked() - asked <= 8, "{} REGISTERs", carrier.asked() - asked);
+        assert!(
+            carrier.asked() - asked <= 8,
+            "{} REGISTERs",
+            carrier.asked() - asked
+        );
         assert_calls_both_ways(&trio, &carrier);
 
         // Without `register`, both bindings are removed.
-        trio.running().next().expect("a node runs").apply(&resources(&trio, false));
+        trio.running()
+            .next()
+            .expect("a node runs")
+            .apply(&resources(&trio, false));
         wait::until("nothing is registered", || ours(&trio).is_empty());
         trio.assert_no_panic();
     }

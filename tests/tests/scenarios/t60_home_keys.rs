@@ -20,9 +20,18 @@ use crate::scenarios::t30_identity::{Call, bind, line, receive};
 /// Two lone nodes, whose files differ in each key of their homes.
 #[test]
 fn t60_what_keys_of_homes_change() {
-    let mut nodes = [Node::new(), Node::member(Arc::new(Place::take().expect("a block")), 1)];
+    let mut nodes = [
+        Node::new(),
+        Node::member(Arc::new(Place::take().expect("a block")), 1),
+    ];
     for (node, second) in nodes.iter_mut().zip([false, true]) {
-        let pick = |one: &str, other: &str| if second { other.to_owned() } else { one.to_owned() };
+        let pick = |one: &str, other: &str| {
+            if second {
+                other.to_owned()
+            } else {
+                one.to_owned()
+            }
+        };
         for hook in ["one", "two"] {
             let path = node.dir().join(hook);
             fs::write(&path, "#!/bin/sh\necho \"$1\" >> \"$0.called\"\n").expect("a program");
@@ -49,40 +58,64 @@ fn t60_what_keys_of_homes_change() {
     let named = |node: &Node| {
         let homes = items(node, "homes");
         let names = homes.iter().filter_map(|home| home["name"].as_str());
-        names.filter(|name| ["first", "second"].contains(name)).collect::<String>()
+        names
+            .filter(|name| ["first", "second"].contains(name))
+            .collect::<String>()
     };
     assert_eq!(both(&named), ["first", "second"], "name");
     let holder = |node: &Node| {
         let homes = items(node, "homes");
-        homes.iter().find(|home| home["name"] == "other").map(|home| home["holder"].to_string())
+        homes
+            .iter()
+            .find(|home| home["name"] == "other")
+            .map(|home| home["holder"].to_string())
     };
-    wait::until("homes have their nodes", || holder(one).as_deref() == Some("1"));
+    wait::until("homes have their nodes", || {
+        holder(one).as_deref() == Some("1")
+    });
     assert_eq!(holder(two).as_deref(), Some("null"), "nodes");
     let called = |node: &Node| {
         let is_called = |hook: &&str| node.dir().join(format!("{hook}.called")).exists();
-        ["one", "two"].into_iter().filter(is_called).collect::<String>()
+        ["one", "two"]
+            .into_iter()
+            .filter(is_called)
+            .collect::<String>()
     };
     assert_eq!(both(&called), ["one", "two"], "hook");
 
     // Each responds only at its own address and port, and uses its own media ports.
     for (node, second, ports) in [(one, false, "21"), (two, true, "22")] {
         let (own, other) = (home(node, second), home(node, !second));
-        for silent in
-            [other, SocketAddr::new(own.ip(), other.port()), SocketAddr::new(other.ip(), own.port())]
-        {
+        for silent in [
+            other,
+            SocketAddr::new(own.ip(), other.port()),
+            SocketAddr::new(other.ip(), own.port()),
+        ] {
             assert!(UdpSocket::bind(silent).is_ok(), "{silent} is nobody's");
         }
         let (office, carrier) = (bind(caller(node)), bind(callee(node)));
-        let call = Call { office: &office, node: own, from: "+31201234567", number: FAR_NUMBER, id: "one" };
+        let call = Call {
+            office: &office,
+            node: own,
+            from: "+31201234567",
+            number: FAR_NUMBER,
+            id: "one",
+        };
         call.invite("");
         let (invite, _) = receive(&carrier, "INVITE", || call.invite(""));
-        let port = line(&invite, "m=audio ").split(' ').nth(1).unwrap_or_default();
+        let port = line(&invite, "m=audio ")
+            .split(' ')
+            .nth(1)
+            .unwrap_or_default();
         assert_eq!(port.get(..2), Some(ports), "{invite}");
         call.place("", &carrier);
     }
     let ladder = |node: &Node| {
         let record = node.settle(1).remove(0);
-        node.banyan(["trace", record.text("id")]).status.success().to_string()
+        node.banyan(["trace", record.text("id")])
+            .status
+            .success()
+            .to_string()
     };
     assert_eq!(both(&ladder), ["true", "false"], "[trace] bytes");
 }
@@ -97,10 +130,16 @@ fn home(node: &Node, second: bool) -> SocketAddr {
 #[test]
 fn t60_nodes_know_each_other_by_certificates() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (ours, theirs) = (Authority::new(dir.path()), tempfile::tempdir().expect("a directory"));
+    let (ours, theirs) = (
+        Authority::new(dir.path()),
+        tempfile::tempdir().expect("a directory"),
+    );
     let theirs = Authority::new(theirs.path());
     let by = |authority: &Authority, believed: &Authority, id: u8, file: String| {
-        let own = authority.issue(&format!("{id}.pem"), &[&format!("node-{id}")]).display().to_string();
+        let own = authority
+            .issue(&format!("{id}.pem"), &[&format!("node-{id}")])
+            .display()
+            .to_string();
         let certified = format!(
             "secret_file = \"cluster.key\"\ncertificate = \"{own}\"\nkey = \"{own}\"\nca = \"{}\"\n",
             believed.file().display()
@@ -108,8 +147,16 @@ fn t60_nodes_know_each_other_by_certificates() {
         file.replacen("secret_file = \"cluster.key\"\n", &certified, 1)
     };
     // A node is declared dead only after this much silence.
-    let setup = Setup { detect: Duration::from_secs(10), ..Setup::default() };
-    let id = |file: &str| line(file, "id = ").trim_start_matches("id = ").parse().expect("a number");
+    let setup = Setup {
+        detect: Duration::from_secs(10),
+        ..Setup::default()
+    };
+    let id = |file: &str| {
+        line(file, "id = ")
+            .trim_start_matches("id = ")
+            .parse()
+            .expect("a number")
+    };
     let mut trio = Trio::start_with(&setup, |_, file| by(&ours, &ours, id(&file), file), office);
     trio.await_leader();
 
@@ -117,10 +164,14 @@ fn t60_nodes_know_each_other_by_certificates() {
     trio.add(4, false);
     let file = trio.node_file(trio.node(4), false);
     for (authority, believed) in [(&theirs, &ours), (&ours, &theirs)] {
-        trio.node(4).write_node_file(&by(authority, believed, 4, file.clone()));
+        trio.node(4)
+            .write_node_file(&by(authority, believed, 4, file.clone()));
         trio.node_mut(4).spawn();
         let (code, words) = trio.order(1, &["join", &format!("4@{at}")]);
-        assert!(code == 1 && words.contains(&format!("node 4 does not answer at {at}")), "{code} {words}");
+        assert!(
+            code == 1 && words.contains(&format!("node 4 does not answer at {at}")),
+            "{code} {words}"
+        );
         trio.node_mut(4).kill();
     }
     trio.node(4).write_node_file(&by(&ours, &ours, 4, file));
@@ -130,12 +181,23 @@ fn t60_nodes_know_each_other_by_certificates() {
 
     trio.node_mut(4).wait_ready();
     trio.spread();
-    let held = (1..=3).find(|home| trio.holder(trio.node(1), *home) == Some(3)).expect("it holds one");
+    let held = (1..=3)
+        .find(|home| trio.holder(trio.node(1), *home) == Some(3))
+        .expect("it holds one");
     // The guard would report a kill at once.
     let stopped = wait::now();
-    trio.node(3).process().expect("it runs").signal(rustix::process::Signal::STOP);
-    wait::until("another has its home", || trio.holder(trio.node(1), held) != Some(3));
-    assert!(stopped.elapsed() > Duration::from_secs(5), "it was held dead after {:?}", stopped.elapsed());
+    trio.node(3)
+        .process()
+        .expect("it runs")
+        .signal(rustix::process::Signal::STOP);
+    wait::until("another has its home", || {
+        trio.holder(trio.node(1), held) != Some(3)
+    });
+    assert!(
+        stopped.elapsed() > Duration::from_secs(5),
+        "it was held dead after {:?}",
+        stopped.elapsed()
+    );
     trio.node_mut(3).kill();
     trio.assert_no_panic();
 }

@@ -14,14 +14,21 @@ const BAKERY: &str = "[[tenant]]\nname = \"bakery\"\n[[trunk]]\nname = \"oven\"\
 /// Runs a command with this standard input.
 fn piped(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
     let mut command = Command::new(binary());
-    command.args(arguments).env("BANYAN_ENDPOINT", format!("http://{}", node.http()));
+    command
+        .args(arguments)
+        .env("BANYAN_ENDPOINT", format!("http://{}", node.http()));
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .expect("it starts");
-    child.stdin.take().expect("a pipe").write_all(input).expect("it is written");
+    child
+        .stdin
+        .take()
+        .expect("a pipe")
+        .write_all(input)
+        .expect("it is written");
     child.wait_with_output().expect("it ends")
 }
 
@@ -42,20 +49,36 @@ fn t60_decks_and_numbers_are_imported_whole_or_not_at_all_and_exported_again() {
         let printed = node.banyan(["get", kind, "-o", "json"]).stdout;
         let applied = piped(&node, &["apply", "-f", "-"], &printed);
         let said = text(&applied.stdout);
-        assert!(applied.status.success() && said.lines().all(|it| it.ends_with(" unchanged")), "{applied:?}");
+        assert!(
+            applied.status.success() && said.lines().all(|it| it.ends_with(" unchanged")),
+            "{applied:?}"
+        );
     }
-    for (arguments, input) in [(["apply", "-f", "-"].as_slice(), ""), (&["check", "-"], "# nothing\n")] {
-        assert_eq!(piped(&node, arguments, input.as_bytes()).status.code(), Some(2), "{arguments:?}");
+    for (arguments, input) in [
+        (["apply", "-f", "-"].as_slice(), ""),
+        (&["check", "-"], "# nothing\n"),
+    ] {
+        assert_eq!(
+            piped(&node, arguments, input.as_bytes()).status.code(),
+            Some(2),
+            "{arguments:?}"
+        );
     }
 }
 
 fn rates(node: &Node) {
     // More rows than one command of the log holds.
-    let rows: String = (0..1_500).map(|at| format!("Mobil;4915{at:04};0,021;60/1\n")).collect();
-    fs::write(node.dir().join("deck.csv"), format!("Währung: EUR\nZiel;Vorwahl;Preis;Takt\n{rows}"))
-        .expect("it is written");
-    let import =
-        |more: &[&str]| node.banyan([&["import", "rates", "deck.csv", "--tariff", "a"], more].concat());
+    let rows: String = (0..1_500)
+        .map(|at| format!("Mobil;4915{at:04};0,021;60/1\n"))
+        .collect();
+    fs::write(
+        node.dir().join("deck.csv"),
+        format!("Währung: EUR\nZiel;Vorwahl;Preis;Takt\n{rows}"),
+    )
+    .expect("it is written");
+    let import = |more: &[&str]| {
+        node.banyan([&["import", "rates", "deck.csv", "--tariff", "a"], more].concat())
+    };
     let said = text(&import(&["--dry-run"]).stdout);
     assert!(
         said.contains("1500 new") && said.contains("tariff/a would be created: 1500 rates in EUR"),
@@ -64,7 +87,9 @@ fn rates(node: &Node) {
     assert_eq!(node.get("tariffs", &[]), Vec::<Value>::new());
     assert_eq!(report(&import(&["-o", "json"]))["change"], "created");
 
-    let amend = ["import", "rates", "-", "--tariff", "a", "--amend", "-o", "json"];
+    let amend = [
+        "import", "rates", "-", "--tariff", "a", "--amend", "-o", "json",
+    ];
     let refused = piped(node, &amend, b"Code,Rate\n49150000,0.03\n32,soon\n");
     assert_eq!(
         (refused.status.code(), &report(&refused)["problems"]),
@@ -78,7 +103,11 @@ fn rates(node: &Node) {
     );
 
     let exported = node.banyan(["get", "tariff", "a", "-o", "csv"]).stdout;
-    let again = piped(node, &["import", "rates", "-", "--tariff", "a", "-o", "json"], &exported);
+    let again = piped(
+        node,
+        &["import", "rates", "-", "--tariff", "a", "-o", "json"],
+        &exported,
+    );
     assert_eq!(report(&again)["change"], "unchanged", "{again:?}");
 }
 
@@ -91,12 +120,36 @@ fn numbers(node: &Node) {
         "{refused:?}"
     );
     assert_eq!(node.get("numbers", &[]).len(), 1);
-    let done = piped(node, &["import", "numbers", "-", "--country", "NL", "--skip-bad-rows"], list);
-    assert!(text(&done.stdout).contains("10 new, 0 changed, 1 unchanged"), "{done:?}");
+    let done = piped(
+        node,
+        &[
+            "import",
+            "numbers",
+            "-",
+            "--country",
+            "NL",
+            "--skip-bad-rows",
+        ],
+        list,
+    );
+    assert!(
+        text(&done.stdout).contains("10 new, 0 changed, 1 unchanged"),
+        "{done:?}"
+    );
 
-    let (before, exported) = (node.get("numbers", &[]), node.banyan(["get", "numbers", "-o", "csv"]).stdout);
-    assert_eq!(before[0]["cnam"], "=Bakery", "a setting without a column stays");
-    assert!(node.banyan(["delete", "number", "+31205550101"]).status.success());
+    let (before, exported) = (
+        node.get("numbers", &[]),
+        node.banyan(["get", "numbers", "-o", "csv"]).stdout,
+    );
+    assert_eq!(
+        before[0]["cnam"], "=Bakery",
+        "a setting without a column stays"
+    );
+    assert!(
+        node.banyan(["delete", "number", "+31205550101"])
+            .status
+            .success()
+    );
     let again = piped(node, &["import", "numbers", "-"], &exported);
     assert_eq!(node.get("numbers", &[]), before, "{again:?}");
 }

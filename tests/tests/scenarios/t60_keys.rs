@@ -44,14 +44,21 @@ fn t60_the_secret_the_ca_and_the_certificates_are_replaced_under_load() {
     replace_under_load(|round, id| {
         let issuer = [&old, &old, &new, &new][round];
         let own = issuer.issue(&format!("{id}-{round}.pem"), &[&format!("node-{id}")]);
-        certificate_keys(&own, &[old.file(), both.clone(), both.clone(), new.file()][round])
+        certificate_keys(
+            &own,
+            &[old.file(), both.clone(), both.clone(), new.file()][round],
+        )
     });
 }
 
 /// Follows the manual. `certificates` gives further keys of `[cluster]` for a round and a node.
 fn replace_under_load(certificates: impl Fn(usize, u8) -> String) {
     let edit = |round: usize, file: String| {
-        file.replacen(SECRETS[0], &format!("{}{}", SECRETS[round], certificates(round, id_in(&file))), 1)
+        file.replacen(
+            SECRETS[0],
+            &format!("{}{}", SECRETS[round], certificates(round, id_in(&file))),
+            1,
+        )
     };
     let mut trio = Trio::start_with(&Setup::default(), |_, file| edit(0, file), resources);
     let sink = Webhook::start(trio.peer(30), |_| Manner::Take);
@@ -74,33 +81,53 @@ fn replace_under_load(certificates: impl Fn(usize, u8) -> String) {
         "a secret is never overwritten"
     );
     for id in [2, 3] {
-        fs::copy(trio.node(1).dir().join("new.key"), trio.node(id).dir().join("new.key")).expect("a copy");
+        fs::copy(
+            trio.node(1).dir().join("new.key"),
+            trio.node(id).dir().join("new.key"),
+        )
+        .expect("a copy");
     }
     for round in 1..=3 {
         for id in 1..=3 {
             let file = edit(round, trio.node_file(trio.node(id), true));
-            restart(&mut trio, id, &file, |trio| carrier.challenge_each_home(trio));
+            restart(&mut trio, id, &file, |trio| {
+                carrier.challenge_each_home(trio)
+            });
             calls.await_audio(2 * CALLS as usize, 10);
         }
-        wait::until("all nodes use one secret, and nothing needs the other", || {
-            let rows = key_rows(trio.node(1));
-            rows.len() == 3
-                && rows.iter().all(|row| row["secret"] == rows[0]["secret"] && row["under_secondary"] == 0)
-        });
+        wait::until(
+            "all nodes use one secret, and nothing needs the other",
+            || {
+                let rows = key_rows(trio.node(1));
+                rows.len() == 3
+                    && rows.iter().all(|row| {
+                        row["secret"] == rows[0]["secret"] && row["under_secondary"] == 0
+                    })
+            },
+        );
         carrier.challenge_each_home(&trio);
         let status = trio.ordered(1, &["status"]);
         assert!(round == 3 || status.contains("UNDER SECONDARY"), "{status}");
     }
 
     assert_ne!(key_rows(trio.node(1))[0]["secret"], old_secret);
-    assert_eq!(get(trio.node(1), "/v1/trunks/office/lookup-key"), lookup_key);
+    assert_eq!(
+        get(trio.node(1), "/v1/trunks/office/lookup-key"),
+        lookup_key
+    );
     let report = calls.hang_up();
-    assert_eq!((report.completed, report.failures(), report.rtp.both_ways), (CALLS, 0, CALLS), "{report:?}");
+    assert_eq!(
+        (report.completed, report.failures(), report.rtp.both_ways),
+        (CALLS, 0, CALLS),
+        "{report:?}"
+    );
     println!("{} challenges, {:?}", carrier.challenges, report.rtp);
     let records = trio.settle(CALLS as usize + carrier.challenges);
     wait::until("the sink has every record", || {
         let bodies: String = sink.taken().into_iter().map(|posted| posted.body).collect();
-        records.iter().all(|record| bodies.contains(record.text("id")))
+        records
+            .iter()
+            .all(|record| bodies.contains(record.text("id")))
     });
     for node in trio.running() {
         for warning in ["can't be decrypted", "this node lacks", "another call key"] {
@@ -113,12 +140,17 @@ fn replace_under_load(certificates: impl Fn(usize, u8) -> String) {
 /// Drains, restarts and resumes a node. `while_stopped` runs in between.
 fn restart(trio: &mut Trio, id: u8, file: &str, while_stopped: impl FnOnce(&Trio)) {
     trio.ordered(1 + id % 3, &["drain", &id.to_string()]);
-    assert!(trio.node_mut(id).stop().success(), "{}", trio.node(id).log_tail());
+    assert!(
+        trio.node_mut(id).stop().success(),
+        "{}",
+        trio.node(id).log_tail()
+    );
     while_stopped(trio);
     trio.node(id).write_node_file(file);
     trio.node_mut(id).spawn();
     wait::until("the node has rejoined and is still drained", || {
-        http::get(trio.node(id).http(), "/readyz").is_ok_and(|answer| answer.body.contains("is drained"))
+        http::get(trio.node(id).http(), "/readyz")
+            .is_ok_and(|answer| answer.body.contains("is drained"))
     });
     trio.ordered(id, &["resume", &id.to_string()]);
     trio.node_mut(id).wait_ready();
@@ -126,23 +158,43 @@ fn restart(trio: &mut Trio, id: u8, file: &str, while_stopped: impl FnOnce(&Trio
 
 #[test]
 fn t60_passwords_under_a_lost_secret_are_named_and_recovered_with_it() {
-    let mut trio = Trio::start(&Setup { founders: 1, homes: 0, ..Setup::default() }, resources);
+    let mut trio = Trio::start(
+        &Setup {
+            founders: 1,
+            homes: 0,
+            ..Setup::default()
+        },
+        resources,
+    );
     fs::write(trio.node(1).dir().join("new.key"), "c".repeat(64)).expect("a file");
     let start_with = |trio: &mut Trio, secrets: &str| {
         assert!(trio.node_mut(1).stop().success());
-        trio.node(1).write_node_file(&trio.node_file(trio.node(1), true).replacen(SECRETS[0], secrets, 1));
+        trio.node(1).write_node_file(
+            &trio
+                .node_file(trio.node(1), true)
+                .replacen(SECRETS[0], secrets, 1),
+        );
         trio.node_mut(1).start();
     };
     start_with(&mut trio, SECRETS[3]);
     let named = "the secrets of gateway carrier, sink billing can't be decrypted";
-    assert!(trio.node(1).log().contains(named), "{}", trio.node(1).log_tail());
+    assert!(
+        trio.node(1).log().contains(named),
+        "{}",
+        trio.node(1).log_tail()
+    );
     assert!(trio.ordered(1, &["status"]).contains(named));
     assert_eq!(alerts(trio.node(1), named).len(), 1);
     assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(2.0));
 
     start_with(&mut trio, SECRETS[2]);
-    assert_eq!(alerts(trio.node(1), "has another call key than secret_file").len(), 1);
-    wait::until("nothing needs the old secret", || key_rows(trio.node(1))[0]["under_secondary"] == 0);
+    assert_eq!(
+        alerts(trio.node(1), "has another call key than secret_file").len(),
+        1
+    );
+    wait::until("nothing needs the old secret", || {
+        key_rows(trio.node(1))[0]["under_secondary"] == 0
+    });
     start_with(&mut trio, SECRETS[3]);
     assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(0.0));
     Carrier::new(&trio).challenge(trio.node(1).sip());
@@ -165,9 +217,14 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
         file + &format!("\n[sip.tls]\ncertificate = {expired:?}\nkey = {expired:?}\n")
     };
     let trio = Trio::start_with(&Setup::default(), alter, |_| String::new());
-    let (cluster, sip) = ("cluster.certificate expires on", "sip.tls.certificate expired on");
+    let (cluster, sip) = (
+        "cluster.certificate expires on",
+        "sip.tls.certificate expired on",
+    );
     for node in trio.running() {
-        wait::until("both alerts are raised", || alerts(node, "certificate").len() == 2);
+        wait::until("both alerts are raised", || {
+            alerts(node, "certificate").len() == 2
+        });
         assert_eq!(alerts(node, cluster)[0]["level"], "note");
         assert_eq!(alerts(node, sip)[0]["level"], "bad");
         assert!(node.ready());
@@ -179,15 +236,29 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
     assert_eq!(node.log().matches(cluster).count(), 1, "{}", node.log());
     assert!(String::from_utf8_lossy(&node.banyan(["check", "node.toml"]).stdout).contains(cluster));
     let expiry = |id| {
-        let metrics = http::get(trio.node(id).http(), "/metrics").expect("the node runs").body;
-        let series = line(&metrics, "banyan_certificate_expiry_seconds{setting=\"cluster.certificate\"}");
-        series.rsplit(' ').next().and_then(|seconds| seconds.parse::<i64>().ok()).expect("a time")
+        let metrics = http::get(trio.node(id).http(), "/metrics")
+            .expect("the node runs")
+            .body;
+        let series = line(
+            &metrics,
+            "banyan_certificate_expiry_seconds{setting=\"cluster.certificate\"}",
+        );
+        series
+            .rsplit(' ')
+            .next()
+            .and_then(|seconds| seconds.parse::<i64>().ok())
+            .expect("a time")
     };
     assert!((expiry(1) - expiry(2) - 20 * 86_400).abs() < 3_600);
 
     authority.issue_expiring("sip.pem", "sip.banyan.test", 300);
-    trio.node(3).process().expect("it runs").signal(rustix::process::Signal::HUP);
-    wait::until("the renewal ends the alert", || alerts(trio.node(1), "sip.tls").is_empty());
+    trio.node(3)
+        .process()
+        .expect("it runs")
+        .signal(rustix::process::Signal::HUP);
+    wait::until("the renewal ends the alert", || {
+        alerts(trio.node(1), "sip.tls").is_empty()
+    });
 }
 
 /// The office, a carrier that has given us a password, and a sink with a secret.
@@ -210,7 +281,11 @@ struct Carrier {
 
 impl Carrier {
     fn new(trio: &Trio) -> Carrier {
-        Carrier { socket: bind(trio.peer(21)), office: bind((trio.pbx().ip(), 5090).into()), challenges: 0 }
+        Carrier {
+            socket: bind(trio.peer(21)),
+            office: bind((trio.pbx().ip(), 5090).into()),
+            challenges: 0,
+        }
     }
 
     fn challenge_each_home(&mut self, trio: &Trio) {
@@ -222,9 +297,17 @@ impl Carrier {
     /// Places a call, verifies the response to its challenge, and rejects the call.
     fn challenge(&mut self, node: std::net::SocketAddr) {
         self.challenges += 1;
-        let (id, number) =
-            (format!("call{}", self.challenges), format!("{FAR_NUMBER}{:02}", self.challenges));
-        let call = Call { office: &self.office, node, from: NUMBER, number: &number, id: &id };
+        let (id, number) = (
+            format!("call{}", self.challenges),
+            format!("{FAR_NUMBER}{:02}", self.challenges),
+        );
+        let call = Call {
+            office: &self.office,
+            node,
+            from: NUMBER,
+            number: &number,
+            id: &id,
+        };
         let start = format!("INVITE sip:{number}@");
         let challenge = format!("Digest realm=\"carrier\", nonce=\"{id}\"");
         call.invite("");
@@ -233,8 +316,13 @@ impl Carrier {
             if invite.contains("Proxy-Authorization: ") {
                 break (invite, from);
             }
-            let response = respond(&invite, &format!("407 Authenticate\r\nProxy-Authenticate: {challenge}"));
-            self.socket.send_to(response.as_bytes(), from).expect("loopback takes a datagram");
+            let response = respond(
+                &invite,
+                &format!("407 Authenticate\r\nProxy-Authenticate: {challenge}"),
+            );
+            self.socket
+                .send_to(response.as_bytes(), from)
+                .expect("loopback takes a datagram");
         };
         let uri = invite.split(' ').nth(1).expect("a request line");
         let offered = auth::Offered {
@@ -247,13 +335,18 @@ impl Carrier {
         };
         let expected = auth::respond("us", PASSWORD, &offered, b"INVITE", uri.as_bytes(), 1, b"")
             .expect("MD5 is offered");
-        let response = format!("response=\"{}\"", String::from_utf8_lossy(&expected.response));
+        let response = format!(
+            "response=\"{}\"",
+            String::from_utf8_lossy(&expected.response)
+        );
         assert!(invite.contains(&response), "{invite}");
         self.socket
             .send_to(respond(&invite, "486 Busy Here").as_bytes(), from)
             .expect("loopback takes a datagram");
         // Earlier calls are not acknowledged, so their 486 may come again.
-        while line(&receive(&self.office, "SIP/2.0 486", || {}).0, "Call-ID:") != format!("Call-ID: {id}") {}
+        while line(&receive(&self.office, "SIP/2.0 486", || {}).0, "Call-ID:")
+            != format!("Call-ID: {id}")
+        {}
     }
 }
 
@@ -267,15 +360,25 @@ fn respond(request: &str, status: &str) -> String {
 }
 
 fn certificate_keys(own: &Path, ca: &Path) -> String {
-    format!("certificate = \"{0}\"\nkey = \"{0}\"\nca = \"{1}\"\n", own.display(), ca.display())
+    format!(
+        "certificate = \"{0}\"\nkey = \"{0}\"\nca = \"{1}\"\n",
+        own.display(),
+        ca.display()
+    )
 }
 
 fn key_rows(node: &Node) -> Vec<Value> {
-    get(node, "/v1/status")["keys"].as_array().cloned().expect("a list")
+    get(node, "/v1/status")["keys"]
+        .as_array()
+        .cloned()
+        .expect("a list")
 }
 
 fn id_in(node_file: &str) -> u8 {
-    line(node_file, "id = ").trim_start_matches("id = ").parse().expect("a node file has an id")
+    line(node_file, "id = ")
+        .trim_start_matches("id = ")
+        .parse()
+        .expect("a node file has an id")
 }
 
 fn get(node: &Node, path: &str) -> Value {
@@ -284,8 +387,17 @@ fn get(node: &Node, path: &str) -> Value {
 
 /// The alerts of the overview that contain a text.
 fn alerts(node: &Node, text: &str) -> Vec<Value> {
-    let all = get(node, "/v1/overview")["alerts"].as_array().cloned().expect("a list");
-    all.into_iter().filter(|alert| alert["what"].as_str().is_some_and(|what| what.contains(text))).collect()
+    let all = get(node, "/v1/overview")["alerts"]
+        .as_array()
+        .cloned()
+        .expect("a list");
+    all.into_iter()
+        .filter(|alert| {
+            alert["what"]
+                .as_str()
+                .is_some_and(|what| what.contains(text))
+        })
+        .collect()
 }
 
 #[test]
@@ -315,9 +427,16 @@ fn t60_the_certificates_of_a_sink_and_of_stir_warn_before_they_expire() {
     trio.node(1).apply(&resources);
     for setting in ["sink.billing.certificate", "stir.certificate_url"] {
         let expired = format!("{setting} expired on");
-        wait::until("each node reports it", || alerts(trio.node(1), &expired).len() == 3);
+        wait::until("each node reports it", || {
+            alerts(trio.node(1), &expired).len() == 3
+        });
     }
-    let metrics = http::get(trio.node(2).http(), "/metrics").expect("the node runs").body;
-    assert!(metrics.contains("banyan_health{of=\"keys\"} 1\n"), "{metrics}");
+    let metrics = http::get(trio.node(2).http(), "/metrics")
+        .expect("the node runs")
+        .body;
+    assert!(
+        metrics.contains("banyan_health{of=\"keys\"} 1\n"),
+        "{metrics}"
+    );
     assert!(trio.node(2).ready());
 }

@@ -11,8 +11,17 @@ const NODES: u8 = 9;
 #[test]
 fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
     let each = length(20, 200);
-    let crowd = Crowd { homes: NODES, each, rate: 10.0 };
-    let setup = Setup { founders: NODES, homes: NODES, shard_size: 3, ..Setup::default() };
+    let crowd = Crowd {
+        homes: NODES,
+        each,
+        rate: 10.0,
+    };
+    let setup = Setup {
+        founders: NODES,
+        homes: NODES,
+        shard_size: 3,
+        ..Setup::default()
+    };
     let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
     await_five_votes(&cluster);
     let calls = crowd.call(&cluster);
@@ -45,25 +54,44 @@ fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
 
 #[test]
 fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
-    let crowd = Crowd { homes: NODES, each: length(10, 200), rate: 10.0 };
-    let setup = Setup { founders: NODES, homes: NODES, ..Setup::default() };
+    let crowd = Crowd {
+        homes: NODES,
+        each: length(10, 200),
+        rate: 10.0,
+    };
+    let setup = Setup {
+        founders: NODES,
+        homes: NODES,
+        ..Setup::default()
+    };
     // By their ids alone, three of the five votes would be in the first.
     let zone = |id: u8| id.div_ceil(3);
     let stands = |file: String, id| {
-        file.replace(&format!("id = {id}\n"), &format!("id = {id}\nzone = \"z{}\"\n", zone(id)))
+        file.replace(
+            &format!("id = {id}\n"),
+            &format!("id = {id}\nzone = \"z{}\"\n", zone(id)),
+        )
     };
-    let mut cluster =
-        Trio::start_with(&setup, |_, file| (1..=NODES).fold(file, stands), |trio| crowd.resources(trio));
+    let mut cluster = Trio::start_with(
+        &setup,
+        |_, file| (1..=NODES).fold(file, stands),
+        |trio| crowd.resources(trio),
+    );
     wait::until("no zone has more than two of five votes", || {
         let rows = items(cluster.node(1), "nodes");
-        let mut votes = ["z1", "z2", "z3"]
-            .map(|zone| rows.iter().filter(|row| row["voter"] == true && row["zone"] == zone).count());
+        let mut votes = ["z1", "z2", "z3"].map(|zone| {
+            rows.iter()
+                .filter(|row| row["voter"] == true && row["zone"] == zone)
+                .count()
+        });
         votes.sort_unstable();
         votes == [1, 2, 2]
     });
     let calls = crowd.call(&cluster);
     let dark = zone(cluster.await_leader());
-    (1..=NODES).filter(|id| zone(*id) == dark).for_each(|id| cluster.node_mut(id).kill());
+    (1..=NODES)
+        .filter(|id| zone(*id) == dark)
+        .for_each(|id| cluster.node_mut(id).kill());
     await_homes(&cluster);
     calls.all_complete(&cluster);
     cluster.assert_no_panic();
@@ -75,7 +103,10 @@ fn await_five_votes(cluster: &Trio) {
     let asked = cluster.running().next().expect("some run");
     wait::until("five that run vote", || {
         let rows = items(asked, "nodes");
-        let voters = rows.iter().filter(|row| row["voter"] == true).filter_map(|row| row["id"].as_u64());
+        let voters = rows
+            .iter()
+            .filter(|row| row["voter"] == true)
+            .filter_map(|row| row["id"].as_u64());
         let voters: Vec<u64> = voters.collect();
         voters.len() == 5 && voters.iter().all(|voter| running.contains(voter))
     });
@@ -85,12 +116,22 @@ fn await_five_votes(cluster: &Trio) {
 fn voter_besides(cluster: &Trio, leader: u8) -> u8 {
     let rows = items(cluster.node(leader), "nodes");
     let has = |list: &Value, id: u64| list.as_array().is_some_and(|it| it.contains(&id.into()));
-    let own =
-        cluster.await_shards().into_iter().find(|it| has(&it["users"], leader.into())).expect("it has one");
-    let is_other =
-        |id: u64| cluster.running().any(|node| u64::from(node.id()) == id) && !has(&own["nodes"], id);
-    let mut voters = rows.iter().filter(|row| row["voter"] == true).filter_map(|row| row["id"].as_u64());
-    voters.find(|id| is_other(*id)).and_then(|id| u8::try_from(id).ok()).expect("five vote")
+    let own = cluster
+        .await_shards()
+        .into_iter()
+        .find(|it| has(&it["users"], leader.into()))
+        .expect("it has one");
+    let is_other = |id: u64| {
+        cluster.running().any(|node| u64::from(node.id()) == id) && !has(&own["nodes"], id)
+    };
+    let mut voters = rows
+        .iter()
+        .filter(|row| row["voter"] == true)
+        .filter_map(|row| row["id"].as_u64());
+    voters
+        .find(|id| is_other(*id))
+        .and_then(|id| u8::try_from(id).ok())
+        .expect("five vote")
 }
 
 /// Waits until every home is with a node that runs.
@@ -100,7 +141,9 @@ fn await_homes(cluster: &Trio) {
     wait::until("the survivors hold every floating home", || {
         let homes = items(asked, "homes");
         let floating = homes.iter().filter(|home| home["kind"] == "floating");
-        let holders: Vec<u64> = floating.filter_map(|home| home["holder"].as_u64()).collect();
+        let holders: Vec<u64> = floating
+            .filter_map(|home| home["holder"].as_u64())
+            .collect();
         holders.len() == usize::from(NODES) && holders.iter().all(|holder| running.contains(holder))
     });
 }

@@ -21,23 +21,51 @@ use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
 /// Keys whose two values another test has, by its name.
 const ELSEWHERE: &[(&str, &[&str], &str)] = &[
-    ("[node]", &["zone"], "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices"),
-    ("[node]", &["weight"], "t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up"),
-    ("[node]", &["threads"], "t60_calls_are_shared_among_as_many_threads_as_the_node_file_says"),
-    ("[node]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
+    (
+        "[node]",
+        &["zone"],
+        "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices",
+    ),
+    (
+        "[node]",
+        &["weight"],
+        "t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up",
+    ),
+    (
+        "[node]",
+        &["threads"],
+        "t60_calls_are_shared_among_as_many_threads_as_the_node_file_says",
+    ),
+    (
+        "[node]",
+        &["region"],
+        "t20_a_home_goes_to_the_node_of_its_region",
+    ),
     (
         "[sip.tls]",
         &["certificate", "key"],
         "t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replaced",
     ),
-    ("[sip.tls]", &["ca"], "t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is"),
-    ("[sip.tls]", &["client_ca"], "a_peer_without_a_certificate_is_refused_where_one_is_demanded"),
+    (
+        "[sip.tls]",
+        &["ca"],
+        "t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is",
+    ),
+    (
+        "[sip.tls]",
+        &["client_ca"],
+        "a_peer_without_a_certificate_is_refused_where_one_is_demanded",
+    ),
     (
         "[sip.tls.acme]",
         &["directory", "names", "contact", "listen", "ca"],
         "t30_why_there_is_no_certificate_can_be_read_and_mended",
     ),
-    ("[sip.tls.acme]", &["hook"], "t30_a_program_proves_names_in_dns_and_the_api_shows_the_certificate"),
+    (
+        "[sip.tls.acme]",
+        &["hook"],
+        "t30_a_program_proves_names_in_dns_and_the_api_shows_the_certificate",
+    ),
     (
         "[sip.tls.acme]",
         &["eab_id", "eab_key_file"],
@@ -53,28 +81,76 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["name", "certificate", "key"],
         "two_gateways_at_one_host_each_present_their_own_certificate",
     ),
-    ("[sip.stir]", &["authorities"], "fr13_a_signed_caller_is_checked_and_named_by_the_next_node"),
-    ("[sip.stir]", &["crl_authorities"], "a_crl_authority_is_trusted_for_lists_and_not_for_signers"),
-    ("[sip.stir]", &["hosts"], "t30_a_caller_can_not_send_the_node_to_a_private_address"),
-    ("[cluster]", &["listen", "peers"], "t20_a_node_joins_takes_its_share_and_goes_without_a_trace"),
-    ("[cluster]", &["secret_file"], "t21_a_stranger_and_an_id_that_is_taken_are_told_apart"),
-    ("[cluster]", &["secondary_secret_file"], "t60_the_secret_is_replaced_under_load"),
-    ("[cluster]", &["certificate", "key", "ca", "detect"], "t60_nodes_know_each_other_by_certificates"),
+    (
+        "[sip.stir]",
+        &["authorities"],
+        "fr13_a_signed_caller_is_checked_and_named_by_the_next_node",
+    ),
+    (
+        "[sip.stir]",
+        &["crl_authorities"],
+        "a_crl_authority_is_trusted_for_lists_and_not_for_signers",
+    ),
+    (
+        "[sip.stir]",
+        &["hosts"],
+        "t30_a_caller_can_not_send_the_node_to_a_private_address",
+    ),
+    (
+        "[cluster]",
+        &["listen", "peers"],
+        "t20_a_node_joins_takes_its_share_and_goes_without_a_trace",
+    ),
+    (
+        "[cluster]",
+        &["secret_file"],
+        "t21_a_stranger_and_an_id_that_is_taken_are_told_apart",
+    ),
+    (
+        "[cluster]",
+        &["secondary_secret_file"],
+        "t60_the_secret_is_replaced_under_load",
+    ),
+    (
+        "[cluster]",
+        &["certificate", "key", "ca", "detect"],
+        "t60_nodes_know_each_other_by_certificates",
+    ),
     (
         "[cluster]",
         &["shard_size"],
         "t60_calls_of_a_shard_are_counted_and_listed_everywhere_and_outlive_their_node",
     ),
-    ("[cluster]", &["on_quorum_loss"], "t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on"),
-    ("[cluster]", &["keep_floating_for"], "t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit"),
+    (
+        "[cluster]",
+        &["on_quorum_loss"],
+        "t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on",
+    ),
+    (
+        "[cluster]",
+        &["keep_floating_for"],
+        "t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit",
+    ),
     (
         "[[home]]",
         &["name", "address", "hook", "sip", "media_ports", "nodes"],
         "t60_what_keys_of_homes_change",
     ),
-    ("[[home]]", &["hook_timeout"], "t20_slow_hooks_run_side_by_side_within_their_time_limits"),
-    ("[[home]]", &["interface"], "t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it"),
-    ("[sip]", &["local_networks"], "t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends"),
+    (
+        "[[home]]",
+        &["hook_timeout"],
+        "t20_slow_hooks_run_side_by_side_within_their_time_limits",
+    ),
+    (
+        "[[home]]",
+        &["interface"],
+        "t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it",
+    ),
+    (
+        "[sip]",
+        &["local_networks"],
+        "t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends",
+    ),
     (
         "[[home]]",
         &["advertise", "local_networks"],
@@ -92,7 +168,13 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ),
     (
         "[[interface]]",
-        &["media", "advertise", "media_advertise", "local_networks", "device"],
+        &[
+            "media",
+            "advertise",
+            "media_advertise",
+            "local_networks",
+            "device",
+        ],
         "t20_an_interface_of_a_home_has_its_own_device_and_addresses",
     ),
     (
@@ -100,16 +182,32 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["tls_name"],
         "t30_check_warns_of_a_home_without_tls_and_of_a_contact_outside_the_certificate",
     ),
-    ("[sip]", &["tls_name"], "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface"),
+    (
+        "[sip]",
+        &["tls_name"],
+        "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface",
+    ),
     (
         "[[interface]]",
         &["tls_name"],
         "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface",
     ),
-    ("[media]", &["kernel"], "t20_without_the_kernel_path_the_process_relays_and_says_why"),
+    (
+        "[media]",
+        &["kernel"],
+        "t20_without_the_kernel_path_the_process_relays_and_says_why",
+    ),
     ("[media]", &["dscp"], "t20_media_has_its_dscp_on_both_paths"),
-    ("[sip]", &["dscp"], "t20_sip_has_its_dscp_over_udp_tcp_and_tls"),
-    ("[[home]]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
+    (
+        "[sip]",
+        &["dscp"],
+        "t20_sip_has_its_dscp_over_udp_tcp_and_tls",
+    ),
+    (
+        "[[home]]",
+        &["region"],
+        "t20_a_home_goes_to_the_node_of_its_region",
+    ),
     (
         "[media]",
         &["transcoded_calls", "tenant_networks"],
@@ -120,22 +218,54 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["directory", "keep_days", "playback"],
         "t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention",
     ),
-    ("[recording]", &["s3", "s3_key_file"], "t70_a_recording_in_s3_is_one_file_after_a_restart"),
     (
         "[recording]",
-        &["s3_region", "s3_role", "s3_prefix", "s3_encryption", "s3_checksum", "spool_mib"],
+        &["s3", "s3_key_file"],
+        "t70_a_recording_in_s3_is_one_file_after_a_restart",
+    ),
+    (
+        "[recording]",
+        &[
+            "s3_region",
+            "s3_role",
+            "s3_prefix",
+            "s3_encryption",
+            "s3_checksum",
+            "spool_mib",
+        ],
         "t30_the_node_file_sets_the_region_role_prefix_encryption_checksum_and_spool_of_recordings",
     ),
-    ("[overload]", &["calls", "unanswered_calls"], "t50_a_node_sheds_calls_above_the_thresholds_of_its_file"),
     (
         "[overload]",
-        &["queue_delay", "scheduling_delay", "commit_delay", "pending_commands"],
+        &["calls", "unanswered_calls"],
+        "t50_a_node_sheds_calls_above_the_thresholds_of_its_file",
+    ),
+    (
+        "[overload]",
+        &[
+            "queue_delay",
+            "scheduling_delay",
+            "commit_delay",
+            "pending_commands",
+        ],
         "configured_thresholds_replace_the_defaults",
     ),
-    ("[records]", &["keep_days", "max_gib"], "old_files_go_whole_once_nobody_needs_them_and_leave_no_gap"),
-    ("[http]", &["tls"], "t30_the_api_is_served_over_https_with_the_nodes_certificate"),
+    (
+        "[records]",
+        &["keep_days", "max_gib"],
+        "old_files_go_whole_once_nobody_needs_them_and_leave_no_gap",
+    ),
+    (
+        "[http]",
+        &["tls"],
+        "t30_the_api_is_served_over_https_with_the_nodes_certificate",
+    ),
     ("[trace]", &["bytes"], "t60_what_keys_of_homes_change"),
-    ("[trace]", &["disk_days"], "the_oldest_files_go_when_they_are_too_old_or_too_much"),
+    (
+        "[trace]",
+        &["disk_days"],
+        "the_oldest_files_go_when_they_are_too_old_or_too_much",
+    ),
 ];
 
 /// The keys whose effect was observed.
@@ -156,7 +286,10 @@ impl Seen {
             came == expected && came[0] != came[1],
             "{table} {name}: {expected:?} expected, {came:?} came"
         );
-        self.0.insert(Key { table: table.to_owned(), name });
+        self.0.insert(Key {
+            table: table.to_owned(),
+            name,
+        });
     }
 }
 
@@ -170,12 +303,14 @@ struct Ears {
 impl Ears {
     fn of(node: &Node) -> Ears {
         let silent = |last: u8| {
-            let socket = UdpSocket::bind((node.place().address(last), PORT)).expect("the port is free");
+            let socket =
+                UdpSocket::bind((node.place().address(last), PORT)).expect("the port is free");
             socket.set_nonblocking(true).expect("a socket can do so");
             socket
         };
         let listener = |last: u8| {
-            let listener = TcpListener::bind((node.place().address(last), PORT)).expect("the port is free");
+            let listener =
+                TcpListener::bind((node.place().address(last), PORT)).expect("the port is free");
             listener.set_nonblocking(true).expect("a socket can do so");
             listener
         };
@@ -199,12 +334,21 @@ fn has_received(socket: &UdpSocket) -> bool {
 
 /// The file of the first node, or of the second.
 fn file(node: &Node, second: bool) -> String {
-    let pick = |one: &str, other: &str| if second { other.to_owned() } else { one.to_owned() };
+    let pick = |one: &str, other: &str| {
+        if second {
+            other.to_owned()
+        } else {
+            one.to_owned()
+        }
+    };
     let at = |one: u8, other: u8| node.place().address(if second { other } else { one });
     let (sip, ip) = (node.sip(), node.sip().ip());
     let changes = [
         ("/data\"\n".to_owned(), pick("/data\"\n", "/elsewhere\"\n")),
-        (format!("\"tcp://{sip}\"]"), pick("", &format!("\"tcp://{sip}\", \"udp://{ip}:5062\"]"))),
+        (
+            format!("\"tcp://{sip}\"]"),
+            pick("", &format!("\"tcp://{sip}\", \"udp://{ip}:5062\"]")),
+        ),
         (
             "domain = \"banyan.test\"\n".to_owned(),
             format!(
@@ -226,12 +370,17 @@ fn file(node: &Node, second: bool) -> String {
             ),
         ),
     ];
-    let file =
-        changes.iter().filter(|(_, to)| !to.is_empty()).fold(node.default_node_file(), |file, change| {
+    let file = changes.iter().filter(|(_, to)| !to.is_empty()).fold(
+        node.default_node_file(),
+        |file, change| {
             assert!(file.contains(&change.0), "{file}");
             file.replacen(&change.0, &change.1, 1)
-        });
-    let kept = pick(&format!("file = \"{}\"\nsound_bytes = 1000000\n", memory()), "disk_mib = 0\n");
+        },
+    );
+    let kept = pick(
+        &format!("file = \"{}\"\nsound_bytes = 1000000\n", memory()),
+        "disk_mib = 0\n",
+    );
     format!(
         "{file}\n[trace]\nbytes = 4000000\nhep = \"{}:{PORT}\"\notlp = \"http://{}:{PORT}\"\n{kept}\n\
          [log]\nformat = \"{}\"\n",
@@ -248,44 +397,79 @@ fn memory() -> String {
 /// A call of the office's, refused by its carrier: the INVITE that the carrier got, and at which address its audio was awaited.
 fn refused(node: &Node) -> (String, String) {
     let (office, carrier) = (bind(caller(node)), bind(callee(node)));
-    let call =
-        Call { office: &office, node: node.sip(), from: "+31201234567", number: FAR_NUMBER, id: "one" };
+    let call = Call {
+        office: &office,
+        node: node.sip(),
+        from: "+31201234567",
+        number: FAR_NUMBER,
+        id: "one",
+    };
     call.invite("");
     let (invite, _) = receive(&carrier, "INVITE", || call.invite(""));
     let port: u16 = media_port(&invite).parse().expect("a port");
     let is_taken = |last: &u8| UdpSocket::bind((node.place().address(*last), port)).is_err();
-    let taken = [61, 62].into_iter().find(is_taken).map_or("nowhere".to_owned(), |last| last.to_string());
+    let taken = [61, 62]
+        .into_iter()
+        .find(is_taken)
+        .map_or("nowhere".to_owned(), |last| last.to_string());
     call.place("", &carrier);
     (invite, taken)
 }
 
 fn media_port(invite: &str) -> String {
-    line(invite, "m=audio ").split(' ').nth(1).unwrap_or_default().to_owned()
+    line(invite, "m=audio ")
+        .split(' ')
+        .nth(1)
+        .unwrap_or_default()
+        .to_owned()
 }
 
 fn part(text: &str, after: &str, until: &[char]) -> String {
-    text.split(after).nth(1).and_then(|rest| rest.split(until).next()).unwrap_or_default().to_owned()
+    text.split(after)
+        .nth(1)
+        .and_then(|rest| rest.split(until).next())
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Whether the node's second port responds to OPTIONS.
 fn second_port(node: &Node) -> String {
     let socket = UdpSocket::bind((caller(node).ip(), 0)).expect("a port is free");
-    socket.set_read_timeout(Some(wait::DEADLINE)).expect("a socket has a timeout");
-    let (from, to) = (socket.local_addr().expect("it is bound"), SocketAddr::new(node.sip().ip(), 5062));
+    socket
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a socket has a timeout");
+    let (from, to) = (
+        socket.local_addr().expect("it is bound"),
+        SocketAddr::new(node.sip().ip(), 5062),
+    );
     socket.connect(to).expect("loopback leads there");
     let request = format!(
         "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK-port\r\nMax-Forwards: 70\r\n\
          From: <sip:a@{from}>;tag=1\r\nTo: <sip:{to}>\r\nCall-ID: port\r\nCSeq: 1 OPTIONS\r\nContent-Length: 0\r\n\r\n"
     );
-    socket.send(request.as_bytes()).expect("loopback takes a datagram");
+    socket
+        .send(request.as_bytes())
+        .expect("loopback takes a datagram");
     // A closed port causes an ICMP error.
-    if socket.recv(&mut [0; 2_048]).is_ok() { "answers" } else { "nobody" }.to_owned()
+    if socket.recv(&mut [0; 2_048]).is_ok() {
+        "answers"
+    } else {
+        "nobody"
+    }
+    .to_owned()
 }
 
 /// The response to an INVITE from a source that matches no trunk.
 fn stranger(node: &Node) -> String {
     let socket = bind((node.place().address(9), 5080).into());
-    Call { office: &socket, node: node.sip(), from: "+1", number: FAR_NUMBER, id: "stranger" }.invite("");
+    Call {
+        office: &socket,
+        node: node.sip(),
+        from: "+1",
+        number: FAR_NUMBER,
+        id: "stranger",
+    }
+    .invite("");
     let mut buffer = [0; 2_048];
     let heard = wait::for_some(|| match socket.recv(&mut buffer) {
         Ok(length) => Some(String::from_utf8_lossy(&buffer[8..length.min(11)]).into_owned()),
@@ -296,7 +480,10 @@ fn stranger(node: &Node) -> String {
 
 #[test]
 fn t60_what_keys_of_the_node_file_change() {
-    let mut nodes = [Node::new(), Node::member(Arc::new(Place::take().expect("a block")), 2)];
+    let mut nodes = [
+        Node::new(),
+        Node::member(Arc::new(Place::take().expect("a block")), 2),
+    ];
     let ears = [Ears::of(&nodes[0]), Ears::of(&nodes[1])];
     for (node, second) in nodes.iter_mut().zip([false, true]) {
         node.write_node_file(&file(node, second));
@@ -304,7 +491,10 @@ fn t60_what_keys_of_the_node_file_change() {
         let resources = office_and_carrier(node, Transport::Udp, 10);
         node.apply(&format!(
             "{}\n[[trunk]]\nname = \"named\"\n[trunk.access]\nhosts = [\"pbx.test\"]\n",
-            resources.replace("name = \"office\"\n", "name = \"office\"\ntrace = \"disk\"\n")
+            resources.replace(
+                "name = \"office\"\n",
+                "name = \"office\"\ntrace = \"disk\"\n"
+            )
         ));
     }
     let mut seen = Seen::default();
@@ -316,24 +506,43 @@ fn t60_what_keys_of_the_node_file_change() {
     of_http(&mut seen, &nodes[0]);
 
     let tests = tests();
-    let missing: Vec<_> =
-        ELSEWHERE.iter().filter(|(.., test)| !tests.contains(&format!("fn {test}()"))).collect();
+    let missing: Vec<_> = ELSEWHERE
+        .iter()
+        .filter(|(.., test)| !tests.contains(&format!("fn {test}()")))
+        .collect();
     assert!(missing.is_empty(), "no such test: {missing:#?}");
     let elsewhere = ELSEWHERE.iter().flat_map(|(table, names, _)| {
-        names.iter().copied().map(move |name| Key { table: (*table).to_owned(), name })
+        names.iter().copied().map(move |name| Key {
+            table: (*table).to_owned(),
+            name,
+        })
     });
     // No test has this key: Debian's Pebble has no certificate profiles.
-    let untested = Key { table: "[sip.tls.acme]".to_owned(), name: "profile" };
-    let all: BTreeSet<Key> = seen.0.into_iter().chain(elsewhere).chain([untested]).collect();
+    let untested = Key {
+        table: "[sip.tls.acme]".to_owned(),
+        name: "profile",
+    };
+    let all: BTreeSet<Key> = seen
+        .0
+        .into_iter()
+        .chain(elsewhere)
+        .chain([untested])
+        .collect();
     let known: BTreeSet<Key> = config::node_keys().into_iter().collect();
     let differing: Vec<&Key> = known.symmetric_difference(&all).collect();
-    assert!(differing.is_empty(), "keys that nobody looks at, or that are none: {differing:#?}");
+    assert!(
+        differing.is_empty(),
+        "keys that nobody looks at, or that are none: {differing:#?}"
+    );
 }
 
 /// The texts of all places where tests are.
 fn tests() -> String {
     fn read(directory: &Path, into: &mut String) {
-        for entry in fs::read_dir(directory).expect("it is there").map_while(Result::ok) {
+        for entry in fs::read_dir(directory)
+            .expect("it is there")
+            .map_while(Result::ok)
+        {
             let path = entry.path();
             if path.is_dir() {
                 read(&path, into);
@@ -344,7 +553,12 @@ fn tests() -> String {
     }
     let mut all = String::new();
     for directory in ["tests/tests", "crates", "cluster"] {
-        read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory), &mut all);
+        read(
+            &Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join("..")
+                .join(directory),
+            &mut all,
+        );
     }
     all
 }
@@ -356,21 +570,51 @@ fn has(node: &Node, path: &str) -> bool {
 fn of_node(seen: &mut Seen, both: [&Node; 2]) {
     let own = |node: &Node, field: &str| items(node, "nodes")[0][field].to_string();
     seen.differs(("[node]", "id"), both, ["1", "2"], |node| own(node, "id"));
-    seen.differs(("[node]", "name"), both, ["\"a\"", "\"b\""], |node| own(node, "name"));
-    seen.differs(("[node]", "data_dir"), both, ["data", "elsewhere"], |node| {
-        if has(node, "data") { "data" } else { "elsewhere" }.to_owned()
+    seen.differs(("[node]", "name"), both, ["\"a\"", "\"b\""], |node| {
+        own(node, "name")
     });
+    seen.differs(
+        ("[node]", "data_dir"),
+        both,
+        ["data", "elsewhere"],
+        |node| {
+            if has(node, "data") {
+                "data"
+            } else {
+                "elsewhere"
+            }
+            .to_owned()
+        },
+    );
     seen.differs(("[log]", "format"), both, ["text", "json"], |node| {
-        if node.log().contains("{\"timestamp\"") { "json" } else { "text" }.to_owned()
+        if node.log().contains("{\"timestamp\"") {
+            "json"
+        } else {
+            "text"
+        }
+        .to_owned()
     });
 }
 
 fn of_sip(seen: &mut Seen, both: [&Node; 2], ears: &[Ears; 2]) {
-    seen.differs(("[sip]", "listen"), both, ["nobody", "answers"], second_port);
-    seen.differs(("[sip]", "unknown_sources"), both, ["403", "nothing"], stranger);
-    seen.differs(("[sip]", "dns"), both, ["the first", "the second"], |node| {
-        first(&ears[place(node)].names, has_received)
-    });
+    seen.differs(
+        ("[sip]", "listen"),
+        both,
+        ["nobody", "answers"],
+        second_port,
+    );
+    seen.differs(
+        ("[sip]", "unknown_sources"),
+        both,
+        ["403", "nothing"],
+        stranger,
+    );
+    seen.differs(
+        ("[sip]", "dns"),
+        both,
+        ["the first", "the second"],
+        |node| first(&ears[place(node)].names, has_received),
+    );
 }
 
 /// The place of a node among the two.
@@ -381,17 +625,31 @@ fn place(node: &Node) -> usize {
 fn of_calls(seen: &mut Seen, both: [&Node; 2]) {
     let asked = both.map(refused);
     let invite = |node: &Node| asked[place(node)].0.clone();
-    seen.differs(("[sip]", "advertise"), both, ["one.example", "two.example"], |node| {
-        part(&invite(node), "Via: SIP/2.0/UDP ", &[':', ';'])
+    seen.differs(
+        ("[sip]", "advertise"),
+        both,
+        ["one.example", "two.example"],
+        |node| part(&invite(node), "Via: SIP/2.0/UDP ", &[':', ';']),
+    );
+    seen.differs(
+        ("[sip]", "domain"),
+        both,
+        ["one.test", "two.test"],
+        |node| part(line(&invite(node), "From:"), "@", &['>', ';']),
+    );
+    seen.differs(("[media]", "address"), both, ["61", "62"], |node| {
+        asked[place(node)].1.clone()
     });
-    seen.differs(("[sip]", "domain"), both, ["one.test", "two.test"], |node| {
-        part(line(&invite(node), "From:"), "@", &['>', ';'])
-    });
-    seen.differs(("[media]", "address"), both, ["61", "62"], |node| asked[place(node)].1.clone());
     seen.differs(("[media]", "advertise"), both, ["71", "72"], |node| {
-        line(&invite(node), "c=IN IP4").rsplit('.').next().unwrap_or_default().to_owned()
+        line(&invite(node), "c=IN IP4")
+            .rsplit('.')
+            .next()
+            .unwrap_or_default()
+            .to_owned()
     });
-    seen.differs(("[media]", "ports"), both, ["21", "22"], |node| media_port(&invite(node))[..2].to_owned());
+    seen.differs(("[media]", "ports"), both, ["21", "22"], |node| {
+        media_port(&invite(node))[..2].to_owned()
+    });
     seen.differs(("[media]", "prompts"), both, ["found", "missing"], prompt);
 }
 
@@ -400,28 +658,69 @@ fn of_traces(seen: &mut Seen, both: [&Node; 2], ears: &[Ears; 2]) {
     seen.differs(("[trace]", "file"), both, ["there", "none"], |node| {
         let is_named =
             fs::read_to_string(node.dir().join("node.toml")).is_ok_and(|it| it.contains(&memory()));
-        if is_named && fs::metadata(memory()).is_ok() { "there" } else { "none" }.to_owned()
+        if is_named && fs::metadata(memory()).is_ok() {
+            "there"
+        } else {
+            "none"
+        }
+        .to_owned()
     });
-    seen.differs(("[trace]", "hep"), both, ["the first", "the second"], |node| {
-        first(&ears[place(node)].messages, has_received)
-    });
-    seen.differs(("[trace]", "otlp"), both, ["the first", "the second"], |node| {
-        first(&ears[place(node)].traces, |listener| listener.accept().is_ok())
-    });
-    seen.differs(("[trace]", "disk_mib"), both, ["written", "not written"], |node| {
-        // A thread of its own writes them.
-        let limit = if place(node) == 0 { wait::DEADLINE } else { Duration::ZERO };
-        let is_written =
-            wait::within(limit, || (has(node, "data/traces") || has(node, "elsewhere/traces")).then_some(()))
-                .is_some();
-        if is_written { "written" } else { "not written" }.to_owned()
-    });
-    seen.differs(("[trace]", "sound_bytes"), both, ["kept", "not kept"], |node| {
-        let record = node.settle(1).remove(0);
-        let output = node.banyan(["trace", record.text("id"), "--sound", "--file", "sound.pcapng"]);
-        let words = String::from_utf8_lossy(&output.stderr).into_owned();
-        if words.contains("set `sound_bytes`") { "not kept" } else { "kept" }.to_owned()
-    });
+    seen.differs(
+        ("[trace]", "hep"),
+        both,
+        ["the first", "the second"],
+        |node| first(&ears[place(node)].messages, has_received),
+    );
+    seen.differs(
+        ("[trace]", "otlp"),
+        both,
+        ["the first", "the second"],
+        |node| {
+            first(&ears[place(node)].traces, |listener| {
+                listener.accept().is_ok()
+            })
+        },
+    );
+    seen.differs(
+        ("[trace]", "disk_mib"),
+        both,
+        ["written", "not written"],
+        |node| {
+            // A thread of its own writes them.
+            let limit = if place(node) == 0 {
+                wait::DEADLINE
+            } else {
+                Duration::ZERO
+            };
+            let is_written = wait::within(limit, || {
+                (has(node, "data/traces") || has(node, "elsewhere/traces")).then_some(())
+            })
+            .is_some();
+            if is_written { "written" } else { "not written" }.to_owned()
+        },
+    );
+    seen.differs(
+        ("[trace]", "sound_bytes"),
+        both,
+        ["kept", "not kept"],
+        |node| {
+            let record = node.settle(1).remove(0);
+            let output = node.banyan([
+                "trace",
+                record.text("id"),
+                "--sound",
+                "--file",
+                "sound.pcapng",
+            ]);
+            let words = String::from_utf8_lossy(&output.stderr).into_owned();
+            if words.contains("set `sound_bytes`") {
+                "not kept"
+            } else {
+                "kept"
+            }
+            .to_owned()
+        },
+    );
 }
 
 /// Removed when the test is over.
@@ -439,11 +738,19 @@ fn prompt(node: &Node) -> String {
     let here = node.dir().join("here");
     fs::create_dir_all(&here).expect("a folder");
     tests::tone::write(&here.join("menu.wav"), 440.0, 1).expect("a tone");
-    fs::write(node.dir().join("flow.toml"), "[[flow]]\nname = \"menu\"\nsteps = [{ play = \"menu.wav\" }]\n")
-        .expect("a flow");
+    fs::write(
+        node.dir().join("flow.toml"),
+        "[[flow]]\nname = \"menu\"\nsteps = [{ play = \"menu.wav\" }]\n",
+    )
+    .expect("a flow");
     let output = node.banyan(["check", "node.toml", "flow.toml"]);
     let words = [output.stdout, output.stderr].concat();
-    if String::from_utf8_lossy(&words).contains("menu.wav") { "missing" } else { "found" }.to_owned()
+    if String::from_utf8_lossy(&words).contains("menu.wav") {
+        "missing"
+    } else {
+        "found"
+    }
+    .to_owned()
 }
 
 /// `[http]` and the log level.
@@ -460,30 +767,71 @@ fn of_http(seen: &mut Seen, usual: &Node) {
         other.kill();
         other.write_node_file(&(file + "\n[log]\nfilter = \"warn\"\n"));
         other.spawn();
-        wait::until("it serves", || http::get(at, "/readyz").is_ok_and(|it| it.status == 200));
+        wait::until("it serves", || {
+            http::get(at, "/readyz").is_ok_and(|it| it.status == 200)
+        });
         allowed(at)
     };
     let rates = [start(7), start(1_000)];
     assert_eq!(rates, ["7", "1000"]);
-    seen.0.insert(Key { table: "[http]".to_owned(), name: "rate_per_minute" });
+    seen.0.insert(Key {
+        table: "[http]".to_owned(),
+        name: "rate_per_minute",
+    });
     let nodes = [usual, &other];
     seen.differs(("[http]", "listen"), nodes, ["200", "nobody"], |node| {
-        http::get(node.http(), "/livez").map_or("nobody".to_owned(), |answer| answer.status.to_string())
+        http::get(node.http(), "/livez")
+            .map_or("nobody".to_owned(), |answer| answer.status.to_string())
     });
     seen.differs(("[http]", "token_file"), nodes, ["200", "401"], |node| {
-        let at = if node.http().ip() == at.ip() { at } else { node.http() };
-        http::get(at, "/v1/nodes").expect("it answers").status.to_string()
+        let at = if node.http().ip() == at.ip() {
+            at
+        } else {
+            node.http()
+        };
+        http::get(at, "/v1/nodes")
+            .expect("it answers")
+            .status
+            .to_string()
     });
-    seen.differs(("[http]", "trusted_proxies"), nodes, ["the peer", "the client"], |node| {
-        let at = if node.http().ip() == at.ip() { at } else { node.http() };
-        let lines = "Authorization: Bearer canary\r\nX-Forwarded-For: 192.0.2.77\r\n";
-        let ask = |method, path| http::request_with(at, method, path, lines, "").expect("it answers");
-        assert_eq!(ask("PUT", "/v1/blocklists/callers/+31612345678").status, 200);
-        if ask("GET", "/v1/audit").body.contains("192.0.2.77") { "the client" } else { "the peer" }.to_owned()
-    });
-    seen.differs(("[log]", "filter"), nodes, ["says much", "says little"], |node| {
-        if node.log().contains("is ready") { "says much" } else { "says little" }.to_owned()
-    });
+    seen.differs(
+        ("[http]", "trusted_proxies"),
+        nodes,
+        ["the peer", "the client"],
+        |node| {
+            let at = if node.http().ip() == at.ip() {
+                at
+            } else {
+                node.http()
+            };
+            let lines = "Authorization: Bearer canary\r\nX-Forwarded-For: 192.0.2.77\r\n";
+            let ask =
+                |method, path| http::request_with(at, method, path, lines, "").expect("it answers");
+            assert_eq!(
+                ask("PUT", "/v1/blocklists/callers/+31612345678").status,
+                200
+            );
+            if ask("GET", "/v1/audit").body.contains("192.0.2.77") {
+                "the client"
+            } else {
+                "the peer"
+            }
+            .to_owned()
+        },
+    );
+    seen.differs(
+        ("[log]", "filter"),
+        nodes,
+        ["says much", "says little"],
+        |node| {
+            if node.log().contains("is ready") {
+                "says much"
+            } else {
+                "says little"
+            }
+            .to_owned()
+        },
+    );
 }
 
 /// The rate limit per minute, which the node reports in each response.

@@ -19,7 +19,10 @@ fn t60_fl9_calls_leave_through_the_customers_own_carrier() {
         "{}\n[[gateway]]\nname = \"own\"\ntenant = \"house\"\ntargets = [\"sip:{own}\"]\n",
         office_and_carrier(&node, Transport::Udp, 100)
     ));
-    let mix = Mix { hold: Duration::from_millis(200), ..Mix::default() };
+    let mix = Mix {
+        hold: Duration::from_millis(200),
+        ..Mix::default()
+    };
     let args = LoadArgs {
         callee_listen: Some(own),
         to: FAR_NUMBER.to_owned(),
@@ -31,5 +34,8 @@ fn t60_fl9_calls_leave_through_the_customers_own_carrier() {
     let report = run(&args).expect("the calls can be made");
     assert_eq!(report.completed, 10, "{:?}", report.failed);
     let records = node.settle(10);
-    assert!(records.iter().all(|record| record.text("gateway") == "own"), "{records:?}");
+    assert!(
+        records.iter().all(|record| record.text("gateway") == "own"),
+        "{records:?}"
+    );
 }

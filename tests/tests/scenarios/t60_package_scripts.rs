@@ -7,8 +7,7 @@ use std::process::Command;
 use tests::source;
 
 /// The commands that would change the machine. `systemctl` prints its arguments.
-const STUBS: &str =
-    "systemctl() { echo \"systemctl $*\"; }; getent() { :; }; install() { :; }; chgrp() { :; }\nset -e\n";
+const STUBS: &str = "systemctl() { echo \"systemctl $*\"; }; getent() { :; }; install() { :; }; chgrp() { :; }\nset -e\n";
 
 #[test]
 fn t60_a_package_that_is_removed_and_installed_again_enables_its_service() {
@@ -20,9 +19,15 @@ fn t60_a_package_that_is_removed_and_installed_again_enables_its_service() {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("a mode");
     };
     for name in ["postinst", "prerm", "postrm"] {
-        let script = fs::read_to_string(source::root().join("deploy/package").join(name)).expect("a script");
-        let script = script.replace("set -e\n", STUBS).replace("/run/systemd/system", "$DPKG_ROOT");
-        write(&format!("package/DEBIAN/{name}"), &script.replace(" /etc/", " $DPKG_ROOT/etc/"));
+        let script =
+            fs::read_to_string(source::root().join("deploy/package").join(name)).expect("a script");
+        let script = script
+            .replace("set -e\n", STUBS)
+            .replace("/run/systemd/system", "$DPKG_ROOT");
+        write(
+            &format!("package/DEBIAN/{name}"),
+            &script.replace(" /etc/", " $DPKG_ROOT/etc/"),
+        );
     }
     write(
         "package/DEBIAN/control",
@@ -33,12 +38,24 @@ fn t60_a_package_that_is_removed_and_installed_again_enables_its_service() {
     write("root/var/lib/dpkg/status", "");
     let run = |command: &str| {
         let mut shell = Command::new("sh");
-        shell.args(["-c", command]).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").current_dir(dir.path());
+        shell
+            .args(["-c", command])
+            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .current_dir(dir.path());
         let output = shell.output().expect("sh runs");
-        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let said = String::from_utf8_lossy(&output.stdout).replace("--no-block ", "");
-        let verbs = said.lines().filter_map(|line| line.strip_prefix("systemctl ")?.split(' ').next());
-        verbs.filter(|verb| *verb != "daemon-reload").collect::<Vec<_>>().join(" ")
+        let verbs = said
+            .lines()
+            .filter_map(|line| line.strip_prefix("systemctl ")?.split(' ').next());
+        verbs
+            .filter(|verb| *verb != "daemon-reload")
+            .collect::<Vec<_>>()
+            .join(" ")
     };
     run("chmod -R go-w package && dpkg-deb --build package banyan.deb");
     for (step, expected) in [

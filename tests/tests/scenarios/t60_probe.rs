@@ -38,7 +38,11 @@ fn resources(trio: &Trio, interval: &str) -> String {
 
 /// A call by way of a node; gives the gateways that it tried.
 fn call(trio: &Trio, by: u8) -> Vec<String> {
-    let mix = Mix { answer: Duration::from_millis(20), hold: Duration::from_millis(100), ..Mix::default() };
+    let mix = Mix {
+        answer: Duration::from_millis(20),
+        hold: Duration::from_millis(100),
+        ..Mix::default()
+    };
     let args = LoadArgs {
         callee_listen: Some(trio.peer(FAR)),
         to: FAR_NUMBER.to_owned(),
@@ -50,10 +54,15 @@ fn call(trio: &Trio, by: u8) -> Vec<String> {
     let report = run(&args).expect("the call can be made");
     assert_eq!(report.completed, 1, "{:?}", report.failed);
     let records = trio.node(by).settle(made + 1);
-    let newest = records.iter().max_by_key(|it| it.time_ms("started_at")).expect("there is one");
+    let newest = records
+        .iter()
+        .max_by_key(|it| it.time_ms("started_at"))
+        .expect("there is one");
     let attempts = newest.0["attempts"].as_array().expect("it tried something");
-    let mut tried: Vec<String> =
-        attempts.iter().map(|it| it["target"].as_str().unwrap_or_default().to_owned()).collect();
+    let mut tried: Vec<String> = attempts
+        .iter()
+        .map(|it| it["target"].as_str().unwrap_or_default().to_owned())
+        .collect();
     tried.dedup();
     tried
 }
@@ -62,7 +71,8 @@ fn call(trio: &Trio, by: u8) -> Vec<String> {
 fn until_down(trio: &Trio, targets: u8) -> Duration {
     let begun = wait::now();
     wait::until("every node knows", || {
-        trio.running().all(|node| node.metric("banyan_targets_down") == Some(f64::from(targets)))
+        trio.running()
+            .all(|node| node.metric("banyan_targets_down") == Some(f64::from(targets)))
     });
     begun.elapsed()
 }
@@ -70,8 +80,11 @@ fn until_down(trio: &Trio, targets: u8) -> Duration {
 /// The health of a gateway's only target, from `describe`.
 fn health(trio: &Trio, gateway: &str) -> Value {
     let node = trio.running().next().expect("a node runs");
-    let answer =
-        http::get(node.http(), &format!("/v1/gateways/{gateway}?describe=true")).expect("it answers");
+    let answer = http::get(
+        node.http(),
+        &format!("/v1/gateways/{gateway}?describe=true"),
+    )
+    .expect("it answers");
     serde_json::from_str::<Value>(&answer.body).expect("JSON")["health"][0].take()
 }
 
@@ -81,10 +94,16 @@ fn kw27_a_carrier_that_does_not_answer_options_gets_calls_when_it_answers_again(
     let mut trio = Trio::start(&Setup::default(), |trio| resources(trio, "0s"));
     let mut first = Carrier::start(trio.peer(FIRST), trio.peer(PSTN), trio.peer(FAR));
     let _second = Carrier::start(trio.peer(SECOND), trio.peer(PSTN), trio.peer(FAR));
-    let (a, b) = (format!("sip:{}", trio.peer(FIRST)), format!("sip:{}", trio.peer(SECOND)));
+    let (a, b) = (
+        format!("sip:{}", trio.peer(FIRST)),
+        format!("sip:{}", trio.peer(SECOND)),
+    );
     let leads = |tried: Vec<String>, to: &[&String]| {
         let is = |(tried, to): (&String, &&String)| tried.contains(to.trim_start_matches("sip:"));
-        assert!(tried.len() == to.len() && tried.iter().zip(to).all(is), "{tried:?} is not {to:?}");
+        assert!(
+            tried.len() == to.len() && tried.iter().zip(to).all(is),
+            "{tried:?} is not {to:?}"
+        );
     };
     // Control: a target that is not probed is never down, and every call tries it first.
     first.down();
@@ -96,22 +115,35 @@ fn kw27_a_carrier_that_does_not_answer_options_gets_calls_when_it_answers_again(
         leads(call(&trio, by), &[&b]);
     }
     let asked = health(&trio, "first");
-    assert_eq!((&asked["state"], asked["status"].as_u64()), (&Value::from("down"), Some(408)));
+    assert_eq!(
+        (&asked["state"], asked["status"].as_u64()),
+        (&Value::from("down"), Some(408))
+    );
     first.up();
     println!("up after {:?}", until_down(&trio, 0));
     leads(call(&trio, 2), &[&a]);
 
     // The targets' health must not change when another node takes over probing.
-    let watcher =
-        u8::try_from(health(&trio, "first")["node"].as_u64().expect("a node asks")).expect("its id");
+    let watcher = u8::try_from(
+        health(&trio, "first")["node"]
+            .as_u64()
+            .expect("a node asks"),
+    )
+    .expect("its id");
     trio.node_mut(watcher).kill();
     wait::until("another node asks", || {
-        health(&trio, "first")["node"].as_u64().is_some_and(|node| node != u64::from(watcher))
+        health(&trio, "first")["node"]
+            .as_u64()
+            .is_some_and(|node| node != u64::from(watcher))
     });
     // Longer than three failed probes would take.
     wait::pass(Duration::from_secs(6));
     until_down(&trio, 0);
-    let downs: usize = trio.nodes.iter().map(|node| node.log().matches("the target is down").count()).sum();
+    let downs: usize = trio
+        .nodes
+        .iter()
+        .map(|node| node.log().matches("the target is down").count())
+        .sum();
     assert_eq!(downs, 1, "only the carrier that was down");
     first.down();
     println!("down again after {:?}", until_down(&trio, 1));

@@ -13,7 +13,9 @@ fn tariff(per_minute: &str) -> String {
 }
 
 fn rated(trio: &Trio, arguments: &[&str]) -> (Vec<Value>, String) {
-    let output = trio.node(3).banyan([&["rate", "-o", "json"], arguments].concat());
+    let output = trio
+        .node(3)
+        .banyan([&["rate", "-o", "json"], arguments].concat());
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let items = serde_json::from_slice(&output.stdout).expect("-o json prints JSON");
     (items, String::from_utf8_lossy(&output.stderr).into_owned())
@@ -23,7 +25,10 @@ fn rated(trio: &Trio, arguments: &[&str]) -> (Vec<Value>, String) {
 fn t60_a_record_says_what_the_call_cost_whichever_node_dies() {
     let mut trio = Trio::start(&Setup::default(), |trio| {
         tariff("0.06")
-            + &office(trio).replace("tenant = \"house\"\ndef", "tenant = \"house\"\ntariff = \"nl\"\ndef")
+            + &office(trio).replace(
+                "tenant = \"house\"\ndef",
+                "tenant = \"house\"\ntariff = \"nl\"\ndef",
+            )
     });
     let load = Load::start(trio.node(1).sip(), trio.pbx(), (20, 20), 0.5);
     let leader = trio.await_leader();
@@ -47,8 +52,14 @@ fn t60_a_record_says_what_the_call_cost_whichever_node_dies() {
     std::fs::write(&file, tariff("0.07")).expect("it is written");
     let (differing, said) = rated(&trio, &["-f", &file.to_string_lossy()]);
     assert_eq!(differing.len(), 20);
-    assert_eq!((&differing[0]["recorded"], &differing[0]["now"]), (&json!("0.11 EUR"), &json!("0.12 EUR")));
-    assert!(said.contains("EUR: 2.2 recorded, 2.4 by these tariffs"), "{said}");
+    assert_eq!(
+        (&differing[0]["recorded"], &differing[0]["now"]),
+        (&json!("0.11 EUR"), &json!("0.12 EUR"))
+    );
+    assert!(
+        said.contains("EUR: 2.2 recorded, 2.4 by these tariffs"),
+        "{said}"
+    );
     later_decks_leave_the_past_alone(&trio);
 }
 
@@ -57,16 +68,23 @@ fn later_decks_leave_the_past_alone(trio: &Trio) {
     let node = trio.node(3);
     let import = |deck: &str, more: &[&str]| {
         std::fs::write(node.dir().join("deck.csv"), deck).expect("it is written");
-        let output = node.banyan([&["import", "rates", "deck.csv", "--tariff", "nl"], more].concat());
+        let output =
+            node.banyan([&["import", "rates", "deck.csv", "--tariff", "nl"], more].concat());
         assert_eq!(output.status.code(), Some(0), "{output:?}");
     };
     import("Prefix,Rate\n31,0.08\n", &[]);
     import("Prefix,Rate\n32,0.09\n", &[]);
     let (differing, said) = rated(trio, &[]);
-    assert!(differing.is_empty() && said.contains("EUR: 2.2 recorded, 2.2 by these tariffs"), "{said}");
+    assert!(
+        differing.is_empty() && said.contains("EUR: 2.2 recorded, 2.2 by these tariffs"),
+        "{said}"
+    );
 
-    std::fs::write(node.dir().join("belgium.toml"), tariff("0.07").replace("+31", "+32"))
-        .expect("it is written");
+    std::fs::write(
+        node.dir().join("belgium.toml"),
+        tariff("0.07").replace("+31", "+32"),
+    )
+    .expect("it is written");
     let (differing, said) = rated(trio, &["-f", "belgium.toml"]);
     assert_eq!(differing[0]["unknown"], "the tariff has no price for it");
     assert!(
@@ -76,5 +94,9 @@ fn later_decks_leave_the_past_alone(trio: &Trio) {
     assert!(!said.contains("0 by these tariffs"), "{said}");
 
     import("Prefix,Rate\n31,0.1\n", &["--effective", "2020-01-01"]);
-    assert!(rated(trio, &[]).1.contains("EUR: 2.2 recorded, 2 by these tariffs"));
+    assert!(
+        rated(trio, &[])
+            .1
+            .contains("EUR: 2.2 recorded, 2 by these tariffs")
+    );
 }

@@ -36,39 +36,69 @@ const NOBODY: u8 = 23;
 
 /// The source and text of the next datagram on a socket.
 fn heard(socket: &UdpSocket) -> (String, String) {
-    socket.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
+    socket
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a timeout");
     let mut buffer = [0; 4096];
     let (length, from) = socket.recv_from(&mut buffer).expect("somebody speaks");
-    (from.to_string(), String::from_utf8_lossy(&buffer[..length]).into_owned())
+    (
+        from.to_string(),
+        String::from_utf8_lossy(&buffer[..length]).into_owned(),
+    )
 }
 
 /// A busy response to this INVITE.
 fn busy(invite: &str) -> String {
     let copied = ["Via:", "From:", "To:", "Call-ID:", "CSeq:"];
-    let lines = invite.lines().filter(|line| copied.iter().any(|name| line.starts_with(name)));
-    let lines =
-        lines.map(|line| format!("{line}{}\r\n", if line.starts_with("To:") { ";tag=busy" } else { "" }));
-    format!("SIP/2.0 486 Busy Here\r\n{}Content-Length: 0\r\n\r\n", lines.collect::<Vec<_>>().concat())
+    let lines = invite
+        .lines()
+        .filter(|line| copied.iter().any(|name| line.starts_with(name)));
+    let lines = lines.map(|line| {
+        format!(
+            "{line}{}\r\n",
+            if line.starts_with("To:") {
+                ";tag=busy"
+            } else {
+                ""
+            }
+        )
+    });
+    format!(
+        "SIP/2.0 486 Busy Here\r\n{}Content-Length: 0\r\n\r\n",
+        lines.collect::<Vec<_>>().concat()
+    )
 }
 
 #[test]
 fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
-    let setup = Setup { homes: 1, ..Setup::default() };
+    let setup = Setup {
+        homes: 1,
+        ..Setup::default()
+    };
     // Nodes with a `region` refuse calls that they can't serve from it.
     let stands = |_: &Trio, file: String| file.replacen("[node]\n", "[node]\nregion = \"eu\"\n", 1);
     let mut trio = Trio::start_with(&setup, stands, resources);
-    let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
+    let holder = trio
+        .holder(trio.node(1), 1)
+        .expect("somebody holds the home");
     let (own, home) = (trio.node(holder).sip(), trio.home(1));
     {
-        let [carrier, pbx] = [CARRIER, PBX].map(|peer| UdpSocket::bind(trio.peer(peer)).expect("it is free"));
+        let [carrier, pbx] =
+            [CARRIER, PBX].map(|peer| UdpSocket::bind(trio.peer(peer)).expect("it is free"));
         invite(&carrier, own, NUMBER);
         let (from, text) = heard(&pbx);
         assert_eq!(from, home.to_string(), "{text}");
-        let ours = [format!("Contact: <sip:{home}>"), format!("c=IN IP4 {}\r\n", home.ip())];
+        let ours = [
+            format!("Contact: <sip:{home}>"),
+            format!("c=IN IP4 {}\r\n", home.ip()),
+        ];
         assert!(ours.iter().all(|line| text.contains(line)), "{text}");
         // A call that is left open would be repeated to a closed port, and the PBX be spared for a while.
-        pbx.send_to(busy(&text).as_bytes(), home).expect("loopback takes it");
-        wait::until("the refusal is acknowledged", || heard(&pbx).1.starts_with("ACK "));
+        pbx.send_to(busy(&text).as_bytes(), home)
+            .expect("loopback takes it");
+        wait::until("the refusal is acknowledged", || {
+            heard(&pbx).1.starts_with("ACK ")
+        });
         // The carrier is answered from where it called.
         assert_eq!(heard(&carrier).0, own.to_string());
 
@@ -91,11 +121,21 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
     trio.node(holder).await_acks(10);
     trio.node_mut(holder).kill();
     wait::until("the calls have moved", || {
-        trio.running().filter_map(|node| node.metric("banyan_rehomed_calls_total")).sum::<f64>() >= 10.0
+        trio.running()
+            .filter_map(|node| node.metric("banyan_rehomed_calls_total"))
+            .sum::<f64>()
+            >= 10.0
     });
     let report = calls.hang_up();
-    assert_eq!((report.answered, report.completed), (10, 10), "{:?}", report.failed);
+    assert_eq!(
+        (report.answered, report.completed),
+        (10, 10),
+        "{:?}",
+        report.failed
+    );
     let records = trio.settle(10);
-    let outside = records.iter().filter(|record| record.0["events"].to_string().contains("outside-region"));
+    let outside = records
+        .iter()
+        .filter(|record| record.0["events"].to_string().contains("outside-region"));
     assert_eq!(outside.count(), 0, "{records:?}");
 }

@@ -37,9 +37,19 @@ fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
     // Challenged by one node, taken by another.
     desk.send(homes[1], "REGISTER", "desk-1", "reg", 1, "");
     let challenge = desk.expect("SIP/2.0 401");
-    desk.send(homes[0], "REGISTER", "desk-1", "reg", 2, &desk.answer(&challenge, "REGISTER", 1));
+    desk.send(
+        homes[0],
+        "REGISTER",
+        "desk-1",
+        "reg",
+        2,
+        &desk.answer(&challenge, "REGISTER", 1),
+    );
     let answer = desk.expect("SIP/2.0 200");
-    assert!(answer.contains(&format!("Contact: <sip:desk-1@{}>;expires=3600", desk.at())), "{answer}");
+    assert!(
+        answer.contains(&format!("Contact: <sip:desk-1@{}>;expires=3600", desk.at())),
+        "{answer}"
+    );
 
     // The same use again, on the third and on the first: stale.
     for (name, home) in [("replay-3", homes[2]), ("replay-1", homes[0])] {
@@ -50,25 +60,39 @@ fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
     }
     for id in 1..=3 {
         wait::until("each node knows of it", || {
-            items(trio.node(id), "registrations").iter().any(|it| it["name"] == "desk-1")
+            items(trio.node(id), "registrations")
+                .iter()
+                .any(|it| it["name"] == "desk-1")
         });
     }
 
     trio.node_mut(heard_by).kill();
     let other = (1..=3).find(|id| *id != heard_by).expect("two are left");
     wait::until("another holds its home", || {
-        trio.holder(trio.node(other), 1).is_some_and(|holder| holder != heard_by)
+        trio.holder(trio.node(other), 1)
+            .is_some_and(|holder| holder != heard_by)
     });
     // A call, and no REGISTER since.
     wait::until("the desk rings", || {
         office.send(homes[0], "INVITE", NUMBER, "call", 1, "");
-        desk.receive("INVITE ", Duration::from_millis(500)).is_ok_and(|rings| {
-            assert!(rings.starts_with(&format!("INVITE sip:desk-1@{} SIP/2.0", desk.at())), "{rings}");
-            true
-        })
+        desk.receive("INVITE ", Duration::from_millis(500))
+            .is_ok_and(|rings| {
+                assert!(
+                    rings.starts_with(&format!("INVITE sip:desk-1@{} SIP/2.0", desk.at())),
+                    "{rings}"
+                );
+                true
+            })
     });
     // The nonce's use is still known.
-    desk.send(homes[0], "REGISTER", "desk-1", "replay-x", 4, &desk.answer(&challenge, "REGISTER", 1));
+    desk.send(
+        homes[0],
+        "REGISTER",
+        "desk-1",
+        "replay-x",
+        4,
+        &desk.answer(&challenge, "REGISTER", 1),
+    );
     assert!(desk.expect("SIP/2.0 401").contains("stale=true"));
     trio.assert_no_panic();
 }
@@ -82,11 +106,22 @@ fn each_binding_of_an_account_is_listed_restored_and_deleted_by_itself() {
     });
     node.apply("[[trunk]]\nname = 'desk'\naccount = [{ username = 'desk-1', password = 'canary-1' }]\naccess.bindings = 3\n");
     let sources = [20, 21, 22].map(|host| {
-        let desk = Device::new((node.place().address(host), 5060).into(), "desk-1", "canary-1");
+        let desk = Device::new(
+            (node.place().address(host), 5060).into(),
+            "desk-1",
+            "canary-1",
+        );
         let name = format!("reg-{host}");
         desk.send(node.sip(), "REGISTER", "desk-1", &name, 1, "");
         let challenge = desk.expect("SIP/2.0 401");
-        desk.send(node.sip(), "REGISTER", "desk-1", &name, 2, &desk.answer(&challenge, "REGISTER", 1));
+        desk.send(
+            node.sip(),
+            "REGISTER",
+            "desk-1",
+            &name,
+            2,
+            &desk.answer(&challenge, "REGISTER", 1),
+        );
         desk.expect("SIP/2.0 200");
         desk.at().to_string()
     });
@@ -96,8 +131,11 @@ fn each_binding_of_an_account_is_listed_restored_and_deleted_by_itself() {
         rows.map(|row| (text(&row, "source"), text(&row, "binding")))
             .collect::<std::collections::BTreeMap<_, _>>()
     };
-    let delete =
-        |more: &[&str]| node.banyan([&["delete", "registration", "desk-1"], more].concat()).status.success();
+    let delete = |more: &[&str]| {
+        node.banyan([&["delete", "registration", "desk-1"], more].concat())
+            .status
+            .success()
+    };
     let mut all = listed(&node);
     assert!(all.keys().eq(&sources), "{all:?}");
 

@@ -35,7 +35,11 @@ fn resources(node: &Node) -> String {
         "{}{}{}{}{}[[trunk]]\nname = \"office\"\ntariff = \"retail\"\ndefault_caller_id = \"+31201234567\"\n\
          [trunk.access]\nnetworks = [\"{office}/32\"]\nauth = [\"address\"]\n",
         gateway("dear", 3, ""),
-        gateway("cheap", 4, "[gateway.identity]\nsent_prefixes = { \"+49\" = \"0\" }\n"),
+        gateway(
+            "cheap",
+            4,
+            "[gateway.identity]\nsent_prefixes = { \"+49\" = \"0\" }\n"
+        ),
         tariff("dear", "0.02"),
         tariff("cheap", "0.01"),
         tariff("retail", "0.05"),
@@ -44,7 +48,10 @@ fn resources(node: &Node) -> String {
 
 /// Calls of the office that the carrier at this address answers.
 fn calls(node: &Node, count: u64, answered_by: u8) -> Report {
-    let mix = Mix { hold: Duration::from_millis(200), ..Mix::default() };
+    let mix = Mix {
+        hold: Duration::from_millis(200),
+        ..Mix::default()
+    };
     let callee_listen = Some(carrier(node, answered_by));
     let to = FAR_NUMBER.to_owned();
     let args = LoadArgs {
@@ -66,7 +73,11 @@ fn t60_calls_leave_through_the_cheapest_carrier_and_the_next_where_it_fails() {
 
     let output = node.banyan(["route", "office", FAR_NUMBER, "-o", "json"]);
     let way: Value = serde_json::from_slice(&output.stdout).expect("-o json prints JSON");
-    assert_eq!((output.status.code(), &way["refused"]), (Some(0), &Value::Null), "{way}");
+    assert_eq!(
+        (output.status.code(), &way["refused"]),
+        (Some(0), &Value::Null),
+        "{way}"
+    );
     // 3 × 0.05, 3 × 0.01 and 3 × 0.02.
     assert_eq!(
         way["price"],
@@ -90,7 +101,12 @@ fn t60_calls_leave_through_the_cheapest_carrier_and_the_next_where_it_fails() {
     // The cheaper carrier is down now.
     assert_eq!(calls(&node, 2, 3).completed, 2);
     let records = node.settle(7);
-    let through = |gateway: &str| records.iter().filter(|record| record.text("gateway") == gateway).count();
+    let through = |gateway: &str| {
+        records
+            .iter()
+            .filter(|record| record.text("gateway") == gateway)
+            .count()
+    };
     assert_eq!((through("cheap"), through("dear")), (5, 2), "{records:?}");
     assert!(
         records.iter().all(|record| record.text("amount") == "0.05"),
@@ -102,23 +118,41 @@ fn t60_calls_leave_through_the_cheapest_carrier_and_the_next_where_it_fails() {
     let output = node.banyan(["route", "office", FAR_NUMBER]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(
-        text.contains("route german is for numbers with +4930, in its order") && !text.contains("cheap"),
+        text.contains("route german is for numbers with +4930, in its order")
+            && !text.contains("cheap"),
         "{text}"
     );
     assert_eq!(calls(&node, 1, 3).completed, 1);
-    assert_eq!(node.banyan(["route", "nobody", FAR_NUMBER]).status.code(), Some(1));
+    assert_eq!(
+        node.banyan(["route", "nobody", FAR_NUMBER]).status.code(),
+        Some(1)
+    );
     // A country without a rate: a prepaid tenant can't call it.
     let french = |code: i32, expected: &str| {
         let output = node.banyan(["route", "office", "+33123456789"]);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.code() == Some(code) && text.contains(expected), "{text}");
+        assert!(
+            output.status.code() == Some(code) && text.contains(expected),
+            "{text}"
+        );
     };
     french(0, "tariff retail has no rate for it");
-    let prepaid = resources(&node).replace("name = \"office\"\n", "name = \"office\"\ntenant = \"house\"\n");
-    node.apply(&format!("[[tenant]]\nname = \"house\"\ncredit = \"0\"\n\n{prepaid}"));
-    french(1, "refused with 403, tenant.credit: the tariff of office has no rate for this number");
+    let prepaid = resources(&node).replace(
+        "name = \"office\"\n",
+        "name = \"office\"\ntenant = \"house\"\n",
+    );
+    node.apply(&format!(
+        "[[tenant]]\nname = \"house\"\ncredit = \"0\"\n\n{prepaid}"
+    ));
+    french(
+        1,
+        "refused with 403, tenant.credit: the tariff of office has no rate for this number",
+    );
     // A gateway that is still referenced can't be deleted.
-    assert_eq!(node.banyan(["delete", "gateway", "dear"]).status.code(), Some(1));
+    assert_eq!(
+        node.banyan(["delete", "gateway", "dear"]).status.code(),
+        Some(1)
+    );
 }
 
 /// Two nodes route the number to each other; each decrements Max-Forwards when it forwards the call (RFC 3261 §8.1.1.6).
@@ -142,7 +176,9 @@ fn t60_a_call_that_leads_in_a_circle_through_two_nodes_ends() {
     one.apply(&to(&other, &format!(", \"{}/32\"", office.ip())));
     other.apply(&to(&one, ""));
     let office = UdpSocket::bind(office).expect("the address is free");
-    office.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
+    office
+        .set_read_timeout(Some(wait::DEADLINE))
+        .expect("a timeout");
     invite(&office, one.sip(), FAR_NUMBER);
     let mut buffer = [0; 4096];
     let answer = loop {

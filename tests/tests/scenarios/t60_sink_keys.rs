@@ -45,15 +45,25 @@ impl Stage {
         let came = values.map(|value| {
             let lines = lines.replace('$', value);
             let is_named = lines.contains("name = ");
-            let named = if is_named { lines } else { format!("name = \"sink\"\n{lines}") };
+            let named = if is_named {
+                lines
+            } else {
+                format!("name = \"sink\"\n{lines}")
+            };
             self.node.apply(&format!("[[sink]]\n{named}\n"));
             let found = wait::for_some(|| look(&self.node)).map(Into::into);
             let sink = if is_named { value } else { "sink" };
             assert!(self.node.banyan(["delete", "sink", sink]).status.success());
             found.unwrap_or_else(|| "nothing".to_owned())
         });
-        assert!(came == expected && came[0] != came[1], "{name}: {expected:?} expected, {came:?} came");
-        self.seen.insert(Key { table: "[[sink]]".to_owned(), name });
+        assert!(
+            came == expected && came[0] != came[1],
+            "{name}: {expected:?} expected, {came:?} came"
+        );
+        self.seen.insert(Key {
+            table: "[[sink]]".to_owned(),
+            name,
+        });
     }
 }
 
@@ -61,15 +71,20 @@ impl Stage {
 fn t60_each_key_of_a_sink_changes_something() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
     place(&node, 3);
-    let mut stage = Stage { node, seen: BTreeSet::new() };
+    let mut stage = Stage {
+        node,
+        seen: BTreeSet::new(),
+    };
     of_files(&mut stage);
     of_webhooks(&mut stage);
     of_databases(&mut stage);
     of_brokers(&mut stage);
     of_logins(&mut stage);
     of_certificates(&mut stage);
-    let known: BTreeSet<Key> =
-        config::resource_keys().into_iter().filter(|key| key.table == "[[sink]]").collect();
+    let known: BTreeSet<Key> = config::resource_keys()
+        .into_iter()
+        .filter(|key| key.table == "[[sink]]")
+        .collect();
     assert_eq!(stage.seen, known);
 }
 
@@ -81,13 +96,24 @@ fn of_files(stage: &mut Stage) {
         ["one", "two"].into_iter().find(|name| has_all(node, name))
     });
     let [one, two] = ["one", "two"].map(files);
-    stage.differs("files", [&one, &two], "files = \"$\"", [&one, &two], |node| {
-        let filled = || [&one, &two].into_iter().find(|it| records(Path::new(it)) == 3).cloned();
-        has_all(node, "sink")
-            .then(filled)
-            .flatten()
-            .inspect(|it| fs::remove_dir_all(it).expect("it is there"))
-    });
+    stage.differs(
+        "files",
+        [&one, &two],
+        "files = \"$\"",
+        [&one, &two],
+        |node| {
+            let filled = || {
+                [&one, &two]
+                    .into_iter()
+                    .find(|it| records(Path::new(it)) == 3)
+                    .cloned()
+            };
+            has_all(node, "sink")
+                .then(filled)
+                .flatten()
+                .inspect(|it| fs::remove_dir_all(it).expect("it is there"))
+        },
+    );
     let kept = format!("files = \"{}\"\nstart = \"$\"", files("started"));
     stage.differs("start", ["first", "next"], &kept, ["3", "0"], |node| {
         has_all(node, "sink").then(|| {
@@ -101,7 +127,8 @@ fn of_files(stage: &mut Stage) {
 
 /// Whether a sink has nothing before it any more.
 fn has_all(node: &Node, sink: &str) -> bool {
-    let answer = http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true")).expect("it answers");
+    let answer =
+        http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true")).expect("it answers");
     let sink: Value = serde_json::from_str(&answer.body).unwrap_or_default();
     answer.status == 200 && sink["behind"] == 0 && sink["state"] == "delivering"
 }
@@ -109,7 +136,10 @@ fn has_all(node: &Node, sink: &str) -> bool {
 /// The number of records in the files of a directory.
 fn records(directory: &Path) -> usize {
     let files = fs::read_dir(directory).into_iter().flatten();
-    files.filter_map(|file| fs::read_to_string(file.ok()?.path()).ok()).map(|text| text.lines().count()).sum()
+    files
+        .filter_map(|file| fs::read_to_string(file.ok()?.path()).ok())
+        .map(|text| text.lines().count())
+        .sum()
 }
 
 fn of_webhooks(stage: &mut Stage) {
@@ -117,11 +147,17 @@ fn of_webhooks(stage: &mut Stage) {
     let places = [at(41), at(42)];
     let hooks = places.map(|at| Webhook::start(at, |_| Manner::Take));
     let [one, two] = places.map(|at| at.to_string());
-    stage.differs("http", [&one, &two], "http = \"http://$/\"", ["the first", "the second"], |_| {
-        let posted = hooks.iter().position(|hook| !hook.taken().is_empty())?;
-        hooks[posted].forget();
-        Some(["the first", "the second"][posted])
-    });
+    stage.differs(
+        "http",
+        [&one, &two],
+        "http = \"http://$/\"",
+        ["the first", "the second"],
+        |_| {
+            let posted = hooks.iter().position(|hook| !hook.taken().is_empty())?;
+            hooks[posted].forget();
+            Some(["the first", "the second"][posted])
+        },
+    );
     let [hook, _] = hooks;
     let posted = || {
         let posted = hook.taken().pop()?;
@@ -129,24 +165,48 @@ fn of_webhooks(stage: &mut Stage) {
         Some(posted)
     };
     let kept = format!("http = \"http://{one}/\"\nformat = \"$\"");
-    stage.differs("format", ["lines", "array"], &kept, ["{", "["], |_| Some(posted()?.body[..1].to_owned()));
-    stage.node.apply("[[tenant]]\nname = \"poor\"\ncredit = \"0\"\nbalance_alert = \"1\"\n");
+    stage.differs("format", ["lines", "array"], &kept, ["{", "["], |_| {
+        Some(posted()?.body[..1].to_owned())
+    });
+    stage
+        .node
+        .apply("[[tenant]]\nname = \"poor\"\ncredit = \"0\"\nbalance_alert = \"1\"\n");
     let kept = format!("http = \"http://{one}/\"\nalerts = $");
-    stage.differs("alerts", ["false", "true"], &kept, ["call_id_a", "low-balance"], |_| {
-        let body = posted()?.body;
-        ["call_id_a", "low-balance"].into_iter().find(|it| body.contains(it))
-    });
+    stage.differs(
+        "alerts",
+        ["false", "true"],
+        &kept,
+        ["call_id_a", "low-balance"],
+        |_| {
+            let body = posted()?.body;
+            ["call_id_a", "low-balance"]
+                .into_iter()
+                .find(|it| body.contains(it))
+        },
+    );
     let kept = format!("http = \"http://{one}/\"\nsecret = \"$\"");
-    stage.differs("secret", ["canary-1", "canary-2"], &kept, ["canary-1", "canary-2"], |_| {
-        let posted = posted()?;
-        ["canary-1", "canary-2"].into_iter().find(|secret| is_signed(&posted, secret))
-    });
+    stage.differs(
+        "secret",
+        ["canary-1", "canary-2"],
+        &kept,
+        ["canary-1", "canary-2"],
+        |_| {
+            let posted = posted()?;
+            ["canary-1", "canary-2"]
+                .into_iter()
+                .find(|secret| is_signed(&posted, secret))
+        },
+    );
 }
 
 /// Whether OpenSSL finds the same signature with this secret.
 fn is_signed(posted: &Posted, secret: &str) -> bool {
-    let Some((_, signature)) = posted.head.split_once("banyan-signature: t=") else { return false };
-    let Some((seconds, sum)) = signature.split_once(",v1=") else { return false };
+    let Some((_, signature)) = posted.head.split_once("banyan-signature: t=") else {
+        return false;
+    };
+    let Some((seconds, sum)) = signature.split_once(",v1=") else {
+        return false;
+    };
     let mut openssl = Command::new("openssl")
         .args(["dgst", "-sha256", "-r", "-hmac", secret])
         .stdin(Stdio::piped())
@@ -154,10 +214,13 @@ fn is_signed(posted: &Posted, secret: &str) -> bool {
         .spawn()
         .expect("openssl starts");
     let mut input = openssl.stdin.take().expect("it is piped");
-    input.write_all(format!("{seconds}.{}", posted.body).as_bytes()).expect("it reads");
+    input
+        .write_all(format!("{seconds}.{}", posted.body).as_bytes())
+        .expect("it reads");
     drop(input);
     let said = openssl.wait_with_output().expect("it ends").stdout;
-    said.get(..64).is_some_and(|own| sum.as_bytes().starts_with(own))
+    said.get(..64)
+        .is_some_and(|own| sum.as_bytes().starts_with(own))
 }
 
 fn of_databases(stage: &mut Stage) {
@@ -188,22 +251,47 @@ fn of_brokers(stage: &mut Stage) {
     let brokers = [Brokers::start(), Brokers::start()];
     let [one, two] = brokers.each_ref().map(|it| it.address().to_owned());
     let places = [&*one, &*two];
-    stage.differs("kafka", places, "kafka = [\"$\"]\ntopic = \"calls\"", places, |node| {
-        // The first ones keep what they have.
-        let filled = || brokers.iter().rev().find(|it| it.messages("calls").len() == 3);
-        has_all(node, "sink").then(filled)?.map(|it| it.address().to_owned())
-    });
+    stage.differs(
+        "kafka",
+        places,
+        "kafka = [\"$\"]\ntopic = \"calls\"",
+        places,
+        |node| {
+            // The first ones keep what they have.
+            let filled = || {
+                brokers
+                    .iter()
+                    .rev()
+                    .find(|it| it.messages("calls").len() == 3)
+            };
+            has_all(node, "sink")
+                .then(filled)?
+                .map(|it| it.address().to_owned())
+        },
+    );
     let topics = ["mine", "yours"];
-    stage.differs("topic", topics, &format!("kafka = [\"{one}\"]\ntopic = \"$\""), topics, |node| {
-        let filled = || topics.into_iter().rev().find(|topic| brokers[0].messages(topic).len() == 3);
-        let found = has_all(node, "sink").then(filled)??;
-        Some(found)
-    });
+    stage.differs(
+        "topic",
+        topics,
+        &format!("kafka = [\"{one}\"]\ntopic = \"$\""),
+        topics,
+        |node| {
+            let filled = || {
+                topics
+                    .into_iter()
+                    .rev()
+                    .find(|topic| brokers[0].messages(topic).len() == 3)
+            };
+            let found = has_all(node, "sink").then(filled)??;
+            Some(found)
+        },
+    );
 }
 
 /// Checks the bytes that the Kafka client sends to log in.
 fn of_logins(stage: &mut Stage) {
-    let listener = TcpListener::bind((stage.node.place().address(44), 9092)).expect("the port is free");
+    let listener =
+        TcpListener::bind((stage.node.place().address(44), 9092)).expect("the port is free");
     let at = listener.local_addr().expect("it is bound");
     let said = Arc::new(Mutex::new(Vec::new()));
     let into = said.clone();
@@ -224,37 +312,63 @@ fn of_logins(stage: &mut Stage) {
     let base = format!("kafka = [\"{at}\"]\ntopic = \"calls\"\n");
     // RFC 8446 §5.1: a handshake is a record of type 22. Kafka's own begin with their length.
     let kept = format!("{base}tls = $");
-    stage.differs("tls", ["true", "false"], &kept, ["\u{16}\u{3}", "\0\0\0"], |_| {
-        says(["\u{16}\u{3}", "\0\0\0"])
-    });
+    stage.differs(
+        "tls",
+        ["true", "false"],
+        &kept,
+        ["\u{16}\u{3}", "\0\0\0"],
+        |_| says(["\u{16}\u{3}", "\0\0\0"]),
+    );
     // RFC 4616 §2: the user stands between two zeros, the password behind them.
     let users = ["\0one\0", "\0two\0"];
     let kept = format!("{base}user = \"$\"\npassword = \"canary\"");
     stage.differs("user", ["one", "two"], &kept, users, |_| says(users));
     let words = ["\0canary-1", "\0canary-2"];
     let kept = format!("{base}user = \"banyan\"\npassword = \"$\"");
-    stage.differs("password", ["canary-1", "canary-2"], &kept, words, |_| says(words));
+    stage.differs("password", ["canary-1", "canary-2"], &kept, words, |_| {
+        says(words)
+    });
     let ways = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
     let kept = format!("{base}user = \"banyan\"\npassword = \"canary\"\nsasl = \"$\"");
-    stage.differs("sasl", ["scram-sha-256", "scram-sha-512"], &kept, ways, |_| says(ways));
+    stage.differs(
+        "sasl",
+        ["scram-sha-256", "scram-sha-512"],
+        &kept,
+        ways,
+        |_| says(ways),
+    );
 }
 
 /// A webhook on OpenSSL that demands a client certificate of its own CA.
 fn of_certificates(stage: &mut Stage) {
-    let (at, dir) = (stage.node.place().address(45), tempfile::tempdir().expect("a directory"));
+    let (at, dir) = (
+        stage.node.place().address(45),
+        tempfile::tempdir().expect("a directory"),
+    );
     let (own, other) = (Authority::new(dir.path()), Authority::new(stage.node.dir()));
     let mut python = Command::new("python3");
-    python.args(["-c", HTTPS, &at.to_string()]).args([own.issue("server", &[&at.to_string()]), own.file()]);
+    python
+        .args(["-c", HTTPS, &at.to_string()])
+        .args([own.issue("server", &[&at.to_string()]), own.file()]);
     let mut server = Console::start(&mut python, dir.path().join("words"), "python3 starts");
     server.expect_output("ready");
-    let files = [own.file(), other.file(), own.issue("known", &["a"]), other.issue("unknown", &["a"])];
+    let files = [
+        own.file(),
+        other.file(),
+        own.issue("known", &["a"]),
+        other.issue("unknown", &["a"]),
+    ];
     let [own, other, known, unknown] = files.map(|it| it.display().to_string());
     let state = |node: &Node| {
         let answer = http::get(node.http(), "/v1/sinks/sink?describe=true").ok()?;
         let sink: Value = serde_json::from_str(&answer.body).ok()?;
-        (sink["state"] == "failing" || sink["behind"] == 0).then_some(sink["state"].as_str()?.to_owned())
+        (sink["state"] == "failing" || sink["behind"] == 0)
+            .then_some(sink["state"].as_str()?.to_owned())
     };
-    let (base, states) = (format!("http = \"https://{at}:8443/\""), ["delivering", "failing"]);
+    let (base, states) = (
+        format!("http = \"https://{at}:8443/\""),
+        ["delivering", "failing"],
+    );
     let kept = format!("{base}\ncertificate = \"{known}\"\nca = \"$\"");
     stage.differs("ca", [&own, &other], &kept, states, state);
     let kept = format!("{base}\nca = \"{own}\"\ncertificate = \"$\"");
@@ -288,14 +402,18 @@ fn listen(mut stream: TcpStream, into: &Mutex<Vec<u8>>) -> io::Result<()> {
     loop {
         let mut length = [0; 4];
         stream.read_exact(&mut length)?;
-        into.lock().unwrap_or_else(PoisonError::into_inner).extend(length);
+        into.lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(length);
         let length = u32::from_be_bytes(length) as usize;
         if length > 1_000 {
             return Ok(()); // No length: TLS.
         }
         let mut request = vec![0; length];
         stream.read_exact(&mut request)?;
-        into.lock().unwrap_or_else(PoisonError::into_inner).extend(&request);
+        into.lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(&request);
         let answer: Vec<u8> = match request.get(1) {
             // Offer only the requested SASL mechanism, which follows the client's name in the request.
             Some(&SASL_HANDSHAKE) => {
@@ -303,8 +421,14 @@ fn listen(mut stream: TcpStream, into: &Mutex<Vec<u8>>) -> io::Result<()> {
                 [&[0, 0, 0, 0, 0, 1][..], &request[10 + name..]].concat()
             }
             Some(&API_VERSIONS) => {
-                let offered = [(SASL_HANDSHAKE, 1), (SASL_AUTHENTICATE, 0), (API_VERSIONS, 0)];
-                let offered = offered.iter().flat_map(|(api, version)| [0, *api, 0, *version, 0, *version]);
+                let offered = [
+                    (SASL_HANDSHAKE, 1),
+                    (SASL_AUTHENTICATE, 0),
+                    (API_VERSIONS, 0),
+                ];
+                let offered = offered
+                    .iter()
+                    .flat_map(|(api, version)| [0, *api, 0, *version, 0, *version]);
                 [0, 0, 0, 0, 0, 3].into_iter().chain(offered).collect()
             }
             _ => return Ok(()),
@@ -320,7 +444,11 @@ fn place(node: &Node, calls: u64) {
         to: FAR_NUMBER.to_owned(),
         calls,
         rate: 50.0,
-        mix: Mix { answer: Duration::from_millis(20), hold: Duration::from_millis(50), ..Mix::default() },
+        mix: Mix {
+            answer: Duration::from_millis(20),
+            hold: Duration::from_millis(50),
+            ..Mix::default()
+        },
         ..LoadArgs::new(node.sip(), caller(node))
     };
     assert_eq!(run(&args).expect("the load can be made").answered, calls);

@@ -25,17 +25,20 @@ use tests::{length, wait};
 fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
     let mut trio = Trio::start(&Setup::default(), resources);
     let mut database = Database::start((trio.peer(40).ip(), 5432).into());
-    let hook = Webhook::start((trio.peer(41).ip(), 8000).into(), |number| match number % 7 {
-        2 => Manner::Refuse,
-        4 => Manner::Break,
-        6 => Manner::Swallow,
-        _ => Manner::Take,
+    let hook = Webhook::start((trio.peer(41).ip(), 8000).into(), |number| {
+        match number % 7 {
+            2 => Manner::Refuse,
+            4 => Manner::Break,
+            6 => Manner::Swallow,
+            _ => Manner::Take,
+        }
     });
     let brokers = Brokers::start();
     // All nodes write into one place, as on a shared disk.
     let files = tempfile::tempdir().expect("a directory");
     let records = files.path().join("records");
-    trio.node(1).apply(&sinks(&trio, &database, &records, &brokers));
+    trio.node(1)
+        .apply(&sinks(&trio, &database, &records, &brokers));
 
     let loads: Vec<Load> = (1..=3).map(|home| load(&trio, home)).collect();
     for round in 0..length(1, 2) {
@@ -61,29 +64,48 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
     // An INVITE sent to a dead node's address may never be received, and then has no CDR.
     let answered: u64 = loads.into_iter().map(|load| finish(load).answered).sum();
     let made = trio.settle(usize::try_from(answered).expect("a small number"));
-    let expected: BTreeSet<u64> =
-        made.iter().map(|record| record.0["seq"].as_u64().expect("a number")).collect();
+    let expected: BTreeSet<u64> = made
+        .iter()
+        .map(|record| record.0["seq"].as_u64().expect("a number"))
+        .collect();
     assert_eq!(expected.len(), made.len());
 
     for sink in ["billing", "hook", "archive", "stream"] {
         wait::until(sink, || described(trio.node(2), sink)["behind"] == 0);
     }
     let rows = database.ask("SELECT seq FROM calls ORDER BY seq");
-    let rows: Vec<u64> = rows.iter().map(|row| row.parse().expect("a number")).collect();
-    assert_eq!(rows, expected.iter().copied().collect::<Vec<_>>(), "each record once, none missing");
+    let rows: Vec<u64> = rows
+        .iter()
+        .map(|row| row.parse().expect("a number"))
+        .collect();
+    assert_eq!(
+        rows,
+        expected.iter().copied().collect::<Vec<_>>(),
+        "each record once, none missing"
+    );
     let alike = "SELECT count(*) FROM calls WHERE record->>'id' = id AND ended_at >= started_at \
                  AND duration_ms = (record->>'duration_ms')::int AND to_number LIKE '+4930%'";
     assert_eq!(database.ask(alike), [made.len().to_string()]);
 
     let posted = hook.taken();
-    assert!(posted.iter().all(|it| it.head.contains("banyan-signature: t=") && !it.head.contains("canary")));
+    assert!(
+        posted
+            .iter()
+            .all(|it| it.head.contains("banyan-signature: t=") && !it.head.contains("canary"))
+    );
     let bodies = posted.iter().map(|it| it.body.as_str());
     assert_in_order(&bodies.flat_map(numbers).collect::<Vec<_>>(), &expected);
     assert_eq!(in_files(&records), expected);
     assert_in_topic(&brokers, &expected);
     let shown = described(trio.node(3), "billing");
-    assert!(shown["errors"].as_u64() > Some(0) && shown["last_error"]["message"].is_string(), "{shown}");
-    assert!(!shown.to_string().contains("canary") && shown["state"] == "delivering", "{shown}");
+    assert!(
+        shown["errors"].as_u64() > Some(0) && shown["last_error"]["message"].is_string(),
+        "{shown}"
+    );
+    assert!(
+        !shown.to_string().contains("canary") && shown["state"] == "delivering",
+        "{shown}"
+    );
     assert_eq!(trio.node(1).metric("banyan_sink_behind"), Some(0.0));
     assert_eq!(trio.node(1).metric("banyan_nodes_down"), Some(0.0));
     for node in &trio.nodes {
@@ -93,7 +115,9 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
 }
 
 fn await_one_down(node: &Node) {
-    wait::until("a node counts as dead", || node.metric("banyan_nodes_down") == Some(1.0));
+    wait::until("a node counts as dead", || {
+        node.metric("banyan_nodes_down") == Some(1.0)
+    });
 }
 
 /// One of each kind.
@@ -119,12 +143,25 @@ fn assert_in_topic(brokers: &Brokers, expected: &BTreeSet<u64>) {
         let mut seen = BTreeSet::new();
         for number in its.flat_map(|(_, value)| numbers(value)) {
             let is_new = seen.last().is_none_or(|newest| number > *newest);
-            assert!(is_new || seen.contains(&number), "{number} came late to partition {partition}");
+            assert!(
+                is_new || seen.contains(&number),
+                "{number} came late to partition {partition}"
+            );
             seen.insert(number);
         }
     }
-    assert_eq!(partitions.len(), 4, "the partitions of a topic that librdkafka makes");
-    assert_eq!(messages.iter().flat_map(|(_, value)| numbers(value)).collect::<BTreeSet<_>>(), *expected);
+    assert_eq!(
+        partitions.len(),
+        4,
+        "the partitions of a topic that librdkafka makes"
+    );
+    assert_eq!(
+        messages
+            .iter()
+            .flat_map(|(_, value)| numbers(value))
+            .collect::<BTreeSet<_>>(),
+        *expected
+    );
 }
 
 /// At least once, and in order: a redelivery restarts at an earlier record and continues from there.
@@ -156,11 +193,16 @@ fn in_files(directory: &Path) -> BTreeSet<u64> {
 
 fn described(node: &Node, sink: &str) -> Value {
     let answer = tests::http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true"));
-    answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
+    answer
+        .ok()
+        .and_then(|answer| serde_json::from_str(&answer.body).ok())
+        .unwrap_or_default()
 }
 
 fn deliverer(node: &Node, sink: &str) -> u8 {
-    let node = described(node, sink)["node"].as_u64().expect("somebody delivers");
+    let node = described(node, sink)["node"]
+        .as_u64()
+        .expect("somebody delivers");
     u8::try_from(node).expect("one of three")
 }
 
@@ -175,8 +217,9 @@ fn resources(trio: &Trio) -> String {
             at.ip(),
         );
     }
-    let networks: Vec<String> =
-        (1..=3).map(|home| format!("\"{}/32\"", trio.peer(CALLERS + home).ip())).collect();
+    let networks: Vec<String> = (1..=3)
+        .map(|home| format!("\"{}/32\"", trio.peer(CALLERS + home).ip()))
+        .collect();
     toml + &format!(
         "[[trunk]]\nname = \"office\"\ncaller_ids = [\"+31201234567\"]\n\
          [trunk.access]\nnetworks = [{}]\nauth = [\"address\"]\n\
@@ -189,7 +232,9 @@ type Load = (Arc<Progress>, JoinHandle<Report>);
 
 /// Stops a load once it has placed its share of the calls.
 fn finish((progress, thread): Load) -> Report {
-    wait::until("enough calls are placed", || progress.placed.load(Ordering::Relaxed) >= length(200, 3_400));
+    wait::until("enough calls are placed", || {
+        progress.placed.load(Ordering::Relaxed) >= length(200, 3_400)
+    });
     progress.stop.store(true, Ordering::Relaxed);
     thread.join().expect("the load ends")
 }
@@ -201,11 +246,18 @@ fn load(trio: &Trio, home: u8) -> Load {
         calls: 1_000_000,
         concurrent_max: Some(100),
         rate: length(10.0, 20.0),
-        mix: Mix { answer: Duration::from_millis(50), hold: Duration::from_millis(200), ..Mix::default() },
+        mix: Mix {
+            answer: Duration::from_millis(50),
+            hold: Duration::from_millis(200),
+            ..Mix::default()
+        },
         ..LoadArgs::new(trio.home(home), trio.peer(CALLERS + home))
     };
     let progress = Arc::new(Progress::default());
-    (progress.clone(), thread::spawn(move || run_with(&args, &progress).expect("the load can be made")))
+    (
+        progress.clone(),
+        thread::spawn(move || run_with(&args, &progress).expect("the load can be made")),
+    )
 }
 
 const PREFIX: &str = "+4930";

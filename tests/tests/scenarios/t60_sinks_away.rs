@@ -16,26 +16,48 @@ use tests::{length, wait};
 fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
     let mut database = Database::start((node.place().address(4), 5432).into());
-    node.apply(&format!("[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n", database.connection()));
+    node.apply(&format!(
+        "[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n",
+        database.connection()
+    ));
     let place = |calls| {
-        let mix = Mix { hold: Duration::from_millis(20), ..Mix::default() };
+        let mix = Mix {
+            hold: Duration::from_millis(20),
+            ..Mix::default()
+        };
         let (callee_listen, to) = (Some(callee(&node)), FAR_NUMBER.to_owned());
-        run(&LoadArgs { callee_listen, to, calls, mix, ..LoadArgs::new(node.sip(), caller(&node)) })
-            .expect("a load");
+        run(&LoadArgs {
+            callee_listen,
+            to,
+            calls,
+            mix,
+            ..LoadArgs::new(node.sip(), caller(&node))
+        })
+        .expect("a load");
     };
     place(6);
-    wait::until("the sink has six", || described(&node)["delivered_seq"] == 6);
+    wait::until("the sink has six", || {
+        described(&node)["delivered_seq"] == 6
+    });
     database.ask("DELETE FROM calls WHERE seq > 3");
     database.stop();
     place(3);
     database.start_again();
-    wait::until("the sink has nine", || described(&node)["delivered_seq"] == 9);
-    assert_eq!(database.ask("SELECT count(*), min(seq), max(seq) FROM calls"), ["9|1|9"]);
+    wait::until("the sink has nine", || {
+        described(&node)["delivered_seq"] == 9
+    });
+    assert_eq!(
+        database.ask("SELECT count(*), min(seq), max(seq) FROM calls"),
+        ["9|1|9"]
+    );
 }
 
 fn described(node: &Node) -> Value {
     let answer = tests::http::get(node.http(), "/v1/sinks/billing?describe=true");
-    answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
+    answer
+        .ok()
+        .and_then(|answer| serde_json::from_str(&answer.body).ok())
+        .unwrap_or_default()
 }
 
 /// The node must keep up with the rate of the load.
@@ -47,13 +69,21 @@ mod timed {
     fn t60_a_database_that_was_away_gets_every_record_and_the_node_needs_no_more_memory() {
         let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10_000));
         let mut database = Database::start((node.place().address(4), 5432).into());
-        node.apply(&format!("[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n", database.connection()));
-        wait::until("the sink is there", || described(&node)["state"] == "delivering");
+        node.apply(&format!(
+            "[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n",
+            database.connection()
+        ));
+        wait::until("the sink is there", || {
+            described(&node)["state"] == "delivering"
+        });
         database.stop();
         let calls = length(1_000, 100_000);
         let rate = length(100.0, 400.0);
-        let mix =
-            Mix { answer: Duration::from_millis(10), hold: Duration::from_millis(20), ..Mix::default() };
+        let mix = Mix {
+            answer: Duration::from_millis(10),
+            hold: Duration::from_millis(20),
+            ..Mix::default()
+        };
         let load = LoadArgs {
             callee_listen: Some(callee(&node)),
             to: FAR_NUMBER.to_owned(),
@@ -63,7 +93,9 @@ mod timed {
             ..LoadArgs::new(node.sip(), caller(&node))
         };
         let report = run(&load).expect("the load can be made");
-        let made = node.settle(usize::try_from(report.answered).expect("a small number")).len() as u64;
+        let made = node
+            .settle(usize::try_from(report.answered).expect("a small number"))
+            .len() as u64;
         assert_eq!(made, calls, "{report:?}");
         assert_eq!(node.metric("banyan_sink_behind"), Some(made as f64));
         let shown = described(&node);
@@ -72,7 +104,10 @@ mod timed {
             "{shown}"
         );
         // The oldest waits since the load began.
-        assert!(shown["delay_s"].as_f64() >= Some(calls as f64 / rate - 2.0), "{shown}");
+        assert!(
+            shown["delay_s"].as_f64() >= Some(calls as f64 / rate - 2.0),
+            "{shown}"
+        );
 
         let before = node.resident_kib();
         let mut most = before;
@@ -82,7 +117,9 @@ mod timed {
         for behind_max in [made - 1, 0] {
             wait::until("the sink catches up", || {
                 most = most.max(node.resident_kib());
-                described(&node)["behind"].as_u64().is_some_and(|behind| behind <= behind_max)
+                described(&node)["behind"]
+                    .as_u64()
+                    .is_some_and(|behind| behind <= behind_max)
             });
         }
         println!(
@@ -90,8 +127,14 @@ mod timed {
             began.elapsed().as_secs_f64(),
             most - before
         );
-        assert!(most - before < 32 << 10, "{before} KiB before, {most} KiB at most");
+        assert!(
+            most - before < 32 << 10,
+            "{before} KiB before, {most} KiB at most"
+        );
         let all = format!("{made}|1|{made}");
-        assert_eq!(database.ask("SELECT count(*), min(seq), max(seq) FROM calls"), [all]);
+        assert_eq!(
+            database.ask("SELECT count(*), min(seq), max(seq) FROM calls"),
+            [all]
+        );
     }
 }

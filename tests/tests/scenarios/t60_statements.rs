@@ -24,7 +24,8 @@ fn last_month() -> String {
 fn records(month: &str) -> String {
     let at = |minute: u8| format!("{month}-10T12:0{minute}:00.000Z");
     let mut lines = String::new();
-    for (seq, (tenant, amount)) in (1..).zip([("shop", "1.004"), ("cafe", "2"), ("shop", "0.231")]) {
+    for (seq, (tenant, amount)) in (1..).zip([("shop", "1.004"), ("cafe", "2"), ("shop", "0.231")])
+    {
         let record = json!({
             "seq": seq, "id": format!("{seq:016x}"), "call_id_a": "a", "tenant": tenant, "trunk": "t", "direction": "out",
             "from": "+31201110001", "to": format!("+49301234{seq}"), "started_at": at(seq), "answered_at": at(seq),
@@ -39,7 +40,11 @@ fn records(month: &str) -> String {
 fn node_with_records(month: &str) -> Node {
     let mut node = Node::new();
     fs::create_dir_all(node.data_dir()).expect("the directory is ours");
-    fs::write(node.data_dir().join("cdrs-000000000001.jsonl"), records(month)).expect("there is room");
+    fs::write(
+        node.data_dir().join("cdrs-000000000001.jsonl"),
+        records(month),
+    )
+    .expect("there is room");
     node.start();
     node.apply(SHOP);
     node
@@ -48,8 +53,12 @@ fn node_with_records(month: &str) -> Node {
 /// Standard output, or standard error if the command fails.
 fn run(node: &Node, command: &str) -> String {
     let output = node.banyan(command.split(' '));
-    String::from_utf8_lossy(if output.status.success() { &output.stdout } else { &output.stderr })
-        .into_owned()
+    String::from_utf8_lossy(if output.status.success() {
+        &output.stdout
+    } else {
+        &output.stderr
+    })
+    .into_owned()
 }
 
 fn get(node: &Node, path: &str) -> String {
@@ -73,16 +82,28 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
     assert!(close(&node, "--calls").contains("--provider"));
     assert!(run(&node, "month close 2999-01 --provider X").contains("has not begun"));
     assert!(
-        close(&node, "--tenant shop --calls --provider <Noord> --zone Europe/Amsterdam").contains("number 1")
+        close(
+            &node,
+            "--tenant shop --calls --provider <Noord> --zone Europe/Amsterdam"
+        )
+        .contains("number 1")
     );
     let forms = |node: &Node| {
-        ["json", "html"]
-            .map(|format| get(node, &format!("/v1/statements/shop?month={month}&format={format}")))
+        ["json", "html"].map(|format| {
+            get(
+                node,
+                &format!("/v1/statements/shop?month={month}&format={format}"),
+            )
+        })
     };
     let closed = forms(&node);
     let statement = parse(&closed[0]);
     assert_eq!(
-        json!([statement["number"], statement["provider"], statement["zone"]]),
+        json!([
+            statement["number"],
+            statement["provider"],
+            statement["zone"]
+        ]),
         json!([1, "<Noord>", "Europe/Amsterdam"])
     );
     let total = &statement["totals"][0];
@@ -91,7 +112,12 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
         json!(["1.235", 124, "1.24"])
     );
     assert_eq!(
-        statement["calls"].as_array().unwrap().iter().map(|call| &call["to"]).collect::<Vec<_>>(),
+        statement["calls"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|call| &call["to"])
+            .collect::<Vec<_>>(),
         ["+493012341", "+493012343"]
     );
     assert!(
@@ -102,11 +128,18 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
 
     node.apply("[[tenant]]\nname = 'shop'\ndisplay_name = 'Sold'\ncredit = '5'\n");
     node.kill();
-    node.write_node_file(&format!("{}\n[records]\nkeep_days = 7\n", node.default_node_file()));
+    node.write_node_file(&format!(
+        "{}\n[records]\nkeep_days = 7\n",
+        node.default_node_file()
+    ));
     node.start();
-    wait::until("the records are deleted", || node.get("cdrs", &[]).is_empty());
+    wait::until("the records are deleted", || {
+        node.get("cdrs", &[]).is_empty()
+    });
     assert_eq!(forms(&node), closed);
-    assert!(close(&node, "--calls").contains("cafe@1: the records of some of its calls are deleted"));
+    assert!(
+        close(&node, "--calls").contains("cafe@1: the records of some of its calls are deleted")
+    );
 
     run(&node, "backup backup");
     lose_disk(&mut node);
@@ -119,9 +152,16 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
             .contains("1 statement(s) stored: number 2, in Europe/Amsterdam; 1 closed before")
     );
     let listed = parse(&run(&node, "month list -o json"));
-    assert_eq!(json!([listed[1]["tenant"], listed[1]["total_minor"]]), json!(["cafe", 200]));
+    assert_eq!(
+        json!([listed[1]["tenant"], listed[1]["total_minor"]]),
+        json!(["cafe", 200])
+    );
     assert!(
-        run(&node, "month close 2019-01 --incomplete --tenant cafe --zone Asia/Tokyo").contains("number 3")
+        run(
+            &node,
+            "month close 2019-01 --incomplete --tenant cafe --zone Asia/Tokyo"
+        )
+        .contains("number 3")
     );
     assert!(run(&node, "month close 2019-01 --incomplete --zone UTC").contains("number 4"));
     assert!(
@@ -135,11 +175,17 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
     assert!(run(&node, "month close 2020-01 --incomplete").contains("can't be closed again"));
     assert!(run(&node, "month close 2021-01 --incomplete").contains("numbers 8 to 9"));
 
-    let token = parse(&run(&node, "token create own --role admin --tenant cafe -o json"));
+    let token = parse(&run(
+        &node,
+        "token create own --role admin --tenant cafe -o json",
+    ));
     let token = format!("--token {}", token["secret"].as_str().unwrap());
     let own = run(&node, &format!("month list -o csv {token}"));
     assert!(own.contains("cafe") && !own.contains("shop"), "{own}");
-    assert!(run(&node, &format!("month close 2021-02 --incomplete {token}")).contains("the tenant cafe"));
+    assert!(
+        run(&node, &format!("month close 2021-02 --incomplete {token}"))
+            .contains("the tenant cafe")
+    );
 }
 
 #[test]
@@ -149,15 +195,27 @@ fn t60_records_are_restored_at_one_node_and_reach_all() {
     let folder = old.dir().join("records");
     let backup = old.dir().join("backup");
     let save = format!("backup {} --records {}", backup.display(), folder.display());
-    wait::until("the cluster continues the numbers", || run(&old, &save).contains("up to seq 3"));
+    wait::until("the cluster continues the numbers", || {
+        run(&old, &save).contains("up to seq 3")
+    });
     assert!(run(&old, &save).contains("0 new record(s), up to seq 3"));
-    let restore_records =
-        |node: &Node| run(node, &format!("node restore-records {} --config node.toml", folder.display()));
+    let restore_records = |node: &Node| {
+        run(
+            node,
+            &format!(
+                "node restore-records {} --config node.toml",
+                folder.display()
+            ),
+        )
+    };
 
     let mut trio = Trio::start(&Setup::default(), |_| String::new());
     assert!(
-        run(trio.node(1), &format!("backup other --records {}", folder.display()))
-            .contains("another cluster")
+        run(
+            trio.node(1),
+            &format!("backup other --records {}", folder.display())
+        )
+        .contains("another cluster")
     );
     assert!(restore_records(trio.node(2)).contains("in use by another process"));
     for node in &mut trio.nodes {
@@ -176,39 +234,76 @@ fn t60_records_are_restored_at_one_node_and_reach_all() {
     }
     let expected = old.get("cdrs", &[]);
     for node in &trio.nodes {
-        wait::until("the node has the records", || node.get("cdrs", &[]) == expected);
+        wait::until("the node has the records", || {
+            node.get("cdrs", &[]) == expected
+        });
     }
     assert!(run(trio.node(3), &format!("restore {}", backup.display())).contains("2 resource(s)"));
     trio.await_replication();
     // The calls are in the files and in the backup's usage, and count once.
     assert!(
-        run(trio.node(1), &format!("month close {month} --calls --provider X")).contains("numbers 1 to 2")
+        run(
+            trio.node(1),
+            &format!("month close {month} --calls --provider X")
+        )
+        .contains("numbers 1 to 2")
     );
-    let statement = parse(&get(trio.node(1), &format!("/v1/statements/shop?month={month}")));
-    assert_eq!(json!([statement["totals"][0]["calls"], statement["usage"][0]["calls"]]), json!(["1.235", 2]));
+    let statement = parse(&get(
+        trio.node(1),
+        &format!("/v1/statements/shop?month={month}"),
+    ));
+    assert_eq!(
+        json!([
+            statement["totals"][0]["calls"],
+            statement["usage"][0]["calls"]
+        ]),
+        json!(["1.235", 2])
+    );
 }
 
 #[test]
 fn t60_ten_thousand_tenants_are_closed_without_an_election_and_through_the_leaders_death() {
     const TENANTS: usize = 10_000;
-    let tenants = |_: &Trio| (0..TENANTS).map(|n| format!("[[tenant]]\nname = 'tenant-{n}'\n")).collect();
+    let tenants = |_: &Trio| {
+        (0..TENANTS)
+            .map(|n| format!("[[tenant]]\nname = 'tenant-{n}'\n"))
+            .collect()
+    };
     let mut trio = Trio::start(&Setup::default(), tenants);
     let leader = trio.await_leader();
     let other = leader % 3 + 1;
-    let term = |trio: &Trio| parse(&get(trio.node(other), "/v1/status"))["term"].as_u64().expect("a term");
+    let term = |trio: &Trio| {
+        parse(&get(trio.node(other), "/v1/status"))["term"]
+            .as_u64()
+            .expect("a term")
+    };
     let before = term(&trio);
-    assert!(run(trio.node(other), "month close 2020-01 --provider X").contains("numbers 1 to 10000"));
+    assert!(
+        run(trio.node(other), "month close 2020-01 --provider X").contains("numbers 1 to 10000")
+    );
     assert_eq!(term(&trio), before);
 
     let address = trio.node(leader).http();
     let order = std::thread::spawn(move || {
-        http::request(address, "POST", "/v1/statements", r#"{"month": "2020-02", "limit": 9000}"#)
+        http::request(
+            address,
+            "POST",
+            "/v1/statements",
+            r#"{"month": "2020-02", "limit": 9000}"#,
+        )
     });
     let has_passed = |number: usize| {
-        get(trio.node(other), &format!("/v1/statements?after={number}&limit=1")).contains("tenant-")
+        get(
+            trio.node(other),
+            &format!("/v1/statements?after={number}&limit=1"),
+        )
+        .contains("tenant-")
     };
     while !has_passed(TENANTS + 1_000) {
-        assert!(!order.is_finished() || has_passed(TENANTS), "the order has closed nothing");
+        assert!(
+            !order.is_finished() || has_passed(TENANTS),
+            "the order has closed nothing"
+        );
     }
     trio.node_mut(leader).kill();
     drop(order.join());
@@ -217,12 +312,22 @@ fn t60_ten_thousand_tenants_are_closed_without_an_election_and_through_the_leade
         said = run(trio.node(other), "month close 2020-02");
         said.contains("closed before")
     });
-    assert!(said.contains("to 20000") && !said.contains("; 0 closed before"), "{said}");
+    assert!(
+        said.contains("to 20000") && !said.contains("; 0 closed before"),
+        "{said}"
+    );
     let listed = parse(&run(trio.node(other), "month list -o json"));
     let listed = listed.as_array().unwrap();
-    assert!(listed.iter().map(|row| row["number"].as_u64().unwrap()).eq(1..=2 * TENANTS as u64));
-    let subjects: std::collections::BTreeSet<String> =
-        listed.iter().map(|row| format!("{}{}", row["tenant"], row["month"])).collect();
+    assert!(
+        listed
+            .iter()
+            .map(|row| row["number"].as_u64().unwrap())
+            .eq(1..=2 * TENANTS as u64)
+    );
+    let subjects: std::collections::BTreeSet<String> = listed
+        .iter()
+        .map(|row| format!("{}{}", row["tenant"], row["month"]))
+        .collect();
     assert_eq!(subjects.len(), 2 * TENANTS);
 }
 

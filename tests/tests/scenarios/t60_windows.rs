@@ -11,16 +11,23 @@ use tests::{http, wait};
 /// Places calls at a node's own address; returns the number answered and the count of each refusal.
 fn calls(trio: &Trio, of: u8, count: u32) -> (u64, Value) {
     let figures = Load::start(trio.node(of).sip(), trio.pbx(), (count, 20), 0.1).figures();
-    (figures["answered"].as_u64().unwrap_or_default(), figures["failed"].clone())
+    (
+        figures["answered"].as_u64().unwrap_or_default(),
+        figures["failed"].clone(),
+    )
 }
 
 fn resources(trio: &Trio, window: &str, limit: u32) -> String {
-    office(trio).replace(&format!("{window} = 1000000"), &format!("{window} = {limit}"))
+    office(trio).replace(
+        &format!("{window} = 1000000"),
+        &format!("{window} = {limit}"),
+    )
 }
 
 /// The current usage of one of the office's limit windows.
 fn in_use(node: &Node, window: &str) -> Option<u64> {
-    let answer = http::get(node.http(), "/v1/trunks/office?describe=true").expect("the node answers");
+    let answer =
+        http::get(node.http(), "/v1/trunks/office?describe=true").expect("the node answers");
     let described: Value = serde_json::from_str(&answer.body).unwrap_or_default();
     described["in_use"][window].as_u64()
 }
@@ -35,17 +42,31 @@ fn t60_kw13_an_hour_and_a_day_are_exact_over_a_dead_leader_a_power_cut_and_a_res
         let other = 1 + leader % 3;
         assert_eq!(calls(&trio, other, 20), (20, json!({})), "{window}");
         trio.node_mut(leader).kill();
-        wait::until("another leads", || trio.leader().is_some_and(|found| found != leader));
-        assert_eq!(calls(&trio, other, 4), (4, json!({})), "{window}, without its leader");
+        wait::until("another leads", || {
+            trio.leader().is_some_and(|found| found != leader)
+        });
+        assert_eq!(
+            calls(&trio, other, 4),
+            (4, json!({})),
+            "{window}, without its leader"
+        );
         trio.node_mut(leader).start();
         (1..=3).for_each(|id| trio.node_mut(id).kill());
         (1..=3).for_each(|id| trio.node_mut(id).spawn());
         (1..=3).for_each(|id| trio.node_mut(id).wait_ready());
-        assert_eq!(calls(&trio, other, 10), (6, json!({"403": 4})), "{window}, after a power cut");
+        assert_eq!(
+            calls(&trio, other, 10),
+            (6, json!({"403": 4})),
+            "{window}, after a power cut"
+        );
         assert_eq!(in_use(trio.node(other), key), Some(30), "{window}");
         // The twin: a wider window lets them in.
         trio.node(other).apply(&resources(&trio, window, 33));
-        assert_eq!(calls(&trio, other, 4), (3, json!({"403": 1})), "{window}, wider");
+        assert_eq!(
+            calls(&trio, other, 4),
+            (3, json!({"403": 1})),
+            "{window}, wider"
+        );
         if window == "per_day" {
             restored(&trio, other, key);
         }
@@ -75,15 +96,31 @@ fn restored(trio: &Trio, of: u8, key: &str) {
     };
     // The version byte follows the eight magic bytes.
     let (code, words) = with(8, 99);
-    assert!(code == 2 && words.contains("version 99 is not known"), "{code}: {words}");
+    assert!(
+        code == 2 && words.contains("version 99 is not known"),
+        "{code}: {words}"
+    );
     let (code, words) = with(bytes.len() / 2, !bytes[bytes.len() / 2]);
     assert!(code == 2 && words.contains("damaged"), "{code}: {words}");
     let (code, words) = said(&file);
-    assert_eq!((code, words.trim()), (0, "3 resource(s), 0 registration(s)"));
+    assert_eq!(
+        (code, words.trim()),
+        (0, "3 resource(s), 0 registration(s)")
+    );
     let listed = |node: &Node| node.banyan(["get", "trunks", "-o", "toml"]).stdout;
-    assert_eq!(String::from_utf8_lossy(&listed(&fresh)), String::from_utf8_lossy(&listed(trio.node(of))));
+    assert_eq!(
+        String::from_utf8_lossy(&listed(&fresh)),
+        String::from_utf8_lossy(&listed(trio.node(of)))
+    );
     assert_eq!(in_use(&fresh, key), Some(33));
     let (code, words) = said(&file);
-    assert!(code == 1 && words.contains("an empty one"), "{code}: {words}");
-    assert!(listed(&fresh).windows(NUMBER.len()).any(|it| it == NUMBER.as_bytes()));
+    assert!(
+        code == 1 && words.contains("an empty one"),
+        "{code}: {words}"
+    );
+    assert!(
+        listed(&fresh)
+            .windows(NUMBER.len())
+            .any(|it| it == NUMBER.as_bytes())
+    );
 }

@@ -15,7 +15,10 @@ use crate::scenarios::t30_services::{Desk, at};
 use crate::scenarios::t30_tls::section;
 
 fn start_trusting(node: &mut Node, authority: &Authority) {
-    node.spawn_by(&["env".to_owned(), format!("SSL_CERT_FILE={}", authority.file().display())]);
+    node.spawn_by(&[
+        "env".to_owned(),
+        format!("SSL_CERT_FILE={}", authority.file().display()),
+    ]);
     node.wait_ready();
 }
 
@@ -30,8 +33,15 @@ fn desk_with_pipecat() -> (Desk, Console, Authority) {
         .arg(source::root().join("tests/peers/echo_bot.py"))
         .args([&ip, "8765"])
         .arg(authority.issue("bot", &[&ip]))
-        .args([format!("http://{}", desk.node.http()), stream_key(&desk.node, "desk")]);
-    let mut bot = Console::start(&mut command, desk.node.dir().join("bot.log"), "pipecat is installed");
+        .args([
+            format!("http://{}", desk.node.http()),
+            stream_key(&desk.node, "desk"),
+        ]);
+    let mut bot = Console::start(
+        &mut command,
+        desk.node.dir().join("bot.log"),
+        "pipecat is installed",
+    );
     bot.expect_output("Uvicorn running");
     (desk, bot, authority)
 }
@@ -52,9 +62,17 @@ fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart()
             start_trusting(&mut desk.node, &authority);
         }
     }
-    assert!(!bot.words().contains("Twilio call"), "pipecat has tried to hang up:\n{}", bot.words());
+    assert!(
+        !bot.words().contains("Twilio call"),
+        "pipecat has tried to hang up:\n{}",
+        bot.words()
+    );
     let record = desk.hang_up();
-    assert!(!record.0["events"].to_string().contains("stream-failed"), "{}", record.0);
+    assert!(
+        !record.0["events"].to_string().contains("stream-failed"),
+        "{}",
+        record.0
+    );
 }
 
 /// Has the caller listen to its echo and press 9, after which the bot must end the call.
@@ -64,7 +82,10 @@ fn assert_bot_hangs_up(desk: &mut Desk) {
     desk.caller.console.order("digits 9");
     let record = desk.node.settle(1).remove(0);
     assert_eq!(record.text("hangup_by"), "system", "{}", record.0);
-    assert!(!desk.agent.console.words().contains("confirmed"), "the agent was called");
+    assert!(
+        !desk.agent.console.words().contains("confirmed"),
+        "the agent was called"
+    );
 }
 
 #[test]
@@ -79,39 +100,63 @@ fn t70_pipecat_ends_a_call_with_its_automatic_hang_up() {
 /// The bot checks the signature with Twilio's own library.
 #[test]
 fn t70_the_bot_of_the_manual_refuses_a_wrong_signature_echoes_and_hangs_up() {
-    let page = std::fs::read_to_string(source::root().join("docs/calls/voice-bots.md")).expect("the page");
+    let page =
+        std::fs::read_to_string(source::root().join("docs/calls/voice-bots.md")).expect("the page");
     let (_, rest) = page.split_once("```python\n").expect("the page has a bot");
     let (program, _) = rest.split_once("```").expect("its end");
     let mut node = Node::new();
     node.start();
     let address = at(&node, 4);
     let url = format!("ws://{address}/bot");
-    let mut desk =
-        Desk::new(node, "", &[format!("stream:{url}?signed=differently"), format!("stream:{url}")]);
+    let mut desk = Desk::new(
+        node,
+        "",
+        &[
+            format!("stream:{url}?signed=differently"),
+            format!("stream:{url}"),
+        ],
+    );
     let mut command = python_with("pipecat");
     command
         .args(["-u", "-c", program])
         .env("BOT_URL", &url)
         .env("BANYAN_URL", format!("http://{}", desk.node.http()))
         .env("STREAM_KEY", stream_key(&desk.node, "desk"));
-    let mut bot = Console::start(&mut command, desk.node.dir().join("bot.log"), "Python is installed");
+    let mut bot = Console::start(
+        &mut command,
+        desk.node.dir().join("bot.log"),
+        "Python is installed",
+    );
     bot.expect_output("listening");
     desk.call();
     bot.expect_output("call from +12025550111");
     assert_bot_hangs_up(&mut desk);
     let record = desk.node.settle(1).remove(0);
-    assert!(record.events().contains(&"stream-failed:refused"), "{}", record.0);
+    assert!(
+        record.events().contains(&"stream-failed:refused"),
+        "{}",
+        record.0
+    );
 }
 
 /// Waits until one stream of the recorder has gained a second of each tone, and no stream both.
 fn assert_recorded(recorder: &Recorder, tones: [f64; 2]) {
     let tenths = || -> Vec<_> {
-        recorder.streams().iter().map(|it| tones.map(|hertz| tone::tenths_heard(it, hertz))).collect()
+        recorder
+            .streams()
+            .iter()
+            .map(|it| tones.map(|hertz| tone::tenths_heard(it, hertz)))
+            .collect()
     };
     let sums = || [0, 1].map(|tone| tenths().iter().map(|it| it[tone]).sum::<usize>());
     let before = sums();
-    let has_gained =
-        wait::for_some(|| sums().iter().zip(before).all(|(now, was)| *now >= was + 10).then_some(()));
+    let has_gained = wait::for_some(|| {
+        sums()
+            .iter()
+            .zip(before)
+            .all(|(now, was)| *now >= was + 10)
+            .then_some(())
+    });
     assert!(
         has_gained.is_some() && tenths().iter().all(|it| it.contains(&0)),
         "{:?}\n{}",
@@ -126,17 +171,32 @@ fn await_request(recorder: &Recorder, text: &str) {
         // The call to a transfer's target is recorded too, in a dialog of its own.
         let requests = recorder.requests();
         let id = requests.first()?.split(' ').nth(1)?.to_owned();
-        requests.into_iter().rfind(|it| it.contains(&id)).filter(|it| it.contains(text))
+        requests
+            .into_iter()
+            .rfind(|it| it.contains(&id))
+            .filter(|it| it.contains(text))
     };
-    assert!(wait::for_some(last).is_some(), "no {text}\n{}", recorder.tail());
+    assert!(
+        wait::for_some(last).is_some(),
+        "no {text}\n{}",
+        recorder.tail()
+    );
 }
 
 fn records(is_secure: bool) {
     let mut node = Node::new();
     let (authority, ip) = (Authority::new(node.dir()), at(&node, 4).ip());
-    let recorder = Recorder::start(node.dir(), ip, &authority.issue("recorder.pem", &[&ip.to_string()]));
+    let recorder = Recorder::start(
+        node.dir(),
+        ip,
+        &authority.issue("recorder.pem", &[&ip.to_string()]),
+    );
     let own = node.sip().ip().to_string();
-    let file = node.default_node_file().replacen("listen = [", &format!("listen = ['tls://{own}:5061', "), 1);
+    let file = node.default_node_file().replacen(
+        "listen = [",
+        &format!("listen = ['tls://{own}:5061', "),
+        1,
+    );
     node.write_node_file(&(file + &section(&authority.issue("node", &[&own]), &authority.file())));
     node.start();
     let uri = if is_secure {
@@ -169,7 +229,14 @@ fn records(is_secure: bool) {
     desk.order("recording", &json!({ "action": "resume" }));
 
     let third = at(&desk.node, 5);
-    let _expert = Telephone::start(Stack::Sofia, desk.node.dir(), third, SECOND_HERTZ, "+12025550122", None);
+    let _expert = Telephone::start(
+        Stack::Sofia,
+        desk.node.dir(),
+        third,
+        SECOND_HERTZ,
+        "+12025550122",
+        None,
+    );
     desk.order("transfer", &json!({ "to": format!("sip:expert@{third}") }));
     await_request(&recorder, "expert");
     assert_recorded(&recorder, [CALLER_HERTZ, SECOND_HERTZ]);

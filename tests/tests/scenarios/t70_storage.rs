@@ -15,10 +15,14 @@ use crate::scenarios::t70_hook_peers::python;
 #[test]
 fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let mut node = Node::new();
-    let [pbx, carrier, s3] = [2, 3, 4].map(|last| SocketAddr::from((node.place().address(last), 5060)));
+    let [pbx, carrier, s3] =
+        [2, 3, 4].map(|last| SocketAddr::from((node.place().address(last), 5060)));
     let serve = format!("exec {} -H {} -p 5060", python("moto.server"), s3.ip());
-    let moto = Process::start(Command::new("sh").args(["-c", &serve]), &node.dir().join("moto.log"))
-        .expect("it starts");
+    let moto = Process::start(
+        Command::new("sh").args(["-c", &serve]),
+        &node.dir().join("moto.log"),
+    )
+    .expect("it starts");
     wait::until("the bucket exists", || {
         http::request(s3, "PUT", "/calls", "").is_ok_and(|it| it.status == 200)
     });
@@ -35,9 +39,25 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
          [[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\n",
         pbx.ip()
     ));
-    let mut caller = Telephone::start(Stack::Sofia, node.dir(), pbx, CALLER_HERTZ, "+12025550100", None);
-    let mut callee = Telephone::start(Stack::Sofia, node.dir(), carrier, AGENT_HERTZ, "+12025550111", None);
-    caller.console.order(&format!("call <sip:+12025550111@{}>", node.sip()));
+    let mut caller = Telephone::start(
+        Stack::Sofia,
+        node.dir(),
+        pbx,
+        CALLER_HERTZ,
+        "+12025550100",
+        None,
+    );
+    let mut callee = Telephone::start(
+        Stack::Sofia,
+        node.dir(),
+        carrier,
+        AGENT_HERTZ,
+        "+12025550111",
+        None,
+    );
+    caller
+        .console
+        .order(&format!("call <sip:+12025550111@{}>", node.sip()));
     callee.console.expect_output("confirmed");
     assert_two_way_audio(&mut caller, &mut callee);
     node.kill();
@@ -46,22 +66,58 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     caller.console.order("hangup");
 
     let record = node.settle(1).remove(0);
-    assert!(record.0["events"].to_string().contains("recording-gap:"), "{}", record.0);
-    let objects = || http::get(s3, "/calls").map(|it| it.body).unwrap_or_default();
+    assert!(
+        record.0["events"].to_string().contains("recording-gap:"),
+        "{}",
+        record.0
+    );
+    let objects = || {
+        http::get(s3, "/calls")
+            .map(|it| it.body)
+            .unwrap_or_default()
+    };
     wait::until("the spool has become a file", || {
         let objects = objects().replace("<Key>.banyan/", "");
         objects.matches("<Key>").count() == 1 && !objects.contains("parts/")
     });
-    let played = http::get(node.http(), &format!("/v1/recordings/{}", record.text("id"))).expect("an answer");
+    let played = http::get(
+        node.http(),
+        &format!("/v1/recordings/{}", record.text("id")),
+    )
+    .expect("an answer");
     assert!(played.body.starts_with("OggS"), "{}", played.status);
-    assert!(!moto.output().contains("PUT /calls/parts/"), "a single node stores no parts");
+    assert!(
+        !moto.output().contains("PUT /calls/parts/"),
+        "a single node stores no parts"
+    );
 
-    wait::until("its checksum is listed", || node.get("recordings", &[])[0]["sha256"].is_string());
-    assert!(node.banyan(["recording", "download", record.text("id"), "call.opus"]).status.success());
-    let sum = Command::new("sha256sum").arg(node.dir().join("call.opus")).output().expect("coreutils").stdout;
-    assert_eq!(node.get("recordings", &[])[0]["sha256"], *String::from_utf8_lossy(&sum[..64]));
-    assert!(node.banyan(["recording", "delete", record.text("id")]).status.success());
-    assert!(!objects().contains(".opus<") && !objects().contains(".sha256<"), "{}", objects());
+    wait::until("its checksum is listed", || {
+        node.get("recordings", &[])[0]["sha256"].is_string()
+    });
+    assert!(
+        node.banyan(["recording", "download", record.text("id"), "call.opus"])
+            .status
+            .success()
+    );
+    let sum = Command::new("sha256sum")
+        .arg(node.dir().join("call.opus"))
+        .output()
+        .expect("coreutils")
+        .stdout;
+    assert_eq!(
+        node.get("recordings", &[])[0]["sha256"],
+        *String::from_utf8_lossy(&sum[..64])
+    );
+    assert!(
+        node.banyan(["recording", "delete", record.text("id")])
+            .status
+            .success()
+    );
+    assert!(
+        !objects().contains(".opus<") && !objects().contains(".sha256<"),
+        "{}",
+        objects()
+    );
 }
 
 mod timed {
@@ -96,7 +152,13 @@ mod timed {
     /// The nodes have the default `cluster.detect`, and the time of the takeover counts as missing.
     fn assert_recordings_survive(loses_node: bool) {
         let (length, detect) = (Duration::from_secs(120), Duration::from_millis(500));
-        let outage = Outage { calls: 50, format: "wav", length, loses_node, detect };
+        let outage = Outage {
+            calls: 50,
+            format: "wav",
+            length,
+            loses_node,
+            detect,
+        };
         for loss in outage.play(&mut SeaweedFs::start()) {
             assert!(loss.missing <= Duration::from_secs(2), "{loss:?}");
         }

@@ -21,16 +21,28 @@ fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
     let mut placed = 0;
     for id in 1..=3 {
         // The version must not rise while any node still runs the release.
-        assert_eq!(await_version(&cluster, |version| version >= released_version), released_version);
+        assert_eq!(
+            await_version(&cluster, |version| version >= released_version),
+            released_version
+        );
         // Half of the calls are up when the node goes, and half begin while old and new nodes are one cluster.
         let to_home = LoadArgs::new(cluster.home(id), cluster.pbx());
-        let calls = HeldCalls::start(LoadArgs { calls: 40, rate: 4.0, from: NUMBER.to_owned(), ..to_home });
+        let calls = HeldCalls::start(LoadArgs {
+            calls: 40,
+            rate: 4.0,
+            from: NUMBER.to_owned(),
+            ..to_home
+        });
         placed += 40;
         calls.await_answered(20);
         upgrade(&mut cluster, id);
         calls.await_final_responses(40);
         let report = calls.hang_up();
-        assert_eq!((report.completed, report.failures()), (40, 0), "node {id}: {report:?}");
+        assert_eq!(
+            (report.completed, report.failures()),
+            (40, 0),
+            "node {id}: {report:?}"
+        );
         assert_agree(&cluster);
     }
     // The release may already have this version, in which case nothing is raised.
@@ -42,16 +54,29 @@ fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
 /// One caller is answered by the release and one by this version, and each is then carried by the other program.
 #[test]
 fn t70_callers_in_a_menu_stay_in_it_through_the_upgrade() {
-    let mut cluster = Trio::start(&released(), |trio| t30_flow::resources(trio.peer(20), trio.peer(21)));
-    cluster.running().for_each(|node| t30_flow::put_prompt_as(node, "menu.wav", 300));
+    let mut cluster = Trio::start(&released(), |trio| {
+        t30_flow::resources(trio.peer(20), trio.peer(21))
+    });
+    cluster
+        .running()
+        .for_each(|node| t30_flow::put_prompt_as(node, "menu.wav", 300));
     // Flows need version 5.
     cluster.node(1).await_version(5);
     let dir = cluster.node(1).dir().to_owned();
-    let mut agent = Telephone::start(Stack::Sofia, &dir, cluster.peer(21), AGENT_HERTZ, "+4930666", None);
+    let mut agent = Telephone::start(
+        Stack::Sofia,
+        &dir,
+        cluster.peer(21),
+        AGENT_HERTZ,
+        "+4930666",
+        None,
+    );
     let call = |cluster: &Trio, port: u16| {
         let at = (cluster.peer(20).ip(), port).into();
         let mut caller = Telephone::start(Stack::Sofia, &dir, at, CALLER_HERTZ, "+4930555", None);
-        caller.console.order(&format!("call <sip:{MENU}@{}>", cluster.home(1)));
+        caller
+            .console
+            .order(&format!("call <sip:{MENU}@{}>", cluster.home(1)));
         caller.console.expect_output("confirmed");
         caller
     };
@@ -87,24 +112,36 @@ fn holds_and_hears_the_prompt(caller: &mut Telephone) {
 }
 
 fn released() -> Setup {
-    let release =
-        std::env::var("BANYAN_RELEASE").expect("`cargo xtask prove --only upgrade` names a release");
-    Setup { is_release: true, threads: 0, launcher: instead(&release), ..Setup::default() }
+    let release = std::env::var("BANYAN_RELEASE")
+        .expect("`cargo xtask prove --only upgrade` names a release");
+    Setup {
+        is_release: true,
+        threads: 0,
+        launcher: instead(&release),
+        ..Setup::default()
+    }
 }
 
 fn drain(cluster: &Trio, id: u8) {
     cluster.ordered(1 + id % 3, &["drain", &id.to_string()]);
-    wait::until("its homes have moved", || cluster.floating(1 + id % 3, id) == 0);
+    wait::until("its homes have moved", || {
+        cluster.floating(1 + id % 3, id) == 0
+    });
 }
 
 fn upgrade(cluster: &mut Trio, id: u8) {
     drain(cluster, id);
-    assert!(cluster.node_mut(id).stop().success(), "{}", cluster.node(id).log_tail());
+    assert!(
+        cluster.node_mut(id).stop().success(),
+        "{}",
+        cluster.node(id).log_tail()
+    );
     // Without a launcher: today's program.
     cluster.node_mut(id).spawn();
     // A drain outlasts the restart, so the node is ready only after `resume`.
     wait::until("the node has rejoined and is still drained", || {
-        http::get(cluster.node(id).http(), "/readyz").is_ok_and(|answer| answer.body.contains("is drained"))
+        http::get(cluster.node(id).http(), "/readyz")
+            .is_ok_and(|answer| answer.body.contains("is drained"))
     });
     cluster.ordered(id, &["resume", &id.to_string()]);
     cluster.node_mut(id).wait_ready();
@@ -117,9 +154,13 @@ fn await_version(cluster: &Trio, is_expected: impl Fn(u64) -> bool) -> u64 {
     let agreed = wait::for_some(|| {
         versions = cluster.running().map(apply_version).collect();
         let first = versions[0]?;
-        (is_expected(first) && versions.iter().all(|version| *version == Some(first))).then_some(first)
+        (is_expected(first) && versions.iter().all(|version| *version == Some(first)))
+            .then_some(first)
     });
-    assert!(agreed.is_some(), "unexpected apply_version at the nodes: {versions:?}");
+    assert!(
+        agreed.is_some(),
+        "unexpected apply_version at the nodes: {versions:?}"
+    );
     agreed.expect("it was checked")
 }
 
@@ -130,7 +171,14 @@ fn apply_version(node: &Node) -> Option<u64> {
 
 /// All nodes know each other, and no state differs.
 fn assert_agree(cluster: &Trio) {
-    wait::until("all are there", || cluster.running().all(|node| items(node, "nodes").len() == 3));
+    wait::until("all are there", || {
+        cluster
+            .running()
+            .all(|node| items(node, "nodes").len() == 3)
+    });
     let differing = |node: &Node| node.metric("banyan_states_differing").unwrap_or(0.0);
-    assert!(cluster.running().all(|node| differing(node) == 0.0), "states differ");
+    assert!(
+        cluster.running().all(|node| differing(node) == 0.0),
+        "states differ"
+    );
 }

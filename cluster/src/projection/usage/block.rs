@@ -28,7 +28,14 @@ pub(super) struct Head {
 
 impl Head {
     pub(super) fn empty(index: u64) -> Head {
-        Head { index, up_to: index * BLOCK, count: 0, last_missing: 0, resumed_at: None, quarters: None }
+        Head {
+            index,
+            up_to: index * BLOCK,
+            count: 0,
+            last_missing: 0,
+            resumed_at: None,
+            quarters: None,
+        }
     }
 
     /// The last number of the block.
@@ -73,11 +80,19 @@ impl Body {
     /// The number of CDRs in the quarter-hours that are `wanted`.
     pub(super) fn count_calls(&self, wanted: impl Fn(i64) -> bool) -> u64 {
         // A call to another tenant has a second row.
-        let received = self.names.iter().position(|name| name == RECEIVED).map(|at| at as u32 + 1);
+        let received = self
+            .names
+            .iter()
+            .position(|name| name == RECEIVED)
+            .map(|at| at as u32 + 1);
         let is_counted = |(quarter, names): &Key| {
             wanted(*quarter) && Some(names[Dimension::Direction as usize]) != received
         };
-        self.rows.iter().filter(|(key, _)| is_counted(key)).map(|(_, figures)| figures.calls).sum()
+        self.rows
+            .iter()
+            .filter(|(key, _)| is_counted(key))
+            .map(|(_, figures)| figures.calls)
+            .sum()
     }
 }
 
@@ -95,18 +110,27 @@ impl Builder {
     pub(super) fn of(body: Body) -> Builder {
         let mut names = NameTable::default();
         body.names.iter().for_each(|name| _ = names.number(name));
-        Builder { names, rows: body.rows.into_iter().collect() }
+        Builder {
+            names,
+            rows: body.rows.into_iter().collect(),
+        }
     }
 
     pub(super) fn add(&mut self, ended_at: WallTime, record: &Record<'_>) {
         record.rows(|names, figures| {
-            let key = (quarter_of(ended_at), names.map(|name| self.names.number(name)));
+            let key = (
+                quarter_of(ended_at),
+                names.map(|name| self.names.number(name)),
+            );
             self.rows.entry(key).or_default().add(figures);
         });
     }
 
     pub(super) fn finish(self) -> Body {
-        Body { names: self.names.into_names(), rows: self.rows.into_iter().collect() }
+        Body {
+            names: self.names.into_names(),
+            rows: self.rows.into_iter().collect(),
+        }
     }
 }
 
@@ -148,7 +172,9 @@ pub(super) fn check(bytes: &[u8]) -> Option<Head> {
 /// Reads a file. Any bytes may be given.
 pub(super) fn decode(bytes: &[u8]) -> Option<(Head, Body)> {
     check(bytes)?;
-    codec::decode_prefix(bytes.get(MAGIC.len() + 4..)?).ok().map(|(read, _)| read)
+    codec::decode_prefix(bytes.get(MAGIC.len() + 4..)?)
+        .ok()
+        .map(|(read, _)| read)
 }
 
 pub(super) fn quarter_of(at: WallTime) -> i64 {

@@ -36,11 +36,15 @@ impl Catalog {
     }
 
     pub(super) fn head(&self, index: u64) -> Head {
-        self.entries.get(&index).map_or(Head::empty(index), |entry| entry.head)
+        self.entries
+            .get(&index)
+            .map_or(Head::empty(index), |entry| entry.head)
     }
 
     pub(super) fn heads(&self, first: u64, last: u64) -> impl Iterator<Item = Head> {
-        self.entries.range(first..=last.max(first)).map(|(_, entry)| entry.head)
+        self.entries
+            .range(first..=last.max(first))
+            .map(|(_, entry)| entry.head)
     }
 
     /// Up to which number all blocks are dealt with.
@@ -66,7 +70,11 @@ impl Catalog {
 
     /// Whether the disk is so far behind that no further rollup is taken into memory.
     pub(super) fn is_backlogged(&self) -> bool {
-        self.entries.values().filter(|entry| entry.unwritten.is_some()).count() >= UNWRITTEN_MAX
+        self.entries
+            .values()
+            .filter(|entry| entry.unwritten.is_some())
+            .count()
+            >= UNWRITTEN_MAX
     }
 
     /// Takes a rollup unless a fuller one is there. One without CDRs has no file.
@@ -75,7 +83,12 @@ impl Catalog {
         if (head.count, head.up_to) <= (known.count, known.up_to) {
             return false;
         }
-        let new = Entry { head, unwritten: None, written: head.index * BLOCK, is_writing: false };
+        let new = Entry {
+            head,
+            unwritten: None,
+            written: head.index * BLOCK,
+            is_writing: false,
+        };
         let entry = self.entries.entry(head.index).or_insert(new);
         (entry.head, entry.unwritten) = (head, bytes.map(Arc::new));
         if head.count == 0 {
@@ -94,14 +107,23 @@ impl Catalog {
 
     /// Gives up what is missing up to `known`, and what all `linked` peers have answered for in vain.
     pub(super) fn give_up(&mut self, known: u64, linked: &[u64]) {
-        let denied: Option<Vec<u64>> = linked.iter().map(|peer| self.denied.get(peer).copied()).collect();
-        self.lost_up_to = denied.into_iter().flatten().fold(self.lost_up_to.max(known), u64::max);
+        let denied: Option<Vec<u64>> = linked
+            .iter()
+            .map(|peer| self.denied.get(peer).copied())
+            .collect();
+        self.lost_up_to = denied
+            .into_iter()
+            .flatten()
+            .fold(self.lost_up_to.max(known), u64::max);
     }
 }
 
 impl Rollups {
     pub(super) fn catalog(&self) -> MutexGuard<'_, Catalog> {
-        self.files.rollups.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files
+            .rollups
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the heads of the files, the first time that it is called. Blocks.
@@ -109,19 +131,31 @@ impl Rollups {
         if self.catalog().is_read {
             return Ok(());
         }
-        let failed =
-            |file: &str, error| ProjectionError { series: Series::Cdrs, file: file.to_owned(), error };
+        let failed = |file: &str, error| ProjectionError {
+            series: Series::Cdrs,
+            file: file.to_owned(),
+            error,
+        };
         let mut entries = BTreeMap::new();
         for file in self.files.disk.list().map_err(|error| failed(".", error))? {
             if !file.name.starts_with("usage-") {
                 continue;
             }
-            let bytes =
-                self.files.disk.read(&file.name, 0, block::HEAD_MAX).map_err(|it| failed(&file.name, it))?;
-            if let Some(head) = Head::peek(&bytes).filter(|head| *name_of(head.index) == *file.name) {
+            let bytes = self
+                .files
+                .disk
+                .read(&file.name, 0, block::HEAD_MAX)
+                .map_err(|it| failed(&file.name, it))?;
+            if let Some(head) = Head::peek(&bytes).filter(|head| *name_of(head.index) == *file.name)
+            {
                 entries.insert(
                     head.index,
-                    Entry { head, unwritten: None, written: head.up_to, is_writing: false },
+                    Entry {
+                        head,
+                        unwritten: None,
+                        written: head.up_to,
+                        is_writing: false,
+                    },
                 );
             }
         }
@@ -134,9 +168,17 @@ impl Rollups {
 
     /// The content of a block's file; `None` if it has none.
     pub(super) fn rollup_bytes(&self, index: u64) -> Result<Option<Arc<Vec<u8>>>, ProjectionError> {
-        match self.catalog().entries.get(&index).filter(|entry| entry.head.count > 0) {
+        match self
+            .catalog()
+            .entries
+            .get(&index)
+            .filter(|entry| entry.head.count > 0)
+        {
             None => return Ok(None),
-            Some(Entry { unwritten: Some(bytes), .. }) => return Ok(Some(bytes.clone())),
+            Some(Entry {
+                unwritten: Some(bytes),
+                ..
+            }) => return Ok(Some(bytes.clone())),
             Some(_) => {}
         }
         let (name, mut bytes) = (name_of(index), Vec::new());
@@ -145,7 +187,11 @@ impl Rollups {
                 Ok(piece) => piece,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
                 Err(error) => {
-                    return Err(ProjectionError { series: Series::Cdrs, file: name.to_string(), error });
+                    return Err(ProjectionError {
+                        series: Series::Cdrs,
+                        file: name.to_string(),
+                        error,
+                    });
                 }
             };
             bytes.extend_from_slice(&piece);
@@ -158,14 +204,25 @@ impl Rollups {
     /// The file of the first rollup that counts a CDR after this number.
     pub(crate) fn file_after(&self, seq: u64) -> Result<Option<RollupFile>, ProjectionError> {
         self.read_catalog()?;
-        let next =
-            self.catalog().heads(seq / BLOCK, u64::MAX).find(|head| head.count > 0 && head.up_to > seq);
-        let Some(Head { index, .. }) = next else { return Ok(None) };
+        let next = self
+            .catalog()
+            .heads(seq / BLOCK, u64::MAX)
+            .find(|head| head.count > 0 && head.up_to > seq);
+        let Some(Head { index, .. }) = next else {
+            return Ok(None);
+        };
         let bytes = self.rollup_bytes(index)?.map(Arc::unwrap_or_clone);
         bytes.and_then(RollupFile::read).map(Some).ok_or_else(|| {
             self.catalog().entries.remove(&index);
-            let error = io::Error::new(io::ErrorKind::InvalidData, "it is damaged, and is made again");
-            ProjectionError { series: Series::Cdrs, file: name_of(index).to_string(), error }
+            let error = io::Error::new(
+                io::ErrorKind::InvalidData,
+                "it is damaged, and is made again",
+            );
+            ProjectionError {
+                series: Series::Cdrs,
+                file: name_of(index).to_string(),
+                error,
+            }
         })
     }
 
@@ -173,7 +230,14 @@ impl Rollups {
     pub(super) fn rollup(&self, index: u64) -> Result<(Head, Body), ProjectionError> {
         let known = self.catalog().head(index);
         let Some(bytes) = self.rollup_bytes(index)? else {
-            return Ok((if known.count == 0 { known } else { Head::empty(index) }, Body::default()));
+            return Ok((
+                if known.count == 0 {
+                    known
+                } else {
+                    Head::empty(index)
+                },
+                Body::default(),
+            ));
         };
         Ok(block::decode(&bytes).filter(|(head, _)| head.index == index).unwrap_or_else(|| {
             tracing::warn!(file = %name_of(index), "a usage rollup is damaged; it is made or fetched again");
@@ -185,7 +249,12 @@ impl Rollups {
     /// Writes the rollups that are complete, or that have CDRs up to `needed`. Returns whether it wrote any.
     pub(super) fn write_rollups(&self, needed: u64) -> bool {
         let mut due = Vec::new();
-        for entry in self.catalog().entries.values_mut().filter(|entry| !entry.is_writing) {
+        for entry in self
+            .catalog()
+            .entries
+            .values_mut()
+            .filter(|entry| !entry.is_writing)
+        {
             let is_due = entry.head.up_to == entry.head.end() || entry.written < needed;
             if let Some(bytes) = entry.unwritten.clone().filter(|_| is_due) {
                 entry.is_writing = true;
@@ -193,7 +262,8 @@ impl Rollups {
             }
         }
         let is_any = !due.is_empty();
-        due.into_iter().for_each(|(head, bytes)| self.write_rollup(head, &bytes));
+        due.into_iter()
+            .for_each(|(head, bytes)| self.write_rollup(head, &bytes));
         is_any
     }
 
@@ -202,17 +272,24 @@ impl Rollups {
         let rollups = self.clone();
         let done = move |result: io::Result<()>, _: Vec<u8>| {
             let mut catalog = rollups.catalog();
-            let Some(entry) = catalog.entries.get_mut(&head.index) else { return };
+            let Some(entry) = catalog.entries.get_mut(&head.index) else {
+                return;
+            };
             entry.is_writing = false;
             match result {
                 Ok(()) => {
                     entry.written = head.up_to;
                     entry.unwritten.take_if(|_| entry.head == head);
                 }
-                Err(error) => tracing::warn!(%error, "a usage rollup can't be written; trying again"),
+                Err(error) => {
+                    tracing::warn!(%error, "a usage rollup can't be written; trying again")
+                }
             }
         };
-        let op = DiskOp::WriteWhole { file: name_of(head.index), chunks };
+        let op = DiskOp::WriteWhole {
+            file: name_of(head.index),
+            chunks,
+        };
         self.files.disk.submit(Lane::Bulk, op, Box::new(done));
     }
 

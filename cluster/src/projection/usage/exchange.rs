@@ -36,15 +36,21 @@ impl Rollups {
     /// The blocks that lack some of the `made` CDRs which this node's files can't supply.
     pub(crate) fn rollups_wanted(&self, made: u64) -> Option<RollupsWanted> {
         let (inner, catalog) = (self.files.lock(), self.catalog());
-        let mut wanted = RollupsWanted { runs: Vec::new(), up_to: 0 };
+        let mut wanted = RollupsWanted {
+            runs: Vec::new(),
+            up_to: 0,
+        };
         for head in (0..block::blocks_to(made)).map(|index| catalog.head(index)) {
             let end = head.end().min(made);
-            let is_blocked = head.up_to < end && inner.gaps.complete_after(head.up_to).min(inner.last) < end;
+            let is_blocked =
+                head.up_to < end && inner.gaps.complete_after(head.up_to).min(inner.last) < end;
             let lacks = if is_blocked { end } else { head.last_missing };
             let is_full = wanted.runs.len() == RUNS_MAX;
             match wanted.runs.last_mut() {
                 _ if lacks == 0 => continue,
-                Some((_, last, count)) if (*last + 1, *count) == (head.index, head.count) => *last += 1,
+                Some((_, last, count)) if (*last + 1, *count) == (head.index, head.count) => {
+                    *last += 1
+                }
                 _ if is_full => break,
                 _ => wanted.runs.push((head.index, head.index, head.count)),
             }
@@ -58,16 +64,28 @@ impl Rollups {
         let (fuller, summed) = {
             let catalog = Some(self.catalog()).filter(|catalog| catalog.is_read())?;
             let fuller = wanted.runs.iter().flat_map(|&(first, last, count)| {
-                catalog.heads(first, last).filter(move |head| head.count > count).map(|head| head.index)
+                catalog
+                    .heads(first, last)
+                    .filter(move |head| head.count > count)
+                    .map(|head| head.index)
             });
-            (fuller.take(FILES_MAX).collect::<Vec<u64>>(), catalog.summed())
+            (
+                fuller.take(FILES_MAX).collect::<Vec<u64>>(),
+                catalog.summed(),
+            )
         };
-        let mut found = RollupsFound { files: Vec::new(), up_to: summed.min(wanted.up_to) };
+        let mut found = RollupsFound {
+            files: Vec::new(),
+            up_to: summed.min(wanted.up_to),
+        };
         for index in fuller {
             if found.files.iter().map(Vec::len).sum::<usize>() >= ANSWER_BYTES {
                 break;
             }
-            let bytes = self.rollup_bytes(index).ok()?.filter(|bytes| block::check(bytes).is_some());
+            let bytes = self
+                .rollup_bytes(index)
+                .ok()?
+                .filter(|bytes| block::check(bytes).is_some());
             found.files.extend(bytes.map(Arc::unwrap_or_clone));
         }
         Some(found)
@@ -80,7 +98,9 @@ impl Rollups {
         }
         let mut taken = 0;
         for bytes in found.files {
-            if let Some(head) = block::check(&bytes).filter(|head| self.catalog().put(*head, Some(bytes))) {
+            if let Some(head) =
+                block::check(&bytes).filter(|head| self.catalog().put(*head, Some(bytes)))
+            {
                 taken = taken.max(head.up_to);
             }
         }
@@ -91,7 +111,11 @@ impl Rollups {
     /// Decides which missing CDRs are lost, so that queries do not wait for them: those that retention removed here, and
     /// those of which the `linked` peers have no rollup. Without any peer, all.
     pub(crate) fn give_up_missing(&self, has_peers: bool, linked: &[u64]) {
-        let known = if has_peers { self.files.lock().old.removed() } else { self.files.durable() };
+        let known = if has_peers {
+            self.files.lock().old.removed()
+        } else {
+            self.files.durable()
+        };
         self.catalog().give_up(known, linked);
     }
 }

@@ -55,7 +55,11 @@ pub(super) struct Grouping<'a> {
 
 impl<'a> Grouping<'a> {
     pub(super) fn new(query: &'a UsageQuery) -> Grouping<'a> {
-        Grouping { query, names: NameTable::default(), groups: BTreeMap::new() }
+        Grouping {
+            query,
+            names: NameTable::default(),
+            groups: BTreeMap::new(),
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -66,17 +70,30 @@ impl<'a> Grouping<'a> {
     pub(super) fn add(&mut self, body: &Body, quarters: &Range<i64>, minute: Option<i64>) {
         let query = self.query;
         let number = |name: &String| Some(body.names.iter().position(|it| it == name)? as u32 + 1);
-        let only = query.only.iter().map(|(by, name)| Some((*by as usize, number(name)?)));
-        let Some(only) = only.collect::<Option<Vec<(usize, u32)>>>() else { return };
-        let mut kept: Vec<usize> = query.by.iter().map(|by| *by as usize).chain([CURRENCY]).collect();
+        let only = query
+            .only
+            .iter()
+            .map(|(by, name)| Some((*by as usize, number(name)?)));
+        let Some(only) = only.collect::<Option<Vec<(usize, u32)>>>() else {
+            return;
+        };
+        let mut kept: Vec<usize> = query
+            .by
+            .iter()
+            .map(|by| *by as usize)
+            .chain([CURRENCY])
+            .collect();
         kept.extend(query.with_cost.then_some(COST_CURRENCY));
         // The query's number of each of the body's texts, once it is needed.
         let mut numbers = vec![0; body.names.len()];
         let mut period = (i64::MIN, 0);
         let received = number(&RECEIVED.to_owned());
-        let with_received = query.with_received || query.only.iter().any(|(by, _)| *by == Dimension::Tenant);
+        let with_received =
+            query.with_received || query.only.iter().any(|(by, _)| *by == Dimension::Tenant);
         for ((quarter, names), figures) in &body.rows {
-            if !quarters.contains(quarter) || only.iter().any(|(place, number)| names[*place] != *number) {
+            if !quarters.contains(quarter)
+                || only.iter().any(|(place, number)| names[*place] != *number)
+            {
                 continue;
             }
             let is_received = Some(names[DIRECTION]) == received;
@@ -84,7 +101,10 @@ impl<'a> Grouping<'a> {
                 continue;
             }
             if let Some(start) = query.period.as_ref().filter(|_| period.0 != *quarter) {
-                period = (*quarter, start(WallTime(quarter.saturating_mul(QUARTER_MS))).0);
+                period = (
+                    *quarter,
+                    start(WallTime(quarter.saturating_mul(QUARTER_MS))).0,
+                );
             }
             let mut key = [0; NAMES];
             for &place in &kept {
@@ -99,7 +119,10 @@ impl<'a> Grouping<'a> {
             if is_received && key[DIRECTION] != 0 {
                 key[DIRECTION] = self.names.number("in");
             }
-            self.groups.entry((minute.unwrap_or(period.1), key)).or_default().add(figures);
+            self.groups
+                .entry((minute.unwrap_or(period.1), key))
+                .or_default()
+                .add(figures);
         }
     }
 
@@ -122,19 +145,31 @@ impl UsageRow {
     /// Orders rows, and adds up those of one group and currency.
     pub fn merge(mut rows: Vec<UsageRow>) -> Vec<UsageRow> {
         rows.sort_unstable_by(|a, b| a.order().cmp(&b.order()));
-        rows.chunk_by(|a, b| (a.period, &a.names) == (b.period, &b.names)).flat_map(merged).collect()
+        rows.chunk_by(|a, b| (a.period, &a.names) == (b.period, &b.names))
+            .flat_map(merged)
+            .collect()
     }
 
     fn order(&self) -> impl Ord {
-        (self.period, &self.names, &self.currency, &self.cost_currency)
+        (
+            self.period,
+            &self.names,
+            &self.currency,
+            &self.cost_currency,
+        )
     }
 }
 
 /// Adds each row that lacks a currency, and so has no money of that kind, to the busiest row that agrees with its other one.
 fn merged(group: &[UsageRow]) -> Vec<UsageRow> {
     let mut sorted = group.to_vec();
-    sorted
-        .sort_by_key(|row| (row.currency.is_none(), row.cost_currency.is_none(), Reverse(row.figures.calls)));
+    sorted.sort_by_key(|row| {
+        (
+            row.currency.is_none(),
+            row.cost_currency.is_none(),
+            Reverse(row.figures.calls),
+        )
+    });
     let mut rows: Vec<UsageRow> = Vec::new();
     for row in sorted {
         let agree = |a: &Option<String>, b: &Option<String>| a.is_none() || b.is_none() || a == b;

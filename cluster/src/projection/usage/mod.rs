@@ -33,6 +33,8 @@ pub(crate) struct Rollups {
 
 impl From<&Arc<Projection>> for Rollups {
     fn from(files: &Arc<Projection>) -> Rollups {
-        Rollups { files: files.clone() }
+        Rollups {
+            files: files.clone(),
+        }
     }
 }

@@ -51,7 +51,9 @@ pub struct UsageReport {
 #[derive(Debug, Error)]
 pub enum UsageError {
     /// The node has yet to write, fetch or sum some CDRs.
-    #[error("this node is still summing or fetching call records: try again shortly, or ask another node")]
+    #[error(
+        "this node is still summing or fetching call records: try again shortly, or ask another node"
+    )]
     Pending,
     /// A rollup counts CDRs after the last one that was asked for.
     #[error("this node is behind the others: try again shortly, or ask another node")]
@@ -62,10 +64,14 @@ pub enum UsageError {
     )]
     Inexact,
     /// The answer is too large.
-    #[error("the answer has more than {0} rows: ask for a shorter time, one tenant, or fewer groups")]
+    #[error(
+        "the answer has more than {0} rows: ask for a shorter time, one tenant, or fewer groups"
+    )]
     TooLarge(usize),
     /// A query by minute would read too many CDRs.
-    #[error("by minute, at most {BY_MINUTE_MAX} records are summed: ask for a shorter time, or by quarter")]
+    #[error(
+        "by minute, at most {BY_MINUTE_MAX} records are summed: ask for a shorter time, or by quarter"
+    )]
     TooFine,
     /// The disk fails.
     #[error(transparent)]
@@ -93,19 +99,34 @@ impl UsageQuery {
         rollups.read_catalog()?;
         let (heads, lost_up_to) = {
             let catalog = rollups.catalog();
-            let heads: Vec<Head> = (0..block::blocks_to(made)).map(|index| catalog.head(index)).collect();
+            let heads: Vec<Head> = (0..block::blocks_to(made))
+                .map(|index| catalog.head(index))
+                .collect();
             (heads, catalog.lost_up_to())
         };
         let durable = rollups.files.durable().min(made);
-        let unsummed = |head: &Head| head.end().min(durable).saturating_sub(head.up_to.max(lost_up_to));
+        let unsummed = |head: &Head| {
+            head.end()
+                .min(durable)
+                .saturating_sub(head.up_to.max(lost_up_to))
+        };
         if heads.iter().map(unsummed).sum::<u64>() > UNSUMMED_MAX {
             return Err(UsageError::Pending);
         }
         let first = self.since.map_or(i64::MIN, quarter_of);
-        let end = self.until.map_or(i64::MAX, |until| quarter_of(WallTime(until.0.saturating_sub(1))) + 1);
-        let mut run =
-            Run { rollups, waiting, query: self, quarters: first..end, grouping: Grouping::new(self) };
-        let to_read = heads.iter().map(|it| unsummed(it) + if run.touches(it) { it.count } else { 0 });
+        let end = self.until.map_or(i64::MAX, |until| {
+            quarter_of(WallTime(until.0.saturating_sub(1))) + 1
+        });
+        let mut run = Run {
+            rollups,
+            waiting,
+            query: self,
+            quarters: first..end,
+            grouping: Grouping::new(self),
+        };
+        let to_read = heads
+            .iter()
+            .map(|it| unsummed(it) + if run.touches(it) { it.count } else { 0 });
         if self.is_by_minute && to_read.sum::<u64>() > BY_MINUTE_MAX {
             return Err(UsageError::TooFine);
         }
@@ -115,7 +136,9 @@ impl UsageQuery {
         // The newest block comes first: it is the one that changes, and the one that may have to be waited for.
         for known in heads.into_iter().rev() {
             let head = run.block(known, made)?;
-            left = left.checked_sub(head.count.saturating_sub(known.count)).ok_or(UsageError::Pending)?;
+            left = left
+                .checked_sub(head.count.saturating_sub(known.count))
+                .ok_or(UsageError::Pending)?;
             if head.last_missing > lost_up_to {
                 return Err(UsageError::Pending);
             }
@@ -128,7 +151,10 @@ impl UsageQuery {
         }
         let complete_since = is_any_lost.then(|| resumed_at.unwrap_or(WallTime(i64::MAX)));
         let complete_since = complete_since.filter(|at| self.since.is_none_or(|since| since < *at));
-        Ok(UsageReport { rows: run.grouping.finish(), complete_since })
+        Ok(UsageReport {
+            rows: run.grouping.finish(),
+            complete_since,
+        })
     }
 }
 
@@ -140,9 +166,12 @@ impl Run<'_> {
             (head, body) = self.rollups.rollup(head.index)?;
             let whole = self.whole_quarters();
             self.grouping.add(&body, &whole, None);
-            let is_cut = |quarter: i64| self.quarters.contains(&quarter) && !whole.contains(&quarter);
+            let is_cut =
+                |quarter: i64| self.quarters.contains(&quarter) && !whole.contains(&quarter);
             let expected = body.count_calls(is_cut);
-            if expected > 0 && self.records(Head::empty(head.index), head.up_to, &whole)?.1 != expected {
+            if expected > 0
+                && self.records(Head::empty(head.index), head.up_to, &whole)?.1 != expected
+            {
                 return Err(UsageError::Inexact);
             }
         }
@@ -153,7 +182,8 @@ impl Run<'_> {
     }
 
     fn touches(&self, head: &Head) -> bool {
-        head.quarters.is_some_and(|(first, last)| first < self.quarters.end && last >= self.quarters.start)
+        head.quarters
+            .is_some_and(|(first, last)| first < self.quarters.end && last >= self.quarters.start)
     }
 
     /// The quarter-hours that are taken from rollups. The others are cut by `since`, `until` or minutes.
@@ -161,8 +191,9 @@ impl Run<'_> {
         if self.query.is_by_minute {
             return 0..0;
         }
-        let cuts =
-            |bound: Option<WallTime>| i64::from(bound.is_some_and(|at| at.0.rem_euclid(QUARTER_MS) != 0));
+        let cuts = |bound: Option<WallTime>| {
+            i64::from(bound.is_some_and(|at| at.0.rem_euclid(QUARTER_MS) != 0))
+        };
         self.quarters.start + cuts(self.query.since)..self.quarters.end - cuts(self.query.until)
     }
 
@@ -178,10 +209,20 @@ impl Run<'_> {
             return Ok((head, 0));
         }
         let mut found = 0;
-        let (UsageQuery { since, until, is_by_minute, .. }, after) = (self.query, head.up_to);
+        let (
+            UsageQuery {
+                since,
+                until,
+                is_by_minute,
+                ..
+            },
+            after,
+        ) = (self.query, head.up_to);
         let mut builders = BTreeMap::<Option<i64>, Builder>::new();
         let mut take = |number: u64, line: &[u8]| {
-            let Some((ended_at, record)) = Record::read(line) else { return };
+            let Some((ended_at, record)) = Record::read(line) else {
+                return;
+            };
             head.count(number, ended_at);
             let quarter = quarter_of(ended_at);
             if skipped.contains(&quarter) || !self.quarters.contains(&quarter) {

@@ -83,7 +83,15 @@ impl<'a> Record<'a> {
         let names = |gateway, cost_currency| {
             let tenant = self.tenant_id.map_or(text(&self.tenant), TenantId::key_of);
             let (trunk, destination) = (text(&self.trunk), text(&self.destination));
-            [tenant, trunk, gateway, destination, self.direction, text(&self.currency), cost_currency]
+            [
+                tenant,
+                trunk,
+                gateway,
+                destination,
+                self.direction,
+                text(&self.currency),
+                cost_currency,
+            ]
         };
         let mut call = self.figures();
         for (n, attempt) in self.attempts.iter().enumerate() {
@@ -102,9 +110,21 @@ impl<'a> Record<'a> {
         }
         add(names(own, text(&self.cost_currency)), &call);
         for called in self.owners.iter().flat_map(|owners| &owners.called) {
-            let Figures { calls, answered, duration_ms, pdd_ms, pdd_count, mos, mos_count, .. } = call;
+            let Figures {
+                calls,
+                answered,
+                duration_ms,
+                pdd_ms,
+                pdd_count,
+                mos,
+                mos_count,
+                ..
+            } = call;
             let free = match called.missed_status {
-                Some(_) => Figures { calls, ..Figures::default() },
+                Some(_) => Figures {
+                    calls,
+                    ..Figures::default()
+                },
                 None => Figures {
                     calls,
                     answered,
@@ -116,13 +136,27 @@ impl<'a> Record<'a> {
                     ..Figures::default()
                 },
             };
-            add([TenantId::key_of(called.tenant_id), called.trunk, "", "", RECEIVED, "", ""], &free);
+            add(
+                [
+                    TenantId::key_of(called.tenant_id),
+                    called.trunk,
+                    "",
+                    "",
+                    RECEIVED,
+                    "",
+                    "",
+                ],
+                &free,
+            );
         }
     }
 
     fn figures(&self) -> Figures {
         let is_answered = self.answered_at.is_some();
-        let (amount, cost) = (self.amount.and_then(Money::parse), self.cost.and_then(Money::parse));
+        let (amount, cost) = (
+            self.amount.and_then(Money::parse),
+            self.cost.and_then(Money::parse),
+        );
         let is_to_gateway = self.gateway.is_some() && self.direction != "in";
         let pdd = delay(self.started_at, self.ringing_at.or(self.answered_at));
         Figures {
@@ -146,8 +180,13 @@ impl<'a> Record<'a> {
 
 impl Attempt<'_> {
     fn figures(&self) -> Figures {
-        let is_answered = self.status.is_some_and(|status| (200..300).contains(&status));
-        let pdd = delay(self.started_at, self.ringing_at.or(self.ended_at.filter(|_| is_answered)));
+        let is_answered = self
+            .status
+            .is_some_and(|status| (200..300).contains(&status));
+        let pdd = delay(
+            self.started_at,
+            self.ringing_at.or(self.ended_at.filter(|_| is_answered)),
+        );
         Figures {
             attempts: 1,
             attempts_answered: is_answered.into(),

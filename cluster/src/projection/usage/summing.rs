@@ -26,8 +26,12 @@ impl Rollups {
             left = left.saturating_sub(self.sum_block(index)?);
         }
         // The rollup of the file that still grows is made again after a restart.
-        let in_full_files =
-            self.files.lock().files.last_key_value().map_or(0, |(first, _)| first.saturating_sub(1));
+        let in_full_files = self
+            .files
+            .lock()
+            .files
+            .last_key_value()
+            .map_or(0, |(first, _)| first.saturating_sub(1));
         Ok(self.write_rollups(in_full_files) || left == 0)
     }
 
@@ -57,7 +61,10 @@ impl Rollups {
     ) -> Result<u64, ProjectionError> {
         let (parts, complete) = self.files.parts(after + 1, true);
         let reached = up_to.min(complete).max(after);
-        for part in parts.iter().take_while(|part| part.first <= reached && after < reached) {
+        for part in parts
+            .iter()
+            .take_while(|part| part.first <= reached && after < reached)
+        {
             let (File { name, len, .. }, end) = (&part.file, reached.min(part.last));
             let give = |line: &[u8]| {
                 match whole_number(line) {
@@ -74,7 +81,11 @@ impl Rollups {
                 // Retention has removed it meanwhile.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {
-                    return Err(ProjectionError { series: Series::Cdrs, file: name.to_string(), error });
+                    return Err(ProjectionError {
+                        series: Series::Cdrs,
+                        file: name.to_string(),
+                        error,
+                    });
                 }
             }
         }

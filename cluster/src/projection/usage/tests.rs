@@ -23,7 +23,13 @@ struct Files {
 impl Disk for Files {
     fn list(&self) -> io::Result<Vec<FileEntry>> {
         let all = self.all.lock().expect("no panic");
-        Ok(all.iter().map(|(name, it)| FileEntry { name: name.clone(), len: it.len() as u64 }).collect())
+        Ok(all
+            .iter()
+            .map(|(name, it)| FileEntry {
+                name: name.clone(),
+                len: it.len() as u64,
+            })
+            .collect())
     }
 
     fn read(&self, file: &str, at: u64, max: usize) -> io::Result<Vec<u8>> {
@@ -49,7 +55,12 @@ impl Disk for Files {
             _ => panic!("no test appends to a file"),
         };
         match bytes {
-            Some(bytes) => drop(self.all.lock().expect("no panic").insert(file.to_string(), bytes)),
+            Some(bytes) => drop(
+                self.all
+                    .lock()
+                    .expect("no panic")
+                    .insert(file.to_string(), bytes),
+            ),
             None => drop(self.all.lock().expect("no panic").remove(&*file)),
         }
         done(Ok(()), Vec::new());
@@ -73,55 +84,98 @@ fn record(seq: u64, fields: &Value) -> Value {
         "attempts": [{"target": "sip:2@g", "status": 200, "started_at": at(64_000), "ended_at": at(60_000)}],
         "tariff": "nl", "amount": seq.to_string(), "currency": "EUR",
     });
-    fields.as_object().into_iter().flatten().for_each(|(key, value)| record[key] = value.clone());
+    fields
+        .as_object()
+        .into_iter()
+        .flatten()
+        .for_each(|(key, value)| record[key] = value.clone());
     record
 }
 
 /// A disk with these records, three to a file.
 fn disk(records: &[Value]) -> Arc<Files> {
     let file = |some: &[Value]| {
-        let name = format!("cdrs-{:012}.jsonl", some[0]["seq"].as_u64().expect("a number"));
-        (name, some.iter().flat_map(|it| format!("{it}\n").into_bytes()).collect())
+        let name = format!(
+            "cdrs-{:012}.jsonl",
+            some[0]["seq"].as_u64().expect("a number")
+        );
+        (
+            name,
+            some.iter()
+                .flat_map(|it| format!("{it}\n").into_bytes())
+                .collect(),
+        )
     };
-    Arc::new(Files { all: Mutex::new(records.chunks(3).map(file).collect()), is_full: false.into() })
+    Arc::new(Files {
+        all: Mutex::new(records.chunks(3).map(file).collect()),
+        is_full: false.into(),
+    })
 }
 
 fn plain(numbers: std::ops::RangeInclusive<u64>) -> Arc<Files> {
-    disk(&numbers.map(|seq| record(seq, &Value::Null)).collect::<Vec<_>>())
+    disk(
+        &numbers
+            .map(|seq| record(seq, &Value::Null))
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn open(disk: &Arc<Files>) -> Arc<Projection> {
-    Projection::open(disk.clone(), 1 << 20).now_or_never().expect("the disk is at once").expect("whole files")
+    Projection::open(disk.clone(), 1 << 20)
+        .now_or_never()
+        .expect("the disk is at once")
+        .expect("whole files")
 }
 
 /// Sums, and removes every file that may go.
 fn tend(projection: &Arc<Projection>) {
-    rollups(projection).sum_next().expect("the files can be read");
-    let none = Retention { age: None, bytes: Some(0) };
-    while projection.remove_oldest(minute(0), rollups(projection).summed_on_disk(), none).is_some() {}
+    rollups(projection)
+        .sum_next()
+        .expect("the files can be read");
+    let none = Retention {
+        age: None,
+        bytes: Some(0),
+    };
+    while projection
+        .remove_oldest(minute(0), rollups(projection).summed_on_disk(), none)
+        .is_some()
+    {}
 }
 
-fn ask(projection: &Arc<Projection>, query: &UsageQuery, made: u64) -> Result<UsageReport, UsageError> {
+fn ask(
+    projection: &Arc<Projection>,
+    query: &UsageQuery,
+    made: u64,
+) -> Result<UsageReport, UsageError> {
     let none: Unwritten = Arc::new(|_| Vec::new());
     query.run(&projection.into(), made, &none)
 }
 
 /// The calls and the amount between two minutes.
-fn sum(projection: &Arc<Projection>, minutes: (i64, i64), made: u64) -> Result<(u64, u64), UsageError> {
+fn sum(
+    projection: &Arc<Projection>,
+    minutes: (i64, i64),
+    made: u64,
+) -> Result<(u64, u64), UsageError> {
     let query = UsageQuery {
         since: Some(minute(minutes.0)),
         until: Some(minute(minutes.1)),
         ..UsageQuery::default()
     };
-    let figures = ask(projection, &query, made)?.rows.first().map(|row| row.figures).unwrap_or_default();
+    let figures = ask(projection, &query, made)?
+        .rows
+        .first()
+        .map(|row| row.figures)
+        .unwrap_or_default();
     Ok((figures.calls, figures.amount / 1_000_000))
 }
 
 const ALL: (i64, i64) = (0, 6_000);
 
 fn fetch(to: &Arc<Projection>, from: &Arc<Projection>, made: u64) {
-    while let Some(found) =
-        rollups(to).rollups_wanted(made).and_then(|wanted| rollups(from).rollups_for(&wanted))
+    while let Some(found) = rollups(to)
+        .rollups_wanted(made)
+        .and_then(|wanted| rollups(from).rollups_for(&wanted))
     {
         if !rollups(to).take_rollups(1, found) {
             break;
@@ -144,13 +198,26 @@ fn sums_are_the_same_before_and_after_summing_retention_and_a_restart() {
     assert_eq!(sum(&projection, (30, 60), 11).unwrap(), (3, 12));
     assert_eq!(sum(&projection, (31, 50), 11).unwrap(), (1, 4));
     tend(&projection);
-    assert_eq!(disk.list().unwrap().iter().filter(|it| it.name.ends_with(".jsonl")).count(), 1);
+    assert_eq!(
+        disk.list()
+            .unwrap()
+            .iter()
+            .filter(|it| it.name.ends_with(".jsonl"))
+            .count(),
+        1
+    );
     for projection in [projection, open(&disk)] {
         assert_eq!(sum(&projection, ALL, 11).unwrap(), (11, 66));
         assert_eq!(sum(&projection, (30, 60), 11).unwrap(), (3, 12));
-        assert!(matches!(sum(&projection, (31, 50), 11), Err(UsageError::Inexact)));
+        assert!(matches!(
+            sum(&projection, (31, 50), 11),
+            Err(UsageError::Inexact)
+        ));
         assert!(matches!(sum(&projection, ALL, 10), Err(UsageError::Behind)));
-        assert!(matches!(sum(&projection, ALL, 12), Err(UsageError::Pending)));
+        assert!(matches!(
+            sum(&projection, ALL, 12),
+            Err(UsageError::Pending)
+        ));
     }
 }
 
@@ -158,13 +225,26 @@ fn sums_are_the_same_before_and_after_summing_retention_and_a_restart() {
 #[test]
 fn expired_records_go_from_a_file_that_is_not_full_and_their_sums_stay() {
     let disk = plain(1..=3);
-    let retention = Retention { age: Some(std::time::Duration::from_secs(6_000)), bytes: None };
-    for (now, expected) in [(110, &[1, 2, 3][..]), (111, &[2, 3]), (121, &[3]), (131, &[]), (500, &[])] {
+    let retention = Retention {
+        age: Some(std::time::Duration::from_secs(6_000)),
+        bytes: None,
+    };
+    for (now, expected) in [
+        (110, &[1, 2, 3][..]),
+        (111, &[2, 3]),
+        (121, &[3]),
+        (131, &[]),
+        (500, &[]),
+    ] {
         // Each step begins with a restart.
         for _ in 0..4 {
             let projection = open(&disk);
             rollups(&projection).sum_next().unwrap();
-            projection.remove_old(minute(now), rollups(&projection).summed_on_disk(), retention);
+            projection.remove_old(
+                minute(now),
+                rollups(&projection).summed_on_disk(),
+                retention,
+            );
         }
         let files = disk.all.lock().unwrap().clone();
         let lines = files.iter().filter(|(name, _)| name.ends_with(".jsonl"));
@@ -172,9 +252,15 @@ fn expired_records_go_from_a_file_that_is_not_full_and_their_sums_stay() {
         let on_disk: Vec<u64> = lines.filter_map(crate::RecordFiles::number).collect();
         assert_eq!(on_disk, expected, "at minute {now}");
         let projection = open(&disk);
-        assert_eq!((projection.durable(), sum(&projection, ALL, 3).unwrap()), (3, (3, 6)));
+        assert_eq!(
+            (projection.durable(), sum(&projection, ALL, 3).unwrap()),
+            (3, (3, 6))
+        );
         // Minute 31 cuts the quarter-hour of the third record.
-        assert_eq!(sum(&projection, (0, 31), 3).ok(), expected.contains(&3).then_some((3, 6)));
+        assert_eq!(
+            sum(&projection, (0, 31), 3).ok(),
+            expected.contains(&3).then_some((3, 6))
+        );
     }
 }
 
@@ -212,29 +298,43 @@ fn a_node_that_lacks_records_fetches_their_rollups_and_answers_only_then() {
 fn records_that_were_deleted_unsummed_are_reported_and_the_fullest_rollup_counts() {
     let [fuller, node] = [3, 7].map(|first: u64| {
         let disk = plain(first..=11);
-        disk.all
-            .lock()
-            .unwrap()
-            .insert("cdrs-removed".to_owned(), format!("{:020}\n", first - 1).into_bytes());
+        disk.all.lock().unwrap().insert(
+            "cdrs-removed".to_owned(),
+            format!("{:020}\n", first - 1).into_bytes(),
+        );
         let projection = open(&disk);
         rollups(&projection).sum_next().unwrap();
         rollups(&projection).give_up_missing(true, &[]);
         projection
     });
     let since = |it: &Arc<Projection>, from| {
-        ask(it, &UsageQuery { since: Some(minute(from)), ..UsageQuery::default() }, 11)
-            .unwrap()
-            .complete_since
+        ask(
+            it,
+            &UsageQuery {
+                since: Some(minute(from)),
+                ..UsageQuery::default()
+            },
+            11,
+        )
+        .unwrap()
+        .complete_since
     };
     assert_eq!(
-        (sum(&node, ALL, 11).unwrap(), since(&node, 0), since(&node, 75)),
+        (
+            sum(&node, ALL, 11).unwrap(),
+            since(&node, 0),
+            since(&node, 75)
+        ),
         ((5, 45), Some(minute(70)), None)
     );
     let joined = open(&plain(11..=11));
     rollups(&joined).sum_next().unwrap();
     for node in [node, joined] {
         fetch(&node, &fuller, 11);
-        assert_eq!((sum(&node, ALL, 11).unwrap(), since(&node, 0)), ((9, 63), Some(minute(30))));
+        assert_eq!(
+            (sum(&node, ALL, 11).unwrap(), since(&node, 0)),
+            ((9, 63), Some(minute(30)))
+        );
     }
 }
 
@@ -245,11 +345,18 @@ fn a_damaged_rollup_is_made_again() {
     rollups(&projection).sum_next().unwrap();
     let whole = disk.read("usage-000000000001.rollup", 0, 1 << 20).unwrap();
     for at in 0..whole.len() {
-        disk.all.lock().unwrap().get_mut("usage-000000000001.rollup").unwrap()[at] ^= 1;
+        disk.all
+            .lock()
+            .unwrap()
+            .get_mut("usage-000000000001.rollup")
+            .unwrap()[at] ^= 1;
         assert_eq!(sum(&projection, ALL, 7).unwrap(), (7, 28), "byte {at}");
         rollups(&projection).sum_next().unwrap();
     }
-    assert_eq!(disk.read("usage-000000000001.rollup", 0, 1 << 20).unwrap(), whole);
+    assert_eq!(
+        disk.read("usage-000000000001.rollup", 0, 1 << 20).unwrap(),
+        whole
+    );
 }
 
 #[test]
@@ -266,14 +373,27 @@ fn currencies_stay_apart_and_gateways_count_each_attempt_once() {
         json!({"direction": "in", "gateway": "bad", "amount": null, "currency": null, "attempts": forwarded}),
         json!({"direction": "forward", "cost": "0.5", "cost_currency": "EUR", "attempts": forwarded}),
     ];
-    let projection = open(&disk(&(1..).zip(&fields).map(|(seq, it)| record(seq, it)).collect::<Vec<_>>()));
+    let projection = open(&disk(
+        &(1..)
+            .zip(&fields)
+            .map(|(seq, it)| record(seq, it))
+            .collect::<Vec<_>>(),
+    ));
     rollups(&projection).sum_next().unwrap();
     let rows = |by, with_cost| -> Vec<String> {
-        let report =
-            ask(&projection, &UsageQuery { by: vec![by], with_cost, ..UsageQuery::default() }, 5).unwrap();
+        let report = ask(
+            &projection,
+            &UsageQuery {
+                by: vec![by],
+                with_cost,
+                ..UsageQuery::default()
+            },
+            5,
+        )
+        .unwrap();
         let row = |row: &super::UsageRow| {
-            let [name, currency, of_cost] =
-                [&row.names[0], &row.currency, &row.cost_currency].map(|it| it.as_deref().unwrap_or("-"));
+            let [name, currency, of_cost] = [&row.names[0], &row.currency, &row.cost_currency]
+                .map(|it| it.as_deref().unwrap_or("-"));
             let (it, cost) = (row.figures, if with_cost { row.figures.cost } else { 0 });
             let (amount, cost) = (Money(it.amount), Money(cost));
             format!(
@@ -293,6 +413,10 @@ fn currencies_stay_apart_and_gateways_count_each_attempt_once() {
     );
     assert_eq!(
         rows(Dimension::Gateway, false),
-        ["bad: 1 for 0 EUR, 0 -, 0/2", "g: 3 for 8 EUR, 0 -, 3/3", "g: 1 for 3 USD, 0 -, 1/1"]
+        [
+            "bad: 1 for 0 EUR, 0 -, 0/2",
+            "g: 3 for 8 EUR, 0 -, 3/3",
+            "g: 1 for 3 USD, 0 -, 1/1"
+        ]
     );
 }

@@ -33,10 +33,15 @@ impl Escrow<'_> {
     /// Grants a node's shard the quota for more calls like one that the main group has just admitted. Each such call
     /// adds to the quota: event batches are small while calls go to the main group, and would keep it too small.
     pub(in crate::state) fn grant_quota_for(&mut self, node: NodeId, admit: &Admit) {
-        let Some(shard) = self.state.shards.used_by(node) else { return };
+        let Some(shard) = self.state.shards.used_by(node) else {
+            return;
+        };
         let billed = billed(self.state, admit);
         for scope in first_tokens(self.state, admit).keys() {
-            let price = billed.as_ref().filter(|(of, _)| of == scope).and_then(|(_, price)| *price);
+            let price = billed
+                .as_ref()
+                .filter(|(of, _)| of == scope)
+                .and_then(|(_, price)| *price);
 
             self.grant_quota(shard, scope, Need::More, price.unwrap_or_default());
         }
@@ -49,20 +54,26 @@ impl Escrow<'_> {
 
         let unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
         let free = trunk_of(scope).and_then(|it| state.balances.free_for(it, &state.resources));
-        let Some(shard) = state.shards.all.get_mut(&id).filter(|it| !it.is_closing) else { return };
+        let Some(shard) = state.shards.all.get_mut(&id).filter(|it| !it.is_closing) else {
+            return;
+        };
         let (has, paid, is_in_use) = match shard.grants.get_mut(scope) {
             Some(grant) if grant.recalled_at.is_some() => return,
             Some(grant) => {
                 if matches!(need, Need::Spent(_)) {
                     grant.used_at = now;
                 }
-                (u64::from(grant.tokens), grant.price, now.since(grant.used_at) < PATIENCE)
+                (
+                    u64::from(grant.tokens),
+                    grant.price,
+                    now.since(grant.used_at) < PATIENCE,
+                )
             }
             None => (0, Money(0), false),
         };
         let price = Money(price.0.max(paid.0));
-        let afforded =
-            free.and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
+        let afforded = free
+            .and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
         // The target size of the quota, and the minimum size that justifies a message.
         let (wanted, worth) = match need {
             Need::Spent(tokens) => (u64::from(tokens.saturating_mul(AHEAD)), has * 2),
@@ -77,17 +88,36 @@ impl Escrow<'_> {
         let grant = shard.grants.entry(scope.clone()).or_insert_with(|| {
             state.shards.loans_made += 1;
             let account = CallId::new(Incarnation(0), state.shards.loans_made);
-            Grant { tokens: 0, price, account, used_at: now, recalled_at: None }
+            Grant {
+                tokens: 0,
+                price,
+                account,
+                used_at: now,
+                recalled_at: None,
+            }
         });
         (grant.tokens, grant.price) = (block as u32, price);
-        shard.post.write(Order::Lend(scope.clone(), (block - has) as u32));
+        shard
+            .post
+            .write(Order::Lend(scope.clone(), (block - has) as u32));
         self.spend(id, scope, 0);
     }
 
     /// Deducts tokens from a quota, and reserves the money for the rest.
     pub(super) fn spend(&mut self, shard: ShardId, scope: &Scope, tokens: u32) {
-        let State { shards, balances, resources, .. } = &mut *self.state;
-        let Some(grant) = shards.all.get_mut(&shard).and_then(|it| it.grants.get_mut(scope)) else { return };
+        let State {
+            shards,
+            balances,
+            resources,
+            ..
+        } = &mut *self.state;
+        let Some(grant) = shards
+            .all
+            .get_mut(&shard)
+            .and_then(|it| it.grants.get_mut(scope))
+        else {
+            return;
+        };
         grant.tokens = grant.tokens.saturating_sub(tokens);
         if grant.price.0 > 0 {
             balances.hold(
@@ -106,25 +136,44 @@ impl Escrow<'_> {
             tokens = 0;
         }
         self.spend(shard, scope, tokens);
-        self.state.shards.all.entry(shard).and_modify(|it| _ = it.grants.remove(scope));
+        self.state
+            .shards
+            .all
+            .entry(shard)
+            .and_modify(|it| _ = it.grants.remove(scope));
     }
 
     /// Asks for a loan back, once. Gives whether it is still worth waiting for.
     pub(super) fn recall(&mut self, shard: ShardId, scope: &Scope) -> bool {
-        let Some(shard) = self.state.shards.all.get_mut(&shard) else { return false };
-        let Some(grant) = shard.grants.get_mut(scope) else { return false };
+        let Some(shard) = self.state.shards.all.get_mut(&shard) else {
+            return false;
+        };
+        let Some(grant) = shard.grants.get_mut(scope) else {
+            return false;
+        };
         if grant.recalled_at.is_none() {
             shard.post.write(Order::Recall(scope.clone()));
             self.deltas.push(Delta::Shards);
         }
-        self.state.time.since(*grant.recalled_at.get_or_insert(self.state.time)) < PATIENCE
+        self.state
+            .time
+            .since(*grant.recalled_at.get_or_insert(self.state.time))
+            < PATIENCE
     }
 
     /// The same for all loans of a kind.
-    pub(super) fn revoke_all(&mut self, is_meant: impl Fn(&State, ShardId, &Scope, &Grant) -> bool) -> bool {
-        let meant = grants(self.state).filter(|(id, scope, grant)| is_meant(self.state, *id, scope, grant));
+    pub(super) fn revoke_all(
+        &mut self,
+        is_meant: impl Fn(&State, ShardId, &Scope, &Grant) -> bool,
+    ) -> bool {
+        let meant =
+            grants(self.state).filter(|(id, scope, grant)| is_meant(self.state, *id, scope, grant));
         let meant: Vec<_> = meant.map(|(id, scope, _)| (id, scope.clone())).collect();
-        meant.iter().filter(|(id, scope)| self.recall(*id, scope)).count() > 0
+        meant
+            .iter()
+            .filter(|(id, scope)| self.recall(*id, scope))
+            .count()
+            > 0
     }
 
     /// The resources are others: what a limit has no room for any more comes back.
@@ -145,7 +194,9 @@ impl Escrow<'_> {
                     continue;
                 }
                 let shards: Vec<ShardId> = self.state.shards.all.keys().copied().collect();
-                shards.into_iter().for_each(|shard| waits |= self.recall(shard, scope));
+                shards
+                    .into_iter()
+                    .for_each(|shard| waits |= self.recall(shard, scope));
             }
         }
         waits
@@ -153,10 +204,19 @@ impl Escrow<'_> {
 
     /// The same for the money of its first minute.
     pub(in crate::state) fn free_money(&mut self, trunk: &Name, call: Rated<'_>) -> bool {
-        let State { balances, resources, .. } = &*self.state;
-        let price = balances.first_minute(trunk, call, resources).unwrap_or_default();
-        let tenant = |state: &State, trunk: &Name| state.resources.trunks.get(trunk)?.tenant.clone();
-        balances.free_for(trunk, resources).is_some_and(|free| free.0 < price.0)
+        let State {
+            balances,
+            resources,
+            ..
+        } = &*self.state;
+        let price = balances
+            .first_minute(trunk, call, resources)
+            .unwrap_or_default();
+        let tenant =
+            |state: &State, trunk: &Name| state.resources.trunks.get(trunk)?.tenant.clone();
+        balances
+            .free_for(trunk, resources)
+            .is_some_and(|free| free.0 < price.0)
             && self.revoke_all(|state, _, of, grant| {
                 grant.price.0 > 0 && tenant(state, of.name()) == tenant(state, trunk)
             })
@@ -168,7 +228,8 @@ impl Escrow<'_> {
             return false;
         }
         let (nonce, now) = (Nonce::of(proof), self.state.time);
-        let Some(shard) = borrower(self.state, proof).and_then(|id| self.state.shards.all.get_mut(&id))
+        let Some(shard) =
+            borrower(self.state, proof).and_then(|id| self.state.shards.all.get_mut(&id))
         else {
             return false;
         };
@@ -183,15 +244,24 @@ impl Escrow<'_> {
 
 /// The shard that may have made, or may yet make, the first use of a nonce without having reported it.
 pub(in crate::state) fn borrower(state: &State, proof: &auth::Use) -> Option<ShardId> {
-    let (id, shard) = state.shards.iter().find(|(id, _)| id.is_named_by(proof.salt))?;
+    let (id, shard) = state
+        .shards
+        .iter()
+        .find(|(id, _)| id.is_named_by(proof.salt))?;
     (shard.nonces.get(&Nonce::of(proof)) != Some(&None) && !state.proofs.knows(proof)).then_some(id)
 }
 
 /// Whether a shard may admit a call if it has the tokens: nothing about the call needs the main group.
-pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &BTreeMap<Scope, u32>) -> bool {
-    let (Some(grants), Some(target)) =
-        (state.shards.get(shard).map(|it| &it.grants), admit.plan.targets.first())
-    else {
+pub(crate) fn may_admit(
+    state: &State,
+    shard: ShardId,
+    admit: &Admit,
+    tokens: &BTreeMap<Scope, u32>,
+) -> bool {
+    let (Some(grants), Some(target)) = (
+        state.shards.get(shard).map(|it| &it.grants),
+        admit.plan.targets.first(),
+    ) else {
         return false;
     };
     let is_paid = |(scope, price): (Scope, Option<Money>)| {
@@ -222,8 +292,8 @@ pub(crate) fn overdue(state: &State, now: ClusterTime) -> Vec<(Scope, ShardId)> 
         }
         has_expired || (money > 0 && free().is_none_or(|free| free.0 < money))
     };
-    let due =
-        grants(state).filter(|(_, scope, grant)| grant.recalled_at.is_none() && is_overdue(scope, grant));
+    let due = grants(state)
+        .filter(|(_, scope, grant)| grant.recalled_at.is_none() && is_overdue(scope, grant));
     due.map(|(id, scope, _)| (scope.clone(), id)).collect()
 }
 
@@ -237,16 +307,27 @@ pub(crate) fn first_tokens(state: &State, admit: &Admit) -> BTreeMap<Scope, u32>
     if is_free(state, admit) {
         return free_tokens(&admit.party);
     }
-    let trunks = admit.plan.windows.iter().chain(admit.billed_on().map(|(trunk, _)| trunk));
+    let trunks = admit
+        .plan
+        .windows
+        .iter()
+        .chain(admit.billed_on().map(|(trunk, _)| trunk));
     tokens_for(&record::slots_for(&admit.plan, 0), trunks)
 }
 
 /// Whether no limit applies to a call's admission: it goes from a gateway to a flow, takes no slot and no money, and counts under no
 /// rate limit. It then needs no token of its trunk, which has none to lend while callers wait in its queue.
 pub(crate) fn is_free(state: &State, admit: &Admit) -> bool {
-    let Some(target) = admit.plan.targets.first() else { return false };
-    let is_rate_limited =
-        |trunk: &Name| state.resources.trunks.get(trunk).is_some_and(|trunk| trunk.limits.has_rate());
+    let Some(target) = admit.plan.targets.first() else {
+        return false;
+    };
+    let is_rate_limited = |trunk: &Name| {
+        state
+            .resources
+            .trunks
+            .get(trunk)
+            .is_some_and(|trunk| trunk.limits.has_rate())
+    };
     target.flow().is_some()
         && target.slots.is_empty()
         && admit.plan.slots.is_empty()
@@ -257,20 +338,27 @@ pub(crate) fn is_free(state: &State, admit: &Admit) -> bool {
 }
 
 fn grants(state: &State) -> impl Iterator<Item = (ShardId, &Scope, &Grant)> {
-    state
-        .shards
-        .iter()
-        .flat_map(|(id, shard)| shard.grants.iter().map(move |(scope, grant)| (id, scope, grant)))
+    state.shards.iter().flat_map(|(id, shard)| {
+        shard
+            .grants
+            .iter()
+            .map(move |(scope, grant)| (id, scope, grant))
+    })
 }
 
 /// The trunk that pays for a call, and what has to be set aside for it, if that is known.
 fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
     let (trunk, _) = admit.billed_on()?;
-    let (scope, call) =
-        (Scope::Trunk(trunk.clone()), admit.facts.rated(admit.plan.direction, admit.started_at));
+    let (scope, call) = (
+        Scope::Trunk(trunk.clone()),
+        admit.facts.rated(admit.plan.direction, admit.started_at),
+    );
     // The summary of a shard's call has only the called number to rate it by.
     let needs_more = call.to != admit.facts.to
-        || state.resources.tariff_of(&scope).is_some_and(|it| it.rates.depend_on_caller());
+        || state
+            .resources
+            .tariff_of(&scope)
+            .is_some_and(|it| it.rates.depend_on_caller());
     let is_limited = || state.balances.free_for(trunk, &state.resources).is_some();
     let price = state.balances.first_minute(trunk, call, &state.resources);
     Some((scope, price.filter(|_| !(needs_more && is_limited()))))
@@ -279,12 +367,21 @@ fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
 /// For how many more calls all limits of a trunk or gateway have room, lent or not.
 fn room(state: &State, scope: &Scope) -> u32 {
     // A freed channel goes to a caller in a queue.
-    let used = state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, &state.resources);
-    let slots = state.resources.concurrent(scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
+    let used =
+        state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, &state.resources);
+    let slots = state
+        .resources
+        .concurrent(scope)
+        .map_or(u32::MAX, |limit| limit.saturating_sub(used));
     let is_counted = matches!(scope, Scope::Trunk(_)) || state.version().counts_gateway_calls();
     match state.resources.rate_limits(scope) {
-        Some(limits) if is_counted => slots
-            .min(state.windows.get(scope).unwrap_or(&Windows::default()).room(state.window_time(), limits)),
+        Some(limits) if is_counted => slots.min(
+            state
+                .windows
+                .get(scope)
+                .unwrap_or(&Windows::default())
+                .room(state.window_time(), limits),
+        ),
         _ => slots,
     }
 }

@@ -31,7 +31,14 @@ impl Ledger<'_> {
             ShardCommand::Wish(0) => _ = shards.wishes.remove(&batch.node),
             ShardCommand::Wish(size) => {
                 let since = shards.wishes.get(&batch.node).map_or(now, |it| it.since);
-                shards.wishes.insert(batch.node, Wish { size: *size, life: batch.incarnation, since });
+                shards.wishes.insert(
+                    batch.node,
+                    Wish {
+                        size: *size,
+                        life: batch.incarnation,
+                        since,
+                    },
+                );
                 self.deltas.push(Delta::Shards);
             }
             ShardCommand::Found { replicas, users }
@@ -46,7 +53,11 @@ impl Ledger<'_> {
                 {
                     shards.founded += 1;
                 }
-                let shard = Shard { replicas: replicas.clone(), users: users.clone(), ..Shard::default() };
+                let shard = Shard {
+                    replicas: replicas.clone(),
+                    users: users.clone(),
+                    ..Shard::default()
+                };
                 shards.all.insert(ShardId(shards.founded), shard);
             }
             ShardCommand::Found { .. } => {}
@@ -54,14 +65,16 @@ impl Ledger<'_> {
                 self.change(*id, |shard| shard.is_closing = true);
                 self.escrow().revoke_all(|_, of, _, _| of == *id);
             }
-            ShardCommand::Recall(grants) => {
-                grants.iter().for_each(|(scope, id)| _ = self.escrow().recall(*id, scope))
-            }
+            ShardCommand::Recall(grants) => grants
+                .iter()
+                .for_each(|(scope, id)| _ = self.escrow().recall(*id, scope)),
             ShardCommand::Events(id, batch) => self.read(*id, batch),
             ShardCommand::Fetch(calls) => self.fetch(batch.node, calls),
             ShardCommand::Withdraw(..) if planted("withdrawal-forgotten") => {}
             ShardCommand::Withdraw(_, call) if self.state.calls.summaries().contains_key(call) => {}
-            ShardCommand::Withdraw(id, call) => self.change(*id, |shard| _ = shard.withdrawn.insert(*call)),
+            ShardCommand::Withdraw(id, call) => {
+                self.change(*id, |shard| _ = shard.withdrawn.insert(*call))
+            }
             ShardCommand::WriteOff(id) => self.write_off(*id),
             ShardCommand::FetchFrozen(calls) => self.fetch_frozen(calls),
             ShardCommand::HandOver(home) => {
@@ -82,7 +95,9 @@ impl Ledger<'_> {
     }
 
     fn read(&mut self, id: ShardId, batch: &MessageBatch<ShardEvent>) {
-        let Some(shard) = self.state.shards.all.get_mut(&id) else { return };
+        let Some(shard) = self.state.shards.all.get_mut(&id) else {
+            return;
+        };
         if shard.lost_at.is_some() {
             shard.post.skip_to(batch);
         }
@@ -99,9 +114,13 @@ impl Ledger<'_> {
                         call.follow(slots, status);
                     }
                 }
-                ShardEvent::Requested(request) => ShardCall::decide(self.state, self.deltas, request),
+                ShardEvent::Requested(request) => {
+                    ShardCall::decide(self.state, self.deltas, request)
+                }
                 ShardEvent::Answered(call, wall, time) => {
-                    let Some(summary) = self.state.calls.answer_summary(*call, *wall) else { continue };
+                    let Some(summary) = self.state.calls.answer_summary(*call, *wall) else {
+                        continue;
+                    };
                     let summary = summary.clone();
                     self.state.balances.answered(*call, *time);
                     if let Some(mut counter) = crate::state::quality::Counter::of(self.state) {
@@ -112,7 +131,11 @@ impl Ledger<'_> {
                 ShardEvent::Ended(cdr, refused) => self.end(cdr.clone(), *refused),
                 ShardEvent::HandedOver(record) => has_orphans |= self.take_orphan(record),
                 ShardEvent::Cleared(home, epoch) => {
-                    self.change(id, |shard| shard.claims.retain(|of, (to, _)| of != home || *to > *epoch));
+                    self.change(id, |shard| {
+                        shard
+                            .claims
+                            .retain(|of, (to, _)| of != home || *to > *epoch)
+                    });
                     (is_awaited, has_orphans) = (true, true);
                 }
                 ShardEvent::Returned(scope) => {
@@ -120,14 +143,15 @@ impl Ledger<'_> {
                     spent.remove(scope);
                     is_awaited = true;
                 }
-                ShardEvent::ReturnedNonce(nonce) => {
-                    self.change(id, |shard| is_awaited |= shard.nonces.insert(*nonce, None).is_some())
-                }
+                ShardEvent::ReturnedNonce(nonce) => self.change(id, |shard| {
+                    is_awaited |= shard.nonces.insert(*nonce, None).is_some()
+                }),
             }
         }
-        spent
-            .iter()
-            .for_each(|(scope, tokens)| self.escrow().grant_quota(id, scope, Need::Spent(*tokens), Money(0)));
+        spent.iter().for_each(|(scope, tokens)| {
+            self.escrow()
+                .grant_quota(id, scope, Need::Spent(*tokens), Money(0))
+        });
         if has_orphans {
             self.state.settle(self.deltas);
         }
@@ -137,16 +161,30 @@ impl Ledger<'_> {
     }
 
     /// Tokens become slots, calls in windows and money of a call: in one step, so that the room is never free in between.
-    fn admit(&mut self, id: ShardId, admitted: &Admitted, is_free: bool, spent: &mut BTreeMap<Scope, u32>) {
+    fn admit(
+        &mut self,
+        id: ShardId,
+        admitted: &Admitted,
+        is_free: bool,
+        spent: &mut BTreeMap<Scope, u32>,
+    ) {
         let (mut summary, call) = (admitted.summary.clone(), admitted.summary.id);
         for (scope, tokens) in admitted.tokens(is_free) {
             self.escrow().spend(id, &scope, tokens);
             *spent.entry(scope).or_default() += tokens;
         }
         let state = &mut *self.state;
-        admitted.proof.iter().for_each(|proof| _ = state.proofs.take(proof, state.time));
-        debug_assert!(state.shards.get(id).is_some(), "only the events of a known shard are read");
-        let Some(shard) = state.shards.all.get_mut(&id) else { return };
+        admitted
+            .proof
+            .iter()
+            .for_each(|proof| _ = state.proofs.take(proof, state.time));
+        debug_assert!(
+            state.shards.get(id).is_some(),
+            "only the events of a known shard are read"
+        );
+        let Some(shard) = state.shards.all.get_mut(&id) else {
+            return;
+        };
         if shard.withdrawn.remove(&call) {
             return shard.post.write(Order::Forget(call));
         }
@@ -162,7 +200,9 @@ impl Ledger<'_> {
                 direction: summary.direction,
                 ..Rated::outgoing(to, "", summary.started_at)
             };
-            state.balances.reserve_late(call, trunk, rated, &state.resources);
+            state
+                .balances
+                .reserve_late(call, trunk, rated, &state.resources);
         }
         let mut windows = &admitted.windows[..];
         if planted("shard-calls-uncounted") {
@@ -192,7 +232,9 @@ impl Ledger<'_> {
             return;
         };
         self.state.slots.release(summary.id, &summary.slots);
-        self.state.invites.finish(&summary.key, refused, self.state.time);
+        self.state
+            .invites
+            .finish(&summary.key, refused, self.state.time);
         self.state.keep_cdr(cdr, None, self.deltas);
         debug_assert_call(self.state, summary.id);
     }
@@ -200,8 +242,14 @@ impl Ledger<'_> {
     fn fetch(&mut self, by: NodeId, calls: &[Arc<CallRecord>]) {
         let mut has_orphans = false;
         for record in calls {
-            let Some(summary) = self.state.calls.summaries().get(&record.id) else { continue };
-            let is_lost = self.state.shards.get(summary.shard).is_some_and(|it| it.lost_at.is_some());
+            let Some(summary) = self.state.calls.summaries().get(&record.id) else {
+                continue;
+            };
+            let is_lost = self
+                .state
+                .shards
+                .get(summary.shard)
+                .is_some_and(|it| it.lost_at.is_some());
             if self.state.holds(by, record.home, record.epoch) {
                 self.take_over(record.clone());
             } else if is_lost && is_orphan(self.state, summary) {
@@ -217,11 +265,20 @@ impl Ledger<'_> {
     fn fetch_frozen(&mut self, calls: &[Arc<CallRecord>]) {
         let mut has_no_holder = false;
         for record in calls {
-            let Some(summary) = self.state.summary(record.id).filter(|it| is_orphan(self.state, it)) else {
+            let Some(summary) = self
+                .state
+                .summary(record.id)
+                .filter(|it| is_orphan(self.state, it))
+            else {
                 continue;
             };
-            has_no_holder |= self.state.home(summary.home).is_none_or(|it| it.holder.is_none());
-            self.change(summary.shard, |shard| shard.post.write(Order::Forget(record.id)));
+            has_no_holder |= self
+                .state
+                .home(summary.home)
+                .is_none_or(|it| it.holder.is_none());
+            self.change(summary.shard, |shard| {
+                shard.post.write(Order::Forget(record.id))
+            });
             self.take_orphan(record);
         }
         if has_no_holder {
@@ -238,29 +295,44 @@ impl Ledger<'_> {
 
     /// Moves an orphaned call to the main group. Returns whether it was moved.
     fn take_orphan(&mut self, record: &Arc<CallRecord>) -> bool {
-        let is_second = self.state.summary(record.id).is_some_and(|it| it.key != record.admit.key);
-        let was_repeated = is_second && self.state.known(&record.admit.key) != Some(record::Outcome::Merged);
+        let is_second = self
+            .state
+            .summary(record.id)
+            .is_some_and(|it| it.key != record.admit.key);
+        let was_repeated =
+            is_second && self.state.known(&record.admit.key) != Some(record::Outcome::Merged);
         let mut is_overtaken = was_repeated && matches!(record.phase, Phase::Ringing { .. });
         if planted("late-call-rings-too") {
             is_overtaken = false;
         }
         if is_overtaken {
             let node = self.state.node_of(record.id).unwrap_or(NodeId(0));
-            self.end(Arc::new(Cdr::ended(record, &overtaken(record), None, (node, node))), Some(MERGED));
+            self.end(
+                Arc::new(Cdr::ended(record, &overtaken(record), None, (node, node))),
+                Some(MERGED),
+            );
             return false;
         }
 
-        self.take(record.clone()).map(|(_, record)| self.deltas.push(Delta::HandedOver(record))).is_some()
+        self.take(record.clone())
+            .map(|(_, record)| self.deltas.push(Delta::HandedOver(record)))
+            .is_some()
     }
 
     /// A record takes the place of its summary. Slots that were granted and are not in the record yet become free.
     fn take(&mut self, record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
         let summary = self.remove(record.id)?;
         let record = summary.reconcile(record);
-        let unused: Vec<_> =
-            summary.slots.iter().filter(|slot| !record.slots.contains(slot)).cloned().collect();
+        let unused: Vec<_> = summary
+            .slots
+            .iter()
+            .filter(|slot| !record.slots.contains(slot))
+            .cloned()
+            .collect();
         self.state.slots.release(record.id, &unused);
-        self.state.former_owners.note_admission(record.id, &record.admit, &self.state.resources);
+        self.state
+            .former_owners
+            .note_admission(record.id, &record.admit, &self.state.resources);
         self.state.calls.insert(record.clone());
         debug_assert_call(self.state, record.id);
         Some((summary.shard, record))
@@ -274,7 +346,9 @@ impl Ledger<'_> {
 
     /// Frees a lost shard's quotas, and ends its calls that no node has fetched.
     fn write_off(&mut self, id: ShardId) {
-        let Some(shard) = self.state.shards.get(id) else { return };
+        let Some(shard) = self.state.shards.get(id) else {
+            return;
+        };
         let is_unused =
             shard.is_closing && shard.calls == 0 && self.state.version().writes_off_unused_shards();
         if shard.lost_at.is_none() && !is_unused {
@@ -282,8 +356,19 @@ impl Ledger<'_> {
         }
         let grants: Vec<Scope> = shard.grants.keys().cloned().collect();
         grants.iter().for_each(|scope| self.escrow().end(id, scope));
-        for summary in self.state.calls.summaries().clone().values().filter(|it| it.shard == id) {
-            if let Some(node) = self.state.node_of(summary.id).filter(|_| is_orphan(self.state, summary)) {
+        for summary in self
+            .state
+            .calls
+            .summaries()
+            .clone()
+            .values()
+            .filter(|it| it.shard == id)
+        {
+            if let Some(node) = self
+                .state
+                .node_of(summary.id)
+                .filter(|_| is_orphan(self.state, summary))
+            {
                 let cdr = summary.written_off(node);
                 let refused = summary.answered_at.is_none().then_some(cdr.sip_status);
                 self.end(Arc::new(cdr), refused);
@@ -298,7 +383,10 @@ impl Ledger<'_> {
     }
 
     fn escrow(&mut self) -> Escrow<'_> {
-        Escrow { state: self.state, deltas: self.deltas }
+        Escrow {
+            state: self.state,
+            deltas: self.deltas,
+        }
     }
 }
 
@@ -317,7 +405,9 @@ fn overtaken(record: &CallRecord) -> End {
 
 /// Whether the process that carried a call does so no more.
 pub(crate) fn is_orphan(state: &State, summary: &CallSummary) -> bool {
-    state.home(summary.home).is_none_or(|home| home.epoch != summary.epoch)
+    state
+        .home(summary.home)
+        .is_none_or(|home| home.epoch != summary.epoch)
 }
 
 /// RFC 3261 §8.2.2.2.

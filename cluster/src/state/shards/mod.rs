@@ -86,7 +86,10 @@ impl Shard {
 
     /// The number of its nodes that are alive.
     pub fn alive(&self, state: &State) -> usize {
-        self.replicas.iter().filter(|id| state.node(**id).is_some_and(|it| it.alive)).count()
+        self.replicas
+            .iter()
+            .filter(|id| state.node(**id).is_some_and(|it| it.alive))
+            .count()
     }
 
     /// Whether those are enough for it to decide.
@@ -128,7 +131,9 @@ impl Shards {
 
     /// The shard for a node's new calls.
     pub fn used_by(&self, node: NodeId) -> Option<ShardId> {
-        self.iter().rfind(|(_, it)| !it.is_closing && it.users.contains(&node)).map(|(id, _)| id)
+        self.iter()
+            .rfind(|(_, it)| !it.is_closing && it.users.contains(&node))
+            .map(|(id, _)| id)
     }
 
     /// The total tokens of a trunk or gateway that are granted to shards.
@@ -138,13 +143,24 @@ impl Shards {
 
     /// Since when calls of a home are on their way from a shard, if some may be.
     pub fn claimed_at(&self, home: HomeId) -> Option<ClusterTime> {
-        self.all.values().filter_map(|shard| Some(shard.claims.get(&home)?.1)).max()
+        self.all
+            .values()
+            .filter_map(|shard| Some(shard.claims.get(&home)?.1))
+            .max()
     }
 
     /// Since when its holder waits for them. One that gets the home later waits anew for a shard that can answer by then.
     pub(crate) fn awaited_since(&self, state: &State, home: HomeId) -> Option<ClusterTime> {
-        let can_answer = self.all.values().any(|it| it.claims.contains_key(&home) && it.has_majority(state));
-        self.claimed_at(home).max(state.home(home).filter(|_| can_answer).map(|it| it.moved_at))
+        let can_answer = self
+            .all
+            .values()
+            .any(|it| it.claims.contains_key(&home) && it.has_majority(state));
+        self.claimed_at(home).max(
+            state
+                .home(home)
+                .filter(|_| can_answer)
+                .map(|it| it.moved_at),
+        )
     }
 
     /// Fences the shards that may have a home's calls, because the home has left a node or one of its incarnations. With
@@ -160,7 +176,11 @@ impl Shards {
         let mut is_told = false;
         for shard in self.all.values_mut().filter(|it| it.users.contains(&from)) {
             // An empty one may be lent something before a late admission of that node reaches it.
-            let order = if freezes && !shard.is_empty() { Order::Freeze } else { Order::Fence };
+            let order = if freezes && !shard.is_empty() {
+                Order::Freeze
+            } else {
+                Order::Fence
+            };
             shard.post.write(order(home, epoch));
             if !shard.is_empty() {
                 shard.claims.insert(home, (epoch, now));
@@ -173,20 +193,31 @@ impl Shards {
     /// Directs the shards to hand over the calls of a home that they have frozen.
     pub(super) fn hand_over(&mut self, home: HomeId) {
         for shard in self.all.values_mut() {
-            shard.claim(home).into_iter().for_each(|epoch| shard.post.write(Order::Fence(home, epoch)));
+            shard
+                .claim(home)
+                .into_iter()
+                .for_each(|epoch| shard.post.write(Order::Fence(home, epoch)));
         }
     }
 
     /// Whether a node is a replica of a shard that stores calls of another.
     pub(super) fn is_replica_for(&self, node: NodeId, user: NodeId) -> bool {
-        self.all.values().any(|it| it.calls > 0 && it.users.contains(&user) && it.replicas.contains(&node))
+        self.all
+            .values()
+            .any(|it| it.calls > 0 && it.users.contains(&user) && it.replicas.contains(&node))
     }
 
     /// A node is gone for good.
-    pub(super) fn forget(&mut self, node: NodeId, is_member: impl Fn(&NodeId) -> bool, now: ClusterTime) {
+    pub(super) fn forget(
+        &mut self,
+        node: NodeId,
+        is_member: impl Fn(&NodeId) -> bool,
+        now: ClusterTime,
+    ) {
         self.wishes.remove(&node);
         for shard in self.all.values_mut() {
-            if shard.replicas.iter().filter(|it| is_member(it)).count() * 2 <= shard.replicas.len() {
+            if shard.replicas.iter().filter(|it| is_member(it)).count() * 2 <= shard.replicas.len()
+            {
                 shard.lost_at.get_or_insert(now);
             }
         }

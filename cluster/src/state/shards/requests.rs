@@ -28,7 +28,11 @@ impl<'a> ShardCall<'a> {
         id: CallId,
     ) -> Option<ShardCall<'a>> {
         let summary = state.calls.summaries().get(&id)?.clone();
-        Some(ShardCall { state, deltas, summary })
+        Some(ShardCall {
+            state,
+            deltas,
+            summary,
+        })
     }
 
     /// Decides a request, and tells the call's node.
@@ -39,7 +43,11 @@ impl<'a> ShardCall<'a> {
             (Some(call), Need::Place(caller)) => call.join(caller),
             (Some(call), Need::Slots(candidates)) => call.take_slots(candidates),
         };
-        deltas.push(Delta::Decided(Decision { key: request.key, number: request.number, ruling }));
+        deltas.push(Delta::Decided(Decision {
+            key: request.key,
+            number: request.number,
+            ruling,
+        }));
     }
 
     /// Takes the shard's report of the call, and releases the slots that it has given up.
@@ -51,18 +59,33 @@ impl<'a> ShardCall<'a> {
         {
             caller.since = known.since;
         }
-        let (kept, released): (Vec<Slot>, Vec<Slot>) =
-            self.summary.slots.iter().cloned().partition(|slot| slots.contains(slot));
+        let (kept, released): (Vec<Slot>, Vec<Slot>) = self
+            .summary
+            .slots
+            .iter()
+            .cloned()
+            .partition(|slot| slots.contains(slot));
         self.state.slots.release(self.summary.id, &released);
         self.update(kept, status);
     }
 
     fn join(self, caller: &QueuedCaller) -> Ruling {
-        if let Some(limited) = self.state.calls.queues().refuses(&caller.queue, &self.state.resources) {
+        if let Some(limited) = self
+            .state
+            .calls
+            .queues()
+            .refuses(&caller.queue, &self.state.resources)
+        {
             return Ruling::Made(Err(Box::new(limited)));
         }
-        let queued = Some(QueuedCaller { since: self.state.time, ..caller.clone() });
-        let status = CallStatus { queued, ..self.status() };
+        let queued = Some(QueuedCaller {
+            since: self.state.time,
+            ..caller.clone()
+        });
+        let status = CallStatus {
+            queued,
+            ..self.status()
+        };
         let slots = self.summary.slots.clone();
         self.update(slots, status);
         Ruling::Made(Ok(0))
@@ -72,7 +95,12 @@ impl<'a> ShardCall<'a> {
     fn take_slots(self, candidates: &[Candidate]) -> Ruling {
         if let Ok(candidate) = self.first_free(candidates, false) {
             let tokens = tokens_for(&self.lacking(candidate), std::iter::empty());
-            if (Escrow { state: self.state, deltas: self.deltas }).make_room(&tokens) {
+            if (Escrow {
+                state: self.state,
+                deltas: self.deltas,
+            })
+            .make_room(&tokens)
+            {
                 return Ruling::Later;
             }
         }
@@ -97,23 +125,42 @@ impl<'a> ShardCall<'a> {
         candidates: &'c [Candidate],
         counts_loans: bool,
     ) -> Result<&'c Candidate, Ruling> {
-        let State { slots, resources, shards, calls, .. } = &*self.state;
-        let rank = self.summary.queued().map(|caller| (caller.since, self.summary.id));
+        let State {
+            slots,
+            resources,
+            shards,
+            calls,
+            ..
+        } = &*self.state;
+        let rank = self
+            .summary
+            .queued()
+            .map(|caller| (caller.since, self.summary.id));
         let mut refusal: Option<Limited> = None;
         for candidate in candidates {
-            let full = slots.first_full(resources, &candidate.slots, &self.summary.slots, |scope| {
-                let lent = if counts_loans { shards.lent(scope) } else { 0 };
-                lent + calls.queues().ahead(scope, rank, resources)
-            });
-            let Some((slot, limit)) = full else { return Ok(candidate) };
+            let full =
+                slots.first_full(resources, &candidate.slots, &self.summary.slots, |scope| {
+                    let lent = if counts_loans { shards.lent(scope) } else { 0 };
+                    lent + calls.queues().ahead(scope, rank, resources)
+                });
+            let Some((slot, limit)) = full else {
+                return Ok(candidate);
+            };
             refusal.get_or_insert_with(|| slot_limited(slot, limit));
         }
-        Err(refusal.map_or(Ruling::Unknown, |limited| Ruling::Made(Err(Box::new(limited)))))
+        Err(refusal.map_or(Ruling::Unknown, |limited| {
+            Ruling::Made(Err(Box::new(limited)))
+        }))
     }
 
     /// The slots of a candidate that the call does not hold.
     fn lacking(&self, candidate: &Candidate) -> Vec<Slot> {
-        candidate.slots.iter().filter(|slot| !self.summary.slots.contains(slot)).cloned().collect()
+        candidate
+            .slots
+            .iter()
+            .filter(|slot| !self.summary.slots.contains(slot))
+            .cloned()
+            .collect()
     }
 
     fn status(&self) -> CallStatus {
@@ -124,7 +171,11 @@ impl<'a> ShardCall<'a> {
         let id = self.summary.id;
         // The table has the only reference then, and changes the summary in place.
         drop(self.summary);
-        let summary = self.state.calls.update_summary(id, slots, status).expect("the summary was found");
+        let summary = self
+            .state
+            .calls
+            .update_summary(id, slots, status)
+            .expect("the summary was found");
         self.deltas.push(Delta::Summary(summary.clone()));
         debug_assert_call(self.state, id);
     }

@@ -58,15 +58,27 @@ pub(crate) async fn list(
 ) -> Result<Json<ChangeList>, Problem> {
     let (after, limit) = (wanted.after, wanted.limit.unwrap_or(DEFAULT).min(LIMIT_MAX));
     let cluster = node.cluster().clone();
-    let owner =
-        caller.tenant.as_ref().map(|tenant| cluster.read(|state| state.resources().tenant_id(tenant)));
+    let owner = caller
+        .tenant
+        .as_ref()
+        .map(|tenant| cluster.read(|state| state.resources().tenant_id(tenant)));
     // One more shows whether another page follows.
-    let read = move || cluster.audit_log(owner.as_ref(), after, limit + usize::from(after.is_some()));
-    let mut entries = large::aside(read).await?.map_err(|error| Problem::internal(error.to_string()))?;
+    let read =
+        move || cluster.audit_log(owner.as_ref(), after, limit + usize::from(after.is_some()));
+    let mut entries = large::aside(read)
+        .await?
+        .map_err(|error| Problem::internal(error.to_string()))?;
     let has_more = entries.len() > limit;
     entries.truncate(limit);
-    let next = if has_more { entries.last().map(|entry| entry.seq) } else { None };
-    let items = entries.into_iter().map(|entry| row(&node, &caller, entry)).collect();
+    let next = if has_more {
+        entries.last().map(|entry| entry.seq)
+    } else {
+        None
+    };
+    let items = entries
+        .into_iter()
+        .map(|entry| row(&node, &caller, entry))
+        .collect();
     Ok(Json(ChangeList { items, next }))
 }
 
@@ -76,23 +88,40 @@ pub(crate) async fn changed_keys(
 ) -> Vec<Vec<String>> {
     let changes: Vec<_> = changes.take(NOTED_MAX).collect();
     let each = move || {
-        changes.iter().map(|(old, new)| old.as_ref().map(|old| keys(old, new)).unwrap_or_default()).collect()
+        changes
+            .iter()
+            .map(|(old, new)| old.as_ref().map(|old| keys(old, new)).unwrap_or_default())
+            .collect()
     };
     large::aside(each).await.unwrap_or_default()
 }
 
 fn keys(old: &Resource, new: &Resource) -> Vec<String> {
     let differences = config::diff(Some(old), new);
-    let more = differences.len().checked_sub(KEYS_MAX).filter(|more| *more > 0);
-    let first = differences.iter().take(KEYS_MAX).map(|it| trunk::clipped(&it.key));
-    first.chain(more.map(|more| format!("{more} more"))).collect()
+    let more = differences
+        .len()
+        .checked_sub(KEYS_MAX)
+        .filter(|more| *more > 0);
+    let first = differences
+        .iter()
+        .take(KEYS_MAX)
+        .map(|it| trunk::clipped(&it.key));
+    first
+        .chain(more.map(|more| format!("{more} more")))
+        .collect()
 }
 
 fn row(node: &NodeHandle, caller: &Caller, entry: AuditEntry) -> ChangeRow {
     let shows_author = caller.tenant.as_ref().is_none_or(|tenant| {
-        entry.is_by_tenant.unwrap_or_else(|| node.cluster().read(|state| is_by(state, &entry, tenant)))
+        entry
+            .is_by_tenant
+            .unwrap_or_else(|| node.cluster().read(|state| is_by(state, &entry, tenant)))
     });
-    let (who, from) = if shows_author { (entry.who, entry.from) } else { (PROVIDER.to_owned(), None) };
+    let (who, from) = if shows_author {
+        (entry.who, entry.from)
+    } else {
+        (PROVIDER.to_owned(), None)
+    };
     ChangeRow {
         seq: entry.seq,
         at: entry.at,
@@ -109,14 +138,19 @@ fn row(node: &NodeHandle, caller: &Caller, entry: AuditEntry) -> ChangeRow {
 /// Whether a tenant has made an entry from before version 16, which has only a name. That name must be the tenant's alone,
 /// and must have been so at the time.
 fn is_by(state: &cluster::State, entry: &AuditEntry, tenant: &Name) -> bool {
-    let token = Name::new(&entry.who).ok().and_then(|name| state.token(&name));
+    let token = Name::new(&entry.who)
+        .ok()
+        .and_then(|name| state.token(&name));
     let token = token.map(|token| (&token.tenant, token.made_at));
-    let user = state.users().get(&entry.who).map(|user| (&user.tenant, user.made_at));
+    let user = state
+        .users()
+        .get(&entry.who)
+        .map(|user| (&user.tenant, user.made_at));
     let authors: Vec<_> = token.into_iter().chain(user).collect();
     !authors.is_empty()
-        && authors
-            .iter()
-            .all(|(owner, made_at)| owner.as_ref() == Some(tenant) && made_at.to_rfc3339() <= entry.at)
+        && authors.iter().all(|(owner, made_at)| {
+            owner.as_ref() == Some(tenant) && made_at.to_rfc3339() <= entry.at
+        })
 }
 
 /// What a tenant reads in place of the name of a token or user that is not its own.

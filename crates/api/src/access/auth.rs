@@ -53,7 +53,12 @@ pub(crate) fn digest(secret: &[u8]) -> [u8; 32] {
 
 impl Guard {
     pub(crate) fn new(token: Option<String>, per_minute: u32, clock: Arc<dyn Clock>) -> Guard {
-        Guard { token, per_minute, clock, windows: Mutex::default() }
+        Guard {
+            token,
+            per_minute,
+            clock,
+            windows: Mutex::default(),
+        }
     }
 
     /// Authenticates a request. Returns the caller and, if it is rate-limited, its quota for this minute.
@@ -71,13 +76,18 @@ impl Guard {
             credential,
         };
         let headers = request.headers();
-        let given = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes).and_then(bearer);
+        let given = headers
+            .get(header::AUTHORIZATION)
+            .map(HeaderValue::as_bytes)
+            .and_then(bearer);
         if let (None, Some(secret)) = (given, cookie::read(headers)) {
             let caller = sessions::caller_of(node, secret, from)?;
             cookie::check_csrf(request.method(), headers, secret)?;
             // No token has a space in its name.
-            let quota =
-                self.take_of(&format!("user {}", caller.who), self.per_minute.saturating_mul(USER_FACTOR));
+            let quota = self.take_of(
+                &format!("user {}", caller.who),
+                self.per_minute.saturating_mul(USER_FACTOR),
+            );
             return Ok((caller, Some(quota)));
         }
         if let (Some(given), Some(token)) = (given, &self.token)
@@ -99,8 +109,18 @@ impl Guard {
                 )));
             }
             let quota = self.take(&token.name);
-            let Token { name, role, tenant, digest, .. } = token;
-            let caller = Caller { role, tenant, ..caller(&name, Credential::Token(digest)) };
+            let Token {
+                name,
+                role,
+                tenant,
+                digest,
+                ..
+            } = token;
+            let caller = Caller {
+                role,
+                tenant,
+                ..caller(&name, Credential::Token(digest))
+            };
             return Ok((caller, Some(quota)));
         }
         // A revoked token must never gain rights, even if it was the last token.
@@ -117,7 +137,9 @@ impl Guard {
         if is_local(headers) {
             Ok((caller(LOCAL, Credential::Local), None))
         } else {
-            Err(Problem::forbidden("ask by address or as localhost, from no other site's page"))
+            Err(Problem::forbidden(
+                "ask by address or as localhost, from no other site's page",
+            ))
         }
     }
 
@@ -130,18 +152,28 @@ impl Guard {
         let now = self.clock.now();
         let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
         windows.retain(|_, window| now.since(window.since) < MINUTE);
-        let window = windows.entry(who.to_owned()).or_insert(Window { since: now, count: 0 });
+        let window = windows.entry(who.to_owned()).or_insert(Window {
+            since: now,
+            count: 0,
+        });
         window.count = window.count.saturating_add(1);
         let left = limit.saturating_sub(window.count);
         let reset = MINUTE.saturating_sub(now.since(window.since));
-        Quota { is_over: window.count > limit, limit, left, reset_s: reset.as_secs() + 1 }
+        Quota {
+            is_over: window.count > limit,
+            limit,
+            left,
+            reset_s: reset.as_secs() + 1,
+        }
     }
 }
 
 /// The token after `Bearer`, which is case-insensitive (RFC 9110 §11.1).
 fn bearer(value: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = value.split_at_checked(b"Bearer ".len())?;
-    scheme.eq_ignore_ascii_case(b"Bearer ").then(|| token.trim_ascii())
+    scheme
+        .eq_ignore_ascii_case(b"Bearer ")
+        .then(|| token.trim_ascii())
 }
 
 struct Quota {
@@ -162,7 +194,10 @@ pub(crate) struct Gate {
 /// Admits or rejects a request.
 pub(crate) async fn guard(State(gate): State<Gate>, mut request: Request, next: Next) -> Response {
     let Gate { guard, node, needs } = gate;
-    let from = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
+    let from = request
+        .extensions()
+        .get::<ConnectInfo<SocketAddr>>()
+        .map(|peer| peer.0.ip());
     let (caller, quota) = match guard.check(&request, from, &node) {
         Ok(known) => known,
         Err(problem) => return problem.into_response(),
@@ -170,8 +205,9 @@ pub(crate) async fn guard(State(gate): State<Gate>, mut request: Request, next: 
     let allowed = caller.may(needs);
     request.extensions_mut().insert(caller);
     let over = quota.as_ref().filter(|quota| quota.is_over);
-    let mut response = match over.map_or(allowed, |quota| Err(Problem::too_many(quota.limit, quota.reset_s)))
-    {
+    let mut response = match over.map_or(allowed, |quota| {
+        Err(Problem::too_many(quota.limit, quota.reset_s))
+    }) {
         Err(problem) => problem.into_response(),
         Ok(()) => next.run(request).await,
     };
@@ -197,13 +233,25 @@ pub(crate) fn is_same(given: &[u8], token: &[u8]) -> bool {
 
 /// Whether the Host is an address or `localhost`, and the Origin, if any, is the same.
 fn is_local(headers: &HeaderMap) -> bool {
-    let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    let Some(host) = text(header::HOST) else { return true };
-    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(n, _)| n);
+    let text = |name| {
+        headers
+            .get(name)
+            .and_then(|value: &HeaderValue| value.to_str().ok())
+    };
+    let Some(host) = text(header::HOST) else {
+        return true;
+    };
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok())
+        .map_or(host, |(n, _)| n);
     let bare = name.trim_start_matches('[').trim_end_matches(']');
     let is_address = bare.parse::<IpAddr>().is_ok() || host.parse::<SocketAddr>().is_ok();
-    let is_ours =
-        |origin: &str| ["http://", "https://"].iter().any(|it| origin.strip_prefix(it) == Some(host));
+    let is_ours = |origin: &str| {
+        ["http://", "https://"]
+            .iter()
+            .any(|it| origin.strip_prefix(it) == Some(host))
+    };
     let same_origin = text(header::ORIGIN).is_none_or(is_ours);
     (is_address || bare == "localhost") && same_origin
 }
@@ -226,7 +274,10 @@ mod tests {
     }
 
     fn headers(pairs: &[(header::HeaderName, &'static str)]) -> HeaderMap {
-        pairs.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value))).collect()
+        pairs
+            .iter()
+            .map(|(name, value)| (name.clone(), HeaderValue::from_static(value)))
+            .collect()
     }
 
     #[test]
@@ -254,9 +305,15 @@ mod tests {
         assert!(is_local(&headers(&[(header::HOST, "localhost")])));
         // DNS rebinding: the name of a site that points here.
         assert!(!is_local(&headers(&[(header::HOST, "evil.example:8080")])));
-        let page = [(header::HOST, "127.0.0.1:8080"), (header::ORIGIN, "https://evil.example")];
+        let page = [
+            (header::HOST, "127.0.0.1:8080"),
+            (header::ORIGIN, "https://evil.example"),
+        ];
         assert!(!is_local(&headers(&page)));
-        let own = [(header::HOST, "127.0.0.1:8080"), (header::ORIGIN, "http://127.0.0.1:8080")];
+        let own = [
+            (header::HOST, "127.0.0.1:8080"),
+            (header::ORIGIN, "http://127.0.0.1:8080"),
+        ];
         assert!(is_local(&headers(&own)));
     }
 

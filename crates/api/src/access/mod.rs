@@ -56,9 +56,14 @@ impl Caller {
         let Caller { who, role: own, .. } = self;
         let is_user = matches!(self.credential, Credential::Session(_));
         if is_user && (*own < role || (self.tenant.is_some() && reach == Reach::Cluster)) {
-            let needed =
-                if *own < role { format!("the role {}", role.word()) } else { "the provider's staff".into() };
-            return Err(Problem::forbidden(format!("the user {who} may not do this: it takes {needed}")));
+            let needed = if *own < role {
+                format!("the role {}", role.word())
+            } else {
+                "the provider's staff".into()
+            };
+            return Err(Problem::forbidden(format!(
+                "the user {who} may not do this: it takes {needed}"
+            )));
         }
         if *own < role {
             return Err(Problem::forbidden(format!(
@@ -81,12 +86,13 @@ impl Caller {
         let now = node.wall();
         node.cluster().read(|state| match &self.credential {
             Credential::Local | Credential::File => true,
-            Credential::Token(digest) => {
-                state.token_with_secret(digest).is_some_and(|token| token.ends_at.is_none_or(|end| end > now))
-            }
-            Credential::Session(digest) => {
-                state.users().session(digest).is_some_and(|(_, it)| it.ends_at() > now)
-            }
+            Credential::Token(digest) => state
+                .token_with_secret(digest)
+                .is_some_and(|token| token.ends_at.is_none_or(|end| end > now)),
+            Credential::Session(digest) => state
+                .users()
+                .session(digest)
+                .is_some_and(|(_, it)| it.ends_at() > now),
         })
     }
 
@@ -116,7 +122,10 @@ impl Caller {
                 continue;
             }
             let mut old = all.get(new.kind(), new.name());
-            let known = old.as_mut().map(trunk::ServiceAddress::all_of).unwrap_or_default();
+            let known = old
+                .as_mut()
+                .map(trunk::ServiceAddress::all_of)
+                .unwrap_or_default();
             for address in trunk::ServiceAddress::all_of(new) {
                 *address.is_restricted = known
                     .iter()
@@ -125,7 +134,9 @@ impl Caller {
             }
         }
         for new in set.iter_mut().filter(|_| self.tenant.is_some()) {
-            let old = all.get(new.kind(), new.name()).and_then(|mut old| old.note_mut()?.take());
+            let old = all
+                .get(new.kind(), new.name())
+                .and_then(|mut old| old.note_mut()?.take());
             if let Some(note) = new.note_mut() {
                 *note = old;
             }
@@ -140,12 +151,21 @@ impl Caller {
 
     /// Whether it is shown a gateway of this name.
     pub(crate) fn sees_gateway(&self, name: &str, all: &Resources) -> bool {
-        self.sees(all.gateways.get(name).and_then(|gateway| gateway.tenant.as_ref()))
+        self.sees(
+            all.gateways
+                .get(name)
+                .and_then(|gateway| gateway.tenant.as_ref()),
+        )
     }
 
     /// The reason why it may not replace `old` with `new`, if any. A tenant may change how its own resources work, but
     /// not their permissions or prices.
-    pub(crate) fn refused(&self, old: Option<&Resource>, new: &Resource, all: &Resources) -> Option<String> {
+    pub(crate) fn refused(
+        &self,
+        old: Option<&Resource>,
+        new: &Resource,
+        all: &Resources,
+    ) -> Option<String> {
         let tenant = self.tenant.as_ref()?;
         let what = format!("{} {}", new.kind(), new.name());
         let Some(old) = old.filter(|old| self.sees_resource(old, all)) else {
@@ -154,7 +174,10 @@ impl Caller {
             ));
         };
         let differences = config::diff(Some(old), new);
-        if let Some(other) = differences.iter().find(|it| !TENANTS_KEYS.contains(&it.key.as_str())) {
+        if let Some(other) = differences
+            .iter()
+            .find(|it| !TENANTS_KEYS.contains(&it.key.as_str()))
+        {
             return Some(format!(
                 "{what}: `{}` is changed with a token that has no tenant; a tenant's changes {}",
                 other.key,
@@ -162,8 +185,12 @@ impl Caller {
             ));
         }
         let undoes_recording = match (old, new) {
-            (Resource::Trunk(old), Resource::Trunk(new)) => old.recording.is_undone_by(&new.recording),
-            (Resource::Gateway(old), Resource::Gateway(new)) => old.recording.is_undone_by(&new.recording),
+            (Resource::Trunk(old), Resource::Trunk(new)) => {
+                old.recording.is_undone_by(&new.recording)
+            }
+            (Resource::Gateway(old), Resource::Gateway(new)) => {
+                old.recording.is_undone_by(&new.recording)
+            }
             _ => false,
         };
         if undoes_recording {
@@ -173,16 +200,29 @@ impl Caller {
             ));
         }
         let known = old.references();
-        let is_known = |kind, name: &str| known.iter().any(|it| it.kind == kind && it.name.as_str() == name);
-        let is_seen = |kind, name: &str| all.get(kind, name).is_some_and(|it| self.sees_resource(&it, all));
+        let is_known = |kind, name: &str| {
+            known
+                .iter()
+                .any(|it| it.kind == kind && it.name.as_str() == name)
+        };
+        let is_seen = |kind, name: &str| {
+            all.get(kind, name)
+                .is_some_and(|it| self.sees_resource(&it, all))
+        };
         let was_given = |kind, name: &str| {
-            old.removed_by_tenant().iter().any(|removed| removed.kind == kind && removed.name == name)
-                && all.get(kind, name).is_some_and(|named| owner(&named, all).is_none())
+            old.removed_by_tenant()
+                .iter()
+                .any(|removed| removed.kind == kind && removed.name == name)
+                && all
+                    .get(kind, name)
+                    .is_some_and(|named| owner(&named, all).is_none())
         };
         let may_name =
             |kind, name: &str| is_known(kind, name) || is_seen(kind, name) || was_given(kind, name);
         let named = new.references();
-        let foreign = named.iter().find(|reference| !may_name(reference.kind, &reference.name));
+        let foreign = named
+            .iter()
+            .find(|reference| !may_name(reference.kind, &reference.name));
         foreign.map(|it| format!("{what}: the tenant {tenant} has no {} {}", it.kind, it.name))
     }
 
@@ -195,7 +235,12 @@ impl Caller {
         name: &str,
         of: Option<&Name>,
     ) {
-        self.note_all(node, what, &[(kind.to_owned(), name.to_owned(), of.cloned())]).await;
+        self.note_all(
+            node,
+            what,
+            &[(kind.to_owned(), name.to_owned(), of.cloned())],
+        )
+        .await;
     }
 
     /// Records several changes in the audit log: the kind, name and tenant of each.
@@ -229,8 +274,11 @@ impl Caller {
             name: trunk::clipped(name),
             tenant: tenant.clone(),
         };
-        let mut deeds: Vec<Deed> =
-            all.iter().take(NOTED_MAX).map(|(kind, name, tenant)| deed(kind, name, tenant)).collect();
+        let mut deeds: Vec<Deed> = all
+            .iter()
+            .take(NOTED_MAX)
+            .map(|(kind, name, tenant)| deed(kind, name, tenant))
+            .collect();
         for (deed, keys) in deeds.iter_mut().zip(keys).filter(|_| version.audits_keys()) {
             keys.iter().for_each(|key| deed.push_key(key));
         }
@@ -239,7 +287,10 @@ impl Caller {
             deeds.push(deed("resources", &more, &self.tenant));
         }
         // The change is already applied, so the request succeeds even if the audit entry fails.
-        if decided(node.cluster().note(self.tenant.clone(), deeds)).await.is_err() {
+        if decided(node.cluster().note(self.tenant.clone(), deeds))
+            .await
+            .is_err()
+        {
             tracing::warn!(
                 who = self.who,
                 what,

@@ -32,22 +32,36 @@ impl Rights {
     pub(crate) fn of(node: &NodeHandle, caller: &Caller) -> Rights {
         let (kind, principal) = match &caller.credential {
             Credential::Local | Credential::File => {
-                return Rights { play_recordings: true, delete_recordings: true };
+                return Rights {
+                    play_recordings: true,
+                    delete_recordings: true,
+                };
             }
             Credential::Token(digest) => {
-                let find = |state: &cluster::State| state.token_with_secret(digest).map(Principal::from);
+                let find =
+                    |state: &cluster::State| state.token_with_secret(digest).map(Principal::from);
                 ("token", node.cluster().read(find))
             }
             Credential::Session(digest) => {
-                let find = |state: &cluster::State| Some(Principal::from(state.users().session(digest)?.0));
+                let find = |state: &cluster::State| {
+                    Some(Principal::from(state.users().session(digest)?.0))
+                };
                 ("user", node.cluster().read(find))
             }
         };
         let Some(principal) = principal else {
-            return Rights { play_recordings: false, delete_recordings: false };
+            return Rights {
+                play_recordings: false,
+                delete_recordings: false,
+            };
         };
-        let mut rights = node.cluster().read(|state| Rights::stored(state, &principal));
-        rights.play_recordings |= node.config().playback.contains(&format!("{kind}:{}", caller.who));
+        let mut rights = node
+            .cluster()
+            .read(|state| Rights::stored(state, &principal));
+        rights.play_recordings |= node
+            .config()
+            .playback
+            .contains(&format!("{kind}:{}", caller.who));
         rights
     }
 
@@ -64,7 +78,11 @@ pub(crate) fn require(node: &NodeHandle, caller: &Caller, right: Right) -> Resul
     if Rights::of(node, caller).has(right) {
         return Ok(());
     }
-    let kind = if matches!(caller.credential, Credential::Session(_)) { "user" } else { "token" };
+    let kind = if matches!(caller.credential, Credential::Session(_)) {
+        "user"
+    } else {
+        "token"
+    };
     let flag = key(right).replace('_', "-");
     Err(Problem::forbidden(format!(
         "this takes a right of its own: ask the operator for `banyan {kind} set {} --{flag}`",
@@ -80,7 +98,10 @@ pub(crate) fn check_password_change(
 ) -> Result<(), Problem> {
     let own = Rights::of(node, caller);
     let theirs = node.cluster().read(|state| Rights::stored(state, user));
-    match ALL.into_iter().find(|right| theirs.has(*right) && !own.has(*right)) {
+    match ALL
+        .into_iter()
+        .find(|right| theirs.has(*right) && !own.has(*right))
+    {
         None => Ok(()),
         Some(right) => Err(Problem::forbidden(format!(
             "the user has the right `{}`, and {} has not: withdraw it before you set the password",
@@ -105,8 +126,10 @@ impl RightsChange {
         let own = Rights::of(node, caller);
         let mut changes = Vec::new();
         for (right, wanted) in ALL.into_iter().zip([play_recordings, delete_recordings]) {
-            let has_it = principal
-                .is_some_and(|principal| node.cluster().read(|state| state.has_right(principal, right)));
+            let has_it = principal.is_some_and(|principal| {
+                node.cluster()
+                    .read(|state| state.has_right(principal, right))
+            });
             if wanted != Some(!has_it) {
                 continue;
             }
@@ -142,10 +165,18 @@ impl RightsChange {
             Principal::Token(name, _) => ("token", name.as_str()),
         };
         for (right, is_granted) in self.0 {
-            let outcome = decided(node.cluster().set_right(principal.clone(), right, is_granted)).await?;
-            outcome.ok_or_else(fenced)?.map_err(|why| Problem::not_found(why.to_string()))?;
+            let outcome = decided(
+                node.cluster()
+                    .set_right(principal.clone(), right, is_granted),
+            )
+            .await?;
+            outcome
+                .ok_or_else(fenced)?
+                .map_err(|why| Problem::not_found(why.to_string()))?;
             let verb = if is_granted { "granted" } else { "withdrew" };
-            caller.note(node, &format!("{verb} {}", key(right)), kind, name, tenant).await;
+            caller
+                .note(node, &format!("{verb} {}", key(right)), kind, name, tenant)
+                .await;
         }
         Ok(())
     }

@@ -8,10 +8,12 @@ use crate::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::get("/v1/tokens", Cluster(Admin), tokens::list).named("list_tokens", "who may use the API"),
+        Route::get("/v1/tokens", Cluster(Admin), tokens::list)
+            .named("list_tokens", "who may use the API"),
         Route::post("/v1/tokens", Cluster(Admin), tokens::create)
             .named("create_token", "makes a token; its secret is shown once"),
-        Route::get("/v1/tokens/{name}", Cluster(Admin), tokens::by_name).named("get_token", "one token"),
+        Route::get("/v1/tokens/{name}", Cluster(Admin), tokens::by_name)
+            .named("get_token", "one token"),
         Route::patch("/v1/tokens/{name}", Cluster(Admin), tokens::change)
             .named("change_token", "sets a token's rights"),
         Route::delete("/v1/tokens/{name}", Cluster(Admin), tokens::withdraw)

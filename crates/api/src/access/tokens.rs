@@ -97,9 +97,9 @@ pub(crate) async fn list(
     Query(paging): Query<Paging>,
 ) -> Result<Json<TokenList>, Problem> {
     let now = node.wall();
-    let (items, next) = node
-        .cluster()
-        .read(|state| paging.page((1_u64..).zip(state.tokens().map(|token| row(state, token, now)))))?;
+    let (items, next) = node.cluster().read(|state| {
+        paging.page((1_u64..).zip(state.tokens().map(|token| row(state, token, now))))
+    })?;
     Ok(Json(TokenList { items, next }))
 }
 
@@ -124,17 +124,43 @@ pub(crate) async fn create(
     }
     let secret = draw(&node);
     let token = read(&wanted, node.wall(), digest(secret.as_bytes()))?;
-    let rights =
-        RightsChange::check(&node, &caller, None, wanted.play_recordings, wanted.delete_recordings).await?;
+    let rights = RightsChange::check(
+        &node,
+        &caller,
+        None,
+        wanted.play_recordings,
+        wanted.delete_recordings,
+    )
+    .await?;
     match decided(node.cluster().grant(token.clone())).await? {
         Some(Ok(())) => {}
-        Some(Err(error @ Refused::UnknownTenant(_))) => return Err(Problem::not_found(error.to_string())),
+        Some(Err(error @ Refused::UnknownTenant(_))) => {
+            return Err(Problem::not_found(error.to_string()));
+        }
         Some(Err(error)) => return Err(Problem::conflict(error.to_string())),
         None => return Err(fenced()),
     }
-    caller.note(&node, "created", "token", &token.name, token.tenant.as_ref()).await;
-    rights.commit(&node, &caller, &Principal::from(&token), token.tenant.as_ref()).await?;
-    Ok(Json(MadeToken { token: current_row(&node, &token), secret }))
+    caller
+        .note(
+            &node,
+            "created",
+            "token",
+            &token.name,
+            token.tenant.as_ref(),
+        )
+        .await;
+    rights
+        .commit(
+            &node,
+            &caller,
+            &Principal::from(&token),
+            token.tenant.as_ref(),
+        )
+        .await?;
+    Ok(Json(MadeToken {
+        token: current_row(&node, &token),
+        secret,
+    }))
 }
 
 /// PATCH /v1/tokens/{name}.
@@ -142,13 +168,24 @@ pub(crate) async fn change(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
-    JsonBody(TokenChange { play_recordings, delete_recordings }): JsonBody<TokenChange>,
+    JsonBody(TokenChange {
+        play_recordings,
+        delete_recordings,
+    }): JsonBody<TokenChange>,
 ) -> Result<Json<TokenRow>, Problem> {
     let token = find(&node, &name)?;
     let principal = Principal::from(&token);
-    let rights =
-        RightsChange::check(&node, &caller, Some(&principal), play_recordings, delete_recordings).await?;
-    rights.commit(&node, &caller, &principal, token.tenant.as_ref()).await?;
+    let rights = RightsChange::check(
+        &node,
+        &caller,
+        Some(&principal),
+        play_recordings,
+        delete_recordings,
+    )
+    .await?;
+    rights
+        .commit(&node, &caller, &principal, token.tenant.as_ref())
+        .await?;
     Ok(Json(current_row(&node, &token)))
 }
 
@@ -164,12 +201,22 @@ pub(crate) async fn withdraw(
         Some(Err(_)) => return Err(unknown(&name)),
         None => return Err(fenced()),
     }
-    caller.note(&node, "withdrawn", "token", &token.name, token.tenant.as_ref()).await;
+    caller
+        .note(
+            &node,
+            "withdrawn",
+            "token",
+            &token.name,
+            token.tenant.as_ref(),
+        )
+        .await;
     Ok(Json(current_row(&node, &token)))
 }
 
 fn find(node: &NodeHandle, name: &str) -> Result<Token, Problem> {
-    let token = node.cluster().read(|state| state.tokens().find(|token| *token.name == *name).cloned());
+    let token = node
+        .cluster()
+        .read(|state| state.tokens().find(|token| *token.name == *name).cloned());
     token.ok_or_else(|| unknown(name))
 }
 
@@ -179,22 +226,32 @@ fn current_row(node: &NodeHandle, token: &Token) -> TokenRow {
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found(format!("no token is called {}; `banyan token list` shows them", trunk::clipped(name)))
+    Problem::not_found(format!(
+        "no token is called {}; `banyan token list` shows them",
+        trunk::clipped(name)
+    ))
 }
 
 /// 192 random bits, with a prefix by which secret scanners can find a leaked token.
 fn draw(node: &NodeHandle) -> String {
-    node.draw::<24>().iter().fold(MARK.to_owned(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    node.draw::<24>()
+        .iter()
+        .fold(MARK.to_owned(), |mut text, byte| {
+            let _ = write!(text, "{byte:02x}");
+            text
+        })
 }
 
 fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Problem> {
-    let name =
-        |field, text: &str| Name::new(text.trim()).map_err(|error| Problem::field(field, error.to_string()));
+    let name = |field, text: &str| {
+        Name::new(text.trim()).map_err(|error| Problem::field(field, error.to_string()))
+    };
     let role = role(&wanted.role)?;
-    let ends_at = wanted.expires.as_deref().map(|text| moment(text.trim(), now)).transpose()?;
+    let ends_at = wanted
+        .expires
+        .as_deref()
+        .map(|text| moment(text.trim(), now))
+        .transpose()?;
     if ends_at.is_some_and(|end| end <= now) {
         return Err(Problem::field(
             "expires",
@@ -204,14 +261,32 @@ fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Pro
             ),
         ));
     }
-    let tenant = wanted.tenant.as_deref().map(|tenant| name("tenant", tenant)).transpose()?;
-    Ok(Token { name: name("name", &wanted.name)?, digest, role, tenant, made_at: now, ends_at })
+    let tenant = wanted
+        .tenant
+        .as_deref()
+        .map(|tenant| name("tenant", tenant))
+        .transpose()?;
+    Ok(Token {
+        name: name("name", &wanted.name)?,
+        digest,
+        role,
+        tenant,
+        made_at: now,
+        ends_at,
+    })
 }
 
 pub(crate) fn role(text: &str) -> Result<Role, Problem> {
     Role::from_word(&text.trim().to_ascii_lowercase()).ok_or_else(|| {
         let words: Vec<&str> = Role::ALL.iter().map(|role| role.word()).collect();
-        Problem::field("role", format!("`{}` is no role: {}", trunk::clipped(text), words.join(", ")))
+        Problem::field(
+            "role",
+            format!(
+                "`{}` is no role: {}",
+                trunk::clipped(text),
+                words.join(", ")
+            ),
+        )
     })
 }
 
@@ -254,16 +329,36 @@ mod tests {
 
     #[test]
     fn a_token_ends_at_a_time_or_after_a_span() {
-        let ends = |text| read_of("read", Some(text)).unwrap().ends_at.map(WallTime::to_rfc3339);
+        let ends = |text| {
+            read_of("read", Some(text))
+                .unwrap()
+                .ends_at
+                .map(WallTime::to_rfc3339)
+        };
         assert_eq!(ends("90d").as_deref(), Some("2027-03-20T00:00:00.000Z"));
-        assert_eq!(ends("2027-01-31").as_deref(), Some("2027-01-31T00:00:00.000Z"));
-        assert!(read_of("read", Some("2026-01-31")).unwrap_err().contains("is over already"));
-        assert!(read_of("read", Some("soon")).unwrap_err().contains("neither a time span"));
+        assert_eq!(
+            ends("2027-01-31").as_deref(),
+            Some("2027-01-31T00:00:00.000Z")
+        );
+        assert!(
+            read_of("read", Some("2026-01-31"))
+                .unwrap_err()
+                .contains("is over already")
+        );
+        assert!(
+            read_of("read", Some("soon"))
+                .unwrap_err()
+                .contains("neither a time span")
+        );
     }
 
     #[test]
     fn a_role_is_one_of_three() {
         assert_eq!(read_of(" Admin", None).unwrap().role, Role::Admin);
-        assert!(read_of("root", None).unwrap_err().contains("`root` is no role: read, operate, admin"));
+        assert!(
+            read_of("root", None)
+                .unwrap_err()
+                .contains("`root` is no role: read, operate, admin")
+        );
     }
 }

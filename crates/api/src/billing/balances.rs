@@ -85,14 +85,28 @@ pub(crate) async fn list(
     Extension(caller): Extension<Caller>,
     Query(wanted): Query<BalanceQuery>,
 ) -> Result<Json<BalanceList>, Problem> {
-    let named: Option<BTreeSet<&str>> =
-        wanted.tenants.as_ref().map(|it| it.split(',').map(str::trim).collect());
+    let named: Option<BTreeSet<&str>> = wanted
+        .tenants
+        .as_ref()
+        .map(|it| it.split(',').map(str::trim).collect());
     let resources = node.cluster().read(|state| state.resources().clone());
-    let seen = resources.tenants.keys().filter(|name| caller.sees(Some(name)));
+    let seen = resources
+        .tenants
+        .keys()
+        .filter(|name| caller.sees(Some(name)));
     let seen = seen.filter(|name| named.as_ref().is_none_or(|it| it.contains(name.as_str())));
-    let paging = Paging { after: wanted.after.clone(), limit: wanted.limit };
+    let paging = Paging {
+        after: wanted.after.clone(),
+        limit: wanted.limit,
+    };
     let (names, next) = paging.select(seen.map(|name| (name.to_string(), name)))?;
-    Ok(Json(BalanceList { items: names.into_iter().filter_map(|name| of(&node, name)).collect(), next }))
+    Ok(Json(BalanceList {
+        items: names
+            .into_iter()
+            .filter_map(|name| of(&node, name))
+            .collect(),
+        next,
+    }))
 }
 
 /// GET /v1/balances/{tenant}.
@@ -103,7 +117,9 @@ pub(crate) async fn get(
 ) -> Answer {
     let is_seen = caller.tenant.as_deref().is_none_or(|own| own == tenant);
     let found = is_seen.then(|| of(&node, &tenant)).flatten();
-    found.map(Json).ok_or_else(|| Problem::not_found(format!("no tenant is called {tenant}")))
+    found
+        .map(Json)
+        .ok_or_else(|| Problem::not_found(format!("no tenant is called {tenant}")))
 }
 
 /// POST /v1/balances/{tenant}.
@@ -124,15 +140,20 @@ pub(crate) async fn pay(
     match decided(node.cluster().pay(name.clone(), currency, payment.clone())).await? {
         Some(Ok(())) => {
             // Of a repeated payment the balance keeps the first, which has another time.
-            if node
-                .cluster()
-                .read(|state| state.balance(&name).is_some_and(|it| it.payments.contains(&payment)))
-            {
-                caller.note(&node, &what, "tenant", &tenant, Some(&name)).await;
+            if node.cluster().read(|state| {
+                state
+                    .balance(&name)
+                    .is_some_and(|it| it.payments.contains(&payment))
+            }) {
+                caller
+                    .note(&node, &what, "tenant", &tenant, Some(&name))
+                    .await;
             }
             get(State(node), Extension(caller), Path(tenant)).await
         }
-        Some(Err(error @ cluster::Refused::UnknownTenant(_))) => Err(Problem::not_found(error.to_string())),
+        Some(Err(error @ cluster::Refused::UnknownTenant(_))) => {
+            Err(Problem::not_found(error.to_string()))
+        }
         Some(Err(error)) => Err(Problem::conflict(error.to_string())),
         None => Err(fenced()),
     }
@@ -146,31 +167,51 @@ fn read(paid: &Paid, node: &NodeHandle) -> Result<(String, Payment), Problem> {
             format!("`id` has 1 to {ID_MAX} printable characters, such as an invoice's number"),
         ));
     }
-    let amount = Sum::parse(paid.amount.trim()).filter(|amount| amount.0 != 0).ok_or_else(|| {
-        Problem::field(
-            "amount",
-            format!(
-                "`{}` is no amount: write it as 50 or 12.50, or -12.50 to take it back",
-                trunk::clipped(&paid.amount)
-            ),
-        )
-    })?;
+    let amount = Sum::parse(paid.amount.trim())
+        .filter(|amount| amount.0 != 0)
+        .ok_or_else(|| {
+            Problem::field(
+                "amount",
+                format!(
+                    "`{}` is no amount: write it as 50 or 12.50, or -12.50 to take it back",
+                    trunk::clipped(&paid.amount)
+                ),
+            )
+        })?;
     let currency = paid.currency.trim().to_ascii_uppercase();
     if currency.len() != 3 || !currency.bytes().all(|b| b.is_ascii_uppercase()) {
         return Err(Problem::field(
             "currency",
-            format!("`{}` is no currency: ISO 4217, such as EUR", trunk::clipped(&currency)),
+            format!(
+                "`{}` is no currency: ISO 4217, such as EUR",
+                trunk::clipped(&currency)
+            ),
         ));
     }
-    Ok((currency, Payment { id: id.to_owned(), amount, at: distinct(node.wall()) }))
+    Ok((
+        currency,
+        Payment {
+            id: id.to_owned(),
+            amount,
+            at: distinct(node.wall()),
+        },
+    ))
 }
 
 /// The time, or a little later if a payment on this node already has it.
 fn distinct(now: WallTime) -> WallTime {
     static LAST: AtomicI64 = AtomicI64::new(0);
     // A clock that was set back is followed.
-    let next = |last: i64| if (now.0..now.0 + 1_000).contains(&last) { last + 1 } else { now.0 };
-    let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last)));
+    let next = |last: i64| {
+        if (now.0..now.0 + 1_000).contains(&last) {
+            last + 1
+        } else {
+            now.0
+        }
+    };
+    let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| {
+        Some(next(last))
+    });
     WallTime(last.map_or(now.0, next))
 }
 
@@ -178,7 +219,10 @@ fn distinct(now: WallTime) -> WallTime {
 pub(crate) fn of(node: &NodeHandle, tenant: &str) -> Option<BalanceRow> {
     let (id, credit, spent, balance) = node.cluster().read(|state| {
         let (name, tenant) = state.resources().tenants.get_key_value(tenant)?;
-        let spent = tenant.cap_per_hour.or(tenant.cap_per_day).map(|_| state.spent(name));
+        let spent = tenant
+            .cap_per_hour
+            .or(tenant.cap_per_day)
+            .map(|_| state.spent(name));
         Some((
             state.resources().tenant_id(name),
             tenant.credit,
@@ -195,7 +239,9 @@ pub(crate) fn of(node: &NodeHandle, tenant: &str) -> Option<BalanceRow> {
     Some(BalanceRow {
         tenant: tenant.to_owned(),
         tenant_id: id.to_string(),
-        currency: Some(&balance.currency).filter(|currency| !currency.is_empty()).cloned(),
+        currency: Some(&balance.currency)
+            .filter(|currency| !currency.is_empty())
+            .cloned(),
         balance: balance.money.to_string(),
         credit: credit.map(|credit| credit.to_string()),
         set_aside: balance.reserved.to_string(),

@@ -22,9 +22,17 @@ pub(crate) fn check(set: &[Resource], all: &Resources) -> Result<Vec<String>, Pr
              give these trunks tariffs in one currency, or make a tenant for each",
             currencies.into_iter().collect::<Vec<_>>().join(" and ")
         );
-        if is_known { warnings.push(line) } else { errors.push(line) }
+        if is_known {
+            warnings.push(line)
+        } else {
+            errors.push(line)
+        }
     }
-    if errors.is_empty() { Ok(warnings) } else { Err(Problem::file(errors)) }
+    if errors.is_empty() {
+        Ok(warnings)
+    } else {
+        Err(Problem::file(errors))
+    }
 }
 
 /// The resources as they are after a set is applied.
@@ -67,12 +75,23 @@ impl<'a> View<'a> {
 
     /// The tenants whose cap or currencies the set may change.
     fn touched_tenants(&self) -> BTreeSet<Name> {
-        let mut tenants: BTreeSet<Name> =
-            self.tenants.keys().chain(self.trunks_by_tenant.keys()).map(|name| (*name).clone()).collect();
+        let mut tenants: BTreeSet<Name> = self
+            .tenants
+            .keys()
+            .chain(self.trunks_by_tenant.keys())
+            .map(|name| (*name).clone())
+            .collect();
         for (name, tariff) in &self.tariffs {
-            if self.all.tariffs.get(*name).is_some_and(|old| old.currency != tariff.currency) {
-                tenants
-                    .extend(self.stored_trunks(Kind::Tariff, name).filter_map(|trunk| trunk.tenant.clone()));
+            if self
+                .all
+                .tariffs
+                .get(*name)
+                .is_some_and(|old| old.currency != tariff.currency)
+            {
+                tenants.extend(
+                    self.stored_trunks(Kind::Tariff, name)
+                        .filter_map(|trunk| trunk.tenant.clone()),
+                );
             }
         }
         tenants
@@ -80,25 +99,47 @@ impl<'a> View<'a> {
 
     /// The currencies of a tenant's trunks; none if it has no cap.
     fn capped_currencies(&self, name: &Name) -> BTreeSet<&'a str> {
-        let tenant = self.tenants.get(name).copied().or_else(|| Some(&**self.all.tenants.get(name)?));
+        let tenant = self
+            .tenants
+            .get(name)
+            .copied()
+            .or_else(|| Some(&**self.all.tenants.get(name)?));
         if tenant.is_none_or(|tenant| tenant.cap_per_hour.or(tenant.cap_per_day).is_none()) {
             return BTreeSet::new();
         }
-        let kept = self.stored_trunks(Kind::Tenant, name).filter(|trunk| !self.trunks.contains(&trunk.name));
-        let new = self.trunks_by_tenant.get(name).into_iter().flatten().copied();
+        let kept = self
+            .stored_trunks(Kind::Tenant, name)
+            .filter(|trunk| !self.trunks.contains(&trunk.name));
+        let new = self
+            .trunks_by_tenant
+            .get(name)
+            .into_iter()
+            .flatten()
+            .copied();
         let currency = |trunk: &Trunk| {
             let name = trunk.tariff.as_ref()?;
-            let tariff = self.tariffs.get(name).copied().or_else(|| Some(&**self.all.tariffs.get(name)?))?;
+            let tariff = self
+                .tariffs
+                .get(name)
+                .copied()
+                .or_else(|| Some(&**self.all.tariffs.get(name)?))?;
             Some(tariff.currency.as_str())
         };
-        kept.chain(new).filter_map(currency).filter(|currency| !currency.is_empty()).collect()
+        kept.chain(new)
+            .filter_map(currency)
+            .filter(|currency| !currency.is_empty())
+            .collect()
     }
 
     /// The stored trunks that name a resource.
     fn stored_trunks(&self, kind: Kind, name: &Name) -> impl Iterator<Item = &'a Trunk> + use<'a> {
-        let naming = self.all.mentions(kind, name).filter(|by| by.kind == Kind::Trunk);
-        let trunks: Vec<&Trunk> =
-            naming.filter_map(|by| Some(&**self.all.trunks.get(by.name.as_str())?)).collect();
+        let naming = self
+            .all
+            .mentions(kind, name)
+            .filter(|by| by.kind == Kind::Trunk);
+        let trunks: Vec<&Trunk> = naming
+            .filter_map(|by| Some(&**self.all.trunks.get(by.name.as_str())?))
+            .collect();
         trunks.into_iter()
     }
 }

@@ -15,9 +15,13 @@ pub(crate) fn reused_name_warnings(
     applied: &[trunk::Applied],
     before: &trunk::Resources,
 ) -> Vec<String> {
-    let created =
-        applied.iter().filter(|one| one.kind == trunk::Kind::Tenant && one.change == trunk::Change::Created);
-    if !node.cluster().read(|state| state.version().separates_tenants()) {
+    let created = applied
+        .iter()
+        .filter(|one| one.kind == trunk::Kind::Tenant && one.change == trunk::Change::Created);
+    if !node
+        .cluster()
+        .read(|state| state.version().separates_tenants())
+    {
         let warning = |one: &trunk::Applied| {
             format!(
                 "tenant {}: a node runs an older program. If a deleted tenant had this name, this one gets its records, statements and recordings: delete it, and add it again when all nodes are upgraded",

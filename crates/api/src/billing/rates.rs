@@ -61,21 +61,38 @@ pub(crate) async fn page(
     Query(wanted): Query<RatesQuery>,
 ) -> Result<Json<RatePage>, Problem> {
     let all = node.cluster().read(|state| state.resources().clone());
-    let is_charged =
-        || all.trunks.values().any(|it| it.tenant == caller.tenant && it.tariff.as_deref() == Some(&*name));
+    let is_charged = || {
+        all.trunks
+            .values()
+            .any(|it| it.tenant == caller.tenant && it.tariff.as_deref() == Some(&*name))
+    };
     if caller.tenant.is_some() && !is_charged() {
         return Err(unknown(&name));
     }
     let tariff = find(&all, &name)?;
     let select = move || {
-        let (search, limit) = (Search::new(wanted.search.as_deref()), wanted.limit.unwrap_or(100).min(1_000));
-        let rest = (1..).zip(tariff.rates.iter()).skip(wanted.after.unwrap_or(0));
-        let mut found: Vec<(usize, &Rate)> =
-            rest.filter(|(_, it)| search.matches(it)).take(limit + 1).collect();
+        let (search, limit) = (
+            Search::new(wanted.search.as_deref()),
+            wanted.limit.unwrap_or(100).min(1_000),
+        );
+        let rest = (1..)
+            .zip(tariff.rates.iter())
+            .skip(wanted.after.unwrap_or(0));
+        let mut found: Vec<(usize, &Rate)> = rest
+            .filter(|(_, it)| search.matches(it))
+            .take(limit + 1)
+            .collect();
         let is_more = found.drain(limit.min(found.len())..).count() > 0;
         let next = found.last().filter(|_| is_more).map(|(at, _)| *at);
-        let items = found.into_iter().map(|(_, it)| config::rate_to_json(it.clone())).collect();
-        RatePage { items, next, tariff: config::tariff_summary(tariff) }
+        let items = found
+            .into_iter()
+            .map(|(_, it)| config::rate_to_json(it.clone()))
+            .collect();
+        RatePage {
+            items,
+            next,
+            tariff: config::tariff_summary(tariff),
+        }
     };
     large::aside(select).await.map(Json)
 }
@@ -98,7 +115,9 @@ impl Search {
     fn matches(&self, rate: &Rate) -> bool {
         let prefix = rate.prefix.trim_start_matches('+');
         match self {
-            Search::Digits(digits) => prefix.starts_with(digits.as_str()) || digits.starts_with(prefix),
+            Search::Digits(digits) => {
+                prefix.starts_with(digits.as_str()) || digits.starts_with(prefix)
+            }
             Search::Words(words) => rate.destination.to_lowercase().contains(words),
         }
     }
@@ -114,27 +133,57 @@ pub(crate) async fn amend(
     body: String,
 ) -> Result<Json<Applications>, Problem> {
     node.cluster().version_agreed().await;
-    let stored = node.cluster().read(|state| find(state.resources(), &name))?;
+    let stored = node
+        .cluster()
+        .read(|state| find(state.resources(), &name))?;
     let copies = large::aside(move || import::memory_to_copy(&stored)).await?
         + resources::KEYS_MEMORY_PER_BYTE * body.len();
     for _ in 0..TRIES {
-        let turn = upload.turn_up_to(copies + resources::MEMORY_PER_BYTE_MAX * body.len()).await;
+        let turn = upload
+            .turn_up_to(copies + resources::MEMORY_PER_BYTE_MAX * body.len())
+            .await;
         turn.reserve(copies).map_err(Problem::too_large)?;
         let all = node.cluster().read(|state| state.resources().clone());
         let old = find(&all, &name)?;
-        let mut set = resources::read(&turn, Notation::Json, Some(Kind::Tariff), completed(&body, &old)?)
-            .await
-            .map_err(Problem::of_one_resource)?;
+        let mut set = resources::read(
+            &turn,
+            Notation::Json,
+            Some(Kind::Tariff),
+            completed(&body, &old)?,
+        )
+        .await
+        .map_err(Problem::of_one_resource)?;
         let given = match set.resources.pop() {
             Some(Resource::Tariff(it)) if it.name == old.name && set.resources.is_empty() => it,
-            _ => return Err(Problem::bad(format!("the body must be keys of the tariff {name}"))),
+            _ => {
+                return Err(Problem::bad(format!(
+                    "the body must be keys of the tariff {name}"
+                )));
+            }
         };
         // The difference is that of the rates concerned.
-        let concerned = given.rates.iter().filter_map(|it| old.rates.same(it)).cloned().collect();
-        let before = Resource::Tariff(Tariff { rates: concerned, ..old.clone() });
-        let stored = if remove { Rates::default() } else { given.rates.clone() };
-        set.resources.push(Resource::Tariff(Tariff { rates: stored, ..given.clone() }));
-        let new = turn.run(move |_| vec![Resource::Tariff(amended(&old, given, remove))]).await?;
+        let concerned = given
+            .rates
+            .iter()
+            .filter_map(|it| old.rates.same(it))
+            .cloned()
+            .collect();
+        let before = Resource::Tariff(Tariff {
+            rates: concerned,
+            ..old.clone()
+        });
+        let stored = if remove {
+            Rates::default()
+        } else {
+            given.rates.clone()
+        };
+        set.resources.push(Resource::Tariff(Tariff {
+            rates: stored,
+            ..given.clone()
+        }));
+        let new = turn
+            .run(move |_| vec![Resource::Tariff(amended(&old, given, remove))])
+            .await?;
         let outcome = if dry_run {
             let node = node.clone();
             turn.run(move |_| node.cluster().rehearse(new)).await?
@@ -150,22 +199,44 @@ pub(crate) async fn amend(
         };
         let applied = outcome.map_err(|error| resources::refusal(error, &caller))?;
         if !dry_run && applied.iter().any(|it| it.change != Change::Unchanged) {
-            let pairs = set.resources.iter().map(|after| (Some(before.clone()), after.clone()));
+            let pairs = set
+                .resources
+                .iter()
+                .map(|after| (Some(before.clone()), after.clone()));
             let keys = crate::access::audit::changed_keys(pairs).await;
-            caller.note_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], &keys).await;
+            caller
+                .note_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], &keys)
+                .await;
         }
-        return Ok(Json(resources::report(&applied, &[Some(before)], &set, dry_run)));
+        return Ok(Json(resources::report(
+            &applied,
+            &[Some(before)],
+            &set,
+            dry_run,
+        )));
     }
     Err(resources::busy())
 }
 
 /// The body with the tariff's keys that it lacks. They are appended, so that mistakes keep their places.
 fn completed(body: &str, tariff: &Tariff) -> Result<String, Problem> {
-    let given: BTreeMap<String, IgnoredAny> = serde_json::from_str(body)
-        .map_err(|error| Problem::new(Code::MalformedBody, format!("the body is no JSON object: {error}")))?;
-    let mut text = body.trim_end().strip_suffix('}').unwrap_or_default().to_owned();
+    let given: BTreeMap<String, IgnoredAny> = serde_json::from_str(body).map_err(|error| {
+        Problem::new(
+            Code::MalformedBody,
+            format!("the body is no JSON object: {error}"),
+        )
+    })?;
+    let mut text = body
+        .trim_end()
+        .strip_suffix('}')
+        .unwrap_or_default()
+        .to_owned();
     let mut comma = if given.is_empty() { "" } else { "," };
-    for (key, value) in config::tariff_summary(tariff.clone()).as_object().into_iter().flatten() {
+    for (key, value) in config::tariff_summary(tariff.clone())
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
         if key != "rate_count" && !given.contains_key(key) {
             text += &format!("{}\"{key}\":{value}", std::mem::replace(&mut comma, ","));
         }
@@ -176,19 +247,31 @@ fn completed(body: &str, tariff: &Tariff) -> Result<String, Problem> {
 /// The given keys, and the old rates with the given ones replaced, added or removed.
 fn amended(old: &Tariff, given: Tariff, removes: bool) -> Tariff {
     if given.rates.is_empty() {
-        return Tariff { rates: old.rates.clone(), ..given };
+        return Tariff {
+            rates: old.rates.clone(),
+            ..given
+        };
     }
-    let kept = old.rates.counted().filter_map(|it| match given.rates.same(it) {
-        Some(new) => Some(new).filter(|_| !removes),
-        None => Some(it),
-    });
-    let added = given.rates.iter().filter(|it| !removes && old.rates.same(it).is_none());
+    let kept = old
+        .rates
+        .counted()
+        .filter_map(|it| match given.rates.same(it) {
+            Some(new) => Some(new).filter(|_| !removes),
+            None => Some(it),
+        });
+    let added = given
+        .rates
+        .iter()
+        .filter(|it| !removes && old.rates.same(it).is_none());
     let rates = kept.chain(added).cloned().collect();
     Tariff { rates, ..given }
 }
 
 fn find(all: &Resources, name: &str) -> Result<Tariff, Problem> {
-    all.tariffs.get(name).map(|it| Tariff::clone(it)).ok_or_else(|| unknown(name))
+    all.tariffs
+        .get(name)
+        .map(|it| Tariff::clone(it))
+        .ok_or_else(|| unknown(name))
 }
 
 fn unknown(name: &str) -> Problem {

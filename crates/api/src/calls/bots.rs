@@ -46,16 +46,26 @@ pub(crate) async fn stream_key(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
 ) -> Result<Json<StreamKey>, Problem> {
-    match node.cluster().read(|state| state.resources().trunks.get(name.as_str()).cloned()) {
-        Some(trunk) if caller.sees(trunk.tenant.as_ref()) => {
-            Ok(Json(StreamKey { key: node.stream_key(&trunk) }))
-        }
-        _ => Err(Problem::not_found(format!("there is no trunk {}", trunk::clipped(&name)))),
+    match node
+        .cluster()
+        .read(|state| state.resources().trunks.get(name.as_str()).cloned())
+    {
+        Some(trunk) if caller.sees(trunk.tenant.as_ref()) => Ok(Json(StreamKey {
+            key: node.stream_key(&trunk),
+        })),
+        _ => Err(Problem::not_found(format!(
+            "there is no trunk {}",
+            trunk::clipped(&name)
+        ))),
     }
 }
 
 /// Admits a request that has a valid stream key. One without a stream key is judged like any other request to the API.
-pub(crate) async fn guard(State(gate): State<auth::Gate>, mut request: Request, next: Next) -> Response {
+pub(crate) async fn guard(
+    State(gate): State<auth::Gate>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let password = basic_password(request.headers()).unwrap_or_default();
     let Some(name) = Secret::trunk_in_stream_key(&password) else {
         let response = auth::guard(State(gate), request, next).await;
@@ -65,9 +75,14 @@ pub(crate) async fn guard(State(gate): State<auth::Gate>, mut request: Request, 
         return response;
     };
     let node = &gate.node;
-    match node.cluster().read(|state| state.resources().trunks.get(name).cloned()) {
+    match node
+        .cluster()
+        .read(|state| state.resources().trunks.get(name).cloned())
+    {
         Some(trunk) if is_same(password.as_bytes(), node.stream_key(&trunk).as_bytes()) => {
-            request.extensions_mut().insert(KeyOwner(trunk.name.clone()));
+            request
+                .extensions_mut()
+                .insert(KeyOwner(trunk.name.clone()));
             next.run(request).await
         }
         _ => Problem::unauthorized(WRONG_KEY).into_response(),
@@ -89,7 +104,9 @@ pub(crate) async fn hang_up(
     }
     let sid = resource.strip_suffix(".json").unwrap_or(&resource);
     let (live, owners) = node.cluster().read(|state| (state.live(), state.owners()));
-    let visible = caller.as_ref().map(|caller| VisibleCalls::of(&node, caller));
+    let visible = caller
+        .as_ref()
+        .map(|caller| VisibleCalls::of(&node, caller));
     let is_allowed = |call: &LiveCall<'_>| match (&owner, &visible) {
         // The key of a trunk's new tenant does not end the calls of the former one.
         (Some(Extension(KeyOwner(trunk))), _) => {
@@ -100,16 +117,30 @@ pub(crate) async fn hang_up(
         (None, None) => false,
     };
     let Some(call) = call_id(sid).and_then(|id| live.get(id)).filter(is_allowed) else {
-        let detail =
-            format!("there is no call {}: it has ended, or the key is another trunk's", trunk::clipped(sid));
+        let detail = format!(
+            "there is no call {}: it has ended, or the key is another trunk's",
+            trunk::clipped(sid)
+        );
         return Err(Problem::not_found(detail).with_twilio_code(TWILIO_NOT_FOUND));
     };
     end_unless_taken_over(&node, call.id()).await?;
     // With a stream key this is the ordinary end of a call, which would flood the audit log.
     if let Some((caller, visible)) = caller.zip(visible) {
-        caller.note(&node, "ended", "call", &call.id().to_string(), visible.acting_for(call).as_ref()).await;
+        caller
+            .note(
+                &node,
+                "ended",
+                "call",
+                &call.id().to_string(),
+                visible.acting_for(call).as_ref(),
+            )
+            .await;
     }
-    Ok(Json(CompletedCall { sid: sid.to_owned(), account_sid, status: "completed" }))
+    Ok(Json(CompletedCall {
+        sid: sid.to_owned(),
+        account_sid,
+        status: "completed",
+    }))
 }
 
 /// Repeats the order until the call has ended, but never to a successor of its node. A bot may hang up only because
@@ -137,7 +168,9 @@ async fn end_unless_taken_over(node: &NodeHandle, id: CallId) -> Result<(), Prob
         }
         tokio::time::sleep(TURN).await;
     }
-    Err(Problem::unavailable("the node that carries the call can't be reached; try again in a moment"))
+    Err(Problem::unavailable(
+        "the node that carries the call can't be reached; try again in a moment",
+    ))
 }
 
 /// Whether a trunk is a party of the call, or its flow has the call.
@@ -159,7 +192,11 @@ fn call_id(sid: &str) -> Option<CallId> {
 
 /// The password of Basic authentication (RFC 7617 §2).
 fn basic_password(headers: &HeaderMap) -> Option<String> {
-    let (scheme, encoded) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    let (scheme, encoded) = headers
+        .get(header::AUTHORIZATION)?
+        .to_str()
+        .ok()?
+        .split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("Basic") {
         return None;
     }
@@ -168,7 +205,6 @@ fn basic_password(headers: &HeaderMap) -> Option<String> {
     Some(password.to_owned())
 }
 
-const WRONG_KEY: &str =
-    "the password is not the current stream key of a trunk: get it from GET /v1/trunks/{name}/stream-key";
+const WRONG_KEY: &str = "the password is not the current stream key of a trunk: get it from GET /v1/trunks/{name}/stream-key";
 /// pipecat takes this code to mean that the call has already ended.
 const TWILIO_NOT_FOUND: u32 = 20_404;

@@ -73,7 +73,11 @@ pub(crate) enum Leg {
 
 impl From<Leg> for Side {
     fn from(leg: Leg) -> Side {
-        if matches!(leg, Leg::Caller) { Side::Ingress } else { Side::Egress }
+        if matches!(leg, Leg::Caller) {
+            Side::Ingress
+        } else {
+            Side::Egress
+        }
     }
 }
 
@@ -88,19 +92,31 @@ pub(crate) struct Ordered {
 }
 
 /// The parts of a request that every order needs. A tuple of extractors is an extractor.
-pub(crate) type Request = (State<NodeHandle>, Extension<Caller>, Path<String>, Extension<Idempotency>);
+pub(crate) type Request = (
+    State<NodeHandle>,
+    Extension<Caller>,
+    Path<String>,
+    Extension<Idempotency>,
+);
 
 pub(crate) async fn play(
     request: Request,
     JsonBody(Play { prompt, leg }): JsonBody<Play>,
 ) -> Result<Json<Ordered>, Problem> {
     if !trunk::is_prompt_name(&prompt) || prompt.len() > 255 {
-        return Err(Problem::field("prompt", "`prompt` is the name of a prompt, such as welcome.wav"));
+        return Err(Problem::field(
+            "prompt",
+            "`prompt` is the name of a prompt, such as welcome.wav",
+        ));
     }
     let (node, caller, id, _) = &request;
     let tenant = prompt_tenant(node, caller, VisibleCalls::of(node, caller).find(id)?);
     crate::resources::flows::check_prompt(node, tenant.as_ref(), &prompt).await?;
-    give(&request, Action::Play(leg.unwrap_or(Leg::Caller).into(), prompt)).await
+    give(
+        &request,
+        Action::Play(leg.unwrap_or(Leg::Caller).into(), prompt),
+    )
+    .await
 }
 
 /// The tenant whose prompts an order plays: the client's, else that of the first leg which has one.
@@ -108,7 +124,11 @@ fn prompt_tenant(node: &NodeHandle, caller: &Caller, call: LiveCall<'_>) -> Opti
     let resources = node.cluster().read(|state| state.resources().clone());
     let (from, to) = call.parties();
     let of_trunk = |party: &Party| resources.trunks.get(party.trunk()?)?.tenant.clone();
-    caller.tenant.clone().or_else(|| of_trunk(from)).or_else(|| of_trunk(to?))
+    caller
+        .tenant
+        .clone()
+        .or_else(|| of_trunk(from))
+        .or_else(|| of_trunk(to?))
 }
 
 pub(crate) async fn digits(
@@ -116,10 +136,19 @@ pub(crate) async fn digits(
     JsonBody(Digits { digits, leg }): JsonBody<Digits>,
 ) -> Result<Json<Ordered>, Problem> {
     let digits = digits.replace([' ', '-'], "").to_ascii_uppercase();
-    if !(1..=32).contains(&digits.len()) || !digits.chars().all(|it| "0123456789*#ABCD".contains(it)) {
-        return Err(Problem::field("digits", "`digits` has 1 to 32 of 0 to 9, *, # and A to D"));
+    if !(1..=32).contains(&digits.len())
+        || !digits.chars().all(|it| "0123456789*#ABCD".contains(it))
+    {
+        return Err(Problem::field(
+            "digits",
+            "`digits` has 1 to 32 of 0 to 9, *, # and A to D",
+        ));
     }
-    give(&request, Action::Digits(leg.unwrap_or(Leg::Callee).into(), digits)).await
+    give(
+        &request,
+        Action::Digits(leg.unwrap_or(Leg::Callee).into(), digits),
+    )
+    .await
 }
 
 pub(crate) async fn recording(
@@ -138,7 +167,11 @@ pub(crate) async fn recording(
         ("pause" | "resume", None) => Action::Pause(action == "pause"),
         (action, _) => {
             return Err(Problem::field(
-                if matches!(action, "start" | "pause" | "resume") { "format" } else { "action" },
+                if matches!(action, "start" | "pause" | "resume") {
+                    "format"
+                } else {
+                    "action"
+                },
                 "`action` is start, pause or resume; start may have the `format` wav or opus",
             ));
         }
@@ -156,7 +189,9 @@ pub(crate) async fn stream(
             let mut url = ServiceUrl::of_stream(url.trim_start_matches("stream:"))
                 .map_err(|it| Problem::field("url", format!("url: {it}")))?;
             url.is_restricted = caller.tenant.is_some();
-            if let Some(why) = reserved::private(node, url.host().as_ref()).filter(|_| url.is_restricted) {
+            if let Some(why) =
+                reserved::private(node, url.host().as_ref()).filter(|_| url.is_restricted)
+            {
                 return Err(Problem::forbidden(why));
             }
             Action::Listen(url, [track != "outbound", track != "inbound"])
@@ -187,7 +222,10 @@ pub(crate) async fn give(
     let call = visible.find_controlled(id)?;
     check_version(node)?;
     if call.answered_at().is_none() {
-        return Err(Problem::new(Code::CallNotAnswered, "the call is not answered yet"));
+        return Err(Problem::new(
+            Code::CallNotAnswered,
+            "the call is not answered yet",
+        ));
     }
     let order = Control {
         id: idempotency.order_id(node, caller, call, action.word()),
@@ -199,14 +237,29 @@ pub(crate) async fn give(
         _ => decide(node, call.id(), &order).await?,
     }
     let action = order.action.word();
-    let what = if action == "transfer" { "transferred" } else { action };
-    caller.note(node, what, "call", id, visible.acting_for(call).as_ref()).await;
-    Ok(Json(Ordered { id: id.to_string(), action: action.to_owned(), refusal: None }))
+    let what = if action == "transfer" {
+        "transferred"
+    } else {
+        action
+    };
+    caller
+        .note(node, what, "call", id, visible.acting_for(call).as_ref())
+        .await;
+    Ok(Json(Ordered {
+        id: id.to_string(),
+        action: action.to_owned(),
+        refusal: None,
+    }))
 }
 
 /// A call's decision about an order or about another with its Idempotency-Key, if it has made one.
 pub(crate) fn decision(record: &CallRecord, order: u64) -> Option<&DoneOrder> {
-    record.services.as_ref()?.orders.iter().find(|done| Fingerprint::is_same_key(done.id, order))
+    record
+        .services
+        .as_ref()?
+        .orders
+        .iter()
+        .find(|done| Fingerprint::is_same_key(done.id, order))
 }
 
 /// The response to an order, by that decision.
@@ -223,7 +276,9 @@ pub(crate) fn earlier_transfer(
     (node, caller, _, idempotency): &Request,
     call: LiveCall<'_>,
 ) -> Option<Result<(), Problem>> {
-    let LiveCall::Full(record) = call else { return None };
+    let LiveCall::Full(record) = call else {
+        return None;
+    };
     // An order without a key would get a random id.
     idempotency.key.as_ref()?;
     let id = idempotency.order_id(node, caller, call, "transfer");
@@ -231,7 +286,11 @@ pub(crate) fn earlier_transfer(
 }
 
 /// Repeats an order to one call until its decision is committed.
-pub(crate) async fn decide(node: &NodeHandle, call: CallId, order: &Control) -> Result<(), Problem> {
+pub(crate) async fn decide(
+    node: &NodeHandle,
+    call: CallId,
+    order: &Control,
+) -> Result<(), Problem> {
     for turn in 0..TURNS {
         let decided = node.cluster().read(|state| match state.live_call(call) {
             Some(LiveCall::Full(record)) => Ok(decision(record, order.id).cloned()),
@@ -265,20 +324,22 @@ pub(crate) fn target(
     let spec = TargetSpec::parse(&text)
         .map_err(|error| Problem::field(field, format!("{}: {error}", trunk::clipped(&text))))?;
     let resources = node.cluster().read(|state| state.resources().clone());
-    match caller
-        .tenant
-        .as_ref()
-        .and_then(|_| reserved::refused_target(node, &spec, trunk, &resources, &OwnAddresses::of(node)))
-    {
+    match caller.tenant.as_ref().and_then(|_| {
+        reserved::refused_target(node, &spec, trunk, &resources, &OwnAddresses::of(node))
+    }) {
         Some(why) => Err(Problem::forbidden(why).at(field)),
         None => Ok(spec),
     }
 }
 
 pub(super) fn check_version(node: &NodeHandle) -> Result<(), Problem> {
-    let is_known = node.cluster().read(|state| state.version().has_numbered_fields());
+    let is_known = node
+        .cluster()
+        .read(|state| state.version().has_numbered_fields());
     is_known.then_some(()).ok_or_else(|| {
-        Problem::upgrade_needed("a node runs an older program, which can't do this: upgrade all nodes first")
+        Problem::upgrade_needed(
+            "a node runs an older program, which can't do this: upgrade all nodes first",
+        )
     })
 }
 

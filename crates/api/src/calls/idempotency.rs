@@ -24,18 +24,27 @@ pub(crate) struct Idempotency {
 pub(crate) async fn read(request: Request, next: Next) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
     // It has been received within the route's limit.
-    let body: Bytes =
-        axum::body::to_bytes(body, usize::MAX).await.map_err(|error| Problem::internal(error.to_string()))?;
-    let key =
-        head.headers.get("idempotency-key").filter(|key| !key.is_empty()).map(|key| key.as_bytes().to_vec());
-    head.extensions.insert(Idempotency { key, body: fingerprint(&body) });
+    let body: Bytes = axum::body::to_bytes(body, usize::MAX)
+        .await
+        .map_err(|error| Problem::internal(error.to_string()))?;
+    let key = head
+        .headers
+        .get("idempotency-key")
+        .filter(|key| !key.is_empty())
+        .map(|key| key.as_bytes().to_vec());
+    head.extensions.insert(Idempotency {
+        key,
+        body: fingerprint(&body),
+    });
     Ok(next.run(Request::from_parts(head, Body::from(body))).await)
 }
 
 impl Idempotency {
     /// The fingerprint of the body, once every node understands one.
     pub(crate) fn fingerprint(&self, node: &NodeHandle) -> Option<Fingerprint> {
-        node.cluster().read(|state| state.version().has_fingerprints()).then_some(self.body)
+        node.cluster()
+            .read(|state| state.version().has_fingerprints())
+            .then_some(self.body)
     }
 
     /// The id of an order to a call. The same client, key, action and body give the same id. Each action has its own keys, since
@@ -47,19 +56,26 @@ impl Idempotency {
         call: LiveCall<'_>,
         action: &str,
     ) -> u64 {
-        let Some(key) = &self.key else { return u64::from_le_bytes(node.draw()) };
+        let Some(key) = &self.key else {
+            return u64::from_le_bytes(node.draw());
+        };
         // The id of release 0.4. The call may have decided the order before the upgrade.
         let plain = digest(&[key, caller.who.as_bytes(), action.as_bytes()]);
         let is_decided = match call {
-            LiveCall::Full(record) => {
-                record.services.iter().flat_map(|services| &services.orders).any(|done| done.id == plain)
-            }
+            LiveCall::Full(record) => record
+                .services
+                .iter()
+                .flat_map(|services| &services.orders)
+                .any(|done| done.id == plain),
             LiveCall::Summary(_) => false,
         };
         match self.fingerprint(node) {
-            Some(body) if !is_decided => {
-                body.within(digest(&[key, caller.who.as_bytes(), action.as_bytes(), b"body"]))
-            }
+            Some(body) if !is_decided => body.within(digest(&[
+                key,
+                caller.who.as_bytes(),
+                action.as_bytes(),
+                b"body",
+            ])),
             _ => plain,
         }
     }

@@ -95,7 +95,10 @@ pub(crate) async fn calls(
     let after = wanted.after.as_deref().map(|text| {
         let id = u64::from_str_radix(text, 16).map(CallId);
         id.map_err(|_| {
-            Problem::parameter("after", format!("after: `{}` is no id of a call", trunk::clipped(text)))
+            Problem::parameter(
+                "after",
+                format!("after: `{}` is no id of a call", trunk::clipped(text)),
+            )
         })
     });
     let after = after.transpose()?;
@@ -103,8 +106,11 @@ pub(crate) async fn calls(
     let (live, view) = (&visible.live, visible.view.as_ref());
     let is_wanted = |call: &LiveCall<'_>| {
         let is_of = |trunk: &str| trunk_of(*call, view).is_some_and(|name| name.as_str() == trunk);
-        let has =
-            |number: &str| numbers(*call, view).iter().any(|shown| cluster::is_same_number(shown, number));
+        let has = |number: &str| {
+            numbers(*call, view)
+                .iter()
+                .any(|shown| cluster::is_same_number(shown, number))
+        };
         visible.has(*call)
             && wanted.trunk.as_deref().is_none_or(is_of)
             && wanted.number.as_deref().is_none_or(has)
@@ -115,11 +121,21 @@ pub(crate) async fn calls(
         _ => live.iter().filter(is_wanted).count(),
     };
     // One more than a page shows whether another follows.
-    let mut page = live.page(after, limit.saturating_add(usize::from(after.is_some())), is_wanted);
+    let mut page = live.page(
+        after,
+        limit.saturating_add(usize::from(after.is_some())),
+        is_wanted,
+    );
     let is_more = page.len() > limit;
     page.truncate(limit);
-    let next = page.last().filter(|_| is_more).map(|call| call.id().to_string());
-    let items = page.into_iter().map(|found| call(&node, found, &visible.owners, view)).collect();
+    let next = page
+        .last()
+        .filter(|_| is_more)
+        .map(|call| call.id().to_string());
+    let items = page
+        .into_iter()
+        .map(|found| call(&node, found, &visible.owners, view))
+        .collect();
     Ok(Json(CallList { items, next, count }))
 }
 
@@ -141,7 +157,12 @@ pub(crate) async fn call_by_id(
     Path(id): Path<String>,
 ) -> Result<Json<Call>, Problem> {
     let visible = VisibleCalls::of(&node, &caller);
-    Ok(Json(call(&node, visible.find(&id)?, &visible.owners, visible.view.as_ref())))
+    Ok(Json(call(
+        &node,
+        visible.find(&id)?,
+        &visible.owners,
+        visible.view.as_ref(),
+    )))
 }
 
 /// DELETE /v1/calls/{id}. The order is repeated until the end is committed, since it can be lost with a link or a node.
@@ -152,15 +173,32 @@ pub(crate) async fn hang_up(
 ) -> Result<Json<HungUp>, Problem> {
     let visible = VisibleCalls::of(&node, &caller);
     let call = visible.find_controlled(&id)?;
-    let unreachable =
-        || Problem::unavailable("the node that carries the call can't be reached; try again in a moment");
+    let unreachable = || {
+        Problem::unavailable(
+            "the node that carries the call can't be reached; try again in a moment",
+        )
+    };
     if !node.hang_up(call.id()) {
         return Err(unreachable());
     }
-    caller.note(&node, "ended", "call", &id, visible.acting_for(call).as_ref()).await;
+    caller
+        .note(
+            &node,
+            "ended",
+            "call",
+            &id,
+            visible.acting_for(call).as_ref(),
+        )
+        .await;
     for turn in 1..=TURNS {
-        if node.cluster().read(|state| state.live_call(call.id()).is_none()) {
-            return Ok(Json(HungUp { id, state: "ending" }));
+        if node
+            .cluster()
+            .read(|state| state.live_call(call.id()).is_none())
+        {
+            return Ok(Json(HungUp {
+                id,
+                state: "ending",
+            }));
         }
         if turn % REPEAT == 0 {
             node.hang_up(call.id());
@@ -172,7 +210,11 @@ pub(crate) async fn hang_up(
 
 /// A call's state: `answered` or `ringing`.
 pub(crate) fn state_of(call: LiveCall<'_>) -> &'static str {
-    if call.answered_at().is_some() { "answered" } else { "ringing" }
+    if call.answered_at().is_some() {
+        "answered"
+    } else {
+        "ringing"
+    }
 }
 
 /// The caller's number and the called one, as a tenant or the provider is shown them.
@@ -200,9 +242,16 @@ fn recording(call: LiveCall<'_>, view: Option<&TenantView>) -> Option<&'static s
     };
     let pauses = match view {
         Some(view) => view.recordings(services, view.part_in(call)?),
-        None => services.recordings().map(|(_, tenant)| services.is_paused_for(tenant.as_ref())).collect(),
+        None => services
+            .recordings()
+            .map(|(_, tenant)| services.is_paused_for(tenant.as_ref()))
+            .collect(),
     };
-    (!pauses.is_empty()).then_some(if pauses.contains(&false) { "on" } else { "paused" })
+    (!pauses.is_empty()).then_some(if pauses.contains(&false) {
+        "on"
+    } else {
+        "paused"
+    })
 }
 
 /// A call as a tenant is shown it, or the provider.
@@ -213,29 +262,43 @@ pub(crate) fn call(
     view: Option<&TenantView>,
 ) -> Call {
     let is_called = view.is_some_and(|view| view.part_in(call) != Some(Part::Owner));
-    let tenant = view.map(|view| view.id().clone()).or_else(|| owners.of_call(call));
+    let tenant = view
+        .map(|view| view.id().clone())
+        .or_else(|| owners.of_call(call));
     let is_shown = |gateway: &str| view.is_none_or(|view| view.has_gateway(gateway));
     let ((party, callee), [from, to]) = (call.parties(), numbers(call, view).map(str::to_owned));
-    let gateway = [Some(party), callee].into_iter().flatten().find_map(|party| match party {
-        Party::Gateway { name } => Some(name),
-        Party::Trunk { .. } => None,
-    });
+    let gateway = [Some(party), callee]
+        .into_iter()
+        .flatten()
+        .find_map(|party| match party {
+            Party::Gateway { name } => Some(name),
+            Party::Trunk { .. } => None,
+        });
     let account = match party {
         Party::Trunk { account, .. } if !is_called => *account,
         _ => None,
     };
     let (holder, home) = node.cluster().read(|state| {
         let home = state.home(call.home());
-        (home.and_then(|home| Some(home.holder?.0)), home.map(|home| home.name.to_string()))
+        (
+            home.and_then(|home| Some(home.holder?.0)),
+            home.map(|home| home.name.to_string()),
+        )
     });
-    let slot =
-        |slot: &trunk::Slot| SlotHeld { scope: slot.scope.kind(), name: slot.scope.name().to_string() };
+    let slot = |slot: &trunk::Slot| SlotHeld {
+        scope: slot.scope.kind(),
+        name: slot.scope.name().to_string(),
+    };
     Call {
         id: call.id().to_string(),
         trunk: trunk_of(call, view).map(ToString::to_string),
         tenant: tenant.as_ref().map(|id| id.name().to_string()),
         tenant_id: tenant.as_ref().map(ToString::to_string),
-        direction: if is_called { trunk::Direction::In.word() } else { call.direction().word() },
+        direction: if is_called {
+            trunk::Direction::In.word()
+        } else {
+            call.direction().word()
+        },
         state: state_of(call),
         from,
         to,
@@ -250,7 +313,9 @@ pub(crate) fn call(
             .slots()
             .iter()
             .filter(|slot| match &slot.scope {
-                trunk::Scope::Trunk(name) => view.is_none_or(|view| view.has_trunk(call.id(), name)),
+                trunk::Scope::Trunk(name) => {
+                    view.is_none_or(|view| view.has_trunk(call.id(), name))
+                }
                 trunk::Scope::Gateway(name) => is_shown(name),
                 trunk::Scope::PaidLegs(_) => false,
             })
@@ -300,9 +365,11 @@ pub(crate) async fn home_by_name(
     Path(name): Path<String>,
 ) -> Result<Json<HomeRow>, Problem> {
     let found = all_homes(&node).into_iter().find(|home| home.name == name);
-    found
-        .map(Json)
-        .ok_or_else(|| Problem::not_found(format!("no home is called {name}; `banyan get homes` lists them")))
+    found.map(Json).ok_or_else(|| {
+        Problem::not_found(format!(
+            "no home is called {name}; `banyan get homes` lists them"
+        ))
+    })
 }
 
 fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
@@ -316,15 +383,21 @@ fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
         };
         let row = |(id, home): (HomeId, &cluster::state::Home)| {
             let floating = home.floating();
-            let is_of_home = |ip: IpAddr| floating.map_or_else(|| !floats(ip), |spec| spec.address == ip);
+            let is_of_home =
+                |ip: IpAddr| floating.map_or_else(|| !floats(ip), |spec| spec.address == ip);
             let addresses = (home.holder == Some(own)).then(|| {
                 let mine = listening.iter().filter(|(_, at)| is_of_home(at.ip()));
-                mine.map(|(transport, at)| format!("{transport}://{at}")).collect::<Vec<_>>()
+                mine.map(|(transport, at)| format!("{transport}://{at}"))
+                    .collect::<Vec<_>>()
             });
             let (hook, hooks_elsewhere) = hooks.rows(home.name.as_str(), home.holder);
             HomeRow {
                 name: home.name.to_string(),
-                kind: if floating.is_some() { "floating" } else { "fixed" },
+                kind: if floating.is_some() {
+                    "floating"
+                } else {
+                    "fixed"
+                },
                 address: floating.map(|spec| spec.address.to_string()),
                 holder: home.holder.map(|holder| holder.0),
                 epoch: home.epoch.0,

@@ -32,7 +32,9 @@ pub(crate) async fn order(
     if order.tenant.is_none() {
         tenants.extend(recorded_for(call));
     }
-    let has_one_pause = !node.cluster().read(|state| state.version().separates_tenants());
+    let has_one_pause = !node
+        .cluster()
+        .read(|state| state.version().separates_tenants());
     let pending = |done: &BTreeSet<CallId>| {
         let live = node.cluster().read(cluster::State::live);
         let mut calls = conversation(&live, call.id());
@@ -56,7 +58,10 @@ pub(crate) async fn order(
     // A transfer may link a further call meanwhile.
     while let Some(linked) = pending(&done)?.pop() {
         let result = decide(node, linked, order).await;
-        if node.cluster().read(|state| state.live_call(linked).is_some()) {
+        if node
+            .cluster()
+            .read(|state| state.live_call(linked).is_some())
+        {
             result?;
         }
         done.insert(linked);
@@ -67,14 +72,22 @@ pub(crate) async fn order(
 /// The calls of a conversation. The target of a transfer in progress commits its link first, and is found by a search.
 fn conversation(live: &LiveCalls, call: CallId) -> Vec<LiveCall<'_>> {
     let linked = live.linked([call]);
-    let is_dialling = |record: &&CallRecord| record.transfers.as_ref().is_some_and(|it| it.is_dialling());
-    let dialling: Vec<CallId> =
-        linked.iter().copied().filter_map(record_of).filter(is_dialling).map(|it| it.id).collect();
+    let is_dialling =
+        |record: &&CallRecord| record.transfers.as_ref().is_some_and(|it| it.is_dialling());
+    let dialling: Vec<CallId> = linked
+        .iter()
+        .copied()
+        .filter_map(record_of)
+        .filter(is_dialling)
+        .map(|it| it.id)
+        .collect();
     if dialling.is_empty() {
         return linked;
     }
-    let targets =
-        live.iter().filter_map(record_of).filter(|it| it.linked_calls().any(|id| dialling.contains(&id)));
+    let targets = live
+        .iter()
+        .filter_map(record_of)
+        .filter(|it| it.linked_calls().any(|id| dialling.contains(&id)));
     live.linked(targets.map(|it| it.id).chain([call]))
 }
 
@@ -84,9 +97,15 @@ fn changes_other_tenant(call: LiveCall<'_>, is_paused: bool) -> bool {
 }
 
 fn recorded_for(call: LiveCall<'_>) -> BTreeSet<Option<Name>> {
-    let Some(record) = record_of(call) else { return BTreeSet::from([call.tenant().cloned()]) };
+    let Some(record) = record_of(call) else {
+        return BTreeSet::from([call.tenant().cloned()]);
+    };
     // A resume must also reach a call that is paused for a tenant without a recording there.
-    record.recorded_for().into_iter().chain(record.paused_tenants()).collect()
+    record
+        .recorded_for()
+        .into_iter()
+        .chain(record.paused_tenants())
+        .collect()
 }
 
 /// Whether the call's media passes through the relay.

@@ -49,25 +49,43 @@ pub(crate) async fn place(
             )
         })?
         .into_owned();
-    let trunk = resources.trunks.get(wanted.trunk.as_str()).filter(|it| caller.sees(it.tenant.as_ref()));
-    let trunk = trunk
-        .ok_or_else(|| Problem::not_found(format!("there is no trunk {}", trunk::clipped(&wanted.trunk))))?;
+    let trunk = resources
+        .trunks
+        .get(wanted.trunk.as_str())
+        .filter(|it| caller.sees(it.tenant.as_ref()));
+    let trunk = trunk.ok_or_else(|| {
+        Problem::not_found(format!(
+            "there is no trunk {}",
+            trunk::clipped(&wanted.trunk)
+        ))
+    })?;
     check_version(&node)?;
-    let (party, is_restricted) =
-        (Party::Trunk { name: trunk.name.clone(), account: None }, caller.tenant.is_some());
+    let (party, is_restricted) = (
+        Party::Trunk {
+            name: trunk.name.clone(),
+            account: None,
+        },
+        caller.tenant.is_some(),
+    );
     let targets = [
         target(&node, &caller, trunk, "from", &wanted.from)?,
         target(&node, &caller, trunk, "to", &wanted.to)?,
     ];
     for (spec, is_first) in targets.iter().zip([true, false]) {
         // Registrations decide when the call is made.
-        let plan = Chosen { spec, is_restricted }.plan(
+        let plan = Chosen {
+            spec,
+            is_restricted,
+        }
+        .plan(
             &resources,
             &party,
             Routing::new(0, &trunk::NoBindings, node.wall()),
         );
         match plan {
-            Ok(plan) if plan.emergency => return Err(Problem::conflict("the API places no emergency calls")),
+            Ok(plan) if plan.emergency => {
+                return Err(Problem::conflict("the API places no emergency calls"));
+            }
             _ if is_first && (spec.is_service() || matches!(spec.plain(), TargetSpec::Flow(_))) => {
                 return Err(Problem::field(
                     "from",
@@ -75,10 +93,17 @@ pub(crate) async fn place(
                 ));
             }
             Ok(_) | Err(trunk::Reject::NoTarget { .. }) => {}
-            Err(why) => return Err(Problem::conflict(format!("{} can't call {spec}: {why}", trunk.name))),
+            Err(why) => {
+                return Err(Problem::conflict(format!(
+                    "{} can't call {spec}: {why}",
+                    trunk.name
+                )));
+            }
         }
     }
-    let caller_id = wanted.caller_id.unwrap_or_else(|| resources.default_caller_id(trunk).into_owned());
+    let caller_id = wanted
+        .caller_id
+        .unwrap_or_else(|| resources.default_caller_id(trunk).into_owned());
     // The keys of a trunk's former tenant are not its successor's.
     let key = match resources.lookup_key_owner(trunk) {
         Some(owner) => format!("{owner} {key}"),
@@ -100,8 +125,20 @@ pub(crate) async fn place(
         }
         Placement::OtherRequest => return Err(idempotency::reused()),
     };
-    caller.note(&node, "placed", "call", &id.to_string(), trunk.tenant.as_ref()).await;
-    Ok(Json(Ordered { id: id.to_string(), action: "place".to_owned(), refusal: None }))
+    caller
+        .note(
+            &node,
+            "placed",
+            "call",
+            &id.to_string(),
+            trunk.tenant.as_ref(),
+        )
+        .await;
+    Ok(Json(Ordered {
+        id: id.to_string(),
+        action: "place".to_owned(),
+        refusal: None,
+    }))
 }
 
 /// Repeats the INVITE until its admission is decided.
@@ -111,14 +148,18 @@ async fn decide(node: &NodeHandle, placing: &Placing) -> Result<Placement, Probl
         if turn % REPEAT == 0 {
             key = node.place(placing).or(key);
         }
-        if let Some(placement) = key.and_then(|key| node.cluster().read(|state| state.placement(&key))) {
+        if let Some(placement) =
+            key.and_then(|key| node.cluster().read(|state| state.placement(&key)))
+        {
             return Ok(placement);
         }
         tokio::time::sleep(TURN).await;
     }
     if !node.is_ready() {
-        let detail =
-            format!("{UNDECIDED}, to another node. This one takes no calls: {}", node.why_not_ready());
+        let detail = format!(
+            "{UNDECIDED}, to another node. This one takes no calls: {}",
+            node.why_not_ready()
+        );
         return Err(Problem::new(Code::Undecided, detail));
     }
     Err(Problem::new(Code::Undecided, UNDECIDED))
@@ -132,22 +173,37 @@ async fn check_attempted(
     caller: &Caller,
     id: CallId,
 ) -> Result<(), Problem> {
-    let found =
-        cdrs::by_id(State(node.clone()), Extension(turns), Extension(caller.clone()), Path(id.to_string()))
-            .await;
+    let found = cdrs::by_id(
+        State(node.clone()),
+        Extension(turns),
+        Extension(caller.clone()),
+        Path(id.to_string()),
+    )
+    .await;
     let record = match found {
         Ok(Json(record)) => record,
         Err(problem) if problem.is_not_found() => {
-            let detail =
-                format!("this node has no record of the call {id}; send the request again, to another node");
+            let detail = format!(
+                "this node has no record of the call {id}; send the request again, to another node"
+            );
             return Err(Problem::new(Code::Undecided, detail));
         }
         Err(problem) => return Err(problem),
     };
-    if record["attempts"].as_array().is_some_and(|attempts| !attempts.is_empty()) {
+    if record["attempts"]
+        .as_array()
+        .is_some_and(|attempts| !attempts.is_empty())
+    {
         return Ok(());
     }
-    let reason = record["reason"].as_str().unwrap_or("it was refused or not answered");
-    let detail = format!("the call was not placed: {reason}. To try again, send a new Idempotency-Key");
-    Err(Problem::refused_call(detail, id, record["sip_status"].as_u64()))
+    let reason = record["reason"]
+        .as_str()
+        .unwrap_or("it was refused or not answered");
+    let detail =
+        format!("the call was not placed: {reason}. To try again, send a new Idempotency-Key");
+    Err(Problem::refused_call(
+        detail,
+        id,
+        record["sip_status"].as_u64(),
+    ))
 }

@@ -101,7 +101,9 @@ pub(crate) struct QueueSums {
 
 impl QueueSums {
     fn new(figures: &QueueFigures, within_ms: u64) -> QueueSums {
-        let answered_in_time = figures.answered_within(within_ms).expect("the threshold has been checked");
+        let answered_in_time = figures
+            .answered_within(within_ms)
+            .expect("the threshold has been checked");
         QueueSums {
             offered: figures.offered(),
             answered: figures.visits(QueueOutcome::Answered),
@@ -109,7 +111,8 @@ impl QueueSums {
             overflowed: figures.visits(QueueOutcome::Overflowed),
             ended: figures.visits(QueueOutcome::Ended),
             answered_in_time,
-            service_level: (1_000.0 * answered_in_time as f64 / figures.offered().max(1) as f64).round()
+            service_level: (1_000.0 * answered_in_time as f64 / figures.offered().max(1) as f64)
+                .round()
                 / 10.0,
             mean_wait_ms: figures.mean_wait_ms(QueueOutcome::Answered),
             mean_abandon_ms: figures.mean_wait_ms(QueueOutcome::Abandoned),
@@ -135,7 +138,9 @@ pub(crate) async fn report(
         if !is_visible || !query.includes(&interval.queue) {
             continue;
         }
-        let sums = queues.entry((&interval.queue, interval.tenant.as_ref())).or_default();
+        let sums = queues
+            .entry((&interval.queue, interval.tenant.as_ref()))
+            .or_default();
         sums.total.add(figures);
         if let Some(interval_ms) = interval_ms {
             let start = WallTime(interval.start.0 - (interval.start.0 - since.0) % interval_ms);
@@ -171,8 +176,13 @@ struct Sums {
 
 impl QueueReportQuery {
     fn includes(&self, queue: &QueueId) -> bool {
-        self.trunk.as_deref().is_none_or(|trunk| queue.trunk.as_str() == trunk)
-            && self.flow.as_deref().is_none_or(|flow| queue.flow.as_str() == flow)
+        self.trunk
+            .as_deref()
+            .is_none_or(|trunk| queue.trunk.as_str() == trunk)
+            && self
+                .flow
+                .as_deref()
+                .is_none_or(|flow| queue.flow.as_str() == flow)
     }
 
     /// The period, widened to whole intervals.
@@ -180,8 +190,10 @@ impl QueueReportQuery {
         let read = |name: &str, text: &str| {
             time::read_past(text, now).ok_or_else(|| {
                 let text = trunk::clipped(text);
-                let message =
-                    format!("{name}: `{text}` is not {}, or a time span back from now as 8h", time::LOOKS);
+                let message = format!(
+                    "{name}: `{text}` is not {}, or a time span back from now as 8h",
+                    time::LOOKS
+                );
                 Problem::parameter(name, message)
             })
         };
@@ -194,17 +206,28 @@ impl QueueReportQuery {
             None => WallTime(until.0 - DAY_MS),
         };
         if since > until {
-            return Err(Problem::parameter("since", "since: the period ends before it begins"));
+            return Err(Problem::parameter(
+                "since",
+                "since: the period ends before it begins",
+            ));
         }
         let end = QueueHistory::interval_of(WallTime(until.0 + QueueHistory::INTERVAL_MS - 1));
         Ok((QueueHistory::interval_of(since), end))
     }
 
     fn within_ms(&self) -> Result<u64, Problem> {
-        let within_ms = self.within_s.unwrap_or(WITHIN_S_DEFAULT).saturating_mul(1_000);
+        let within_ms = self
+            .within_s
+            .unwrap_or(WITHIN_S_DEFAULT)
+            .saturating_mul(1_000);
         if !WAIT_BOUNDS_MS.contains(&within_ms) {
-            let known = WAIT_BOUNDS_MS.map(|bound| (bound / 1_000).to_string()).join(", ");
-            return Err(Problem::parameter("within_s", format!("within_s: choose one of {known}")));
+            let known = WAIT_BOUNDS_MS
+                .map(|bound| (bound / 1_000).to_string())
+                .join(", ");
+            return Err(Problem::parameter(
+                "within_s",
+                format!("within_s: choose one of {known}"),
+            ));
         }
         Ok(within_ms)
     }

@@ -49,8 +49,9 @@ pub(crate) async fn list(
     let visible = VisibleCalls::of(&node, &caller);
     let now = node.cluster().time();
     let mut queues = BTreeMap::new();
-    for (call, queued) in
-        callers.iter().filter(|(call, queued)| visible.has_trunk(*call, &queued.queue.trunk))
+    for (call, queued) in callers
+        .iter()
+        .filter(|(call, queued)| visible.has_trunk(*call, &queued.queue.trunk))
     {
         let queue = queues.entry(&queued.queue).or_insert_with(|| CallerQueue {
             flow: queued.queue.flow.to_string(),
@@ -66,7 +67,12 @@ pub(crate) async fn list(
         }
         queue.calls.push(call.to_string());
     }
-    Json(QueueList(queues.into_values().take(query.limit.unwrap_or(usize::MAX)).collect()))
+    Json(QueueList(
+        queues
+            .into_values()
+            .take(query.limit.unwrap_or(usize::MAX))
+            .collect(),
+    ))
 }
 
 /// The key with which Banyan-Signature of a trunk's look-ups is made.
@@ -80,9 +86,14 @@ pub(crate) async fn lookup_key(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
 ) -> Result<Json<LookupKey>, Problem> {
-    let trunk = node.cluster().read(|state| state.resources().trunks.get(name.as_str()).cloned());
+    let trunk = node
+        .cluster()
+        .read(|state| state.resources().trunks.get(name.as_str()).cloned());
     let trunk = trunk.filter(|it| caller.sees(it.tenant.as_ref()));
-    let trunk =
-        trunk.ok_or_else(|| Problem::not_found(format!("there is no trunk {}", trunk::clipped(&name))))?;
-    Ok(Json(LookupKey { key: node.lookup_key(&trunk) }))
+    let trunk = trunk.ok_or_else(|| {
+        Problem::not_found(format!("there is no trunk {}", trunk::clipped(&name)))
+    })?;
+    Ok(Json(LookupKey {
+        key: node.lookup_key(&trunk),
+    }))
 }

@@ -18,7 +18,10 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::delete("/v1/calls/{id}", Own(Operate), live::hang_up)
             .named("hang_up", "ends a call; 503 if it has not ended within 8 s"),
         Route::post("/v1/calls/{id}/transfer", Own(Operate), transfer::transfer)
-            .named("transfer_call", "transfers a call to a number, or joins it with another call")
+            .named(
+                "transfer_call",
+                "transfers a call to a number, or joins it with another call",
+            )
             .takes_idempotency_key(),
         Route::post("/v1/calls/{id}/play", Own(Operate), control::play)
             .named("play", "plays a prompt in a call")
@@ -27,7 +30,10 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("send_digits", "sends DTMF digits")
             .takes_idempotency_key(),
         Route::post("/v1/calls/{id}/recording", Own(Operate), control::recording)
-            .named("record", "starts, pauses or resumes the recording of a call")
+            .named(
+                "record",
+                "starts, pauses or resumes the recording of a call",
+            )
             .takes_idempotency_key(),
         Route::post("/v1/calls/{id}/stream", Own(Operate), control::stream)
             .named("stream", "starts or stops a listen-only stream")
@@ -38,21 +44,32 @@ pub(crate) fn routes() -> Vec<Route> {
             "get_queue_figures",
             "each queue's callers in a period, their waits and the service level",
         ),
-        Route::get("/v1/trunks/{name}/lookup-key", Own(Admin), queues::lookup_key)
-            .named("get_lookup_key", "the key that signs a trunk's look-ups"),
+        Route::get(
+            "/v1/trunks/{name}/lookup-key",
+            Own(Admin),
+            queues::lookup_key,
+        )
+        .named("get_lookup_key", "the key that signs a trunk's look-ups"),
         Route::get("/v1/trunks/{name}/stream-key", Own(Admin), bots::stream_key).named(
             "get_stream_key",
             "the key that signs a trunk's streams, and with which a bot ends its calls",
         ),
-        Route::post("/2010-04-01/Accounts/{account}/Calls/{call}.json", StreamKeyOr(Operate), bots::hang_up)
-            .named(
-                "complete_call",
-                "ends a call as Twilio does, also with the trunk's stream key in place of a token",
-            )
-            .takes(Content::Form(completion_form))
-            .ignores_unknown_parameters(),
+        Route::post(
+            "/2010-04-01/Accounts/{account}/Calls/{call}.json",
+            StreamKeyOr(Operate),
+            bots::hang_up,
+        )
+        .named(
+            "complete_call",
+            "ends a call as Twilio does, also with the trunk's stream key in place of a token",
+        )
+        .takes(Content::Form(completion_form))
+        .ignores_unknown_parameters(),
         Route::get("/v1/trace/{id}", Own(Read), trace::trace)
-            .named("get_trace", "what was said on the wire in a call, by its id, a SIP Call-ID or a number")
+            .named(
+                "get_trace",
+                "what was said on the wire in a call, by its id, a SIP Call-ID or a number",
+            )
             .gives(Content::json::<trace::Trace>()),
     ]
 }

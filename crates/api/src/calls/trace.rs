@@ -49,12 +49,18 @@ pub(crate) async fn trace(
         None | Some("json") => false,
         Some("pcapng") => true,
         Some(other) => {
-            return Err(Problem::parameter("format", format!("format: json or pcapng, not {other}")));
+            return Err(Problem::parameter(
+                "format",
+                format!("format: json or pcapng, not {other}"),
+            ));
         }
     };
     let with_sound = view.sound.unwrap_or_default();
     if with_sound && !is_capture {
-        return Err(Problem::parameter("sound", "sound is in captures alone: add format=pcapng"));
+        return Err(Problem::parameter(
+            "sound",
+            "sound is in captures alone: add format=pcapng",
+        ));
     }
     if with_sound {
         caller.may((Role::Admin, Reach::Own))?;
@@ -85,15 +91,28 @@ pub(crate) async fn trace(
         if packets.is_empty() {
             return Err(Problem::not_found(silence(&id, &sound)));
         }
-        tracing::info!(call = id, packets = packets.len(), "somebody has asked for the sound of a call");
-        caller.note(&node, "heard", "call", &id, caller.tenant.as_ref()).await;
+        tracing::info!(
+            call = id,
+            packets = packets.len(),
+            "somebody has asked for the sound of a call"
+        );
+        caller
+            .note(&node, "heard", "call", &id, caller.tenant.as_ref())
+            .await;
         capture(&node, &all, &packets)
     } else {
         capture(&node, &all, &[])
     };
     let kind = HeaderValue::from_static("application/x-pcapng");
     let name = HeaderValue::from_static("attachment; filename=\"trace.pcapng\"");
-    Ok(([(header::CONTENT_TYPE, kind), (header::CONTENT_DISPOSITION, name)], file).into_response())
+    Ok((
+        [
+            (header::CONTENT_TYPE, kind),
+            (header::CONTENT_DISPOSITION, name),
+        ],
+        file,
+    )
+        .into_response())
 }
 
 /// All that nodes have kept, except for internal messages: those only lead the search to the other call of a transfer.
@@ -105,7 +124,11 @@ fn said(trace_replies: &BTreeMap<NodeId, TraceReply>) -> Vec<TracedMessage<'_>> 
                 found
                     .messages()
                     .filter(|(head, _)| head.remote != call::Flow::INTERNAL)
-                    .map(|(head, message)| TracedMessage { node: *node, head, message }),
+                    .map(|(head, message)| TracedMessage {
+                        node: *node,
+                        head,
+                        message,
+                    }),
             );
         }
     }
@@ -123,20 +146,30 @@ async fn keep_own(
     let mut dialogs: BTreeMap<String, BTreeSet<CallId>> = BTreeMap::new();
     for line in &lines {
         let named = line.call.into_iter().chain(line.leg.map(|(call, _)| call));
-        dialogs.entry(line.call_id.clone()).or_default().extend(named.map(CallId::original));
+        dialogs
+            .entry(line.call_id.clone())
+            .or_default()
+            .extend(named.map(CallId::original));
     }
     let calls: BTreeSet<CallId> = dialogs.values().flatten().copied().collect();
     // While a call is set up, only its record knows both legs.
     node.cluster().read(|state| {
         for call in calls.iter().filter_map(|call| state.live_call(*call)) {
-            dialogs.entry(call.call_id().to_owned()).or_default().insert(call.id());
+            dialogs
+                .entry(call.call_id().to_owned())
+                .or_default()
+                .insert(call.id());
         }
     });
     let (view, reader) = (view.clone(), node.clone());
     // Ended calls are looked up in the CDR files.
     let own = crate::http::blocking::run(move || {
         let legs = |call| Some((call, OwnLegs::of(&view, &reader, call)?));
-        calls.into_iter().take(CALLS_MAX).filter_map(legs).collect::<BTreeMap<CallId, OwnLegs>>()
+        calls
+            .into_iter()
+            .take(CALLS_MAX)
+            .filter_map(legs)
+            .collect::<BTreeMap<CallId, OwnLegs>>()
     });
     let own = own.await.unwrap_or_default();
     let mut opened: BTreeSet<(&str, Vec<u8>)> = BTreeSet::new();
@@ -153,13 +186,17 @@ async fn keep_own(
         Some(OwnLegs::All) => true,
         Some(OwnLegs::Some { caller, tags }) => {
             caller.as_deref() == Some(call_id)
-                || tags.iter().any(|tag| opened.contains(&(call_id, tag.to_vec())))
+                || tags
+                    .iter()
+                    .any(|tag| opened.contains(&(call_id, tag.to_vec())))
         }
         None => false,
     };
     let mut lines = lines.iter();
     all.retain(|_| {
-        let Some(line) = lines.next() else { return false };
+        let Some(line) = lines.next() else {
+            return false;
+        };
         let calls = dialogs.get(&line.call_id);
         calls.is_some_and(|calls| {
             !calls.is_empty() && calls.iter().all(|call| is_own_leg(call, &line.call_id))
@@ -177,9 +214,13 @@ fn audible(messages: &[TracedMessage<'_>], received: &BTreeSet<CallId>) -> (BTre
     let (mut calls, mut since_us) = (BTreeSet::new(), 0);
     for said in messages {
         let line = Line::of(said.message);
-        let Some(call) = line.call.map(CallId::original) else { continue };
-        let is_answer =
-            line.method == "INVITE" && line.status.is_some_and(|(status, _)| (200..300).contains(&status));
+        let Some(call) = line.call.map(CallId::original) else {
+            continue;
+        };
+        let is_answer = line.method == "INVITE"
+            && line
+                .status
+                .is_some_and(|(status, _)| (200..300).contains(&status));
         if !received.contains(&call) {
             calls.insert(call);
         } else if is_answer && calls.insert(call) {
@@ -192,7 +233,10 @@ fn audible(messages: &[TracedMessage<'_>], received: &BTreeSet<CallId>) -> (BTre
 /// Removes the source of the packets that came to a port which none of these messages of ours has offered.
 fn hide_far_sources(messages: &[TracedMessage<'_>], packets: &mut [TracedMessage<'_>]) {
     let mut offered = BTreeSet::new();
-    for said in messages.iter().filter(|said| said.head.way == MessageDirection::Out) {
+    for said in messages
+        .iter()
+        .filter(|said| said.head.way == MessageDirection::Out)
+    {
         let text = String::from_utf8_lossy(said.message);
         let media = text.lines().filter_map(|line| line.strip_prefix("m="));
         offered.extend(media.filter_map(|line| line.split(' ').nth(1)?.parse::<u16>().ok()));
@@ -200,8 +244,11 @@ fn hide_far_sources(messages: &[TracedMessage<'_>], packets: &mut [TracedMessage
     for packet in packets {
         // RTCP has the odd port above that of RTP.
         if !offered.contains(&(packet.head.local.port() & !1)) {
-            let nowhere =
-                if packet.head.remote.is_ipv4() { IpAddr::from([0; 4]) } else { IpAddr::from([0u16; 8]) };
+            let nowhere = if packet.head.remote.is_ipv4() {
+                IpAddr::from([0; 4])
+            } else {
+                IpAddr::from([0u16; 8])
+            };
             packet.head.remote.set_ip(nowhere);
         }
     }
@@ -225,30 +272,46 @@ fn keep_own_legs(node: &NodeHandle, view: &TenantView, id: &str, all: &mut Vec<T
         .map(|(_, line)| line.call_id.as_str())
         .collect();
     let call_of = |line: &Line| {
-        legs.get(&line.call_id).filter(|_| !hidden.contains(line.call_id.as_str())).map(|leg| &leg.call)
+        legs.get(&line.call_id)
+            .filter(|_| !hidden.contains(line.call_id.as_str()))
+            .map(|leg| &leg.call)
     };
     let is_asked = |line: &&Line| {
         let is_named = line.call_id == id || call_of(line).is_some_and(|call| call == id);
-        is_named || [&line.from, &line.to].iter().any(|it| cluster::is_same_number(it, id))
+        is_named
+            || [&line.from, &line.to]
+                .iter()
+                .any(|it| cluster::is_same_number(it, id))
     };
     let is_id = |line: &Line| {
         line.call_id == id
-            || line
-                .call
-                .is_some_and(|call| CallId::from_hex(id.as_bytes()).is_some_and(|it| it.original() == call))
+            || line.call.is_some_and(|call| {
+                CallId::from_hex(id.as_bytes()).is_some_and(|it| it.original() == call)
+            })
     };
     let by_id = lines.iter().any(is_id);
-    let asked: BTreeSet<&String> =
-        lines.iter().filter(|line| by_id || is_asked(line)).filter_map(call_of).collect();
+    let asked: BTreeSet<&String> = lines
+        .iter()
+        .filter(|line| by_id || is_asked(line))
+        .filter_map(call_of)
+        .collect();
     let mut lines = lines.iter();
-    all.retain(|_| lines.next().and_then(call_of).is_some_and(|call| asked.contains(call)));
+    all.retain(|_| {
+        lines
+            .next()
+            .and_then(call_of)
+            .is_some_and(|call| asked.contains(call))
+    });
 }
 
 /// Whether a message of ours has a withheld number. Only carriers are sent that, wherever a redirect has led.
 fn has_withheld_number(message: &[u8]) -> bool {
-    let Ok(message) = sip::Message::parse(message, sip::Framing::Datagram) else { return false };
+    let Ok(message) = sip::Message::parse(message, sip::Framing::Datagram) else {
+        return false;
+    };
     let names = [sip::Name::PAssertedIdentity, sip::Name::RemotePartyId];
-    message.get(sip::Name::Privacy).is_some() && names.iter().any(|name| message.get(*name).is_some())
+    message.get(sip::Name::Privacy).is_some()
+        && names.iter().any(|name| message.get(*name).is_some())
 }
 
 /// A capture of the SIP messages, with the audio if there is any.
@@ -262,7 +325,9 @@ fn capture(node: &NodeHandle, all: &[TracedMessage<'_>], sound: &[TracedMessage<
         .iter()
         .filter(|said| said.head.way != MessageDirection::Unsent)
         .map(|said| (said, !sound.is_empty()));
-    let mut packets: Vec<_> = messages.chain(sound.iter().map(|said| (said, false))).collect();
+    let mut packets: Vec<_> = messages
+        .chain(sound.iter().map(|said| (said, false)))
+        .collect();
     packets.sort_by_key(|(said, _)| said.head.at_us);
     for (said, is_beside_sound) in packets {
         let clear = is_beside_sound.then(|| in_clear(said.message)).flatten();
@@ -274,8 +339,13 @@ fn capture(node: &NodeHandle, all: &[TracedMessage<'_>], sound: &[TracedMessage<
 
 /// Explains why there is no audio, and what to do about it.
 fn silence(id: &str, sound: &BTreeMap<NodeId, TraceReply>) -> String {
-    if sound.values().any(|trace_reply| matches!(trace_reply, TraceReply::Kept(..))) {
-        return format!("no sound of the call {id} is kept: it had none, or later calls needed the room");
+    if sound
+        .values()
+        .any(|trace_reply| matches!(trace_reply, TraceReply::Kept(..)))
+    {
+        return format!(
+            "no sound of the call {id} is kept: it had none, or later calls needed the room"
+        );
     }
     "no node keeps the sound of calls: set `sound_bytes` in [trace] of the node files, before the call"
         .to_owned()
@@ -286,13 +356,20 @@ fn nothing(id: &str, trace_replies: &BTreeMap<NodeId, TraceReply>) -> String {
     if trace_replies.values().all(|it| *it == TraceReply::Off) {
         return "no node keeps SIP messages: set `bytes` in [trace] of the node files".to_owned();
     }
-    let each = trace_replies.iter().map(|(node, trace_reply)| match trace_reply {
-        TraceReply::Kept(_, Some(since)) => format!("node {node} keeps messages since {}", time(*since)),
-        TraceReply::Kept(_, None) => format!("node {node} has seen no call yet"),
-        TraceReply::Off => format!("node {node} keeps none ([trace] bytes = 0)"),
-        TraceReply::Silent => format!("node {node} does not answer"),
-    });
-    format!("no message of a call {id} is kept: {}", each.collect::<Vec<_>>().join(", "))
+    let each = trace_replies
+        .iter()
+        .map(|(node, trace_reply)| match trace_reply {
+            TraceReply::Kept(_, Some(since)) => {
+                format!("node {node} keeps messages since {}", time(*since))
+            }
+            TraceReply::Kept(_, None) => format!("node {node} has seen no call yet"),
+            TraceReply::Off => format!("node {node} keeps none ([trace] bytes = 0)"),
+            TraceReply::Silent => format!("node {node} does not answer"),
+        });
+    format!(
+        "no message of a call {id} is kept: {}",
+        each.collect::<Vec<_>>().join(", ")
+    )
 }
 
 /// The SIP trace of one or more calls.
@@ -367,12 +444,20 @@ fn document(
             at: time(said.head.at_us),
             after_us: said.head.at_us - began,
             node: said.node.0,
-            direction: if said.head.way == MessageDirection::In { "in" } else { "out" },
+            direction: if said.head.way == MessageDirection::In {
+                "in"
+            } else {
+                "out"
+            },
             sent: said.head.way != MessageDirection::Unsent,
             transport: said.head.transport.word(),
             source: source.to_string(),
             destination: destination.to_string(),
-            leg: if leg.is_some_and(|leg| leg.side == Side::Egress) { "egress" } else { "ingress" },
+            leg: if leg.is_some_and(|leg| leg.side == Side::Egress) {
+                "egress"
+            } else {
+                "ingress"
+            },
             call_id: line.call_id.clone(),
             method: line.method.clone(),
             status: line.status.as_ref().map(|(status, _)| *status),
@@ -389,9 +474,19 @@ fn document(
             TraceReply::Off => ("off", None, false),
             TraceReply::Silent => ("silent", None, false),
         };
-        TraceNode { node: id.0, name: name_of(node, *id), state, since, cut }
+        TraceNode {
+            node: id.0,
+            name: name_of(node, *id),
+            state,
+            since,
+            cut,
+        }
     });
-    Trace { calls: calls(node, all, &lines, &legs), nodes: nodes.collect(), messages: messages.collect() }
+    Trace {
+        calls: calls(node, all, &lines, &legs),
+        nodes: nodes.collect(),
+        messages: messages.collect(),
+    }
 }
 
 /// Each call in short.
@@ -403,7 +498,9 @@ fn calls(
 ) -> Vec<TraceCall> {
     let mut calls: Vec<TraceCall> = Vec::new();
     for (said, line) in all.iter().zip(lines) {
-        let Some(leg) = legs.get(&line.call_id) else { continue };
+        let Some(leg) = legs.get(&line.call_id) else {
+            continue;
+        };
         if !calls.iter().any(|call| call.id == leg.call) {
             let (source, _) = said.head.ends();
             calls.push(TraceCall {
@@ -416,11 +513,16 @@ fn calls(
                 reason: Some(unanswered(node, &said.head)),
             });
         }
-        let Some(call) = calls.iter_mut().find(|call| call.id == leg.call) else { continue };
+        let Some(call) = calls.iter_mut().find(|call| call.id == leg.call) else {
+            continue;
+        };
         if said.head.way == MessageDirection::Out && call.status.is_none() {
             call.reason = None;
         }
-        let told = line.status.as_ref().filter(|(status, _)| *status >= 200 && line.method == "INVITE");
+        let told = line
+            .status
+            .as_ref()
+            .filter(|(status, _)| *status >= 200 && line.method == "INVITE");
         if let Some((status, phrase)) = told.filter(|_| leg.side == Side::Ingress) {
             call.status = Some(*status);
             call.reason = Some(line.reason.as_ref().unwrap_or(phrase).clone());
@@ -439,7 +541,10 @@ fn unanswered(node: &NodeHandle, head: &Head) -> String {
             from.ip()
         );
     }
-    format!("not answered: no trunk and no gateway admits {} over {transport}", from.ip())
+    format!(
+        "not answered: no trunk and no gateway admits {} over {transport}",
+        from.ip()
+    )
 }
 
 /// The leg that a Call-ID belongs to.
@@ -453,17 +558,28 @@ struct Leg {
 fn legs(node: &NodeHandle, all: &[TracedMessage<'_>], lines: &[Line]) -> BTreeMap<String, Leg> {
     let mut legs: BTreeMap<String, Leg> = BTreeMap::new();
     for (said, line) in all.iter().zip(lines) {
-        let side = if said.head.way == MessageDirection::In { Side::Ingress } else { Side::Egress };
-        let leg =
-            legs.entry(line.call_id.clone()).or_insert_with(|| Leg { side, call: line.call_id.clone() });
+        let side = if said.head.way == MessageDirection::In {
+            Side::Ingress
+        } else {
+            Side::Egress
+        };
+        let leg = legs.entry(line.call_id.clone()).or_insert_with(|| Leg {
+            side,
+            call: line.call_id.clone(),
+        });
         if let Some((call, side)) = line.leg {
-            *leg = Leg { side, call: call.to_string() };
+            *leg = Leg {
+                side,
+                call: call.to_string(),
+            };
         }
     }
     // While a call is set up, only its record knows both legs.
     let calls: BTreeSet<CallId> = lines.iter().filter_map(|line| line.call).collect();
     for call in calls {
-        let caller = node.cluster().read(|state| state.live_call(call).map(|it| it.call_id().to_owned()));
+        let caller = node
+            .cluster()
+            .read(|state| state.live_call(call).map(|it| it.call_id().to_owned()));
         if let Some(leg) = caller.and_then(|caller| legs.get_mut(&caller)) {
             leg.call = call.to_string();
         }
@@ -472,7 +588,9 @@ fn legs(node: &NodeHandle, all: &[TracedMessage<'_>], lines: &[Line]) -> BTreeMa
 }
 
 fn name_of(node: &NodeHandle, id: NodeId) -> String {
-    let name = node.cluster().read(|state| state.node(id).map(|it| it.name.clone()));
+    let name = node
+        .cluster()
+        .read(|state| state.node(id).map(|it| it.name.clone()));
     name.unwrap_or_else(|| format!("node-{id}"))
 }
 

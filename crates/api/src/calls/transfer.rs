@@ -50,35 +50,60 @@ pub(crate) async fn transfer(
         None => (named, wanted.leg.or_else(|| own_leg(&visible, named))),
     };
     let resources = node.cluster().read(|state| state.resources().clone());
-    let request = (State(node.clone()), Extension(caller.clone()), Path(call.id().to_string()), idempotency);
+    let request = (
+        State(node.clone()),
+        Extension(caller.clone()),
+        Path(call.id().to_string()),
+        idempotency,
+    );
     // The first request has changed the call, so the checks below would refuse its repetition.
     if let Some(outcome) = control::earlier_transfer(&request, call) {
         outcome?;
         caller
-            .note(&node, "transferred", "call", &call.id().to_string(), visible.acting_for(call).as_ref())
+            .note(
+                &node,
+                "transferred",
+                "call",
+                &call.id().to_string(),
+                visible.acting_for(call).as_ref(),
+            )
             .await;
-        return Ok(Json(Transferring { id, state: "transferring" }));
+        return Ok(Json(Transferring {
+            id,
+            state: "transferring",
+        }));
     }
     // A trunk that has changed hands during the call is neither tenant's.
-    let is_own =
-        |trunk: &trunk::Name| visible.has_trunk(call.id(), trunk) && caller.sees_trunk(trunk, &resources);
+    let is_own = |trunk: &trunk::Name| {
+        visible.has_trunk(call.id(), trunk) && caller.sees_trunk(trunk, &resources)
+    };
     let flow_owner = call.flow_owner();
     if flow_owner.is_some_and(|owner| !resources.trunks.contains_key(owner)) {
         return Err(Problem::conflict(
             "the trunk of this call's flow has been deleted, so it can call no target",
         ));
     }
-    let owner = flow_owner.and_then(|owner| resources.trunks.get(owner)).filter(|trunk| is_own(&trunk.name));
+    let owner = flow_owner
+        .and_then(|owner| resources.trunks.get(owner))
+        .filter(|trunk| is_own(&trunk.name));
     if let Some((owner, to)) = owner.zip(wanted.to.as_ref()) {
         drop(
-            control::give(&request, Action::Connect(control::target(&node, &caller, owner, "to", to)?))
-                .await?,
+            control::give(
+                &request,
+                Action::Connect(control::target(&node, &caller, owner, "to", to)?),
+            )
+            .await?,
         );
-        return Ok(Json(Transferring { id, state: "transferring" }));
+        return Ok(Json(Transferring {
+            id,
+            state: "transferring",
+        }));
     }
     let (side, transferor) = leaving(call, leg)?;
     if caller.tenant.is_some() && !transferor.trunk().is_some_and(is_own) {
-        return Err(Problem::forbidden("only a leg of your own trunks can leave a call"));
+        return Err(Problem::forbidden(
+            "only a leg of your own trunks can leave a call",
+        ));
     }
     let target = match (wanted.to, wanted.call) {
         (Some(to), None)
@@ -107,7 +132,10 @@ pub(crate) async fn transfer(
         Action::TransferFor(transferor, order)
     };
     drop(control::give(&request, action).await?);
-    Ok(Json(Transferring { id, state: "transferring" }))
+    Ok(Json(Transferring {
+        id,
+        state: "transferring",
+    }))
 }
 
 /// The live calls, once this node knows that a call's last transfer has ended. The client may have seen that at another
@@ -120,9 +148,10 @@ async fn await_earlier_transfer(
     for _ in 0..LAG_TURNS {
         let visible = VisibleCalls::of(node, caller);
         let is_dialling = match visible.find(id)? {
-            LiveCall::Full(record) => {
-                record.transfers.as_ref().is_some_and(|transfers| transfers.is_dialling())
-            }
+            LiveCall::Full(record) => record
+                .transfers
+                .as_ref()
+                .is_some_and(|transfers| transfers.is_dialling()),
             LiveCall::Summary(_) => false,
         };
         if !is_dialling {
@@ -142,7 +171,9 @@ fn joined_call(
     transferred: [LiveCall<'_>; 2],
     transferor: &Party,
 ) -> Result<TransferTarget, Problem> {
-    if transferred.iter().any(|call| call.id() == other.id()) || !is_answered_call_of(other, transferor) {
+    if transferred.iter().any(|call| call.id() == other.id())
+        || !is_answered_call_of(other, transferor)
+    {
         return Err(Problem::conflict(format!(
             "`call` must be another answered call of {}",
             transferor.name()
@@ -153,16 +184,25 @@ fn joined_call(
 
 /// The call to the second target of a placed call, if that target leaves and its call has the tenant's recording. The transfer is
 /// made there, so that the recording continues.
-fn recorded_half<'a>(live: &'a LiveCalls, call: LiveCall<'_>, leg: Option<Leg>) -> Option<LiveCall<'a>> {
-    let LiveCall::Full(placed) = call else { return None };
+fn recorded_half<'a>(
+    live: &'a LiveCalls,
+    call: LiveCall<'_>,
+    leg: Option<Leg>,
+) -> Option<LiveCall<'a>> {
+    let LiveCall::Full(placed) = call else {
+        return None;
+    };
     let (side, _) = leaving(call, leg).ok()?;
-    let is_second_target = side == Side::Ingress && placed.transfers.as_ref()?.added(side)?.number == 1;
+    let is_second_target =
+        side == Side::Ingress && placed.transfers.as_ref()?.added(side)?.number == 1;
     if !placed.admit.key.is_placed() || !is_second_target {
         return None;
     }
-    let LiveCall::Full(half) = live.get(placed.linked_calls().next()?)? else { return None };
-    let is_recorded =
-        half.services.as_ref()?.is_recording() && half.recorded_for().contains(&placed.admit.plan.tenant);
+    let LiveCall::Full(half) = live.get(placed.linked_calls().next()?)? else {
+        return None;
+    };
+    let is_recorded = half.services.as_ref()?.is_recording()
+        && half.recorded_for().contains(&placed.admit.plan.tenant);
     is_recorded.then_some(LiveCall::Full(half))
 }
 
@@ -206,7 +246,9 @@ fn leaving(call: LiveCall<'_>, leg: Option<Leg>) -> Result<(Side, Party), Proble
         (None, LiveCall::Summary(_)) => None,
     };
     let transferor = transferor.ok_or_else(|| {
-        Problem::conflict("that leg leads to the call that was transferred here; use that call's id")
+        Problem::conflict(
+            "that leg leads to the call that was transferred here; use that call's id",
+        )
     })?;
     Ok((side, transferor))
 }
@@ -218,9 +260,9 @@ fn default_side(call: LiveCall<'_>) -> Result<Side, Problem> {
         _ if callee.and_then(Party::trunk).is_some() => Ok(Side::Egress),
         LiveCall::Full(record) if forwarder(record).is_some() => Ok(Side::Egress),
         // A summary does not show whether a trunk has forwarded the call.
-        LiveCall::Summary(_) if caller.trunk().is_none() => {
-            Err(Problem::conflict("neither leg is a trunk; give the one that leaves as `leg`"))
-        }
+        LiveCall::Summary(_) if caller.trunk().is_none() => Err(Problem::conflict(
+            "neither leg is a trunk; give the one that leaves as `leg`",
+        )),
         _ => Ok(Side::Ingress),
     }
 }
@@ -232,7 +274,10 @@ fn forwarder(record: &CallRecord) -> Option<Party> {
         return None;
     }
     if admit.party.trunk().is_none() {
-        return Some(Party::Trunk { name: callee.forwarded.as_ref()?.trunk.clone(), account: None });
+        return Some(Party::Trunk {
+            name: callee.forwarded.as_ref()?.trunk.clone(),
+            account: None,
+        });
     }
     let is_transfer = admit.ingress.is_internal() && !admit.key.is_placed();
     is_transfer.then(|| admit.party.clone())

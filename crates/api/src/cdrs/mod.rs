@@ -68,14 +68,17 @@ pub(crate) async fn list(
     Extension(caller): Extension<Caller>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Response, Problem> {
-    let tenant = query.iter().find(|(name, _)| name == "tenant").map(|(_, value)| value.as_str());
+    let tenant = query
+        .iter()
+        .find(|(name, _)| name == "tenant")
+        .map(|(_, value)| value.as_str());
     let filter = of_caller(&node, read(&query, node.wall())?, &caller, tenant)?;
     // The filter would reveal which of the provider's gateways carried a tenant's call.
-    if filter
-        .gateway
-        .as_ref()
-        .is_some_and(|it| !node.cluster().read(|state| caller.sees_gateway(it, state.resources())))
-    {
+    if filter.gateway.as_ref().is_some_and(|it| {
+        !node
+            .cluster()
+            .read(|state| caller.sees_gateway(it, state.resources()))
+    }) {
         return Err(Problem::forbidden(
             "a tenant's token finds records only by the tenant's own gateways".to_owned(),
         ));
@@ -84,10 +87,19 @@ pub(crate) async fn list(
     let search = node.cluster().search_cdrs(&filter);
     let view = RecordView::new(&filter, TenantView::of(&node, &caller));
     // Read the first chunk before responding, so that a failure becomes an error response.
-    let Piece { search, lines, .. } =
-        turns.next_lines(search, &view, BEGIN, Duration::ZERO).await.map_err(Problem::internal)?;
+    let Piece { search, lines, .. } = turns
+        .next_lines(search, &view, BEGIN, Duration::ZERO)
+        .await
+        .map_err(Problem::internal)?;
     let first = Some(lines.unwrap_or_else(|| BEGIN.into()));
-    let begin = Listing { turns, search, view, first, is_newest, is_over: false };
+    let begin = Listing {
+        turns,
+        search,
+        view,
+        first,
+        is_newest,
+        is_over: false,
+    };
     let body = Body::from_stream(futures::stream::try_unfold(begin, Listing::turn));
     let kind = HeaderValue::from_static("application/json");
     Ok(([(header::CONTENT_TYPE, kind)], body).into_response())
@@ -101,7 +113,12 @@ fn of_caller(
     asked: Option<&str>,
 ) -> Result<CdrFilter, Problem> {
     let tenant = view::asked_tenant(node, caller, asked)?;
-    Ok(CdrFilter { tenant, includes_received: true, hides_withheld: caller.tenant.is_some(), ..filter })
+    Ok(CdrFilter {
+        tenant,
+        includes_received: true,
+        hides_withheld: caller.tenant.is_some(),
+        ..filter
+    })
 }
 
 /// GET /v1/cdrs/{id}.
@@ -111,15 +128,28 @@ pub(crate) async fn by_id(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, Problem> {
-    let filter = CdrFilter { call_id: Some(id.clone()), limit: Some(1), ..CdrFilter::default() };
+    let filter = CdrFilter {
+        call_id: Some(id.clone()),
+        limit: Some(1),
+        ..CdrFilter::default()
+    };
     let filter = of_caller(&node, filter, &caller, None)?;
     let search = node.cluster().search_cdrs(&filter);
     let piece = turns
-        .next_lines(search, &RecordView::new(&filter, TenantView::of(&node, &caller)), "", Duration::ZERO)
+        .next_lines(
+            search,
+            &RecordView::new(&filter, TenantView::of(&node, &caller)),
+            "",
+            Duration::ZERO,
+        )
         .await
         .map_err(Problem::internal)?;
-    let found = piece.lines.and_then(|line| serde_json::from_slice(&line).ok());
-    found.map(Json).ok_or_else(|| Problem::not_found(format!("no call detail record has the id {id}")))
+    let found = piece
+        .lines
+        .and_then(|line| serde_json::from_slice(&line).ok());
+    found
+        .map(Json)
+        .ok_or_else(|| Problem::not_found(format!("no call detail record has the id {id}")))
 }
 
 /// A response in progress, `{"items": […], "next": …}`.
@@ -151,13 +181,21 @@ impl Listing {
             return Ok(Some((first.into(), self)));
         }
         // Release the permit once the chunk is handed over, so that a stalled client does not block others.
-        let Piece { search, lines, _turn } =
-            self.turns.next_lines(self.search, &self.view, ",", REST).await.inspect_err(|why| {
+        let Piece {
+            search,
+            lines,
+            _turn,
+        } = self
+            .turns
+            .next_lines(self.search, &self.view, ",", REST)
+            .await
+            .inspect_err(|why| {
                 tracing::error!(%why, "a list of call detail records broke off");
             })?;
         self.is_over = lines.is_none();
         let next = search.next().filter(|_| !self.is_newest);
-        let lines = lines.unwrap_or_else(|| format!("],\"next\":{}}}", Value::from(next)).into_bytes());
+        let lines =
+            lines.unwrap_or_else(|| format!("],\"next\":{}}}", Value::from(next)).into_bytes());
         Ok(Some((lines.into(), Listing { search, ..self })))
     }
 }
@@ -174,12 +212,18 @@ impl Turns {
     ) -> Result<Piece, String> {
         loop {
             // Queue behind the other readers before each step.
-            let turn = self.0.clone().acquire_owned().await.map_err(|error| error.to_string())?;
+            let turn = self
+                .0
+                .clone()
+                .acquire_owned()
+                .await
+                .map_err(|error| error.to_string())?;
             tokio::time::sleep(rest).await;
             let view = view.clone();
             let step = move || {
-                let found =
-                    search.step().map(|lines| lines.map(|lines| with_commas(view.shown(lines), before)));
+                let found = search
+                    .step()
+                    .map(|lines| lines.map(|lines| with_commas(view.shown(lines), before)));
                 (search, found)
             };
             let (back, found): (_, Result<_, ProjectionError>) = crate::http::blocking::run(step)
@@ -188,7 +232,11 @@ impl Turns {
             let lines = found.map_err(|error| error.to_string())?;
             search = back;
             if lines.as_ref().is_none_or(|lines| !lines.is_empty()) {
-                return Ok(Piece { search, lines, _turn: turn });
+                return Ok(Piece {
+                    search,
+                    lines,
+                    _turn: turn,
+                });
             }
         }
     }
@@ -197,7 +245,10 @@ impl Turns {
 fn with_commas(mut lines: Vec<u8>, before: &str) -> Vec<u8> {
     if lines.pop_if(|last| *last == b'\n').is_some() {
         // Within a line JSON has no line's end.
-        lines.iter_mut().filter(|byte| **byte == b'\n').for_each(|byte| *byte = b',');
+        lines
+            .iter_mut()
+            .filter(|byte| **byte == b'\n')
+            .for_each(|byte| *byte = b',');
         lines.splice(0..0, before.bytes());
     }
     lines
@@ -205,29 +256,46 @@ fn with_commas(mut lines: Vec<u8>, before: &str) -> Vec<u8> {
 
 /// Reads what is asked for.
 fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem> {
-    let mut filter = CdrFilter { limit: Some(DEFAULT), ..CdrFilter::default() };
+    let mut filter = CdrFilter {
+        limit: Some(DEFAULT),
+        ..CdrFilter::default()
+    };
     for (n, (name, value)) in query.iter().enumerate() {
         if query.iter().take(n).any(|(before, _)| before == name) {
             return Err(Problem::parameter(name, format!("{name} is given twice")));
         }
         let text = || Some(value.clone());
-        let wrong =
-            |what: &str| Problem::parameter(name, format!("{name}: `{}` is not {what}", short(value)));
+        let wrong = |what: &str| {
+            Problem::parameter(name, format!("{name}: `{}` is not {what}", short(value)))
+        };
         let moment = || {
-            time::read_past(value, now)
-                .map(Some)
-                .ok_or_else(|| wrong(&format!("{}, or a time span back from now as 1h", time::LOOKS)))
+            time::read_past(value, now).map(Some).ok_or_else(|| {
+                wrong(&format!(
+                    "{}, or a time span back from now as 1h",
+                    time::LOOKS
+                ))
+            })
         };
         match name.as_str() {
             "after" => {
-                filter.after = Some(value.parse().map_err(|_| wrong("the seq of a record, a number"))?);
+                filter.after = Some(
+                    value
+                        .parse()
+                        .map_err(|_| wrong("the seq of a record, a number"))?,
+                );
             }
             "before" => {
-                filter.before = Some(value.parse().map_err(|_| wrong("the seq of a record, a number"))?);
+                filter.before = Some(
+                    value
+                        .parse()
+                        .map_err(|_| wrong("the seq of a record, a number"))?,
+                );
             }
             "since" => filter.since = moment()?,
             "until" => filter.until = moment()?,
-            "limit" => filter.limit = Some(value.parse().map_err(|_| wrong("a number of records"))?),
+            "limit" => {
+                filter.limit = Some(value.parse().map_err(|_| wrong("a number of records"))?)
+            }
             "trunk" => filter.trunk = text(),
             // It depends on the client.
             "tenant" => {}
@@ -237,12 +305,17 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
                 let looks = "a SIP status as 486, or a class of them as 4xx";
                 filter.status = Some(statuses(value).ok_or_else(|| wrong(looks))?);
             }
-            "bad_audio" => filter.only_bad_audio = value.parse().map_err(|_| wrong("true or false"))?,
+            "bad_audio" => {
+                filter.only_bad_audio = value.parse().map_err(|_| wrong("true or false"))?
+            }
             "call_id" => filter.call_id = text(),
             "id" => filter.id = text(),
             unknown => {
                 let hint = config::nearest_hint(unknown, PARAMETERS);
-                return Err(Problem::bad(format!("there is no parameter `{}`; {hint}", short(unknown))));
+                return Err(Problem::bad(format!(
+                    "there is no parameter `{}`; {hint}",
+                    short(unknown)
+                )));
             }
         }
     }
@@ -255,7 +328,10 @@ fn statuses(text: &str) -> Option<(u16, u16)> {
         let class: u16 = class.parse().ok().filter(|class| (1..=6).contains(class))?;
         return Some((class * 100, class * 100 + 99));
     }
-    let status = text.parse().ok().filter(|status| (100..700).contains(status))?;
+    let status = text
+        .parse()
+        .ok()
+        .filter(|status| (100..700).contains(status))?;
     Some((status, status))
 }
 
@@ -269,36 +345,54 @@ mod tests {
     use super::*;
 
     fn asked(query: &[(&str, &str)]) -> Result<CdrFilter, String> {
-        let query: Vec<_> =
-            query.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let query: Vec<_> = query
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
         read(&query, WallTime(1_795_237_200_000)).map_err(|problem| format!("{problem:?}"))
     }
 
     #[test]
     fn a_wrong_question_is_told_what_a_right_one_looks_like() {
         let said = |query: &[(&str, &str)]| asked(query).unwrap_err();
-        assert!(said(&[("sinse", "2026-11-21")]).contains("no parameter `sinse`; did you mean `since`?"));
         assert!(
-            said(&[("since", "yesterday")]).contains("`yesterday` is not a time as 2026-11-21T05:00:00Z")
+            said(&[("sinse", "2026-11-21")])
+                .contains("no parameter `sinse`; did you mean `since`?")
+        );
+        assert!(
+            said(&[("since", "yesterday")])
+                .contains("`yesterday` is not a time as 2026-11-21T05:00:00Z")
         );
         assert!(said(&[("after", "-1")]).contains("the seq of a record"));
         assert!(said(&[("limit", "many")]).contains("a number of records"));
         assert!(said(&[("trunk", "a"), ("trunk", "b")]).contains("trunk is given twice"));
         for wrong in ["", "99", "700", "7xx", "xx", "4x", "busy"] {
-            assert!(said(&[("status", wrong)]).contains("a SIP status as 486"), "{wrong}");
+            assert!(
+                said(&[("status", wrong)]).contains("a SIP status as 486"),
+                "{wrong}"
+            );
         }
     }
 
     #[test]
     fn a_status_stands_for_itself_and_a_class_for_a_hundred() {
         let status = |text| asked(&[("status", text)]).unwrap().status;
-        assert_eq!((status("486"), status("4xx")), (Some((486, 486)), Some((400, 499))));
+        assert_eq!(
+            (status("486"), status("4xx")),
+            (Some((486, 486)), Some((400, 499)))
+        );
         assert_eq!(asked(&[]).unwrap().limit, Some(1_000));
     }
 
     #[test]
     fn a_time_may_be_a_span_a_month_or_without_an_offset() {
-        let since = |text| asked(&[("since", text)]).unwrap().since.map(WallTime::to_rfc3339).unwrap();
+        let since = |text| {
+            asked(&[("since", text)])
+                .unwrap()
+                .since
+                .map(WallTime::to_rfc3339)
+                .unwrap()
+        };
         // The time of `asked` is 2026-11-21T05:00:00Z.
         assert_eq!(since("1h30m"), "2026-11-21T03:30:00.000Z");
         assert_eq!(since("2026-12"), "2026-12-01T00:00:00.000Z");

@@ -219,8 +219,12 @@ mod tests {
     #[test]
     fn the_query_is_described_as_it_is_read() {
         let schema = serde_json::json!(RecordQuery::schema());
-        let mut names: Vec<&str> =
-            schema["properties"].as_object().unwrap().keys().map(String::as_str).collect();
+        let mut names: Vec<&str> = schema["properties"]
+            .as_object()
+            .unwrap()
+            .keys()
+            .map(String::as_str)
+            .collect();
         let mut read = crate::cdrs::PARAMETERS.to_vec();
         names.sort_unstable();
         read.sort_unstable();

@@ -27,10 +27,12 @@ pub(crate) async fn run_on_new_thread<T: Send + 'static>(
         return Ok(work());
     }
     let (sender, receiver) = oneshot::channel();
-    std::thread::Builder::new().name("banyan-storage".to_owned()).spawn(move || {
-        // The request may have timed out.
-        let _ = sender.send(work());
-    })?;
+    std::thread::Builder::new()
+        .name("banyan-storage".to_owned())
+        .spawn(move || {
+            // The request may have timed out.
+            let _ = sender.send(work());
+        })?;
     receiver.await.map_err(io::Error::other)
 }
 

@@ -19,7 +19,10 @@ pub(crate) fn select(request: &HeaderMap, length: u64) -> Selection {
     if request.contains_key(header::IF_RANGE) {
         return Selection::Whole;
     }
-    match request.get(header::RANGE).and_then(|field| parse(field.to_str().ok()?, length)) {
+    match request
+        .get(header::RANGE)
+        .and_then(|field| parse(field.to_str().ok()?, length))
+    {
         None => Selection::Whole,
         Some(range) if range.is_empty() => Selection::Unsatisfiable,
         Some(range) => Selection::Part(range),

@@ -14,11 +14,16 @@ pub(crate) fn of(resource: &Resource) -> HeaderValue {
 }
 
 fn tag(resource: &Resource) -> String {
-    let digest = config::json_parts(resource.clone()).fold(Sha256::new(), Sha256::chain_update).finalize();
-    let mut tag = digest.iter().take(12).fold("\"".to_owned(), |mut tag, byte| {
-        let _ = write!(tag, "{byte:02x}");
-        tag
-    });
+    let digest = config::json_parts(resource.clone())
+        .fold(Sha256::new(), Sha256::chain_update)
+        .finalize();
+    let mut tag = digest
+        .iter()
+        .take(12)
+        .fold("\"".to_owned(), |mut tag, byte| {
+            let _ = write!(tag, "{byte:02x}");
+            tag
+        });
     tag.push('"');
     tag
 }
@@ -35,16 +40,25 @@ pub(crate) struct Condition {
 impl Condition {
     pub(crate) fn read(headers: &HeaderMap) -> Condition {
         let list = |name: HeaderName| {
-            let values = headers.get_all(name).iter().map(|value| value.to_str().unwrap_or_default());
+            let values = headers
+                .get_all(name)
+                .iter()
+                .map(|value| value.to_str().unwrap_or_default());
             let values: Vec<&str> = values.collect();
             (!values.is_empty()).then(|| values.join(","))
         };
-        Condition { r#match: list(header::IF_MATCH), none_match: list(header::IF_NONE_MATCH) }
+        Condition {
+            r#match: list(header::IF_MATCH),
+            none_match: list(header::IF_NONE_MATCH),
+        }
     }
 
     /// Keeps `If-None-Match: *` alone: a file has no single tag.
     pub(crate) fn only_absence(self) -> Condition {
-        Condition { r#match: None, none_match: self.none_match.filter(|it| it.trim() == "*") }
+        Condition {
+            r#match: None,
+            none_match: self.none_match.filter(|it| it.trim() == "*"),
+        }
     }
 
     /// Whether there is one.
@@ -54,14 +68,21 @@ impl Condition {
 
     /// # Errors
     /// It does not hold for what there is.
-    pub(crate) fn check(&self, there: Option<&Resource>, kind: Kind, name: &str) -> Result<(), Problem> {
+    pub(crate) fn check(
+        &self,
+        there: Option<&Resource>,
+        kind: Kind,
+        name: &str,
+    ) -> Result<(), Problem> {
         if !self.is_any() {
             return Ok(());
         }
         let tag = there.map(tag);
         let has = |list: &str| {
             let tag = tag.as_deref();
-            tag.is_some_and(|tag| list.trim() == "*" || list.split(',').any(|one| one.trim() == tag))
+            tag.is_some_and(|tag| {
+                list.trim() == "*" || list.split(',').any(|one| one.trim() == tag)
+            })
         };
         if self.r#match.as_deref().is_some_and(|list| !has(list)) {
             return Err(Problem::changed(match there {
@@ -69,7 +90,9 @@ impl Condition {
                     "somebody has changed the {kind} {name} since you read it: read it again, make your change in that, and \
                      send it with the new ETag"
                 ),
-                None => format!("there is no {kind} {name} any more: leave If-Match out to create it"),
+                None => {
+                    format!("there is no {kind} {name} any more: leave If-Match out to create it")
+                }
             }));
         }
         if self.none_match.as_deref().is_some_and(has) {
@@ -98,19 +121,33 @@ mod tests {
     }
 
     fn holds(name: HeaderName, value: &str, there: Option<&Resource>) -> bool {
-        let headers = [(name, HeaderValue::from_str(value).unwrap())].into_iter().collect();
-        Condition::read(&headers).check(there, Kind::Tenant, "house").is_ok()
+        let headers = [(name, HeaderValue::from_str(value).unwrap())]
+            .into_iter()
+            .collect();
+        Condition::read(&headers)
+            .check(there, Kind::Tenant, "house")
+            .is_ok()
     }
 
     #[test]
     fn a_change_is_made_to_what_was_seen_alone() {
         let (old, new) = (tenant("a.test"), tenant("b.test"));
         let seen = tag(&old);
-        assert!(holds(header::IF_MATCH, &seen, Some(&old)) && !holds(header::IF_MATCH, &seen, Some(&new)));
-        assert!(holds(header::IF_MATCH, &format!("\"x\", {seen}"), Some(&old)));
+        assert!(
+            holds(header::IF_MATCH, &seen, Some(&old))
+                && !holds(header::IF_MATCH, &seen, Some(&new))
+        );
+        assert!(holds(
+            header::IF_MATCH,
+            &format!("\"x\", {seen}"),
+            Some(&old)
+        ));
         assert!(!holds(header::IF_MATCH, &seen, None) && !holds(header::IF_MATCH, "*", None));
         assert!(holds(header::IF_MATCH, "*", Some(&new)));
-        assert!(holds(header::IF_NONE_MATCH, "*", None) && !holds(header::IF_NONE_MATCH, "*", Some(&new)));
+        assert!(
+            holds(header::IF_NONE_MATCH, "*", None)
+                && !holds(header::IF_NONE_MATCH, "*", Some(&new))
+        );
         assert!(holds(header::IF_NONE_MATCH, &seen, Some(&new)));
     }
 }

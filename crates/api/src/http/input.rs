@@ -25,8 +25,9 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for JsonBody<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<JsonBody<T>, Problem> {
-        let body =
-            Bytes::from_request(request, state).await.map_err(|error| Problem::bad(error.body_text()))?;
+        let body = Bytes::from_request(request, state)
+            .await
+            .map_err(|error| Problem::bad(error.body_text()))?;
         read_json(&body).map(JsonBody)
     }
 }
@@ -42,7 +43,10 @@ fn read_query<T: DeserializeOwned>(query: &str) -> Result<T, Problem> {
 /// Reads a JSON body. An error has no text or number of the body, which may be a password.
 pub(crate) fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     let malformed = |error: &serde_json::Error| {
-        Problem::new(Code::MalformedBody, format!("the body is not JSON: {error}"))
+        Problem::new(
+            Code::MalformedBody,
+            format!("the body is not JSON: {error}"),
+        )
     };
     let mut reader = serde_json::Deserializer::from_slice(body);
     let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
@@ -52,7 +56,11 @@ pub(crate) fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> 
         }
         let message = cause.to_string();
         let position = format!(" at line {} column {}", cause.line(), cause.column());
-        at_field(Code::InvalidField, error.path(), message.trim_end_matches(&position))
+        at_field(
+            Code::InvalidField,
+            error.path(),
+            message.trim_end_matches(&position),
+        )
     })?;
     reader.end().map_err(|error| malformed(&error))?;
     Ok(value)
@@ -65,10 +73,15 @@ fn at_field(code: Code, path: &serde_path_to_error::Path, message: &str) -> Prob
         segments.push(path.to_string());
     }
     // serde reports these at the object that has the field.
-    let named = message.strip_prefix("missing field `").or_else(|| message.strip_prefix("duplicate field `"));
+    let named = message
+        .strip_prefix("missing field `")
+        .or_else(|| message.strip_prefix("duplicate field `"));
     segments.extend(named.map(|name| name.trim_end_matches('`').to_owned()));
     if segments.is_empty() && code == Code::InvalidField {
-        return Problem::new(Code::MalformedBody, format!("the body must be a JSON object{ADVICE}"));
+        return Problem::new(
+            Code::MalformedBody,
+            format!("the body must be a JSON object{ADVICE}"),
+        );
     }
     let field = trunk::clipped(&segments.join("."));
     let why = match message.rsplit_once(", expected ") {

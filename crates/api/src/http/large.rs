@@ -11,12 +11,20 @@ use crate::resources::DECIDED_MAX;
 pub(crate) async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
-    crate::http::blocking::run(work).await.map_err(|error| Problem::internal(error.to_string()))
+    crate::http::blocking::run(work)
+        .await
+        .map_err(|error| Problem::internal(error.to_string()))
 }
 
 /// Awaits the cluster's decision on a change that may be staged, or may wait for another staged change.
-pub(crate) async fn decided<T>(node: &NodeHandle, order: impl Future<Output = T>) -> Result<T, Problem> {
-    let progress = || node.cluster().read(|state| state.stage_progress().map(|it| (it, state.time())));
+pub(crate) async fn decided<T>(
+    node: &NodeHandle,
+    order: impl Future<Output = T>,
+) -> Result<T, Problem> {
+    let progress = || {
+        node.cluster()
+            .read(|state| state.stage_progress().map(|it| (it, state.time())))
+    };
     let mut order = pin!(order);
     loop {
         let before = progress();

@@ -31,9 +31,15 @@ impl Paging {
         &self,
         all: impl IntoIterator<Item = (K, T)>,
     ) -> Result<(Vec<T>, Option<K>), Problem> {
-        let after = self.after.as_deref().filter(|text| !text.is_empty()).map(str::parse::<K>).transpose();
-        let after = after
-            .map_err(|_| Problem::parameter("after", "`after` must be the `next` of an earlier page"))?;
+        let after = self
+            .after
+            .as_deref()
+            .filter(|text| !text.is_empty())
+            .map(str::parse::<K>)
+            .transpose();
+        let after = after.map_err(|_| {
+            Problem::parameter("after", "`after` must be the `next` of an earlier page")
+        })?;
         let mut items = Vec::new();
         let mut last: Option<K> = None;
         for (key, item) in all {
@@ -50,7 +56,10 @@ impl Paging {
     }
 
     /// The same for a short list whose items have no keys.
-    pub(crate) fn select_by_position<T>(&self, all: Vec<T>) -> Result<(Vec<T>, Option<String>), Problem> {
+    pub(crate) fn select_by_position<T>(
+        &self,
+        all: Vec<T>,
+    ) -> Result<(Vec<T>, Option<String>), Problem> {
         self.select((1_usize..).zip(all))
     }
 }

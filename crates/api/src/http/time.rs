@@ -15,7 +15,9 @@ pub(crate) fn read(text: &str) -> Option<WallTime> {
         let is_meant = seconds == 0 || (SECONDS_MIN..SECONDS_END).contains(&seconds);
         return is_meant.then_some(WallTime(seconds * 1_000));
     }
-    let (date, clock) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00:00Z"));
+    let (date, clock) = text
+        .split_once(['T', 't', ' '])
+        .unwrap_or((text, "00:00:00Z"));
     let (year, month, day) = match date.split('-').collect::<Vec<_>>()[..] {
         [year, month, day] => (digits(year, 4)?, digits(month, 2)?, digits(day, 2)?),
         _ => return None,
@@ -29,11 +31,23 @@ pub(crate) fn read(text: &str) -> Option<WallTime> {
         _ => return None,
     };
     // A leap second is the 60th.
-    if hour > 23 || minute > 59 || second > 60 || fraction.bytes().any(|byte| !byte.is_ascii_digit()) {
+    if hour > 23
+        || minute > 59
+        || second > 60
+        || fraction.bytes().any(|byte| !byte.is_ascii_digit())
+    {
         return None;
     }
-    let ms = digits(&format!("{fraction:0<3}").chars().take(3).collect::<String>(), 3)?;
-    Some(WallTime(midnight.0 + hour * HOUR + minute * MINUTE + second * 1_000 + ms - offset_ms))
+    let ms = digits(
+        &format!("{fraction:0<3}")
+            .chars()
+            .take(3)
+            .collect::<String>(),
+        3,
+    )?;
+    Some(WallTime(
+        midnight.0 + hour * HOUR + minute * MINUTE + second * 1_000 + ms - offset_ms,
+    ))
 }
 
 /// Reads the bound of a search: what [`read`] takes, a month or a time without an offset (both in UTC), or a time span back
@@ -41,8 +55,17 @@ pub(crate) fn read(text: &str) -> Option<WallTime> {
 pub(crate) fn read_past(text: &str, now: WallTime) -> Option<WallTime> {
     let text = text.trim();
     let span = || i64::try_from(trunk::span::parse(text)?.as_millis()).ok();
-    let completed = format!("{text}{}", if text.len() == "2026-11".len() { "-01" } else { "Z" });
-    read(text).or_else(|| read(&completed)).or_else(|| Some(WallTime(now.0 - span()?)))
+    let completed = format!(
+        "{text}{}",
+        if text.len() == "2026-11".len() {
+            "-01"
+        } else {
+            "Z"
+        }
+    );
+    read(text)
+        .or_else(|| read(&completed))
+        .or_else(|| Some(WallTime(now.0 - span()?)))
 }
 
 /// Splits a time of day from its UTC offset. A space counts as `+`, which URL decoding turns into one.
@@ -52,12 +75,22 @@ fn split_offset(clock: &str) -> Option<(&str, i64)> {
     }
     let at = clock.rfind(['+', '-', ' '])?;
     let (clock, offset) = (clock.get(..at)?, clock.get(at..)?);
-    let (sign, offset) = (if offset.starts_with('-') { -1 } else { 1 }, offset.get(1..)?);
+    let (sign, offset) = (
+        if offset.starts_with('-') { -1 } else { 1 },
+        offset.get(1..)?,
+    );
     let (hours, minutes) = match offset.split_once(':') {
         Some((hours, minutes)) => (hours, minutes),
         None => offset.split_at_checked(2)?,
     };
-    let (hours, minutes) = (digits(hours, 2)?, if minutes.is_empty() { 0 } else { digits(minutes, 2)? });
+    let (hours, minutes) = (
+        digits(hours, 2)?,
+        if minutes.is_empty() {
+            0
+        } else {
+            digits(minutes, 2)?
+        },
+    );
     (hours < 24 && minutes < 60).then_some((clock, sign * (hours * HOUR + minutes * MINUTE)))
 }
 
@@ -97,7 +130,10 @@ mod tests {
             assert_eq!(read(text), Some(WallTime(1_795_237_200_000)), "{text}");
         }
         assert_eq!(read("2026-11-21"), Some(WallTime(1_795_219_200_000)));
-        assert_eq!(read("2026-11-21T05:00:00.5Z"), Some(WallTime(1_795_237_200_500)));
+        assert_eq!(
+            read("2026-11-21T05:00:00.5Z"),
+            Some(WallTime(1_795_237_200_500))
+        );
         assert_eq!(read("0"), Some(WallTime(0)));
     }
 

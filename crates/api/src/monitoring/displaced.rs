@@ -31,7 +31,10 @@ pub(super) struct DisplacedEvent {
 impl Displaced {
     /// An empty store for the events that follow this number.
     pub(super) fn after(begin: u64) -> Displaced {
-        Displaced { begin, ..Displaced::default() }
+        Displaced {
+            begin,
+            ..Displaced::default()
+        }
     }
 
     /// Keeps a tenant's next event.
@@ -48,16 +51,27 @@ impl Displaced {
     }
 
     /// A tenant's events after a number; `None` if some of them are gone.
-    pub(super) fn since(&self, tenant: &TenantId, seq: u64) -> Option<impl Iterator<Item = &DisplacedEvent>> {
+    pub(super) fn since(
+        &self,
+        tenant: &TenantId,
+        seq: u64,
+    ) -> Option<impl Iterator<Item = &DisplacedEvent>> {
         let own = self.tenants.get(tenant);
         if seq < own.map_or(0, |own| own.dropped).max(self.begin) {
             return None;
         }
-        Some(own.into_iter().flat_map(|own| &own.events).filter(move |event| event.seq > seq))
+        Some(
+            own.into_iter()
+                .flat_map(|own| &own.events)
+                .filter(move |event| event.seq > seq),
+        )
     }
 
     fn drop_oldest(&mut self, tenant: TenantId) {
-        let own = self.tenants.get_mut(&tenant).expect("the tenant has an event");
+        let own = self
+            .tenants
+            .get_mut(&tenant)
+            .expect("the tenant has an event");
         own.dropped = own.events.pop_front().expect("the tenant has an event").seq;
         self.order.remove(&(own.dropped, tenant));
     }

@@ -81,7 +81,14 @@ pub(crate) struct AlertChange {
     alert: Alert,
 }
 
-const KINDS: [&str; 6] = ["call", "registration", "health", "alert", "control", "queue"];
+const KINDS: [&str; 6] = [
+    "call",
+    "registration",
+    "health",
+    "alert",
+    "control",
+    "queue",
+];
 
 /// One event of the feed.
 #[derive(Clone, Debug)]
@@ -137,18 +144,39 @@ impl Feed {
     }
 
     /// An event of a call, and what each of its tenants is shown of it.
-    fn push_call<T: Serialize>(&mut self, data: &T, tenants: impl IntoIterator<Item = (TenantId, T)>) {
-        let tenants = tenants.into_iter().map(|(id, shown)| (id, Some(json(&shown)))).collect();
-        self.keep(Event { kind: "call", data: json(data), tenants });
+    fn push_call<T: Serialize>(
+        &mut self,
+        data: &T,
+        tenants: impl IntoIterator<Item = (TenantId, T)>,
+    ) {
+        let tenants = tenants
+            .into_iter()
+            .map(|(id, shown)| (id, Some(json(&shown))))
+            .collect();
+        self.keep(Event {
+            kind: "call",
+            data: json(data),
+            tenants,
+        });
     }
 
     fn keep(&mut self, event: Event) {
         if self.kept.len() == KEPT_MAX {
-            let Event { kind, data, tenants } = self.kept.pop_front().expect("it is full");
+            let Event {
+                kind,
+                data,
+                tenants,
+            } = self.kept.pop_front().expect("it is full");
             let seq = self.last - self.kept.len() as u64;
             for (tenant, own) in tenants {
-                self.displaced
-                    .push(tenant, DisplacedEvent { seq, kind, data: own.unwrap_or_else(|| data.clone()) });
+                self.displaced.push(
+                    tenant,
+                    DisplacedEvent {
+                        seq,
+                        kind,
+                        data: own.unwrap_or_else(|| data.clone()),
+                    },
+                );
             }
         }
         self.last += 1;
@@ -172,9 +200,15 @@ impl Feed {
             return Next::Gap;
         };
         let is_seen = |event: &Event| {
-            tenant.map_or(!event.data.is_empty(), |tenant| event.tenants.contains_key(tenant))
+            tenant.map_or(!event.data.is_empty(), |tenant| {
+                event.tenants.contains_key(tenant)
+            })
         };
-        for event in self.kept.iter().skip(usize::try_from(from).unwrap_or(usize::MAX)) {
+        for event in self
+            .kept
+            .iter()
+            .skip(usize::try_from(from).unwrap_or(usize::MAX))
+        {
             *seq += 1;
             if is_seen(event) && kinds.contains(&event.kind) {
                 let own = tenant.and_then(|id| event.tenants.get(id)?.as_ref());
@@ -188,13 +222,21 @@ impl Feed {
     }
 
     fn write(&self, text: &mut String, seq: u64, kind: &str, data: &str) {
-        let _ = write!(text, "id: {}\nevent: {kind}\ndata: {data}\n\n", id(self.run, seq));
+        let _ = write!(
+            text,
+            "id: {}\nevent: {kind}\ndata: {data}\n\n",
+            id(self.run, seq)
+        );
     }
 
     /// Reports the orders that a call has decided since its last change, each to the tenant that has given it, or else to the call's.
     fn push_orders(&mut self, record: &call::CallRecord, owners: &Owners) {
         for order in record.services.iter().flat_map(|it| &it.orders) {
-            if self.orders.get(&record.id).is_none_or(|last| order.number > *last) {
+            if self
+                .orders
+                .get(&record.id)
+                .is_none_or(|last| order.number > *last)
+            {
                 self.orders.insert(record.id, order.number);
                 let data = crate::calls::control::Ordered {
                     id: record.id.to_string(),
@@ -202,22 +244,35 @@ impl Feed {
                     refusal: order.refusal.clone(),
                 };
                 let tenant = order.tenant.as_ref().or(record.admit.plan.tenant.as_ref());
-                self.push("control", tenant.map(|name| owners.tenant(record.id, name)), &data);
+                self.push(
+                    "control",
+                    tenant.map(|name| owners.tenant(record.id, name)),
+                    &data,
+                );
             }
         }
     }
 
     /// Reports what has happened to a live call in queues, each event to the tenant of its queue.
     fn push_visits(&mut self, call: LiveCall<'_>, owners: &Owners) {
-        let Some(visits) = call.queue_visits() else { return };
+        let Some(visits) = call.queue_visits() else {
+            return;
+        };
         for change in self.visits.changes(call.id(), visits) {
-            let shown = owners.of_trunk(call.id(), &change.visit.queue.trunk).map(|id| {
-                let view = TenantView::new(id.clone(), owners.clone());
-                let event = change.event(call.id(), live::numbers(call, Some(&view)), Some(&view));
-                (id, Some(json(&event)))
-            });
+            let shown = owners
+                .of_trunk(call.id(), &change.visit.queue.trunk)
+                .map(|id| {
+                    let view = TenantView::new(id.clone(), owners.clone());
+                    let event =
+                        change.event(call.id(), live::numbers(call, Some(&view)), Some(&view));
+                    (id, Some(json(&event)))
+                });
             let data = json(&change.event(call.id(), call.numbers(), None));
-            self.keep(Event { kind: "queue", data, tenants: shown.into_iter().collect() });
+            self.keep(Event {
+                kind: "queue",
+                data,
+                tenants: shown.into_iter().collect(),
+            });
         }
     }
 
@@ -227,10 +282,17 @@ impl Feed {
             let shown = change.visit.tenant.clone().map(|id| {
                 let view = TenantView::new(id.clone(), owners.clone());
                 let CallEnded { from, to, .. } = ended_for(&view, seq, cdr);
-                (id, Some(json(&change.event(cdr.id, [&from, &to], Some(&view)))))
+                (
+                    id,
+                    Some(json(&change.event(cdr.id, [&from, &to], Some(&view)))),
+                )
             });
             let data = json(&change.event(cdr.id, [&cdr.facts.from, &cdr.facts.to], None));
-            self.keep(Event { kind: "queue", data, tenants: shown.into_iter().collect() });
+            self.keep(Event {
+                kind: "queue",
+                data,
+                tenants: shown.into_iter().collect(),
+            });
         }
         self.visits.remove(cdr.id);
     }
@@ -258,7 +320,10 @@ pub(crate) struct Events {
 
 impl Default for Events {
     fn default() -> Events {
-        Events { feed: Arc::default(), places: Arc::new(Semaphore::new(STREAMS_MAX)) }
+        Events {
+            feed: Arc::default(),
+            places: Arc::new(Semaphore::new(STREAMS_MAX)),
+        }
     }
 }
 
@@ -273,7 +338,10 @@ impl Events {
             return;
         }
         let run = u64::from_le_bytes(node.draw());
-        *self.lock() = Some(Feed { run, ..Feed::default() });
+        *self.lock() = Some(Feed {
+            run,
+            ..Feed::default()
+        });
         let news = node.watch_calls(WAITING_MAX);
         self.begin(node);
         tokio::spawn(self.clone().listen(node.clone(), news));
@@ -298,7 +366,11 @@ impl Events {
             if turn % LOOKS == 0 {
                 self.look(&node);
             }
-            idle = if self.places.available_permits() < STREAMS_MAX { Duration::ZERO } else { idle + TURN };
+            idle = if self.places.available_permits() < STREAMS_MAX {
+                Duration::ZERO
+            } else {
+                idle + TURN
+            };
             if idle > IDLE_MAX {
                 *self.lock() = None;
                 return;
@@ -310,14 +382,19 @@ impl Events {
     fn begin(&self, node: &NodeHandle) {
         let calls = node.cluster().read(cluster::State::live);
         let status = members::status_of(node);
-        let alerts = overview::alerts(node, &everybody(), &status).into_iter().collect();
+        let alerts = overview::alerts(node, &everybody(), &status)
+            .into_iter()
+            .collect();
         let registrations = known_registrations(node);
         let (down, bindings) = node.cluster().read(|state| (downs(state), versions(state)));
         if let Some(feed) = &mut *self.lock() {
             feed.kept.clear();
             feed.last += 1;
             feed.displaced = Displaced::after(feed.last);
-            feed.calls = calls.iter().map(|call| (call.id(), live::state_of(call))).collect();
+            feed.calls = calls
+                .iter()
+                .map(|call| (call.id(), live::state_of(call)))
+                .collect();
             let last = |call: LiveCall<'_>| {
                 if let LiveCall::Full(it) = call {
                     Some((it.id, it.services.as_ref()?.orders.last()?.number))
@@ -344,7 +421,12 @@ impl Events {
         let view_of = |id: &TenantId| TenantView::new(id.clone(), owners.clone());
         let mut changed = |call: LiveCall<'_>| {
             if feed.turns(call.id(), live::state_of(call)) {
-                let shown = |id: TenantId| (id.clone(), live::call(node, call, &owners, Some(&view_of(&id))));
+                let shown = |id: TenantId| {
+                    (
+                        id.clone(),
+                        live::call(node, call, &owners, Some(&view_of(&id))),
+                    )
+                };
                 let tenants = view::tenants_in(&owners, call).into_iter().map(shown);
                 feed.push_call(&live::call(node, call, &owners, None), tenants);
             }
@@ -359,7 +441,9 @@ impl Events {
             // A forwarded call has two CDRs but only one event, unless another tenant has forwarded it.
             CallChange::Recorded(seq, cdr) if cdr.is_forward() => {
                 let is_other = |id: &TenantId| {
-                    cdr.owners.as_ref().is_some_and(|owners| owners.caller.as_ref() != Some(id))
+                    cdr.owners
+                        .as_ref()
+                        .is_some_and(|owners| owners.caller.as_ref() != Some(id))
                 };
                 if let Some(id) = cdr.tenant_id().filter(is_other) {
                     let data = Some(json(&ended_for(&view_of(&id), seq, &cdr)));
@@ -374,10 +458,16 @@ impl Events {
                 feed.calls.remove(&cdr.id);
                 feed.orders.remove(&cdr.id);
                 feed.push_last_visits(seq, &cdr, &owners);
-                let called =
-                    cdr.owners.iter().flat_map(|owners| &owners.called).map(|called| called.id.clone());
+                let called = cdr
+                    .owners
+                    .iter()
+                    .flat_map(|owners| &owners.called)
+                    .map(|called| called.id.clone());
                 let shown = |id: TenantId| (id.clone(), ended_for(&view_of(&id), seq, &cdr));
-                feed.push_call(&ended(seq, &cdr), cdr.tenant_id().into_iter().chain(called).map(shown));
+                feed.push_call(
+                    &ended(seq, &cdr),
+                    cdr.tenant_id().into_iter().chain(called).map(shown),
+                );
             }
         }
     }
@@ -385,10 +475,16 @@ impl Events {
     /// Polls for changes that have no notification.
     fn look(&self, node: &NodeHandle) {
         let status = members::status_of(node);
-        let alerts: BTreeSet<Alert> = overview::alerts(node, &everybody(), &status).into_iter().collect();
-        let (down, versions, resources) =
-            node.cluster().read(|state| (downs(state), versions(state), state.resources().clone()));
-        let is_known = self.lock().as_ref().is_none_or(|feed| feed.bindings == Some(versions));
+        let alerts: BTreeSet<Alert> = overview::alerts(node, &everybody(), &status)
+            .into_iter()
+            .collect();
+        let (down, versions, resources) = node
+            .cluster()
+            .read(|state| (downs(state), versions(state), state.resources().clone()));
+        let is_known = self
+            .lock()
+            .as_ref()
+            .is_none_or(|feed| feed.bindings == Some(versions));
         let registrations = (!is_known).then(|| known_registrations(node));
         let mut feed = self.lock();
         let Some(feed) = &mut *feed else { return };
@@ -403,7 +499,9 @@ impl Events {
         for (state, alerts) in [("raised", raised), ("cleared", cleared)] {
             for alert in alerts {
                 // An alert that is cleared because its tenant is deleted is not for the next one of that name.
-                let tenant = alert.tenant(&resources).filter(|name| resources.tenants.contains_key(name));
+                let tenant = alert
+                    .tenant(&resources)
+                    .filter(|name| resources.tenants.contains_key(name));
                 feed.push(
                     "alert",
                     tenant.map(|name| resources.tenant_id(&name)),
@@ -432,13 +530,24 @@ impl Feed {
 
     fn turn_health(&mut self, now: BTreeMap<SipTarget, u16>, resources: &Resources) {
         let before = std::mem::replace(&mut self.down, now);
-        let fell = self.down.iter().filter(|(target, _)| !before.contains_key(*target));
-        let fell: Vec<_> = fell.map(|(target, status)| (target.clone(), Some(*status))).collect();
-        let rose = before.into_keys().filter(|target| !self.down.contains_key(target));
+        let fell = self
+            .down
+            .iter()
+            .filter(|(target, _)| !before.contains_key(*target));
+        let fell: Vec<_> = fell
+            .map(|(target, status)| (target.clone(), Some(*status)))
+            .collect();
+        let rose = before
+            .into_keys()
+            .filter(|target| !self.down.contains_key(target));
         let rose: Vec<_> = rose.map(|target| (target, None)).collect();
         for (target, status) in fell.into_iter().chain(rose) {
             let state = if status.is_some() { "down" } else { "up" };
-            let change = HealthChange { target: target.to_string(), state, status };
+            let change = HealthChange {
+                target: target.to_string(),
+                state,
+                status,
+            };
             self.push("health", owners(&target, resources), &change);
         }
     }
@@ -447,7 +556,10 @@ impl Feed {
 /// The tenants whose trunks and gateways name a target.
 fn owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId> {
     let is_it = |other: &SipTarget| other.peer() == *target;
-    let gateways = resources.gateways.values().filter(|it| it.targets.iter().any(is_it));
+    let gateways = resources
+        .gateways
+        .values()
+        .filter(|it| it.targets.iter().any(is_it));
     let trunks = resources.trunks.values().filter(|it| {
         let mut listed = it.delivery.targets.iter().chain(&it.delivery.failover);
         listed.any(|spec| matches!(spec.plain(), TargetSpec::Sip(other) if is_it(other)))
@@ -460,7 +572,10 @@ fn owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId> {
 }
 
 fn downs(state: &cluster::State) -> BTreeMap<SipTarget, u16> {
-    state.downs().map(|(target, down)| (target.clone(), down.status)).collect()
+    state
+        .downs()
+        .map(|(target, down)| (target.clone(), down.status))
+        .collect()
 }
 
 fn versions(state: &cluster::State) -> (u64, (u64, u64)) {
@@ -468,7 +583,10 @@ fn versions(state: &cluster::State) -> (u64, (u64, u64)) {
 }
 
 fn known_registrations(node: &NodeHandle) -> BTreeMap<String, Registration> {
-    registrations::all(node, &everybody()).into_iter().map(|it| (it.place(), it)).collect()
+    registrations::all(node, &everybody())
+        .into_iter()
+        .map(|it| (it.place(), it))
+        .collect()
 }
 
 /// An unrestricted caller: events are generated for the whole cluster, and filtered per reader.
@@ -486,12 +604,17 @@ fn everybody() -> Caller {
 fn ended_for(view: &TenantView, seq: u64, cdr: &Cdr) -> CallEnded {
     let mut event = ended(seq, cdr);
     let owners = cdr.owners.as_deref();
-    let called = owners.and_then(|owners| owners.called.iter().find(|called| called.id == *view.id()));
+    let called =
+        owners.and_then(|owners| owners.called.iter().find(|called| called.id == *view.id()));
     if let Some(called) = called {
         event.trunk = Some(called.trunk.to_string());
         event.tenant = Some(called.id.name().to_string());
         event.tenant_id = Some(called.id.to_string());
-        event.from = cdr.callee_caller_id().or(cdr.facts.presented.as_deref()).unwrap_or_default().to_owned();
+        event.from = cdr
+            .callee_caller_id()
+            .or(cdr.facts.presented.as_deref())
+            .unwrap_or_default()
+            .to_owned();
     } else if owners.is_some_and(|owners| owners.trunk.as_ref() != Some(view.id())) {
         event.trunk = None;
     }
@@ -506,7 +629,13 @@ fn ended_for(view: &TenantView, seq: u64, cdr: &Cdr) -> CallEnded {
     event.reason = Termination::of(cdr, view.id()).shown_to(view, &cdr.reason, trunk);
     if let Some(missed) = called.and_then(|called| called.missed) {
         let reason = view::MISSED.to_owned();
-        return CallEnded { sip_status: missed.status, reason, hangup_by: "system", duration_ms: 0, ..event };
+        return CallEnded {
+            sip_status: missed.status,
+            reason,
+            hangup_by: "system",
+            duration_ms: 0,
+            ..event
+        };
     }
     event
 }
@@ -561,29 +690,46 @@ pub(crate) async fn stream(
         ))
     })?;
     events.wake(&node);
-    let after = headers.get("last-event-id").and_then(|id| id.to_str().ok()).or(wanted.after.as_deref());
+    let after = headers
+        .get("last-event-id")
+        .and_then(|id| id.to_str().ok())
+        .or(wanted.after.as_deref());
     let known = after.and_then(|id| {
         let (run, seq) = id.trim().split_once('-')?;
         Some((u64::from_str_radix(run, 16).ok()?, seq.parse().ok()?))
     });
     let (run, seq) = known.unwrap_or_default();
     let tenant = view::asked_tenant(&node, &caller, None)?;
-    let reader =
-        Reader { events, node, caller, tenant, kinds, run, seq, quiet: Duration::ZERO, _place: place };
+    let reader = Reader {
+        events,
+        node,
+        caller,
+        tenant,
+        kinds,
+        run,
+        seq,
+        quiet: Duration::ZERO,
+        _place: place,
+    };
     let body = Body::from_stream(futures::stream::unfold(reader, Reader::next));
     let kind = HeaderValue::from_static("text/event-stream");
     Ok(([(header::CONTENT_TYPE, kind)], body).into_response())
 }
 
 fn kinds(wanted: Option<&str>) -> Result<Vec<&'static str>, Problem> {
-    let Some(wanted) = wanted else { return Ok(KINDS.to_vec()) };
+    let Some(wanted) = wanted else {
+        return Ok(KINDS.to_vec());
+    };
     let one = |word: &str| {
         let known = KINDS.into_iter().find(|kind| *kind == word.trim());
         known.ok_or_else(|| {
             let hint = config::nearest_hint(word.trim(), &KINDS);
             Problem::parameter(
                 "kinds",
-                format!("kinds: there are no events `{}`; {hint}", trunk::clipped(word)),
+                format!(
+                    "kinds: there are no events `{}`; {hint}",
+                    trunk::clipped(word)
+                ),
             )
         })
     };
@@ -603,7 +749,10 @@ impl Reader {
                 feed.after(&mut self.seq, self.tenant.as_ref(), &self.kinds)
             };
             let text = match next {
-                Next::Gap => format!("id: {}\nevent: reset\ndata: {RESET}\n\n", id(self.run, self.seq)),
+                Next::Gap => format!(
+                    "id: {}\nevent: reset\ndata: {RESET}\n\n",
+                    id(self.run, self.seq)
+                ),
                 Next::Events(text) => text,
             };
             if text.is_empty() && self.quiet < KEEP_ALIVE {
@@ -616,7 +765,11 @@ impl Reader {
             }
             self.quiet = Duration::ZERO;
             // Without events, send a comment as a keep-alive.
-            let text = if text.is_empty() { format!(": {}\n\n", id(self.run, self.seq)) } else { text };
+            let text = if text.is_empty() {
+                format!(": {}\n\n", id(self.run, self.seq))
+            } else {
+                text
+            };
             return Some((Ok(text), self));
         }
     }
@@ -646,9 +799,16 @@ mod tests {
     }
 
     fn feed(events: u64) -> Feed {
-        let mut feed = Feed { run: 10, ..Feed::default() };
+        let mut feed = Feed {
+            run: 10,
+            ..Feed::default()
+        };
         for n in 1..=events {
-            feed.push(if n % 2 == 0 { "call" } else { "alert" }, (n % 3 == 0).then(|| name("house")), &n);
+            feed.push(
+                if n % 2 == 0 { "call" } else { "alert" },
+                (n % 3 == 0).then(|| name("house")),
+                &n,
+            );
         }
         feed
     }
@@ -657,29 +817,46 @@ mod tests {
     fn a_reader_goes_on_where_it_ended() {
         let (feed, mut seq) = (feed(4), 2);
         let expected = "id: a-3\nevent: alert\ndata: 3\n\nid: a-4\nevent: call\ndata: 4\n\n";
-        assert_eq!(feed.after(&mut seq, None, &KINDS), Next::Events(expected.to_owned()));
-        assert_eq!((feed.after(&mut seq, None, &KINDS), seq), (Next::Events(String::new()), 4));
+        assert_eq!(
+            feed.after(&mut seq, None, &KINDS),
+            Next::Events(expected.to_owned())
+        );
+        assert_eq!(
+            (feed.after(&mut seq, None, &KINDS), seq),
+            (Next::Events(String::new()), 4)
+        );
     }
 
     #[test]
     fn who_is_too_slow_or_comes_from_elsewhere_is_told_so() {
         let feed = feed(KEPT_MAX as u64 + 5);
         for (mut seq, is_gap) in [(4, true), (5, false), (u64::MAX, true)] {
-            assert_eq!(feed.after(&mut seq, None, &KINDS) == Next::Gap, is_gap, "{seq}");
+            assert_eq!(
+                feed.after(&mut seq, None, &KINDS) == Next::Gap,
+                is_gap,
+                "{seq}"
+            );
             assert!(!is_gap || seq == feed.last);
         }
     }
 
     #[test]
     fn a_tenant_resumes_after_another_has_displaced_its_events() {
-        let mut feed = Feed { run: 10, ..Feed::default() };
+        let mut feed = Feed {
+            run: 10,
+            ..Feed::default()
+        };
         feed.push("call", [name("cafe")], &"old");
         for n in 0..3 * KEPT_MAX {
             feed.push("call", [name("shop")], &n);
         }
         feed.push("call", [name("cafe")], &"new");
-        let expected = "id: a-1\nevent: call\ndata: \"old\"\n\nid: a-30002\nevent: call\ndata: \"new\"\n\n";
-        assert_eq!(feed.after(&mut 0, Some(&name("cafe")), &KINDS), Next::Events(expected.to_owned()));
+        let expected =
+            "id: a-1\nevent: call\ndata: \"old\"\n\nid: a-30002\nevent: call\ndata: \"new\"\n\n";
+        assert_eq!(
+            feed.after(&mut 0, Some(&name("cafe")), &KINDS),
+            Next::Events(expected.to_owned())
+        );
         assert_eq!(feed.after(&mut 0, Some(&name("shop")), &KINDS), Next::Gap);
         assert_eq!(feed.after(&mut 0, None, &KINDS), Next::Gap);
     }
@@ -687,12 +864,19 @@ mod tests {
     #[test]
     fn a_tenant_hears_of_its_own_things_and_everybody_of_what_was_asked_for() {
         let feed = feed(6);
-        let hears = |tenant: Option<&TenantId>, kinds: &[&str]| match feed.after(&mut 0, tenant, kinds) {
-            Next::Events(text) => text.matches("id: ").count(),
-            Next::Gap => usize::MAX,
-        };
+        let hears =
+            |tenant: Option<&TenantId>, kinds: &[&str]| match feed.after(&mut 0, tenant, kinds) {
+                Next::Events(text) => text.matches("id: ").count(),
+                Next::Gap => usize::MAX,
+            };
         assert_eq!((hears(None, &KINDS), hears(None, &["call"])), (6, 3));
-        assert_eq!((hears(Some(&name("house")), &KINDS), hears(Some(&name("barn")), &KINDS)), (2, 0));
+        assert_eq!(
+            (
+                hears(Some(&name("house")), &KINDS),
+                hears(Some(&name("barn")), &KINDS)
+            ),
+            (2, 0)
+        );
         assert_eq!(hears(Some(&name("house@2")), &KINDS), 0);
     }
 }

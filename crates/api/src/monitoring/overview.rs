@@ -88,19 +88,42 @@ pub(crate) async fn overview(
     let view = TenantView::of(&node, &caller);
     Json(node.cluster().read(|state| {
         let resources = state.resources();
-        let own = || resources.trunks.values().filter(|trunk| caller.sees(trunk.tenant.as_ref()));
+        let own = || {
+            resources
+                .trunks
+                .values()
+                .filter(|trunk| caller.sees(trunk.tenant.as_ref()))
+        };
         let [ringing, answered] = match &view {
-            Some(view) => view.call_counts(state, &own().map(|trunk| trunk.name.clone()).collect::<Vec<_>>()),
+            Some(view) => view.call_counts(
+                state,
+                &own().map(|trunk| trunk.name.clone()).collect::<Vec<_>>(),
+            ),
             None => state.call_counts().of_tenants(|_| true),
         };
         let count = ringing + answered;
-        let placed = caller.tenant.is_none().then(|| state.cdrs_made() + count as u64);
+        let placed = caller
+            .tenant
+            .is_none()
+            .then(|| state.cdrs_made() + count as u64);
         Overview {
-            calls: CallCounts { answered, ringing, placed },
+            calls: CallCounts {
+                answered,
+                ringing,
+                placed,
+            },
             busiest: busiest(state, &caller),
             quality: quality::busiest(state, &caller, ROWS),
-            trunks: if caller.tenant.is_none() { resources.trunks.len() } else { own().count() },
-            gateways: resources.gateways.values().filter(|it| caller.sees(it.tenant.as_ref())).count(),
+            trunks: if caller.tenant.is_none() {
+                resources.trunks.len()
+            } else {
+                own().count()
+            },
+            gateways: resources
+                .gateways
+                .values()
+                .filter(|it| caller.sees(it.tenant.as_ref()))
+                .count(),
             numbers: match caller.tenant {
                 None => resources.numbers.len(),
                 Some(_) => own().map(|it| resources.count_numbers_of(&it.name)).sum(),
@@ -113,30 +136,62 @@ pub(crate) async fn overview(
 
 /// The alerts that the client may see.
 pub(crate) fn alerts(node: &NodeHandle, caller: &Caller, status: &Status) -> Vec<Alert> {
-    let mut alerts = if caller.tenant.is_none() { of_members(status) } else { Vec::new() };
-    alerts.extend(status.shards.iter().filter(|it| !it.majority && caller.tenant.is_none()).map(of_shard));
+    let mut alerts = if caller.tenant.is_none() {
+        of_members(status)
+    } else {
+        Vec::new()
+    };
+    alerts.extend(
+        status
+            .shards
+            .iter()
+            .filter(|it| !it.majority && caller.tenant.is_none())
+            .map(of_shard),
+    );
     alerts.extend(node.cluster().read(|state| of_resources(state, caller)));
     let raised = node.cluster().read(|state| state.tenant_alerts().clone());
-    alerts.extend(raised.values().filter(|it| caller.sees(Some(&it.tenant))).map(|it| {
-        let level = if it.kind == cluster::AlertKind::LowBalance { "note" } else { "bad" };
-        alert(level, "tenant", Some(it.tenant.as_str()), &it.message())
-    }));
+    alerts.extend(
+        raised
+            .values()
+            .filter(|it| caller.sees(Some(&it.tenant)))
+            .map(|it| {
+                let level = if it.kind == cluster::AlertKind::LowBalance {
+                    "note"
+                } else {
+                    "bad"
+                };
+                alert(level, "tenant", Some(it.tenant.as_str()), &it.message())
+            }),
+    );
     // A customer is not told which of its calls are free.
     if caller.tenant.is_none() {
         let unpriced = node.cluster().read(|state| state.unpriced_calls().clone());
-        alerts
-            .extend(unpriced.values().map(|call| alert("bad", "trunk", Some(&call.trunk), &call.message())));
+        alerts.extend(
+            unpriced
+                .values()
+                .map(|call| alert("bad", "trunk", Some(&call.trunk), &call.message())),
+        );
     }
     alerts
 }
 
 fn of_shard(shard: &members::ShardRow) -> Alert {
-    let nodes = shard.nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    let nodes = shard
+        .nodes
+        .iter()
+        .map(u64::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
     let what = format!(
         "shard {} has no majority: calls of its dead nodes wait until most of nodes {nodes} run",
         shard.id
     );
-    Alert { level: "bad", kind: "cluster", name: None, what }
+    Alert {
+        level: "bad",
+        kind: "cluster",
+        name: None,
+        what,
+    }
 }
 
 /// The trunks and gateways with the most calls, and their limits.
@@ -163,17 +218,32 @@ fn of_members(status: &Status) -> Vec<Alert> {
     if !status.quorum {
         alerts.push(alert("bad", "cluster", None, &status.message));
     }
-    alerts.extend(status.warning.iter().map(|warning| alert("bad", "cluster", None, warning)));
+    alerts.extend(
+        status
+            .warning
+            .iter()
+            .map(|warning| alert("bad", "cluster", None, warning)),
+    );
     for node in &status.nodes {
         for problem in &node.problems {
-            alerts.push(alert(problem.level, "node", node.name.as_deref(), &problem.message));
+            alerts.push(alert(
+                problem.level,
+                "node",
+                node.name.as_deref(),
+                &problem.message,
+            ));
         }
         let level = match node.state {
             "ready" => continue,
             "dead" | "silent" | "not ready" => "bad",
             _ => "note",
         };
-        alerts.push(alert(level, "node", Some(node.name.as_deref().unwrap_or_default()), node.state));
+        alerts.push(alert(
+            level,
+            "node",
+            Some(node.name.as_deref().unwrap_or_default()),
+            node.state,
+        ));
     }
     alerts
 }
@@ -183,9 +253,16 @@ fn of_resources(state: &Replicated, caller: &Caller) -> Vec<Alert> {
     let resources = state.resources();
     let mut alerts = Vec::new();
     if state.targets_down() > 0 {
-        let gateways = resources.gateways.iter().filter(|(_, it)| caller.sees(it.tenant.as_ref()));
+        let gateways = resources
+            .gateways
+            .iter()
+            .filter(|(_, it)| caller.sees(it.tenant.as_ref()));
         for (name, gateway) in gateways {
-            if let Some(target) = gateway.targets.iter().find(|target| state.down(target).is_some()) {
+            if let Some(target) = gateway
+                .targets
+                .iter()
+                .find(|target| state.down(target).is_some())
+            {
                 alerts.push(alert(
                     "bad",
                     "gateway",
@@ -199,13 +276,26 @@ fn of_resources(state: &Replicated, caller: &Caller) -> Vec<Alert> {
         quality::alerts(state, caller)
             .map(|(name, what)| alert("bad", "gateway", Some(name.as_str()), &what)),
     );
-    let fails = |name: &&Name| caller.tenant.is_none() && state.sink(name).is_some_and(|it| it.fails);
+    let fails =
+        |name: &&Name| caller.tenant.is_none() && state.sink(name).is_some_and(|it| it.fails);
     for name in resources.sinks.keys().filter(fails) {
-        alerts.push(alert("bad", "sink", Some(name.as_str()), "takes no call detail records"));
+        alerts.push(alert(
+            "bad",
+            "sink",
+            Some(name.as_str()),
+            "takes no call detail records",
+        ));
     }
     alerts.truncate(ROWS);
-    for flow in resources.broken_flows().filter(|flow| caller.sees(flow.tenant.as_ref())).take(ROWS) {
-        if let Some(mistake) = flow.mistakes(|kind, name| resources.contains(kind, name)).first() {
+    for flow in resources
+        .broken_flows()
+        .filter(|flow| caller.sees(flow.tenant.as_ref()))
+        .take(ROWS)
+    {
+        if let Some(mistake) = flow
+            .mistakes(|kind, name| resources.contains(kind, name))
+            .first()
+        {
             alerts.push(alert(
                 "bad",
                 "flow",
@@ -218,7 +308,12 @@ fn of_resources(state: &Replicated, caller: &Caller) -> Vec<Alert> {
 }
 
 fn alert(level: &'static str, kind: &'static str, name: Option<&str>, what: &str) -> Alert {
-    Alert { level, kind, name: name.map(str::to_owned), what: what.to_owned() }
+    Alert {
+        level,
+        kind,
+        name: name.map(str::to_owned),
+        what: what.to_owned(),
+    }
 }
 
 const ROWS: usize = 25;

@@ -8,7 +8,11 @@ use node::NodeHandle;
 pub(super) async fn alive(State(node): State<NodeHandle>) -> Response {
     match node.is_lost() {
         None => (StatusCode::OK, "ok\n").into_response(),
-        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not alive: {why}\n")).into_response(),
+        Some(why) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("not alive: {why}\n"),
+        )
+            .into_response(),
     }
 }
 
@@ -17,10 +21,18 @@ pub(super) async fn ready(State(node): State<NodeHandle>) -> Response {
     let why = match crate::nodes::hooks::Hooks::of(&node).unmoved(node.config().id) {
         _ if !node.is_ready() => node.why_not_ready().to_owned(),
         (0, 0) => return "ready\n".into_response(),
-        (running, 0) => return format!("ready; {running} address(es) still move here\n").into_response(),
-        (_, failed) => format!("the hook of {failed} address(es) has failed: `banyan get homes` says why"),
+        (running, 0) => {
+            return format!("ready; {running} address(es) still move here\n").into_response();
+        }
+        (_, failed) => {
+            format!("the hook of {failed} address(es) has failed: `banyan get homes` says why")
+        }
     };
-    (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response()
+    (
+        StatusCode::SERVICE_UNAVAILABLE,
+        format!("not ready: {why}\n"),
+    )
+        .into_response()
 }
 
 pub(super) async fn metrics(State(node): State<NodeHandle>) -> Response {

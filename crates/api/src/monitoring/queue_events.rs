@@ -36,12 +36,24 @@ pub(super) struct VisitChange<'a> {
 
 impl VisitChange<'_> {
     /// The event for a call with these numbers, as the provider or a tenant is shown it.
-    pub(super) fn event(&self, call: CallId, [from, to]: [&str; 2], view: Option<&TenantView>) -> QueueEvent {
+    pub(super) fn event(
+        &self,
+        call: CallId,
+        [from, to]: [&str; 2],
+        view: Option<&TenantView>,
+    ) -> QueueEvent {
         let visit = self.visit;
         let has_left = self.state != QUEUED && self.state != RINGING;
-        let mut target = if self.state == QUEUED { None } else { visit.target.as_ref() };
+        let mut target = if self.state == QUEUED {
+            None
+        } else {
+            visit.target.as_ref()
+        };
         if let (Some(view), Some(called)) = (view, target) {
-            let is_foreign = called.trunk.as_ref().is_some_and(|trunk| !view.has_trunk(call, trunk));
+            let is_foreign = called
+                .trunk
+                .as_ref()
+                .is_some_and(|trunk| !view.has_trunk(call, trunk));
             if is_foreign || view.is_carriers(&called.address) {
                 target = None;
             }
@@ -77,7 +89,11 @@ struct Reported {
 
 impl ReportedVisits {
     /// The changes of a call's visits since it was last seen, in the order in which they happened.
-    pub(super) fn changes<'a>(&mut self, call: CallId, visits: &'a QueueVisits) -> Vec<VisitChange<'a>> {
+    pub(super) fn changes<'a>(
+        &mut self,
+        call: CallId,
+        visits: &'a QueueVisits,
+    ) -> Vec<VisitChange<'a>> {
         let mut changes = Vec::new();
         if visits.is_empty() {
             return changes;
@@ -86,17 +102,26 @@ impl ReportedVisits {
         for (index, visit) in visits.iter().enumerate().skip(reported.left) {
             if index >= reported.joined {
                 reported.joined = index + 1;
-                changes.push(VisitChange { visit, state: QUEUED });
+                changes.push(VisitChange {
+                    visit,
+                    state: QUEUED,
+                });
             }
             if let Some(target) = &visit.target
                 && reported.attempt != Some(target.attempt)
             {
                 reported.attempt = Some(target.attempt);
-                changes.push(VisitChange { visit, state: RINGING });
+                changes.push(VisitChange {
+                    visit,
+                    state: RINGING,
+                });
             }
             if let Some(outcome) = visit.outcome {
                 reported.left = index + 1;
-                changes.push(VisitChange { visit, state: outcome.word() });
+                changes.push(VisitChange {
+                    visit,
+                    state: outcome.word(),
+                });
             }
         }
         changes

@@ -9,12 +9,17 @@ use crate::server::shares::RoutePool;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::get("/v1/overview", Own(Read), overview::overview)
-            .named("get_overview", "calls, busiest trunks, nodes and what is wrong, in one small answer"),
+        Route::get("/v1/overview", Own(Read), overview::overview).named(
+            "get_overview",
+            "calls, busiest trunks, nodes and what is wrong, in one small answer",
+        ),
         Route::get("/v1/events", Own(Read), events::stream)
             .named("stream_events", EVENTS)
             .uses(RoutePool::EventStreams)
-            .header(Header::optional("Last-Event-ID", "the id of the last event that was received"))
+            .header(Header::optional(
+                "Last-Event-ID",
+                "the id of the last event that was received",
+            ))
             .gives(Content::File("text/event-stream"))
             .also_describes::<events::CallEnded>()
             .also_describes::<super::queue_events::QueueEvent>()

@@ -24,14 +24,20 @@ pub(crate) async fn backup(
     Extension(queries): Extension<Queries>,
 ) -> Response {
     let (state, usage) = saved_usage::for_backup(&node, &queries).await;
-    let since = usage.as_ref().map_or_else(|| "none".to_owned(), |usage| usage.extent.since.to_rfc3339());
+    let since = usage.as_ref().map_or_else(
+        || "none".to_owned(),
+        |usage| usage.extent.since.to_rfc3339(),
+    );
     let chunks = state.into_backup(Some(node.domain()), usage);
     let chunks = futures::stream::unfold(chunks, |mut chunks| async move {
         // Other requests are served between two chunks.
         tokio::task::yield_now().await;
         Some((Ok::<_, std::convert::Infallible>(chunks.next()?), chunks))
     });
-    let headers = [("content-type", "application/octet-stream"), ("banyan-usage-since", since.as_str())];
+    let headers = [
+        ("content-type", "application/octet-stream"),
+        ("banyan-usage-since", since.as_str()),
+    ];
     (headers, Body::from_stream(chunks)).into_response()
 }
 
@@ -52,7 +58,9 @@ pub(crate) async fn restore(
         ));
     }
     if let Some(tenant) = backup.resources().later_tenant()
-        && !node.cluster().read(|state| state.version().separates_tenants())
+        && !node
+            .cluster()
+            .read(|state| state.version().separates_tenants())
     {
         return Err(Problem::upgrade_needed(format!(
             "a node runs an older program, which can't keep {tenant} apart from the first tenant of its name: upgrade all nodes first"
@@ -62,7 +70,10 @@ pub(crate) async fn restore(
     if let Some(usage) = backup.usage_mut() {
         saved_usage::prepare_restore(&node, &queries, usage).await?;
     }
-    let resources: usize = Kind::ALL.iter().map(|kind| backup.resources().count(*kind)).sum();
+    let resources: usize = Kind::ALL
+        .iter()
+        .map(|kind| backup.resources().count(*kind))
+        .sum();
 
     let mut done = json!({ "resources": resources, "registrations": backup.registrations() });
     let unreadable = node.check_passwords(backup.resources()).unreadable;
@@ -70,20 +81,30 @@ pub(crate) async fn restore(
         done["unreadable_passwords"] = unreadable.into();
     }
     if let Some(domain) = backup.domain().filter(|domain| *domain != node.domain()) {
-        let trunks = backup.resources().trunks.values().filter(|trunk| !trunk.accounts.is_empty()).count();
+        let trunks = backup
+            .resources()
+            .trunks
+            .values()
+            .filter(|trunk| !trunk.accounts.is_empty())
+            .count();
         if trunks > 0 {
             done["backup_domain"] = domain.into();
             done["trunks_with_passwords"] = trunks.into();
         }
     }
     if planted("only-resources-restored") {
-        let resources = Kind::ALL.iter().flat_map(|kind| backup.resources().all(*kind)).collect();
+        let resources = Kind::ALL
+            .iter()
+            .flat_map(|kind| backup.resources().all(*kind))
+            .collect();
         node.cluster().put(resources).await;
         return Ok(Json(done));
     }
     match large::decided(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
-            caller.note(&node, "restored", "cluster", "backup", None).await;
+            caller
+                .note(&node, "restored", "cluster", "backup", None)
+                .await;
             Ok(Json(done))
         }
         Some(Err(refused)) => Err(Problem::conflict(refused.to_string())),
@@ -93,8 +114,14 @@ pub(crate) async fn restore(
 
 /// Refuses a backup whose statements or former rates this cluster can't take unchanged.
 fn check_statements(node: &NodeHandle, backup: &Restore) -> Result<(), Problem> {
-    let (version, own) = node.cluster().read(|state| (state.version(), state.statements().clone()));
-    let has_history = backup.resources().tariffs.values().any(|tariff| tariff.imports.is_some());
+    let (version, own) = node
+        .cluster()
+        .read(|state| (state.version(), state.statements().clone()));
+    let has_history = backup
+        .resources()
+        .tariffs
+        .values()
+        .any(|tariff| tariff.imports.is_some());
     if (has_history || backup.statements().last_number() > 0) && !version.closes_months() {
         return Err(Problem::upgrade_needed(
             "a node runs an older program, which can't store the backup's statements or former rates: upgrade all nodes first",

@@ -53,7 +53,9 @@ pub(crate) async fn by_name(
 ) -> Result<Json<CertificateRow>, Problem> {
     let has = |row: &CertificateRow| row.names.iter().any(|it| it.eq_ignore_ascii_case(&name));
     let found = all(&node).into_iter().find(has);
-    found.map(Json).ok_or_else(|| Problem::not_found(format!("no certificate is known for {name}")))
+    found
+        .map(Json)
+        .ok_or_else(|| Problem::not_found(format!("no certificate is known for {name}")))
 }
 
 /// The cluster's shared certificate, else this node's certificate from a file.
@@ -81,7 +83,11 @@ fn describe(shared: &SharedCertificate) -> CertificateRow {
     };
     let time = |at: WallTime| has_one.then(|| at.to_rfc3339());
     CertificateRow {
-        names: if has_one { shared.of.names.clone() } else { shared.asked.names.clone() },
+        names: if has_one {
+            shared.of.names.clone()
+        } else {
+            shared.asked.names.clone()
+        },
         state,
         ends_at: time(shared.ends),
         renews_at: time(shared.renews_at()),
@@ -115,13 +121,27 @@ mod tests {
             (&row["state"], &row["ends_at"], &row["names"][0]),
             (&json!("ordered"), &Value::Null, &json!("sip.test"))
         );
-        shared.take(WallTime(0), "chain".to_owned(), Vec::new(), WallTime(90 * 86_400_000)).unwrap();
+        shared
+            .take(
+                WallTime(0),
+                "chain".to_owned(),
+                Vec::new(),
+                WallTime(90 * 86_400_000),
+            )
+            .unwrap();
         let row = json!(describe(&shared));
-        assert_eq!((&row["state"], &row["next_order_at"]), (&json!("valid"), &Value::Null));
+        assert_eq!(
+            (&row["state"], &row["next_order_at"]),
+            (&json!("valid"), &Value::Null)
+        );
         assert_eq!(row["ends_at"], "1970-04-01T00:00:00.000Z");
         assert_eq!(row["renews_at"], "1970-03-02T00:00:00.000Z");
         shared.begin(WallTime(60 * 86_400_000), &wanted);
-        shared.fail(WallTime(60 * 86_400_000), "sip.test: nobody answers".to_owned(), None);
+        shared.fail(
+            WallTime(60 * 86_400_000),
+            "sip.test: nobody answers".to_owned(),
+            None,
+        );
         let row = json!(describe(&shared));
         assert_eq!(
             (&row["state"], &row["last_error"]),

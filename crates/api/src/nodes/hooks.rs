@@ -37,11 +37,17 @@ impl Hooks {
 
     /// The holder's run for a home, and the runs of other nodes that have not ended or have failed. Of a home's several
     /// addresses, one that has failed is shown first, and then one that still moves.
-    pub(crate) fn rows(&self, home: &str, holder: Option<NodeId>) -> (Option<HookRow>, Vec<HookRow>) {
+    pub(crate) fn rows(
+        &self,
+        home: &str,
+        holder: Option<NodeId>,
+    ) -> (Option<HookRow>, Vec<HookRow>) {
         let (mut own, mut others) = (None, Vec::new());
         for (node, reports) in &self.0 {
             let runs = reports.iter().filter(|report| report.home == home);
-            match runs.max_by_key(|report| (report.error.is_some(), report.phase == HookPhase::Running)) {
+            match runs
+                .max_by_key(|report| (report.error.is_some(), report.phase == HookPhase::Running))
+            {
                 Some(report) if Some(*node) == holder => own = Some(row(*node, report)),
                 Some(report) if matches!(report.phase, HookPhase::Running | HookPhase::Failed) => {
                     others.push(row(*node, report));
@@ -54,17 +60,32 @@ impl Hooks {
 
     /// The numbers of a node's addresses whose `add` runs for the first time, and whose `add` has failed.
     pub(crate) fn unmoved(&self, node: NodeId) -> (usize, usize) {
-        let adds = || self.0.get(&node).into_iter().flatten().filter(|it| it.action == HookAction::Add);
+        let adds = || {
+            self.0
+                .get(&node)
+                .into_iter()
+                .flatten()
+                .filter(|it| it.action == HookAction::Add)
+        };
         let running = adds().filter(|it| it.phase == HookPhase::Running && it.error.is_none());
-        (running.count(), adds().filter(|it| it.error.is_some()).count())
+        (
+            running.count(),
+            adds().filter(|it| it.error.is_some()).count(),
+        )
     }
 }
 
 fn row(node: NodeId, report: &HookReport) -> HookRow {
-    let (action, state, seconds) = (report.action.word(), report.phase.word(), report.elapsed.as_secs_f64());
+    let (action, state, seconds) = (
+        report.action.word(),
+        report.phase.word(),
+        report.elapsed.as_secs_f64(),
+    );
     let summary = match (report.phase, &report.error) {
         (HookPhase::Running, None) => format!("{action} running for {seconds:.0} s"),
-        (HookPhase::Running, Some(error)) => format!("{action} running again for {seconds:.0} s; {error}"),
+        (HookPhase::Running, Some(error)) => {
+            format!("{action} running again for {seconds:.0} s; {error}")
+        }
         (HookPhase::Failed, Some(error)) => format!("{action} failed: {error}"),
         _ => format!("{action} {state} after {seconds:.1} s"),
     };

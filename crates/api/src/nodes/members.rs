@@ -82,7 +82,11 @@ impl From<&node::Problem> for NodeProblem {
         NodeProblem {
             of: problem.aspect.name(),
             stops_calls: problem.stops_calls(),
-            level: if problem.severity == node::Severity::Note { "note" } else { "bad" },
+            level: if problem.severity == node::Severity::Note {
+                "note"
+            } else {
+                "bad"
+            },
             message: problem.message.clone(),
         }
     }
@@ -152,7 +156,10 @@ pub(crate) struct Move {
 impl Status {
     /// The status for a tenant: only the quorum, without node details.
     pub(crate) fn for_tenants(self) -> Status {
-        Status { quorum: self.quorum, ..Status::default() }
+        Status {
+            quorum: self.quorum,
+            ..Status::default()
+        }
     }
 }
 
@@ -187,7 +194,9 @@ pub(crate) async fn node_by_name(
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found(format!("no node is called {name}; `banyan node status` lists them"))
+    Problem::not_found(format!(
+        "no node is called {name}; `banyan node status` lists them"
+    ))
 }
 
 /// GET /v1/status.
@@ -199,14 +208,24 @@ pub(crate) async fn status(State(node): State<NodeHandle>) -> Json<Status> {
 pub(crate) fn status_of(node: &NodeHandle) -> Status {
     let status = node.cluster().status();
     let reports = node.reports();
-    let voters: Vec<NodeId> = status.members.iter().filter(|it| it.is_voter).map(|it| it.node).collect();
+    let voters: Vec<NodeId> = status
+        .members
+        .iter()
+        .filter(|it| it.is_voter)
+        .map(|it| it.node)
+        .collect();
     let is_seen = |id: &&NodeId| **id == node.config().id || is_heard(node, &reports, **id);
     let (voters, seen) = (voters.len(), voters.iter().filter(is_seen).count());
     let leader = status.leader.map(|leader| leader.0);
     let has_quorum = node.cluster().may_send() || (leader.is_some() && seen * 2 > voters);
     let (calls, homes, version, is_alive) = node.cluster().read(|state| {
         let is_alive = state.node(node.config().id).is_some_and(|it| it.alive);
-        (state.call_counts().all(), state.homes().len(), state.apply_version(), is_alive)
+        (
+            state.call_counts().all(),
+            state.homes().len(),
+            state.apply_version(),
+            is_alive,
+        )
     });
     let own = node.config().id;
     let (kernel_rules, kernel_off) = match (node.kernel_rules(), node.kernel_obstacle()) {
@@ -249,7 +268,10 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
 
 fn detect_warning(node: &NodeHandle) -> Option<String> {
     let standing = node.cluster().standing();
-    let (round_trip, needed) = (standing.round_trip.as_millis(), standing.detect_needed?.as_millis());
+    let (round_trip, needed) = (
+        standing.round_trip.as_millis(),
+        standing.detect_needed?.as_millis(),
+    );
     Some(format!(
         "a round trip between nodes takes {round_trip} ms, too long for cluster.detect: set detect = \"{needed}ms\" on every node"
     ))
@@ -257,16 +279,22 @@ fn detect_warning(node: &NodeHandle) -> Option<String> {
 
 fn clock_warning(node: &NodeHandle) -> Option<String> {
     let (behind, ahead, seconds) = node.clocks().disagreement()?;
-    Some(format!("the clock of node {ahead} is {seconds} s ahead of node {behind}: check their time servers"))
+    Some(format!(
+        "the clock of node {ahead} is {seconds} s ahead of node {behind}: check their time servers"
+    ))
 }
 
 fn shards(state: &cluster::State) -> Vec<ShardRow> {
     let row = |(id, shard): (ShardId, &Shard)| ShardRow {
         id: id.0,
         state: match shard {
-            Shard { lost_at: Some(_), .. } => "lost",
+            Shard {
+                lost_at: Some(_), ..
+            } => "lost",
             _ if !shard.has_majority(state) => "no majority",
-            Shard { is_closing: true, .. } => "closing",
+            Shard {
+                is_closing: true, ..
+            } => "closing",
             _ if shard.alive(state) < shard.replicas.len() => "a node is down",
             _ => "open",
         },
@@ -303,20 +331,35 @@ fn is_heard(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {
 /// A row per node, whether the state knows it, the members, or both.
 fn rows(node: &NodeHandle) -> Vec<NodeRow> {
     let (own, status, reports) = (node.config().id, node.cluster().status(), node.reports());
-    let known: BTreeMap<NodeId, Node> =
-        node.cluster().read(|state| state.nodes().map(|(id, it)| (id, it.clone())).collect());
-    let mut ids: Vec<NodeId> = known.keys().copied().chain(status.members.iter().map(|it| it.node)).collect();
+    let known: BTreeMap<NodeId, Node> = node
+        .cluster()
+        .read(|state| state.nodes().map(|(id, it)| (id, it.clone())).collect());
+    let mut ids: Vec<NodeId> = known
+        .keys()
+        .copied()
+        .chain(status.members.iter().map(|it| it.node))
+        .collect();
     ids.sort_unstable();
     ids.dedup();
-    let newest = reports.values().map(|(report, _)| report.applied).max().unwrap_or(status.applied);
+    let newest = reports
+        .values()
+        .map(|(report, _)| report.applied)
+        .max()
+        .unwrap_or(status.applied);
     let lights = leader_lights(status.leader, &reports);
     let problems = node.problems();
     let row = |id: &NodeId| {
         let (it, load) = (known.get(id), node.load_of(*id));
         let member = status.members.iter().find(|member| member.node == *id);
-        let heard = reports.get(id).filter(|_| *id == own || is_heard(node, &reports, *id));
+        let heard = reports
+            .get(id)
+            .filter(|_| *id == own || is_heard(node, &reports, *id));
         let report = heard.map(|(report, _)| report);
-        let word = match (it.is_some_and(|it| it.alive), it.is_some_and(|it| it.drained.is_some()), report) {
+        let word = match (
+            it.is_some_and(|it| it.alive),
+            it.is_some_and(|it| it.drained.is_some()),
+            report,
+        ) {
             (false, true, _) => "stopped",
             (false, false, _) => "dead",
             (true, true, _) if load.floating > 0 || load.calls > 0 => "draining",
@@ -344,7 +387,11 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             cluster_address: member.and_then(|member| member.at).map(|at| at.to_string()),
             version: report.map(|report| report.version.clone()),
             up_s: report.map(|report| report.up_s),
-            light: if *id == own { Some("green") } else { lights.get(id).copied() },
+            light: if *id == own {
+                Some("green")
+            } else {
+                lights.get(id).copied()
+            },
             lease: report.map(|report| report.lease),
             applied: report.map(|report| report.applied),
             lag: report.map(|report| newest.saturating_sub(report.applied)),
@@ -353,15 +400,26 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             waiting: report.map(|report| report.waiting),
             homes: load.homes,
             floating_homes: load.floating,
-            shards: node
-                .cluster()
-                .read(|state| state.shards().iter().filter(|(_, it)| it.replicas.contains(id)).count()),
+            shards: node.cluster().read(|state| {
+                state
+                    .shards()
+                    .iter()
+                    .filter(|(_, it)| it.replicas.contains(id))
+                    .count()
+            }),
             calls: load.calls,
             incarnation: it.map(|it| it.incarnation.0),
             cdrs_durable: it.map(|it| it.cdrs_durable),
-            zone: it.and_then(|it| it.seat.zone.as_ref()).map(ToString::to_string),
+            zone: it
+                .and_then(|it| it.seat.zone.as_ref())
+                .map(ToString::to_string),
             weight: it.map(|it| it.seat.weight.get()),
-            problems: problems.get(id).into_iter().flatten().map(NodeProblem::from).collect(),
+            problems: problems
+                .get(id)
+                .into_iter()
+                .flatten()
+                .map(NodeProblem::from)
+                .collect(),
         }
     };
     ids.iter().map(row).collect()
@@ -369,13 +427,19 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
 
 /// Each node's liveness as reported by the leader, the only node that receives from all others.
 fn leader_lights(leader: Option<NodeId>, reports: &Reports) -> BTreeMap<NodeId, &'static str> {
-    let Some((report, _)) = leader.and_then(|leader| reports.get(&leader)) else { return BTreeMap::new() };
+    let Some((report, _)) = leader.and_then(|leader| reports.get(&leader)) else {
+        return BTreeMap::new();
+    };
     let word = |light: &Liveness| match light {
         Liveness::Alive => "green",
         Liveness::Suspect => "yellow",
         Liveness::Dead => "red",
     };
-    let mut lights: BTreeMap<_, _> = report.lights.iter().map(|(id, light)| (*id, word(light))).collect();
+    let mut lights: BTreeMap<_, _> = report
+        .lights
+        .iter()
+        .map(|(id, light)| (*id, word(light)))
+        .collect();
     lights.extend(leader.map(|leader| (leader, "green")));
     lights
 }
@@ -406,8 +470,14 @@ pub(crate) async fn join(
     }
     let id = NodeId(wanted.id);
     let votes = node.join(id, wanted.address).await.map_err(problem)?;
-    caller.note(&node, "let in", "node", &id.0.to_string(), None).await;
-    Ok(Json(MemberChange { id: id.0, voter: Some(votes), change: "joined" }))
+    caller
+        .note(&node, "let in", "node", &id.0.to_string(), None)
+        .await;
+    Ok(Json(MemberChange {
+        id: id.0,
+        voter: Some(votes),
+        change: "joined",
+    }))
 }
 
 /// POST /v1/nodes/{name}/drain.
@@ -418,7 +488,9 @@ pub(crate) async fn drain(
 ) -> Result<Json<NodeRow>, Problem> {
     let id = id_of(&node, &name)?;
     node.drain_node(id).await.map_err(problem)?;
-    caller.note(&node, "drained", "node", &id.0.to_string(), None).await;
+    caller
+        .note(&node, "drained", "node", &id.0.to_string(), None)
+        .await;
     node_by_name(State(node), Path(id.0.to_string())).await
 }
 
@@ -430,7 +502,9 @@ pub(crate) async fn resume(
 ) -> Result<Json<NodeRow>, Problem> {
     let id = id_of(&node, &name)?;
     node.resume_node(id).await.map_err(problem)?;
-    caller.note(&node, "resumed", "node", &id.0.to_string(), None).await;
+    caller
+        .note(&node, "resumed", "node", &id.0.to_string(), None)
+        .await;
     node_by_name(State(node), Path(id.0.to_string())).await
 }
 
@@ -452,8 +526,14 @@ pub(crate) async fn remove(
 ) -> Result<Json<MemberChange>, Problem> {
     let id = id_of(&node, &name)?;
     node.remove(id, query.force).await.map_err(problem)?;
-    caller.note(&node, "removed", "node", &id.0.to_string(), None).await;
-    Ok(Json(MemberChange { id: id.0, voter: None, change: "removed" }))
+    caller
+        .note(&node, "removed", "node", &id.0.to_string(), None)
+        .await;
+    Ok(Json(MemberChange {
+        id: id.0,
+        voter: None,
+        change: "removed",
+    }))
 }
 
 /// A node by its id or its name.
@@ -461,7 +541,12 @@ fn id_of(node: &NodeHandle, name: &str) -> Result<NodeId, Problem> {
     if let Ok(id) = name.parse() {
         return Ok(NodeId(id));
     }
-    let found = node.cluster().read(|state| state.nodes().find(|(_, it)| it.name == name).map(|(id, _)| id));
+    let found = node.cluster().read(|state| {
+        state
+            .nodes()
+            .find(|(_, it)| it.name == name)
+            .map(|(id, _)| id)
+    });
     found.ok_or_else(|| unknown(name))
 }
 

@@ -31,7 +31,10 @@ pub(crate) async fn records(
 ) -> Response {
     stream(&node, wanted.after, |cluster, after| {
         let lines = cluster.cdrs_after(after, PIECE_BYTES)?;
-        let last = lines.split_inclusive(|byte| *byte == b'\n').next_back().and_then(RecordFiles::number);
+        let last = lines
+            .split_inclusive(|byte| *byte == b'\n')
+            .next_back()
+            .and_then(RecordFiles::number);
         Ok(last.map(|last| (lines, last)))
     })
 }
@@ -43,7 +46,12 @@ pub(crate) async fn usage(
 ) -> Response {
     stream(&node, wanted.after, |cluster, after| {
         let file = cluster.rollup_after(after)?;
-        Ok(file.map(|file| (format!("\"{}\"\n", STANDARD.encode(&file.bytes)).into_bytes(), file.block_end)))
+        Ok(file.map(|file| {
+            (
+                format!("\"{}\"\n", STANDARD.encode(&file.bytes)).into_bytes(),
+                file.block_end,
+            )
+        }))
     })
 }
 
@@ -72,8 +80,16 @@ fn stream(
             })
         }
     });
-    let last = [("banyan-last-seq", end.to_string()), ("banyan-complete-seq", complete.to_string())];
-    ([(header::CONTENT_TYPE, "application/x-ndjson")], last, Body::from_stream(pieces)).into_response()
+    let last = [
+        ("banyan-last-seq", end.to_string()),
+        ("banyan-complete-seq", complete.to_string()),
+    ];
+    (
+        [(header::CONTENT_TYPE, "application/x-ndjson")],
+        last,
+        Body::from_stream(pieces),
+    )
+        .into_response()
 }
 
 const PIECE_BYTES: usize = 1 << 20;

@@ -11,12 +11,17 @@ use crate::server::BACKUP_MAX;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::get("/v1/status", Cluster(Read), members::status)
-            .named("get_status", "whether the cluster decides, who leads, how each node is"),
+        Route::get("/v1/status", Cluster(Read), members::status).named(
+            "get_status",
+            "whether the cluster decides, who leads, how each node is",
+        ),
         Route::get("/v1/nodes", Cluster(Read), members::nodes).named("list_nodes", "the nodes"),
-        Route::post("/v1/nodes", Cluster(Admin), members::join)
-            .named("join_node", r#"lets a node in: {"id": 4, "address": "IP:PORT"}"#),
-        Route::get("/v1/nodes/{name}", Cluster(Read), members::node_by_name).named("get_node", "one node"),
+        Route::post("/v1/nodes", Cluster(Admin), members::join).named(
+            "join_node",
+            r#"lets a node in: {"id": 4, "address": "IP:PORT"}"#,
+        ),
+        Route::get("/v1/nodes/{name}", Cluster(Read), members::node_by_name)
+            .named("get_node", "one node"),
         Route::delete("/v1/nodes/{name}", Cluster(Admin), members::remove)
             .named("remove_node", "removes a node that is drained, or dead"),
         Route::post("/v1/nodes/{name}/drain", Cluster(Operate), members::drain)
@@ -25,21 +30,35 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("resume_node", "lets a drained node take homes again"),
         Route::get("/v1/homes", Cluster(Read), live::homes)
             .named("list_homes", "the homes and their holders"),
-        Route::get("/v1/homes/{name}", Cluster(Read), live::home_by_name).named("get_home", "one home"),
+        Route::get("/v1/homes/{name}", Cluster(Read), live::home_by_name)
+            .named("get_home", "one home"),
         Route::get("/v1/certificates", Cluster(Read), certificates::list).named(
             "list_certificates",
             "the nodes' certificates: until when, and why the next one is not there",
         ),
-        Route::get("/v1/certificates/{name}", Cluster(Read), certificates::by_name)
-            .named("get_certificate", "the certificate that has a name"),
+        Route::get(
+            "/v1/certificates/{name}",
+            Cluster(Read),
+            certificates::by_name,
+        )
+        .named("get_certificate", "the certificate that has a name"),
         Route::get("/v1/backup", Cluster(Admin), backup::backup)
-            .named("backup", "what outlives the cluster, as a file for `restore`")
+            .named(
+                "backup",
+                "what outlives the cluster, as a file for `restore`",
+            )
             .gives(Content::File("application/octet-stream")),
         Route::get("/v1/backup/records", Cluster(Admin), record_backup::records)
-            .named("backup_records", "the call detail records as they are stored, one a line")
+            .named(
+                "backup_records",
+                "the call detail records as they are stored, one a line",
+            )
             .gives(Content::File("application/x-ndjson")),
         Route::get("/v1/backup/usage", Cluster(Admin), record_backup::usage)
-            .named("backup_usage", "the files of the usage rollups, each as a line with a string in base64")
+            .named(
+                "backup_usage",
+                "the files of the usage rollups, each as a line with a string in base64",
+            )
             .gives(Content::File("application/x-ndjson")),
         Route::post("/v1/restore", Cluster(Admin), backup::restore)
             .named("restore", "puts a backup into an empty cluster")

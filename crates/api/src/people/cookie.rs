@@ -13,8 +13,13 @@ const CSRF_HEADER: &str = "x-csrf-token";
 /// The secret in a request's session cookie.
 pub(crate) fn read(headers: &HeaderMap) -> Option<&str> {
     let pairs = || {
-        let fields = headers.get_all(header::COOKIE).iter().filter_map(|it| it.to_str().ok());
-        fields.flat_map(|it| it.split(';')).filter_map(|it| it.trim().split_once('='))
+        let fields = headers
+            .get_all(header::COOKIE)
+            .iter()
+            .filter_map(|it| it.to_str().ok());
+        fields
+            .flat_map(|it| it.split(';'))
+            .filter_map(|it| it.trim().split_once('='))
     };
     let secure = pairs().find(|(name, _)| name.strip_prefix(SECURE) == Some(NAME));
     secure
@@ -25,15 +30,22 @@ pub(crate) fn read(headers: &HeaderMap) -> Option<&str> {
 
 /// The value of Set-Cookie. An empty secret removes the cookie.
 pub(super) fn set(secret: &str, is_secure: bool) -> HeaderValue {
-    let (prefix, secure) = if is_secure { (SECURE, "; Secure") } else { ("", "") };
+    let (prefix, secure) = if is_secure {
+        (SECURE, "; Secure")
+    } else {
+        ("", "")
+    };
     let expiry = if secret.is_empty() { "; Max-Age=0" } else { "" };
-    let text = format!("{prefix}{NAME}={secret}; Path=/; HttpOnly; SameSite=Strict{secure}{expiry}");
+    let text =
+        format!("{prefix}{NAME}={secret}; Path=/; HttpOnly; SameSite=Strict{secure}{expiry}");
     HeaderValue::try_from(text).expect("a secret is hexadecimal")
 }
 
 /// Whether the page that sent a request came over HTTPS, also through a proxy that ends TLS.
 pub(super) fn is_https(headers: &HeaderMap) -> bool {
-    headers.get(header::ORIGIN).is_some_and(|it| it.as_bytes().starts_with(b"https://"))
+    headers
+        .get(header::ORIGIN)
+        .is_some_and(|it| it.as_bytes().starts_with(b"https://"))
 }
 
 /// The token that a session's changes must carry. Another site can read neither it nor the cookie.
@@ -42,19 +54,30 @@ pub(super) fn csrf_token(secret: &str) -> String {
 }
 
 /// Refuses a request that another site's page has sent, and a change without the session's token.
-pub(crate) fn check_csrf(method: &Method, headers: &HeaderMap, secret: &str) -> Result<(), Problem> {
+pub(crate) fn check_csrf(
+    method: &Method,
+    headers: &HeaderMap,
+    secret: &str,
+) -> Result<(), Problem> {
     check_site(headers)?;
-    let given = headers.get(CSRF_HEADER).map(HeaderValue::as_bytes).unwrap_or_default();
+    let given = headers
+        .get(CSRF_HEADER)
+        .map(HeaderValue::as_bytes)
+        .unwrap_or_default();
     if method.is_safe() || is_same(given, csrf_token(secret).as_bytes()) {
         return Ok(());
     }
-    Err(Problem::forbidden("send `csrf_token` of GET /v1/session as X-CSRF-Token"))
+    Err(Problem::forbidden(
+        "send `csrf_token` of GET /v1/session as X-CSRF-Token",
+    ))
 }
 
 /// Refuses a request whose Fetch Metadata says that another origin has sent it.
 pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     match headers.get("sec-fetch-site").map(HeaderValue::as_bytes) {
         None | Some(b"same-origin" | b"none") => Ok(()),
-        Some(_) => Err(Problem::forbidden("a session serves only the console's own page")),
+        Some(_) => Err(Problem::forbidden(
+            "a session serves only the console's own page",
+        )),
     }
 }

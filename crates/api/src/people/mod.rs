@@ -21,10 +21,15 @@ async fn commit(node: &NodeHandle, order: UserOrder) -> Result<(), Problem> {
             "a node runs an older program, which has no users: upgrade all nodes first",
         ));
     }
-    decided(node.cluster().order_users(order)).await?.ok_or_else(fenced)?.map_err(|why| match why {
-        Refused::UnknownUser(_) | Refused::UnknownTenant(_) => Problem::not_found(why.to_string()),
-        _ => Problem::conflict(why.to_string()),
-    })
+    decided(node.cluster().order_users(order))
+        .await?
+        .ok_or_else(fenced)?
+        .map_err(|why| match why {
+            Refused::UnknownUser(_) | Refused::UnknownTenant(_) => {
+                Problem::not_found(why.to_string())
+            }
+            _ => Problem::conflict(why.to_string()),
+        })
 }
 
 /// A name as it is stored.

@@ -14,7 +14,11 @@ const CHARACTERS: std::ops::RangeInclusive<usize> = 12..=256;
 pub(super) const WAITING_MAX: usize = 32;
 
 /// Hashes a new password of the user `name`.
-pub(super) async fn hash(node: &NodeHandle, name: &str, password: String) -> Result<PasswordHash, Problem> {
+pub(super) async fn hash(
+    node: &NodeHandle,
+    name: &str,
+    password: String,
+) -> Result<PasswordHash, Problem> {
     if let Some(why) = weakness(name, &password) {
         return Err(Problem::field("password", format!("password: {why}")));
     }
@@ -24,10 +28,16 @@ pub(super) async fn hash(node: &NodeHandle, name: &str, password: String) -> Res
 }
 
 /// Whether a password is the stored one. Without a stored one it takes as long, so that the time reveals no name.
-pub(super) async fn verify(stored: Option<PasswordHash>, password: String) -> Result<bool, Problem> {
+pub(super) async fn verify(
+    stored: Option<PasswordHash>,
+    password: String,
+) -> Result<bool, Problem> {
     one_at_a_time(move || match &stored {
-        Some(stored) => argon2::PasswordHash::new(&stored.0)
-            .is_ok_and(|it| Argon2::default().verify_password(password.as_bytes(), &it).is_ok()),
+        Some(stored) => argon2::PasswordHash::new(&stored.0).is_ok_and(|it| {
+            Argon2::default()
+                .verify_password(password.as_bytes(), &it)
+                .is_ok()
+        }),
         None => {
             std::hint::black_box(hashed(&password, &[0; 16]));
             false
@@ -38,12 +48,21 @@ pub(super) async fn verify(stored: Option<PasswordHash>, password: String) -> Re
 
 /// A password of 96 random bits.
 pub(super) fn draw(node: &NodeHandle) -> String {
-    node.draw::<12>().chunks(3).map(super::hex).collect::<Vec<_>>().join("-")
+    node.draw::<12>()
+        .chunks(3)
+        .map(super::hex)
+        .collect::<Vec<_>>()
+        .join("-")
 }
 
 fn hashed(password: &str, salt: &[u8]) -> Option<PasswordHash> {
     let salt = SaltString::encode_b64(salt).ok()?;
-    Some(PasswordHash(Argon2::default().hash_password(password.as_bytes(), &salt).ok()?.to_string()))
+    Some(PasswordHash(
+        Argon2::default()
+            .hash_password(password.as_bytes(), &salt)
+            .ok()?
+            .to_string(),
+    ))
 }
 
 fn weakness(name: &str, password: &str) -> Option<&'static str> {
@@ -64,11 +83,14 @@ fn weakness(name: &str, password: &str) -> Option<&'static str> {
 }
 
 /// Sign-ins take one core and 19 MiB at most, however many arrive.
-async fn one_at_a_time<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+async fn one_at_a_time<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Problem> {
     static WAITING: Semaphore = Semaphore::const_new(WAITING_MAX);
     static RUNNING: Semaphore = Semaphore::const_new(1);
-    let place =
-        WAITING.try_acquire().map_err(|_| Problem::unavailable("too many sign in at once: try again"))?;
+    let place = WAITING
+        .try_acquire()
+        .map_err(|_| Problem::unavailable("too many sign in at once: try again"))?;
     let turn = RUNNING.acquire().await;
     // The permits outlast a client that disconnects.
     large::aside(move || (work(), place, turn).0).await
@@ -82,8 +104,18 @@ mod tests {
     #[tokio::test]
     async fn a_hash_is_argon2id_and_verifies_its_password_alone() {
         let stored = hashed("correct horse", &[7; 16]);
-        assert!(stored.as_ref().unwrap().0.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"));
-        assert!(verify(stored.clone(), "correct horse".into()).await.unwrap());
+        assert!(
+            stored
+                .as_ref()
+                .unwrap()
+                .0
+                .starts_with("$argon2id$v=19$m=19456,t=2,p=1$")
+        );
+        assert!(
+            verify(stored.clone(), "correct horse".into())
+                .await
+                .unwrap()
+        );
         assert!(!verify(stored, "Correct horse".into()).await.unwrap());
         assert!(!verify(None, "correct horse".into()).await.unwrap());
     }
@@ -92,7 +124,13 @@ mod tests {
     fn short_and_repetitive_passwords_are_refused() {
         let is_weak = |password| weakness("annemarie", password).is_some();
         assert_eq!(
-            ["short", "aaaaaaaaaaaaaaaa", "Annemarie2027", "grüne Äpfel im Mai"].map(is_weak),
+            [
+                "short",
+                "aaaaaaaaaaaaaaaa",
+                "Annemarie2027",
+                "grüne Äpfel im Mai"
+            ]
+            .map(is_weak),
             [true, true, true, false]
         );
     }

@@ -13,7 +13,8 @@ pub(crate) fn routes() -> Vec<Route> {
             .takes(Content::json::<sessions::SignIn>())
             .body_max(SIGN_IN_MAX)
             .gives(Content::json::<sessions::Identity>()),
-        Route::get("/v1/session", Own(Read), sessions::get).named("get_session", "who asks, with which role"),
+        Route::get("/v1/session", Own(Read), sessions::get)
+            .named("get_session", "who asks, with which role"),
         Route::delete("/v1/session", Anybody, sessions::sign_out)
             .named("sign_out", "ends the session")
             .body_max(SIGN_IN_MAX),

@@ -62,7 +62,10 @@ pub(crate) struct Attempts {
 
 impl Default for Attempts {
     fn default() -> Attempts {
-        Attempts { failed: Arc::default(), waiting: Pool::new(Share::THREE_QUARTERS) }
+        Attempts {
+            failed: Arc::default(),
+            waiting: Pool::new(Share::THREE_QUARTERS),
+        }
     }
 }
 
@@ -76,11 +79,20 @@ impl Attempts {
     ) -> Result<Option<User>, Problem> {
         let name = normal(&given.name);
         let _place = self.join_queue(from)?;
-        self.lock().admit(&name, from, node.wall()).map_err(Problem::too_many_failures)?;
-        let user = node.cluster().read(|state| state.users().get(&name).cloned());
-        let is_right = passwords::verify(user.as_ref().map(|it| it.password.clone()), given.password).await;
+        self.lock()
+            .admit(&name, from, node.wall())
+            .map_err(Problem::too_many_failures)?;
+        let user = node
+            .cluster()
+            .read(|state| state.users().get(&name).cloned());
+        let is_right =
+            passwords::verify(user.as_ref().map(|it| it.password.clone()), given.password).await;
         if matches!(is_right, Ok(false)) {
-            tracing::warn!(user = user.as_ref().map(|it| it.name.as_str()), ?from, "a sign-in has failed");
+            tracing::warn!(
+                user = user.as_ref().map(|it| it.name.as_str()),
+                ?from,
+                "a sign-in has failed"
+            );
             return Ok(None);
         }
         self.lock().forgive(&name, from);
@@ -89,9 +101,14 @@ impl Attempts {
 
     /// One source leaves a part of the queue to the others.
     fn join_queue(&self, from: Option<IpAddr>) -> Result<Place<IpAddr>, Problem> {
-        let (source, free) = (from.map(source_of), self.waiting.free(passwords::WAITING_MAX));
+        let (source, free) = (
+            from.map(source_of),
+            self.waiting.free(passwords::WAITING_MAX),
+        );
         if source.is_some_and(|source| !self.waiting.allows(&source, 1, free)) {
-            return Err(Problem::unavailable("too many sign in at once from this address: try again"));
+            return Err(Problem::unavailable(
+                "too many sign in at once from this address: try again",
+            ));
         }
         Ok(self.waiting.hold(source, 1))
     }
@@ -102,10 +119,18 @@ impl Attempts {
 }
 
 /// The caller that a session's cookie stands for. Records the use now and then.
-pub(crate) fn caller_of(node: &NodeHandle, secret: &str, from: Option<IpAddr>) -> Result<Caller, Problem> {
+pub(crate) fn caller_of(
+    node: &NodeHandle,
+    secret: &str,
+    from: Option<IpAddr>,
+) -> Result<Caller, Problem> {
     let (digest, now) = (digest(secret.as_bytes()), node.wall());
-    let found =
-        node.cluster().read(|state| state.users().session(&digest).map(|(user, it)| (user.clone(), it)));
+    let found = node.cluster().read(|state| {
+        state
+            .users()
+            .session(&digest)
+            .map(|(user, it)| (user.clone(), it))
+    });
     let (user, session) = found
         .filter(|(_, it)| it.ends_at() > now)
         .ok_or_else(|| Problem::unauthorized("the session has ended: sign in again"))?;
@@ -133,18 +158,28 @@ pub(crate) async fn sign_in(
 ) -> Result<Response, Problem> {
     cookie::check_site(&headers)?;
     // A form of another site can't send this type.
-    if !headers.get(header::CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"application/json")) {
+    if !headers
+        .get(header::CONTENT_TYPE)
+        .is_some_and(|it| it.as_bytes().starts_with(b"application/json"))
+    {
         return Err(Problem::bad("send Content-Type: application/json"));
     }
     let given = read_json(&body)?;
     let user = attempts.verify(&node, given, Some(peer.ip())).await?;
     let user = user.ok_or_else(|| Problem::unauthorized("the name or the password is wrong"))?;
     let (secret, now) = (super::hex(&node.draw::<32>()), node.wall());
-    let session = Session { digest: digest(secret.as_bytes()), made_at: now, used_at: now };
+    let session = Session {
+        digest: digest(secret.as_bytes()),
+        made_at: now,
+        used_at: now,
+    };
     commit(&node, UserOrder::SignIn(user.name, user.password, session)).await?;
     let caller = caller_of(&node, &secret, Some(peer.ip()))?;
     tracing::info!(user = caller.who, from = %peer.ip(), "a user has signed in");
-    let cookie = [(header::SET_COOKIE, cookie::set(&secret, cookie::is_https(&headers)))];
+    let cookie = [(
+        header::SET_COOKIE,
+        cookie::set(&secret, cookie::is_https(&headers)),
+    )];
     Ok((cookie, Json(identity(&node, &caller, Some(&secret)))).into_response())
 }
 
@@ -164,8 +199,10 @@ pub(crate) async fn sign_out(
 ) -> Result<Response, Problem> {
     cookie::check_site(&headers)?;
     let digest = cookie::read(&headers).map(|it| digest(it.as_bytes()));
-    if let Some(digest) = digest.filter(|it| node.cluster().read(|state| state.users().session(it).is_some()))
-    {
+    if let Some(digest) = digest.filter(|it| {
+        node.cluster()
+            .read(|state| state.users().session(it).is_some())
+    }) {
         commit(&node, UserOrder::SignOut(digest)).await?;
     }
     let removed = [false, true].map(|is_secure| (header::SET_COOKIE, cookie::set("", is_secure)));
@@ -181,17 +218,34 @@ pub(crate) async fn change_password(
     body: Bytes,
 ) -> Result<Json<Identity>, Problem> {
     let Credential::Session(session) = caller.credential else {
-        return Err(Problem::bad("a token has no password; PATCH /v1/users/{name} sets that of a user"));
+        return Err(Problem::bad(
+            "a token has no password; PATCH /v1/users/{name} sets that of a user",
+        ));
     };
     let change: PasswordChange = read_json(&body)?;
-    let given = SignIn { name: caller.who.clone(), password: change.current };
+    let given = SignIn {
+        name: caller.who.clone(),
+        password: change.current,
+    };
     attempts
         .verify(&node, given, caller.from)
         .await?
         .ok_or_else(|| Problem::field("current", "current: it is wrong"))?;
     let password = passwords::hash(&node, &caller.who, change.password).await?;
-    commit(&node, UserOrder::SetPassword(caller.who.clone(), password, Some(session))).await?;
-    caller.note(&node, "set the password", "user", &caller.who, caller.tenant.as_ref()).await;
+    commit(
+        &node,
+        UserOrder::SetPassword(caller.who.clone(), password, Some(session)),
+    )
+    .await?;
+    caller
+        .note(
+            &node,
+            "set the password",
+            "user",
+            &caller.who,
+            caller.tenant.as_ref(),
+        )
+        .await;
     Ok(Json(identity(&node, &caller, cookie::read(&headers))))
 }
 

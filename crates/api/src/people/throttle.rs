@@ -32,10 +32,16 @@ impl Throttle {
     ///
     /// # Errors
     /// The seconds to wait.
-    pub(super) fn admit(&mut self, name: &str, from: Option<IpAddr>, now: WallTime) -> Result<(), u64> {
+    pub(super) fn admit(
+        &mut self,
+        name: &str,
+        from: Option<IpAddr>,
+        now: WallTime,
+    ) -> Result<(), u64> {
         let keys = limits(name, from);
-        let full =
-            keys.iter().filter_map(|(key, limit)| self.counts.get(key).filter(|it| it.failures >= *limit));
+        let full = keys
+            .iter()
+            .filter_map(|(key, limit)| self.counts.get(key).filter(|it| it.failures >= *limit));
         if let Some(end) = full.map(|it| it.ends_at).filter(|end| *end > now).max() {
             return Err(end.0.abs_diff(now.0).div_ceil(1_000));
         }
@@ -43,9 +49,22 @@ impl Throttle {
             self.make_room(now);
         }
         for (key, _) in keys {
-            let new = Count { ends_at: WallTime(now.0.saturating_add(WINDOW_MS)), failures: 0 };
-            let count = self.counts.remove(&key).filter(|it| it.ends_at > now).unwrap_or(new);
-            self.counts.insert(key, Count { failures: count.failures + 1, ..count });
+            let new = Count {
+                ends_at: WallTime(now.0.saturating_add(WINDOW_MS)),
+                failures: 0,
+            };
+            let count = self
+                .counts
+                .remove(&key)
+                .filter(|it| it.ends_at > now)
+                .unwrap_or(new);
+            self.counts.insert(
+                key,
+                Count {
+                    failures: count.failures + 1,
+                    ..count
+                },
+            );
         }
         Ok(())
     }
@@ -54,7 +73,13 @@ impl Throttle {
     pub(super) fn forgive(&mut self, name: &str, from: Option<IpAddr>) {
         for (key, _) in limits(name, from) {
             if let Some(count) = self.counts.remove(&key).filter(|count| count.failures > 1) {
-                self.counts.insert(key, Count { failures: count.failures - 1, ..count });
+                self.counts.insert(
+                    key,
+                    Count {
+                        failures: count.failures - 1,
+                        ..count
+                    },
+                );
             }
         }
     }
@@ -63,9 +88,15 @@ impl Throttle {
     /// would let a client with many addresses stop all sign-ins.
     fn make_room(&mut self, now: WallTime) {
         self.counts.retain(|_, count| count.ends_at > now);
-        let excess = self.counts.len().saturating_sub(COUNTS_MAX - COUNTS_MAX / 10);
-        let mut ranked: Vec<_> =
-            self.counts.iter().map(|(key, count)| (count.failures, count.ends_at, *key)).collect();
+        let excess = self
+            .counts
+            .len()
+            .saturating_sub(COUNTS_MAX - COUNTS_MAX / 10);
+        let mut ranked: Vec<_> = self
+            .counts
+            .iter()
+            .map(|(key, count)| (count.failures, count.ends_at, *key))
+            .collect();
         ranked.sort_unstable();
         for (_, _, key) in ranked.into_iter().take(excess) {
             self.counts.remove(&key);
@@ -85,7 +116,11 @@ pub(super) fn source_of(address: IpAddr) -> IpAddr {
 fn limits(name: &str, from: Option<IpAddr>) -> [(Key, u32); 3] {
     let source = from.map(source_of);
     let name = crate::access::auth::digest(name.as_bytes());
-    [(Key::Both(name, source), 5), (Key::Source(source), 50), (Key::Name(name), 50)]
+    [
+        (Key::Both(name, source), 5),
+        (Key::Source(source), 50),
+        (Key::Name(name), 50),
+    ]
 }
 
 #[cfg(test)]
@@ -108,8 +143,18 @@ mod tests {
     #[test]
     fn many_names_or_many_sources_stop_at_fifty() {
         let (mut names, mut sources) = (Throttle::default(), Throttle::default());
-        assert_eq!((0..99).filter(|n| names.admit(&n.to_string(), ip(1), WallTime(0)).is_ok()).count(), 50);
-        assert_eq!((0..99).filter(|n| sources.admit("anna", ip(*n), WallTime(0)).is_ok()).count(), 50);
+        assert_eq!(
+            (0..99)
+                .filter(|n| names.admit(&n.to_string(), ip(1), WallTime(0)).is_ok())
+                .count(),
+            50
+        );
+        assert_eq!(
+            (0..99)
+                .filter(|n| sources.admit("anna", ip(*n), WallTime(0)).is_ok())
+                .count(),
+            50
+        );
     }
 
     #[test]
@@ -130,7 +175,9 @@ mod tests {
         }
         for number in 0..40_000_u32 {
             let source = Some(IpAddr::V4((10 << 24 | number).into()));
-            throttle.admit(&number.to_string(), source, WallTime(1)).unwrap();
+            throttle
+                .admit(&number.to_string(), source, WallTime(1))
+                .unwrap();
         }
         assert!(throttle.counts.len() <= COUNTS_MAX + 2);
         assert_eq!(throttle.admit("ben", ip(2), WallTime(1)), Ok(()));

@@ -83,15 +83,27 @@ pub(crate) struct UserList {
 }
 
 /// GET /v1/users.
-pub(crate) async fn list(State(node): State<NodeHandle>, Query(wanted): Query<UserQuery>) -> Json<UserList> {
+pub(crate) async fn list(
+    State(node): State<NodeHandle>,
+    Query(wanted): Query<UserQuery>,
+) -> Json<UserList> {
     let users = node.cluster().read(|state| state.users().clone());
     let search = normal(wanted.search.as_deref().unwrap_or_default());
     let has = |it: &User| {
-        it.name.contains(&search) || it.tenant.as_ref().is_some_and(|it| normal(it).contains(&search))
+        it.name.contains(&search)
+            || it
+                .tenant
+                .as_ref()
+                .is_some_and(|it| normal(it).contains(&search))
     };
-    let mut found = users.iter().filter(|it| Some(&it.name) > wanted.after.as_ref() && has(it));
-    let items: Vec<UserRow> =
-        found.by_ref().take(wanted.limit.unwrap_or(usize::MAX)).map(|user| row(&node, user, None)).collect();
+    let mut found = users
+        .iter()
+        .filter(|it| Some(&it.name) > wanted.after.as_ref() && has(it));
+    let items: Vec<UserRow> = found
+        .by_ref()
+        .take(wanted.limit.unwrap_or(usize::MAX))
+        .map(|user| row(&node, user, None))
+        .collect();
     let next = found.next().and(items.last()).map(|it| it.name.clone());
     Json(UserList { items, next })
 }
@@ -111,7 +123,9 @@ pub(crate) async fn create(
     JsonBody(wanted): JsonBody<NewUser>,
 ) -> Result<Json<UserRow>, Problem> {
     let name = normal(&wanted.name);
-    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "@.+-_'".contains(c));
+    let is_plain = name
+        .chars()
+        .all(|c| c.is_alphanumeric() || "@.+-_'".contains(c));
     if !is_plain || name.len() > NAME_MAX || !name.starts_with(char::is_alphanumeric) {
         return Err(Problem::field(
             "name",
@@ -120,17 +134,49 @@ pub(crate) async fn create(
             ),
         ));
     }
-    let tenant = wanted.tenant.as_deref().map(|it| Name::new(it.trim())).transpose();
+    let tenant = wanted
+        .tenant
+        .as_deref()
+        .map(|it| Name::new(it.trim()))
+        .transpose();
     let tenant = tenant.map_err(|why| Problem::field("tenant", format!("tenant: {why}")))?;
-    let (role, drawn) = (role(&wanted.role)?, wanted.password.is_none().then(|| passwords::draw(&node)));
-    let rights =
-        RightsChange::check(&node, &caller, None, wanted.play_recordings, wanted.delete_recordings).await?;
-    let password =
-        passwords::hash(&node, &name, wanted.password.or(drawn.clone()).unwrap_or_default()).await?;
-    let user = User { name, password, role, tenant, made_at: node.wall() };
+    let (role, drawn) = (
+        role(&wanted.role)?,
+        wanted.password.is_none().then(|| passwords::draw(&node)),
+    );
+    let rights = RightsChange::check(
+        &node,
+        &caller,
+        None,
+        wanted.play_recordings,
+        wanted.delete_recordings,
+    )
+    .await?;
+    let password = passwords::hash(
+        &node,
+        &name,
+        wanted.password.or(drawn.clone()).unwrap_or_default(),
+    )
+    .await?;
+    let user = User {
+        name,
+        password,
+        role,
+        tenant,
+        made_at: node.wall(),
+    };
     commit(&node, UserOrder::Create(user.clone())).await?;
-    caller.note(&node, "created", "user", &user.name, user.tenant.as_ref()).await;
-    rights.commit(&node, &caller, &Principal::from(&user), user.tenant.as_ref()).await?;
+    caller
+        .note(&node, "created", "user", &user.name, user.tenant.as_ref())
+        .await;
+    rights
+        .commit(
+            &node,
+            &caller,
+            &Principal::from(&user),
+            user.tenant.as_ref(),
+        )
+        .await?;
     Ok(Json(row(&node, &user, drawn)))
 }
 
@@ -153,17 +199,30 @@ pub(crate) async fn change(
     )
     .await?;
     let role = wanted.role.as_deref().map(role).transpose()?;
-    let drawn = (wanted.reset_password && wanted.password.is_none()).then(|| passwords::draw(&node));
+    let drawn =
+        (wanted.reset_password && wanted.password.is_none()).then(|| passwords::draw(&node));
     if let Some(password) = wanted.password.or(drawn.clone()) {
         rights::check_password_change(&node, &caller, &principal)?;
         let password = passwords::hash(&node, &name, password).await?;
         commit(&node, UserOrder::SetPassword(name.clone(), password, None)).await?;
-        caller.note(&node, "set the password", "user", &name, tenant.as_ref()).await;
+        caller
+            .note(&node, "set the password", "user", &name, tenant.as_ref())
+            .await;
     }
-    rights.commit(&node, &caller, &principal, tenant.as_ref()).await?;
+    rights
+        .commit(&node, &caller, &principal, tenant.as_ref())
+        .await?;
     if let Some(role) = role {
         commit(&node, UserOrder::SetRole(name.clone(), role)).await?;
-        caller.note(&node, &format!("set the role {}", role.word()), "user", &name, tenant.as_ref()).await;
+        caller
+            .note(
+                &node,
+                &format!("set the role {}", role.word()),
+                "user",
+                &name,
+                tenant.as_ref(),
+            )
+            .await;
     }
     Ok(Json(row(&node, &find(&node, &name)?, drawn)))
 }
@@ -176,12 +235,16 @@ pub(crate) async fn delete(
 ) -> Result<Json<UserRow>, Problem> {
     let user = find(&node, &name)?;
     commit(&node, UserOrder::Delete(user.name.clone())).await?;
-    caller.note(&node, "deleted", "user", &user.name, user.tenant.as_ref()).await;
+    caller
+        .note(&node, "deleted", "user", &user.name, user.tenant.as_ref())
+        .await;
     Ok(Json(row(&node, &user, None)))
 }
 
 fn find(node: &NodeHandle, name: &str) -> Result<User, Problem> {
-    let found = node.cluster().read(|state| state.users().get(&normal(name)).cloned());
+    let found = node
+        .cluster()
+        .read(|state| state.users().get(&normal(name)).cloned());
     found.ok_or_else(|| Problem::not_found(Refused::UnknownUser(trunk::clipped(name)).to_string()))
 }
 
@@ -191,7 +254,9 @@ fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
         role: user.role.word(),
         tenant: user.tenant.as_ref().map(ToString::to_string),
         made_at: user.made_at.to_rfc3339(),
-        rights: node.cluster().read(|state| Rights::stored(state, &user.into())),
+        rights: node
+            .cluster()
+            .read(|state| Rights::stored(state, &user.into())),
         password,
     }
 }

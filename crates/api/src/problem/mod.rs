@@ -94,19 +94,32 @@ impl Problem {
     }
 
     /// Adds what is wrong with a field.
-    pub(crate) fn with_field(mut self, path: impl Into<String>, detail: impl Into<String>) -> Problem {
-        self.fields.push(FieldError { path: path.into(), detail: detail.into() });
+    pub(crate) fn with_field(
+        mut self,
+        path: impl Into<String>,
+        detail: impl Into<String>,
+    ) -> Problem {
+        self.fields.push(FieldError {
+            path: path.into(),
+            detail: detail.into(),
+        });
         self
     }
 
     /// Adds a Retry-After field.
     pub(crate) fn retry_after(self, seconds: u32) -> Problem {
-        Problem { retry_after_s: Some(seconds), ..self }
+        Problem {
+            retry_after_s: Some(seconds),
+            ..self
+        }
     }
 
     /// Adds Twilio's number for the error.
     pub(crate) fn with_twilio_code(self, code: u32) -> Problem {
-        Problem { twilio_code: Some(code), ..self }
+        Problem {
+            twilio_code: Some(code),
+            ..self
+        }
     }
 
     /// 408.
@@ -179,30 +192,55 @@ impl Problem {
 
     /// The same problem, for a value that stands in the body and not in the query.
     pub(crate) fn in_body(self) -> Problem {
-        if self.code == Code::InvalidParameter { Problem { code: Code::InvalidField, ..self } } else { self }
+        if self.code == Code::InvalidParameter {
+            Problem {
+                code: Code::InvalidField,
+                ..self
+            }
+        } else {
+            self
+        }
     }
 
     /// 422: the file is wrong, at these places.
     pub(crate) fn file(problems: Vec<String>) -> Problem {
-        let detail =
-            summary(problems.first().map_or("the file can't be read", String::as_str), problems.len());
-        Problem { problems, ..Problem::new(Code::InvalidFile, detail) }
+        let detail = summary(
+            problems
+                .first()
+                .map_or("the file can't be read", String::as_str),
+            problems.len(),
+        );
+        Problem {
+            problems,
+            ..Problem::new(Code::InvalidFile, detail)
+        }
     }
 
     /// 422: resources have these mistakes. Those of a JSON body name their fields.
     pub(crate) fn resources(mistakes: &[config::Problem]) -> Problem {
         let mut problem = Problem::file(mistakes.iter().map(ToString::to_string).collect());
-        for mistake in mistakes.iter().filter(|mistake| mistake.severity == config::Severity::Error) {
-            let Some(mut path) = mistake.field.clone().filter(|path| !path.is_empty()) else { continue };
+        for mistake in mistakes
+            .iter()
+            .filter(|mistake| mistake.severity == config::Severity::Error)
+        {
+            let Some(mut path) = mistake.field.clone().filter(|path| !path.is_empty()) else {
+                continue;
+            };
             // A missing key is reported at the table that lacks it.
-            if let Some((table, key)) =
-                mistake.message.strip_suffix('`').and_then(|text| text.split_once(" needs `"))
+            if let Some((table, key)) = mistake
+                .message
+                .strip_suffix('`')
+                .and_then(|text| text.split_once(" needs `"))
                 && !table.starts_with('`')
                 && !key.contains('`')
             {
                 path = format!("{path}.{key}");
             }
-            let hint = mistake.hint.as_ref().map(|hint| format!(" ({hint})")).unwrap_or_default();
+            let hint = mistake
+                .hint
+                .as_ref()
+                .map(|hint| format!(" ({hint})"))
+                .unwrap_or_default();
             problem = problem.with_field(path, format!("{}{hint}", mistake.message));
         }
         problem.with_first_field_as_detail()
@@ -214,7 +252,9 @@ impl Problem {
             return self;
         }
         self.fields.retain_mut(|field| {
-            let Some((_, below)) = field.path.split_once('.') else { return false };
+            let Some((_, below)) = field.path.split_once('.') else {
+                return false;
+            };
             field.path = below.to_owned();
             true
         });
@@ -222,14 +262,23 @@ impl Problem {
     }
 
     fn with_first_field_as_detail(self) -> Problem {
-        let Some(FieldError { path, detail }) = self.fields.first() else { return self };
-        Problem { detail: summary(&format!("`{path}`: {detail}"), self.problems.len()), ..self }
+        let Some(FieldError { path, detail }) = self.fields.first() else {
+            return self;
+        };
+        Problem {
+            detail: summary(&format!("`{path}`: {detail}"), self.problems.len()),
+            ..self
+        }
     }
 
     /// 422: a table can't be imported. A client can show the columns of `reading`.
     pub(crate) fn import(detail: String, reading: &import::Reading) -> Problem {
         let file = Some(Box::new(serde_json::json!(reading)));
-        Problem { problems: reading.problems.clone(), file, ..Problem::new(Code::InvalidImport, detail) }
+        Problem {
+            problems: reading.problems.clone(),
+            file,
+            ..Problem::new(Code::InvalidImport, detail)
+        }
     }
 
     /// 401.
@@ -252,7 +301,10 @@ impl Problem {
 
     /// 429, at a sign-in.
     pub(crate) fn too_many_failures(wait_s: u64) -> Problem {
-        let detail = format!("too many sign-ins have failed: try again in {} min", wait_s.div_ceil(60));
+        let detail = format!(
+            "too many sign-ins have failed: try again in {} min",
+            wait_s.div_ceil(60)
+        );
         Problem::new(Code::SignInThrottled, detail)
     }
 
@@ -288,19 +340,29 @@ impl Problem {
 
 /// The first of some mistakes.
 fn summary(first: &str, count: usize) -> String {
-    if count > 1 { format!("{first}; and {} more", count - 1) } else { first.to_owned() }
+    if count > 1 {
+        format!("{first}; and {} more", count - 1)
+    } else {
+        first.to_owned()
+    }
 }
 
 /// Converts the plain-text errors of axum's extractors, such as that of a path that is not UTF-8, into problem documents.
 pub(crate) async fn explain(request: Request, next: Next) -> Response {
     let response = next.run(request).await;
     let status = response.status();
-    let kind = response.headers().get(header::CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
+    let kind = response
+        .headers()
+        .get(header::CONTENT_TYPE)
+        .map(HeaderValue::as_bytes)
+        .unwrap_or_default();
     let is_plain = kind.is_empty() || kind.starts_with(b"text/plain");
     if !is_plain || !(status.is_client_error() || status.is_server_error()) {
         return response;
     }
-    let text = to_bytes(response.into_body(), TEXT_MAX).await.unwrap_or_default();
+    let text = to_bytes(response.into_body(), TEXT_MAX)
+        .await
+        .unwrap_or_default();
     let text = String::from_utf8_lossy(text.trim_ascii());
     if status.is_server_error() {
         return Problem::internal(text).into_response();
@@ -331,10 +393,14 @@ impl IntoResponse for Problem {
         let kind = HeaderValue::from_static("application/problem+json");
         response.headers_mut().insert(header::CONTENT_TYPE, kind);
         if let Some(seconds) = self.retry_after_s {
-            response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
+            response
+                .headers_mut()
+                .insert(header::RETRY_AFTER, seconds.into());
         }
         if status == StatusCode::UNAUTHORIZED {
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            response
+                .headers_mut()
+                .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response
     }

@@ -36,7 +36,8 @@ pub(crate) async fn delete(
         [recording] => recording,
         several => {
             let folder = |file: &attachments::StoredFile| {
-                file.tenant().map_or(PROVIDER.to_owned(), |id| id.key().to_string())
+                file.tenant()
+                    .map_or(PROVIDER.to_owned(), |id| id.key().to_string())
             };
             let tenants: Vec<String> = several.iter().map(folder).collect();
             return Err(Problem::conflict(format!(
@@ -50,14 +51,19 @@ pub(crate) async fn delete(
 
     let storage = Storage::of(node)?;
     let name = recording.name.clone();
-    let files = storage.run(move |playback| playback.files_of(&name)).await?;
+    let files = storage
+        .run(move |playback| playback.files_of(&name))
+        .await?;
     let name = recording.name.clone();
     let outcome = storage.run(move |playback| Ok(playback.delete(&name)));
     let tenant = locator.audited_tenant(recording);
     let result = match outcome.await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error))
-            if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) =>
+            if matches!(
+                error.kind(),
+                ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
+            ) =>
         {
             tracing::warn!(recording = recording.name, %error, "the storage refuses to delete a recording");
             return Err(Problem::conflict(
@@ -69,18 +75,35 @@ pub(crate) async fn delete(
         Err(problem) => Err(problem),
     };
     // A storage that has failed or timed out may have deleted the files all the same.
-    let action = if result.is_ok() { "deleted" } else { "began to delete" };
-    caller.note(node, action, "recording", recording.call(), tenant.as_ref()).await;
+    let action = if result.is_ok() {
+        "deleted"
+    } else {
+        "began to delete"
+    };
+    caller
+        .note(node, action, "recording", recording.call(), tenant.as_ref())
+        .await;
     result.map(|()| Json(RecordingList::new(&files, None)))
 }
 
 /// A tenant can't undo a recording that the provider requires. A file does not tell its trunk, so any of the tenant's counts.
 fn check_not_required(Locator { node, caller, .. }: &Locator) -> Result<(), Problem> {
-    let Some(tenant) = &caller.tenant else { return Ok(()) };
+    let Some(tenant) = &caller.tenant else {
+        return Ok(());
+    };
     let all = node.cluster().read(|state| state.resources().clone());
-    let trunks = all.trunks.values().map(|trunk| (&trunk.tenant, &trunk.recording));
-    let gateways = all.gateways.values().map(|gateway| (&gateway.tenant, &gateway.recording));
-    if trunks.chain(gateways).any(|(owner, recording)| owner.as_ref() == Some(tenant) && recording.required) {
+    let trunks = all
+        .trunks
+        .values()
+        .map(|trunk| (&trunk.tenant, &trunk.recording));
+    let gateways = all
+        .gateways
+        .values()
+        .map(|gateway| (&gateway.tenant, &gateway.recording));
+    if trunks
+        .chain(gateways)
+        .any(|(owner, recording)| owner.as_ref() == Some(tenant) && recording.required)
+    {
         return Err(Problem::forbidden(format!(
             "the provider has set `recording.required` for the tenant {tenant}, so only the provider deletes its recordings"
         )));
@@ -95,7 +118,9 @@ fn check_ended(Locator { node, .. }: &Locator, id: &str) -> Result<(), Problem> 
         ));
     }
     if CallId::from_hex(id.as_bytes()).is_some() && !node.has_call_ended(id) {
-        return Err(Problem::conflict("the call is in progress: delete its recording when it has ended"));
+        return Err(Problem::conflict(
+            "the call is in progress: delete its recording when it has ended",
+        ));
     }
     Ok(())
 }

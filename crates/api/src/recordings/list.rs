@@ -66,7 +66,11 @@ pub(crate) struct RecordingList {
 
 impl RecordingList {
     pub(super) fn new(files: &[ListedFile], next: Option<&Cursor>) -> RecordingList {
-        let row = |ListedFile { file, modified, checksum }: &ListedFile| RecordingRow {
+        let row = |ListedFile {
+                       file,
+                       modified,
+                       checksum,
+                   }: &ListedFile| RecordingRow {
             id: file.call().to_owned(),
             tenant: file.tenant().map(|id| id.name().to_string()),
             tenant_id: file.tenant().map(|id| id.to_string()),
@@ -77,7 +81,10 @@ impl RecordingList {
             late_offset_ms: file.late_offset_ms(),
             sha256: checksum.map(|checksum| checksum.to_string()),
         };
-        RecordingList { items: files.iter().map(row).collect(), next: next.map(Cursor::encode) }
+        RecordingList {
+            items: files.iter().map(row).collect(),
+            next: next.map(Cursor::encode),
+        }
     }
 }
 
@@ -112,10 +119,17 @@ async fn files_of_call(
             "`id` selects one call: leave out `since`, `until` and `after`",
         ));
     }
-    let place = RecordingQuery { day: query.day.clone(), tenant: query.tenant.clone() };
+    let place = RecordingQuery {
+        day: query.day.clone(),
+        tenant: query.tenant.clone(),
+    };
     let mut files = Vec::new();
     for recording in locator.recordings(id, place, usize::MAX).await? {
-        files.extend(storage.run(move |playback| playback.files_of(&recording.name)).await?);
+        files.extend(
+            storage
+                .run(move |playback| playback.files_of(&recording.name))
+                .await?,
+        );
     }
     files.truncate(query.limit.unwrap_or(usize::MAX));
     Ok(files)
@@ -136,10 +150,14 @@ async fn page(
         let wrong = || {
             Problem::parameter(
                 key,
-                format!("`{key}` must be {}, or a time span back from now as 7d", time::LOOKS),
+                format!(
+                    "`{key}` must be {}, or a time span back from now as 7d",
+                    time::LOOKS
+                ),
             )
         };
-        text.map(|text| time::read_past(text, locator.node.wall()).ok_or_else(wrong)).transpose()
+        text.map(|text| time::read_past(text, locator.node.wall()).ok_or_else(wrong))
+            .transpose()
     };
     let filter = ListFilter {
         tenant: locator.folder(query.tenant.as_deref())?,
@@ -147,9 +165,15 @@ async fn page(
         until: bound("until", query.until.as_deref())?,
     };
     let wrong = || Problem::parameter("after", "`after` must be the `next` of an earlier page");
-    let after = query.after.as_deref().map(|text| Cursor::decode(text).ok_or_else(wrong)).transpose()?;
+    let after = query
+        .after
+        .as_deref()
+        .map(|text| Cursor::decode(text).ok_or_else(wrong))
+        .transpose()?;
     let limit = query.limit.unwrap_or(LIMIT_DEFAULT).clamp(1, LIMIT_MAX);
-    storage.run(move |playback| playback.list(&filter, after.as_ref(), limit)).await
+    storage
+        .run(move |playback| playback.list(&filter, after.as_ref(), limit))
+        .await
 }
 
 const LIMIT_DEFAULT: usize = 50;

@@ -40,10 +40,15 @@ impl FromRequestParts<NodeHandle> for Locator {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, node: &NodeHandle) -> Result<Locator, Problem> {
-        match (parts.extensions.get::<Caller>(), parts.extensions.get::<cdrs::Turns>()) {
-            (Some(caller), Some(turns)) => {
-                Ok(Locator { node: node.clone(), caller: caller.clone(), turns: turns.clone() })
-            }
+        match (
+            parts.extensions.get::<Caller>(),
+            parts.extensions.get::<cdrs::Turns>(),
+        ) {
+            (Some(caller), Some(turns)) => Ok(Locator {
+                node: node.clone(),
+                caller: caller.clone(),
+                turns: turns.clone(),
+            }),
             _ => Err(Problem::internal("the request has not been authenticated")),
         }
     }
@@ -58,26 +63,42 @@ impl Locator {
                 "tenant",
                 format!("`tenant` must be a tenant's name or id, or {PROVIDER}"),
             )),
-            _ => Ok(view::asked_tenant(&self.node, &self.caller, asked)?.map(|id| id.key().to_string())),
+            _ => {
+                Ok(view::asked_tenant(&self.node, &self.caller, asked)?
+                    .map(|id| id.key().to_string()))
+            }
         }
     }
 
     /// The tenant whose audit log gets an access to a file: none, if that has been deleted.
     pub(super) fn audited_tenant(&self, file: &StoredFile) -> Option<Name> {
         let id = file.tenant()?;
-        self.node.cluster().read(|state| state.resources().has_tenant(&id)).then(|| id.name().clone())
+        self.node
+            .cluster()
+            .read(|state| state.resources().has_tenant(&id))
+            .then(|| id.name().clone())
     }
 
     /// The file for a call's id, or with a name as in a list.
-    pub(super) async fn file(&self, id: &str, query: RecordingQuery) -> Result<StoredFile, Problem> {
+    pub(super) async fn file(
+        &self,
+        id: &str,
+        query: RecordingQuery,
+    ) -> Result<StoredFile, Problem> {
         let Some(call) = call_in_file_name(id) else {
-            return self.recordings(id, query, 1).await?.pop().ok_or_else(no_recording);
+            return self
+                .recordings(id, query, 1)
+                .await?
+                .pop()
+                .ok_or_else(no_recording);
         };
         let mut names = Vec::new();
         for recording in self.recordings(call, query, usize::MAX).await? {
             names.push(recording.name.replace(recording.file_name(), id));
         }
-        let found = Storage::of(&self.node)?.run(move |playback| playback.existing(names, 1)).await?;
+        let found = Storage::of(&self.node)?
+            .run(move |playback| playback.existing(names, 1))
+            .await?;
         found.into_iter().next().ok_or_else(no_recording)
     }
 
@@ -90,17 +111,30 @@ impl Locator {
     ) -> Result<Vec<StoredFile>, Problem> {
         let storage = Storage::of(&self.node)?;
         let folder = self.folder(query.tenant.as_deref())?;
-        if query.day.as_deref().is_some_and(|day| midnight(day).is_none()) {
-            return Err(Problem::parameter("day", "`day` must be a date such as 2026-03-01"));
+        if query
+            .day
+            .as_deref()
+            .is_some_and(|day| midnight(day).is_none())
+        {
+            return Err(Problem::parameter(
+                "day",
+                "`day` must be a date such as 2026-03-01",
+            ));
         }
-        let is_exact =
-            query.day.is_some() && query.tenant.is_some() && CallId::from_hex(id.as_bytes()).is_some();
+        let is_exact = query.day.is_some()
+            && query.tenant.is_some()
+            && CallId::from_hex(id.as_bytes()).is_some();
         if !is_exact {
-            let (turns, caller) = (Extension(self.turns.clone()), Extension(self.caller.clone()));
+            let (turns, caller) = (
+                Extension(self.turns.clone()),
+                Extension(self.caller.clone()),
+            );
             match cdrs::by_id(State(self.node.clone()), turns, caller, Path(id.to_owned())).await {
                 Ok(record) => {
                     let names = names(&record.0, folder.as_deref()).unwrap_or_default();
-                    return storage.run(move |playback| playback.existing(names, limit)).await;
+                    return storage
+                        .run(move |playback| playback.existing(names, limit))
+                        .await;
                 }
                 // A restore or the retention of records may have removed the CDR.
                 Err(problem) if problem.is_not_found() && self.node.has_call_ended(id) => {}
@@ -108,8 +142,9 @@ impl Locator {
             }
         }
         let id = id.to_owned();
-        let search = storage
-            .run(move |playback| Ok(playback.search(&id, folder.as_deref(), query.day.as_deref(), limit)));
+        let search = storage.run(move |playback| {
+            Ok(playback.search(&id, folder.as_deref(), query.day.as_deref(), limit))
+        });
         match search.await? {
             Ok(found) => Ok(found),
             Err(FindError::Incomplete(day)) => Err(Problem::not_found(format!(
@@ -141,26 +176,37 @@ fn names(record: &Value, folder: Option<&str>) -> Option<Vec<String>> {
         folders.push(folder);
     } else {
         let owners = &record["owners"];
-        let others = ["called", "events"].into_iter().flat_map(|key| owners[key].as_array()).flatten();
+        let others = ["called", "events"]
+            .into_iter()
+            .flat_map(|key| owners[key].as_array())
+            .flatten();
         let others = others.filter_map(|other| other["tenant_id"].as_str());
         // A record without `owners` has only the name of a called tenant.
-        let callee = text("callee_tenant").filter(|name| owners.is_null() && Some(*name) != text("tenant"));
-        for id in
-            text("tenant_id").or(text("tenant")).into_iter().chain(callee).chain(others).chain([PROVIDER])
+        let callee =
+            text("callee_tenant").filter(|name| owners.is_null() && Some(*name) != text("tenant"));
+        for id in text("tenant_id")
+            .or(text("tenant"))
+            .into_iter()
+            .chain(callee)
+            .chain(others)
+            .chain([PROVIDER])
         {
             if !folders.contains(&TenantId::key_of(id)) {
                 folders.push(TenantId::key_of(id));
             }
         }
     }
-    let in_folder =
-        |folder| ["wav", "opus"].map(|extension| call::recording_name(day, Some(folder), id, extension));
+    let in_folder = |folder| {
+        ["wav", "opus"].map(|extension| call::recording_name(day, Some(folder), id, extension))
+    };
     Some(folders.into_iter().flat_map(in_folder).collect())
 }
 
 /// The start of a day that is written as `YYYY-MM-DD`.
 fn midnight(day: &str) -> Option<WallTime> {
-    let mut numbers = day.split('-').map(|number| number.parse::<u16>().ok().map(i64::from));
+    let mut numbers = day
+        .split('-')
+        .map(|number| number.parse::<u16>().ok().map(i64::from));
     let start = WallTime::midnight(numbers.next()??, numbers.next()??, numbers.next()??)?;
     (start.to_rfc3339().get(..10) == Some(day)).then_some(start)
 }

@@ -47,12 +47,17 @@ pub(crate) async fn get(
     let file = locator.file(&id, query).await?;
     let storage = Storage::of(&locator.node)?;
     let name = file.name.clone();
-    let checksum = storage.run(move |playback| playback.stored_checksum(&name)).await?;
+    let checksum = storage
+        .run(move |playback| playback.stored_checksum(&name))
+        .await?;
     let selection = byte_range::select(&headers, file.length);
     let tenant = locator.audited_tenant(&file);
     // Otherwise a player that seeks would make an entry in the audit log for each range.
     if selection == Selection::Whole || !was_just_played(&locator, &id, tenant.as_ref()) {
-        locator.caller.note(&locator.node, PLAYED, "recording", &id, tenant.as_ref()).await;
+        locator
+            .caller
+            .note(&locator.node, PLAYED, "recording", &id, tenant.as_ref())
+            .await;
     }
     Ok(respond(storage, file, checksum, selection))
 }
@@ -82,7 +87,11 @@ pub(crate) async fn checksum(
 }
 
 /// Whether the audit log has a recent entry for this client and this recording.
-fn was_just_played(Locator { node, caller, .. }: &Locator, id: &str, tenant: Option<&Name>) -> bool {
+fn was_just_played(
+    Locator { node, caller, .. }: &Locator,
+    id: &str,
+    tenant: Option<&Name>,
+) -> bool {
     let now = node.wall();
     node.cluster().read(|state| {
         state.deeds().any(|(_, deed)| {
@@ -94,8 +103,17 @@ fn was_just_played(Locator { node, caller, .. }: &Locator, id: &str, tenant: Opt
 }
 
 /// The file, or the range of it that the request asks for.
-fn respond(storage: Storage, file: StoredFile, checksum: Option<Checksum>, selection: Selection) -> Response {
-    let kind = if file.name.ends_with(".opus") { "audio/ogg" } else { "audio/wav" };
+fn respond(
+    storage: Storage,
+    file: StoredFile,
+    checksum: Option<Checksum>,
+    selection: Selection,
+) -> Response {
+    let kind = if file.name.ends_with(".opus") {
+        "audio/ogg"
+    } else {
+        "audio/wav"
+    };
     let mut headers = vec![(header::ACCEPT_RANGES, "bytes".to_owned())];
     let (status, range) = match selection {
         Selection::Whole => (StatusCode::OK, 0..file.length),
@@ -106,19 +124,26 @@ fn respond(storage: Storage, file: StoredFile, checksum: Option<Checksum>, selec
         }
         Selection::Unsatisfiable => {
             headers.push((header::CONTENT_RANGE, format!("bytes */{}", file.length)));
-            let problem = Problem::unsatisfiable(format!("the recording has {} bytes", file.length));
+            let problem =
+                Problem::unsatisfiable(format!("the recording has {} bytes", file.length));
             return (AppendHeaders(headers), problem).into_response();
         }
     };
     headers.push((header::CONTENT_TYPE, kind.to_owned()));
-    headers.push((header::CONTENT_LENGTH, (range.end - range.start).to_string()));
+    headers.push((
+        header::CONTENT_LENGTH,
+        (range.end - range.start).to_string(),
+    ));
     if let Some(Checksum(bytes)) = checksum {
         // It is that of the whole file, also in a 206 (RFC 9530 §3).
-        headers
-            .push((HeaderName::from_static("repr-digest"), format!("sha-256=:{}:", STANDARD.encode(bytes))));
+        headers.push((
+            HeaderName::from_static("repr-digest"),
+            format!("sha-256=:{}:", STANDARD.encode(bytes)),
+        ));
     }
-    let pieces =
-        futures::stream::try_unfold(range, move |rest| next_piece(storage.clone(), file.clone(), rest));
+    let pieces = futures::stream::try_unfold(range, move |rest| {
+        next_piece(storage.clone(), file.clone(), rest)
+    });
     (status, AppendHeaders(headers), Body::from_stream(pieces)).into_response()
 }
 
@@ -132,8 +157,9 @@ async fn next_piece(
         return Ok(None);
     }
     let end = range.end.min(range.start + PIECE_BYTES);
-    let read =
-        storage.run_with_patience(PIECE_PATIENCE, move |playback| playback.read(&file, range.start..end));
+    let read = storage.run_with_patience(PIECE_PATIENCE, move |playback| {
+        playback.read(&file, range.start..end)
+    });
     Ok(Some((read.await?, end..range.end)))
 }
 

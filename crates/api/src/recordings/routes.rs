@@ -37,5 +37,4 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-const GET: &str =
-    "a call's recording, or a `file` of the list, as WAV or Ogg Opus; takes `Range`; needs `play_recordings`";
+const GET: &str = "a call's recording, or a `file` of the list, as WAV or Ogg Opus; takes `Range`; needs `play_recordings`";

@@ -17,7 +17,9 @@ pub(super) struct Storage(Arc<Recordings>);
 impl Storage {
     pub(super) fn of(node: &NodeHandle) -> Result<Storage, Problem> {
         let recordings = node.config().recordings.clone();
-        recordings.map(Storage).ok_or_else(|| Problem::not_found("the node file has no [recording]"))
+        recordings
+            .map(Storage)
+            .ok_or_else(|| Problem::not_found("the node file has no [recording]"))
     }
 
     /// Whether its last probe has failed.
@@ -30,7 +32,9 @@ impl Storage {
         &self,
         work: impl FnOnce(&Playback) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Problem> {
-        self.run_with_patience(SILENCE_MAX, work).await.map_err(unavailable)
+        self.run_with_patience(SILENCE_MAX, work)
+            .await
+            .map_err(unavailable)
     }
 
     /// Runs work until the storage has responded to no request for `patience`.
@@ -41,7 +45,9 @@ impl Storage {
     ) -> io::Result<T> {
         let recordings = self.0.clone();
         // `Playback` limits the number of threads that wait.
-        let mut task = pin!(crate::http::blocking::run_on_new_thread(move || work(recordings.playback())));
+        let mut task = pin!(crate::http::blocking::run_on_new_thread(move || work(
+            recordings.playback()
+        )));
         for _ in 0..WAITS_MAX {
             let responses = self.0.playback().responses();
             if let Ok(result) = tokio::time::timeout(patience, &mut task).await {

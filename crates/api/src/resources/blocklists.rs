@@ -106,21 +106,47 @@ pub(crate) async fn page(
     Query(query): Query<PageQuery>,
 ) -> Result<Json<BlocklistPage>, Problem> {
     let id = list_id(&node, &caller, &list, query.tenant.as_deref())?;
-    let list = node.cluster().read(|state| state.resources().blocklists.list(&id));
-    let (total, limit) = (list.count(), query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX));
-    let after = query.after.map(|it| Pattern::parse(&it, Some("+"))).transpose().map_err(Problem::bad)?;
-    let prefix = query.prefix.as_deref().map(international_prefix).transpose()?.unwrap_or_default();
-    let mut entries: Vec<Pattern> = match query.number.as_deref().map(international_prefix).transpose()? {
+    let list = node
+        .cluster()
+        .read(|state| state.resources().blocklists.list(&id));
+    let (total, limit) = (
+        list.count(),
+        query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX),
+    );
+    let after = query
+        .after
+        .map(|it| Pattern::parse(&it, Some("+")))
+        .transpose()
+        .map_err(Problem::bad)?;
+    let prefix = query
+        .prefix
+        .as_deref()
+        .map(international_prefix)
+        .transpose()?
+        .unwrap_or_default();
+    let mut entries: Vec<Pattern> = match query
+        .number
+        .as_deref()
+        .map(international_prefix)
+        .transpose()?
+    {
         Some(number) => {
             let all: std::collections::BTreeSet<Pattern> = list.matches(&number).collect();
-            all.into_iter().filter(|it| Some(*it) > after && it.to_string().starts_with(&prefix)).collect()
+            all.into_iter()
+                .filter(|it| Some(*it) > after && it.to_string().starts_with(&prefix))
+                .collect()
         }
         None => list.page(&prefix, after).take(limit + 1).collect(),
     };
     let has_more = entries.len() > limit;
     entries.truncate(limit);
     let next = entries.last().filter(|_| has_more).map(Pattern::to_string);
-    let items = entries.iter().map(|it| BlocklistEntry { entry: it.to_string() }).collect();
+    let items = entries
+        .iter()
+        .map(|it| BlocklistEntry {
+            entry: it.to_string(),
+        })
+        .collect();
     Ok(Json(BlocklistPage { items, next, total }))
 }
 
@@ -134,7 +160,11 @@ pub(crate) async fn entry(
 ) -> Changed {
     let id = list_id(&node, &caller, &list, query.tenant.as_deref())?;
     let entry = Pattern::parse(&entry, None).map_err(Problem::bad)?;
-    let mode = if method == axum::http::Method::DELETE { Mode::Remove } else { Mode::Add };
+    let mode = if method == axum::http::Method::DELETE {
+        Mode::Remove
+    } else {
+        Mode::Add
+    };
     change(&node, &caller, id, (mode, vec![entry]), false).await
 }
 
@@ -152,7 +182,12 @@ pub(crate) async fn load(
         None | Some("add") => Mode::Add,
         Some("remove") => Mode::Remove,
         Some("replace") => Mode::Replace,
-        Some(_) => return Err(Problem::parameter("mode", "`mode` is add, remove or replace")),
+        Some(_) => {
+            return Err(Problem::parameter(
+                "mode",
+                "`mode` is add, remove or replace",
+            ));
+        }
     };
     let code = match query.country_code.as_deref().map(str::trim) {
         Some("+" | "") => Some("+".to_owned()),
@@ -166,11 +201,17 @@ pub(crate) async fn load(
         encoding: query.encoding,
     };
     let is_packed = body.starts_with(b"PK");
-    let turn =
-        upload.turn_up_to(if is_packed { LARGE } else { MEMORY_PER_BYTE * body.len() + MEMORY_BASE }).await;
+    let turn = upload
+        .turn_up_to(if is_packed {
+            LARGE
+        } else {
+            MEMORY_PER_BYTE * body.len() + MEMORY_BASE
+        })
+        .await;
     let entries = turn.run(move |turn| {
         let mut reading = Reading::default();
-        let entries = import::read_blocklist(&body, &options, &mut reading, &|bytes| turn.reserve(bytes));
+        let entries =
+            import::read_blocklist(&body, &options, &mut reading, &|bytes| turn.reserve(bytes));
         let entries = entries.map_err(|why| vec![why])?;
         if reading.problems.is_empty() {
             return Ok(entries);
@@ -180,19 +221,40 @@ pub(crate) async fn load(
     });
     let entries = entries.await?.map_err(Problem::file)?;
     if entries.is_empty() {
-        return Err(Problem::bad("the file has no entries, and nothing was changed"));
+        return Err(Problem::bad(
+            "the file has no entries, and nothing was changed",
+        ));
     }
     change(&node, &caller, id, (mode, entries), query.dry_run).await
 }
 
 /// The list that a request is about.
-fn list_id(node: &NodeHandle, caller: &Caller, list: &str, tenant: Option<&str>) -> Result<ListId, Problem> {
+fn list_id(
+    node: &NodeHandle,
+    caller: &Caller,
+    list: &str,
+    tenant: Option<&str>,
+) -> Result<ListId, Problem> {
     let kind = ListKind::from_word(list)
         .ok_or_else(|| Problem::not_found("the block lists are callers and destinations"))?;
-    let Some(name) = tenant else { return Ok(ListId { tenant: caller.tenant.clone(), kind }) };
-    let found = node.cluster().read(|state| state.resources().tenants.get(name).map(|it| it.name.clone()));
+    let Some(name) = tenant else {
+        return Ok(ListId {
+            tenant: caller.tenant.clone(),
+            kind,
+        });
+    };
+    let found = node.cluster().read(|state| {
+        state
+            .resources()
+            .tenants
+            .get(name)
+            .map(|it| it.name.clone())
+    });
     match found.filter(|it| caller.sees(Some(it))) {
-        None => Err(Problem::not_found(format!("no tenant is called {}", trunk::clipped(name)))),
+        None => Err(Problem::not_found(format!(
+            "no tenant is called {}",
+            trunk::clipped(name)
+        ))),
         tenant => Ok(ListId { tenant, kind }),
     }
 }
@@ -205,7 +267,9 @@ async fn change(
     dry_run: bool,
 ) -> Changed {
     require_version(node).await?;
-    let all = node.cluster().read(|state| state.resources().blocklists.clone());
+    let all = node
+        .cluster()
+        .read(|state| state.resources().blocklists.clone());
     let (list, old) = (all.list(&id), all.list(&id));
     let (add, remove) = large::aside(move || difference(&old, mode, entries)).await?;
     let (added, removed) = (add.len(), remove.len());
@@ -226,34 +290,64 @@ async fn change(
         note(node, caller, &id, &add, &remove, sent.is_ok()).await;
         sent?;
     }
-    Ok(Json(BlocklistChange { added, removed, total }))
+    Ok(Json(BlocklistChange {
+        added,
+        removed,
+        total,
+    }))
 }
 
 /// The entries to add to a list and to remove from it. `entries` is sorted.
 fn difference(list: &Blocklist, mode: Mode, entries: Vec<Pattern>) -> (Vec<Pattern>, Vec<Pattern>) {
     let remove = match mode {
         Mode::Add => Vec::new(),
-        Mode::Remove => entries.iter().copied().filter(|it| list.contains(*it)).collect(),
-        Mode::Replace => {
-            list.clone().page("", None).filter(|it| entries.binary_search(it).is_err()).collect()
-        }
+        Mode::Remove => entries
+            .iter()
+            .copied()
+            .filter(|it| list.contains(*it))
+            .collect(),
+        Mode::Replace => list
+            .clone()
+            .page("", None)
+            .filter(|it| entries.binary_search(it).is_err())
+            .collect(),
     };
-    (entries.into_iter().filter(|it| mode != Mode::Remove && !list.contains(*it)).collect(), remove)
+    (
+        entries
+            .into_iter()
+            .filter(|it| mode != Mode::Remove && !list.contains(*it))
+            .collect(),
+        remove,
+    )
 }
 
 /// Commits a change part by part, so that commands of calls go in between. Additions come first: a number that both the
 /// old and the new list match is blocked throughout.
-async fn send(node: &NodeHandle, list: &ListId, add: &[Pattern], remove: &[Pattern]) -> Result<(), Problem> {
+async fn send(
+    node: &NodeHandle,
+    list: &ListId,
+    add: &[Pattern],
+    remove: &[Pattern],
+) -> Result<(), Problem> {
     for (entries, adds) in [(add, true), (remove, false)] {
         for part in entries.chunks(ListChange::ENTRIES_MAX) {
-            let (add, remove) = if adds { (part.to_vec(), Vec::new()) } else { (Vec::new(), part.to_vec()) };
-            let order =
-                decided(node.cluster().change_blocklist(ListChange { list: list.clone(), add, remove }))
-                    .await;
+            let (add, remove) = if adds {
+                (part.to_vec(), Vec::new())
+            } else {
+                (Vec::new(), part.to_vec())
+            };
+            let order = decided(node.cluster().change_blocklist(ListChange {
+                list: list.clone(),
+                add,
+                remove,
+            }))
+            .await;
             let outcome = order.map_err(|_| {
                 Problem::new(Code::Undecided, "no majority of the voters can be reached, and a part may have been applied: send it again")
             })?;
-            outcome.ok_or_else(fenced)?.map_err(|error| Problem::conflict(error.to_string()))?;
+            outcome
+                .ok_or_else(fenced)?
+                .map_err(|error| Problem::conflict(error.to_string()))?;
         }
     }
     Ok(())
@@ -271,13 +365,25 @@ async fn note(
     for (what, entries) in [("added", add), ("removed", remove)] {
         let named = match entries.len() {
             0 => continue,
-            1..=5 => entries.iter().map(Pattern::to_string).collect::<Vec<_>>().join(" "),
+            1..=5 => entries
+                .iter()
+                .map(Pattern::to_string)
+                .collect::<Vec<_>>()
+                .join(" "),
             count => format!("{count} entries"),
         };
-        let what = if is_whole { format!("{what} {named}") } else { format!("{what} a part of {named}") };
-        let name =
-            list.tenant.as_ref().map_or_else(|| list.kind.to_string(), |it| format!("{} of {it}", list.kind));
-        caller.note(node, &what, "blocklist", &name, list.tenant.as_ref()).await;
+        let what = if is_whole {
+            format!("{what} {named}")
+        } else {
+            format!("{what} a part of {named}")
+        };
+        let name = list.tenant.as_ref().map_or_else(
+            || list.kind.to_string(),
+            |it| format!("{} of {it}", list.kind),
+        );
+        caller
+            .note(node, &what, "blocklist", &name, list.tenant.as_ref())
+            .await;
     }
 }
 

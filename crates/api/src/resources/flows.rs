@@ -13,7 +13,11 @@ use crate::resources::LISTED_MAX;
 use crate::resources::reserved::{self, OwnAddresses};
 
 /// The mistakes in the steps of a set's flows. To a tenant, only its own resources exist, and those that the flow has.
-pub(crate) fn mistakes(caller: &Caller, set: &ResourceSet, all: &Resources) -> Vec<config::Problem> {
+pub(crate) fn mistakes(
+    caller: &Caller,
+    set: &ResourceSet,
+    all: &Resources,
+) -> Vec<config::Problem> {
     let owners = Owners::after(all, &[]);
     set.flow_mistakes(all, |flow, kind, name| {
         let is_known = || all.flows_naming(kind, name).any(|naming| naming == flow);
@@ -25,9 +29,17 @@ pub(crate) fn mistakes(caller: &Caller, set: &ResourceSet, all: &Resources) -> V
 pub(crate) fn check_owners(set: &[Resource], all: &Resources) -> Result<(), Problem> {
     let mut lines = Vec::new();
     let mut fields = Vec::new();
-    for foreign in Owners::after(all, set).foreign_uses(set).iter().take(LISTED_MAX) {
+    for foreign in Owners::after(all, set)
+        .foreign_uses(set)
+        .iter()
+        .take(LISTED_MAX)
+    {
         let (kind, name) = (set[foreign.position].kind(), set[foreign.position].name());
-        let position = set.iter().take(foreign.position).filter(|earlier| earlier.kind() == kind).count();
+        let position = set
+            .iter()
+            .take(foreign.position)
+            .filter(|earlier| earlier.kind() == kind)
+            .count();
         let detail = format!("{} ({})", foreign.message, foreign.hint);
         lines.push(format!("{kind} {name}: {}: {detail}", foreign.field));
         fields.push((format!("{kind}[{position}].{}", foreign.field), detail));
@@ -37,7 +49,9 @@ pub(crate) fn check_owners(set: &[Resource], all: &Resources) -> Result<(), Prob
     }
     Err(fields
         .into_iter()
-        .fold(Problem::file(lines), |problem, (path, detail)| problem.with_field(path, detail)))
+        .fold(Problem::file(lines), |problem, (path, detail)| {
+            problem.with_field(path, detail)
+        }))
 }
 
 /// Why a tenant may not put `new` in place of its flow `old`: each target that it adds and may not name.
@@ -48,8 +62,14 @@ pub(crate) fn refused(
     all: &Resources,
     own: &OwnAddresses,
 ) -> Vec<String> {
-    let Some(tenant) = &new.tenant else { return Vec::new() };
-    let size = |flow: &Flow| config::resource_to_json(&Resource::Flow(flow.clone())).to_string().len();
+    let Some(tenant) = &new.tenant else {
+        return Vec::new();
+    };
+    let size = |flow: &Flow| {
+        config::resource_to_json(&Resource::Flow(flow.clone()))
+            .to_string()
+            .len()
+    };
     if size(new) > TENANT_FLOW_BYTES_MAX.max(size(old)) {
         let kib = TENANT_FLOW_BYTES_MAX >> 10;
         return vec![format!(
@@ -65,34 +85,53 @@ pub(crate) fn refused(
     }
     let known = old.outline().targets;
     let known: BTreeSet<&TargetSpec> = known.iter().map(|(_, target)| target.plain()).collect();
-    let trunks = all.mentions(Kind::Tenant, tenant).filter(|by| by.kind == Kind::Trunk);
-    let trunks: Vec<_> =
-        trunks.filter_map(|by| all.trunks.get(by.name.as_str())).take(TRUNKS_TRIED_MAX).collect();
+    let trunks = all
+        .mentions(Kind::Tenant, tenant)
+        .filter(|by| by.kind == Kind::Trunk);
+    let trunks: Vec<_> = trunks
+        .filter_map(|by| all.trunks.get(by.name.as_str()))
+        .take(TRUNKS_TRIED_MAX)
+        .collect();
     let why = |target: &TargetSpec| match target {
         TargetSpec::Trunk { name, .. } if all.trunks.get(name)?.tenant != new.tenant => {
             Some(format!("{target} {}", trunk::Barred::Customer))
         }
-        TargetSpec::Stream(url) | TargetSpec::Lookup(url) => reserved::private(node, url.host().as_ref()),
-        TargetSpec::Sip(_) | TargetSpec::Srv(_) if trunks.is_empty() => {
-            Some(format!("the tenant {tenant} has no trunk that could call {target}"))
+        TargetSpec::Stream(url) | TargetSpec::Lookup(url) => {
+            reserved::private(node, url.host().as_ref())
         }
+        TargetSpec::Sip(_) | TargetSpec::Srv(_) if trunks.is_empty() => Some(format!(
+            "the tenant {tenant} has no trunk that could call {target}"
+        )),
         // One trunk is enough: each call checks the address again, for its own trunk.
         _ => {
-            let refusals = trunks.iter().map(|trunk| reserved::refused_target(node, target, trunk, all, own));
+            let refusals = trunks
+                .iter()
+                .map(|trunk| reserved::refused_target(node, target, trunk, all, own));
             refusals.collect::<Option<Vec<_>>>()?.pop()
         }
     };
     let targets = new.outline().targets;
-    let added = targets.iter().filter(|(_, target)| !known.contains(target.plain()));
-    let lines = added
-        .filter_map(|(field, target)| Some(format!("flow {}: {field}: {}", new.name, why(target.plain())?)));
+    let added = targets
+        .iter()
+        .filter(|(_, target)| !known.contains(target.plain()));
+    let lines = added.filter_map(|(field, target)| {
+        Some(format!(
+            "flow {}: {field}: {}",
+            new.name,
+            why(target.plain())?
+        ))
+    });
     lines.take(LISTED_MAX).collect()
 }
 
 /// Refuses to delete what the steps of another flow name.
 pub(crate) fn check_unnamed(kind: Kind, name: &str, all: &Resources) -> Result<(), Problem> {
-    let Ok(name) = Name::new(name) else { return Ok(()) };
-    let flows = all.flows_naming(kind, &name).filter(|flow| kind != Kind::Flow || **flow != name);
+    let Ok(name) = Name::new(name) else {
+        return Ok(());
+    };
+    let flows = all
+        .flows_naming(kind, &name)
+        .filter(|flow| kind != Kind::Flow || **flow != name);
     let flows: Vec<&str> = flows.take(LISTED_MAX).map(Name::as_str).collect();
     if flows.is_empty() || !all.contains(kind, &name) {
         return Ok(());
@@ -109,14 +148,19 @@ pub(crate) async fn missing_prompts(node: &NodeHandle, set: &[Resource]) -> Vec<
     let mut any_tenants = None;
     let mut wanted = Vec::new();
     for resource in set {
-        let Resource::Flow(flow) = resource else { continue };
+        let Resource::Flow(flow) = resource else {
+            continue;
+        };
         for (field, name) in flow.outline().prompts {
             let is_uploaded = match &flow.tenant {
                 Some(tenant) => uploaded.played(Some(tenant.as_str()), &name).is_some(),
                 // It plays the prompts of whichever tenant is called.
                 None => any_tenants
                     .get_or_insert_with(|| {
-                        uploaded.iter().map(|(key, _)| key.name.as_str()).collect::<BTreeSet<_>>()
+                        uploaded
+                            .iter()
+                            .map(|(key, _)| key.name.as_str())
+                            .collect::<BTreeSet<_>>()
                     })
                     .contains(name.as_str()),
             };
@@ -125,7 +169,10 @@ pub(crate) async fn missing_prompts(node: &NodeHandle, set: &[Resource]) -> Vec<
             }
         }
     }
-    let missing = without_file(node, wanted).await.into_iter().take(LISTED_MAX);
+    let missing = without_file(node, wanted)
+        .await
+        .into_iter()
+        .take(LISTED_MAX);
     missing
         .map(|(place, name)| format!("{place}: {}, or callers will not hear it", no_prompt(&name)))
         .collect()
@@ -137,9 +184,17 @@ pub(crate) async fn check_prompt(
     tenant: Option<&Name>,
     name: &str,
 ) -> Result<(), Problem> {
-    let is_uploaded =
-        node.cluster().read(|state| state.prompts().played(tenant.map(Name::as_str), name).is_some());
-    if is_uploaded || without_file(node, vec![((), name.to_owned())]).await.is_empty() {
+    let is_uploaded = node.cluster().read(|state| {
+        state
+            .prompts()
+            .played(tenant.map(Name::as_str), name)
+            .is_some()
+    });
+    if is_uploaded
+        || without_file(node, vec![((), name.to_owned())])
+            .await
+            .is_empty()
+    {
         return Ok(());
     }
     Err(Problem::field("prompt", no_prompt(name)))
@@ -154,7 +209,9 @@ async fn without_file<T: Send + 'static>(
     node: &NodeHandle,
     mut prompts: Vec<(T, String)>,
 ) -> Vec<(T, String)> {
-    let Some(folder) = node.config().prompts.clone() else { return Vec::new() };
+    let Some(folder) = node.config().prompts.clone() else {
+        return Vec::new();
+    };
     if prompts.is_empty() {
         return prompts;
     }
@@ -162,7 +219,11 @@ async fn without_file<T: Send + 'static>(
         prompts.retain(|(_, name)| !folder.join(name).is_file());
         prompts
     });
-    tokio::time::timeout(FOLDER_TIMEOUT, look).await.ok().and_then(Result::ok).unwrap_or_default()
+    tokio::time::timeout(FOLDER_TIMEOUT, look)
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default()
 }
 
 /// Each call that enters a flow reads all its steps.

@@ -55,8 +55,26 @@ fn keep_tenants(fields: &mut Vec<config::FormField>, above: &str) {
 
 impl From<config::FormField> for FormField {
     fn from(field: config::FormField) -> FormField {
-        let config::FormField { key, input, takes, help, choices, default, is_required, fields } = field;
+        let config::FormField {
+            key,
+            input,
+            takes,
+            help,
+            choices,
+            default,
+            is_required,
+            fields,
+        } = field;
         let fields = fields.into_iter().map(FormField::from).collect();
-        FormField { key, input, takes, help, choices, default, required: is_required, fields }
+        FormField {
+            key,
+            input,
+            takes,
+            help,
+            choices,
+            default,
+            required: is_required,
+            fields,
+        }
     }
 }

@@ -57,32 +57,60 @@ pub(crate) async fn list(
     Query(view): Query<ResourcesQuery>,
 ) -> Result<Response, Problem> {
     if kind == "profiles" {
-        let items: Vec<Value> =
-            config::profile_names().into_iter().filter_map(config::profile_to_json).collect();
-        let (items, next) = Paging { after: view.after, limit: view.limit }.select_by_position(items)?;
+        let items: Vec<Value> = config::profile_names()
+            .into_iter()
+            .filter_map(config::profile_to_json)
+            .collect();
+        let (items, next) = Paging {
+            after: view.after,
+            limit: view.limit,
+        }
+        .select_by_position(items)?;
         return Ok(Json(json!({"items": items, "next": next})).into_response());
     }
     let kind = crate::resources::parse(&kind)?;
     let resources = node.cluster().read(|state| state.resources().clone());
     let is_number = kind == trunk::Kind::Number;
     // An index finds a tenant's numbers.
-    let tenant =
-        view.tenant.clone().or_else(|| Some(caller.tenant.as_ref()?.to_string())).filter(|_| is_number);
-    let filter = crate::resources::numbers::filter(&view.trunk, &tenant, &view.prefix, view.unassigned)?;
-    let (all, after) = (Arc::clone(&resources), view.after.as_deref().unwrap_or_default());
+    let tenant = view
+        .tenant
+        .clone()
+        .or_else(|| Some(caller.tenant.as_ref()?.to_string()))
+        .filter(|_| is_number);
+    let filter =
+        crate::resources::numbers::filter(&view.trunk, &tenant, &view.prefix, view.unassigned)?;
+    let (all, after) = (
+        Arc::clone(&resources),
+        view.after.as_deref().unwrap_or_default(),
+    );
     let all: Box<dyn Iterator<Item = Resource> + Send> = match filter {
         None => Box::new(all.each(kind, after)),
         Some(filter) if is_number => {
             crate::resources::numbers::check_names(&filter, &caller, &resources)?;
-            Box::new(filter.select(all, after).map(|it| Resource::Number((*it).clone())))
+            Box::new(
+                filter
+                    .select(all, after)
+                    .map(|it| Resource::Number((*it).clone())),
+            )
         }
-        Some(_) => return Err(Problem::bad("`trunk`, `prefix` and `unassigned` filter numbers only")),
+        Some(_) => {
+            return Err(Problem::bad(
+                "`trunk`, `prefix` and `unassigned` filter numbers only",
+            ));
+        }
     };
-    let (tenant, search) = (view.tenant.clone(), view.search.as_ref().map(|it| it.trim().to_lowercase()));
+    let (tenant, search) = (
+        view.tenant.clone(),
+        view.search.as_ref().map(|it| it.trim().to_lowercase()),
+    );
     let seen = all.filter_map(move |it| {
         let is_wanted = caller.sees_resource(&it, &resources)
-            && tenant.as_deref().is_none_or(|name| owner(&it, &resources).is_some_and(|it| **it == *name))
-            && search.as_ref().is_none_or(|text| it.labels().any(|it| it.to_lowercase().contains(text)));
+            && tenant
+                .as_deref()
+                .is_none_or(|name| owner(&it, &resources).is_some_and(|it| **it == *name))
+            && search
+                .as_ref()
+                .is_none_or(|text| it.labels().any(|it| it.to_lowercase().contains(text)));
         is_wanted.then(|| caller.shown(it))
     });
     Ok(streamed(listing(seen, view)))
@@ -99,15 +127,22 @@ pub(crate) fn one(resource: Resource, is_toml: bool) -> Response {
 
 /// A tariff as CSV.
 pub(crate) fn deck(tariff: &trunk::Tariff) -> Response {
-    ([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], streamed(import::tariff_to_csv(tariff)))
+    (
+        [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
+        streamed(import::tariff_to_csv(tariff)),
+    )
         .into_response()
 }
 
 fn listing(all: impl Iterator<Item = Resource> + Send + 'static, view: ResourcesQuery) -> Parts {
     let is_toml = view.format.as_deref() == Some("toml");
-    let (begin, between, end) =
-        if is_toml { ("{\"toml\":\"", "\\n", "\"") } else { ("{\"items\":[", ",", "]") };
-    let (mut all, mut left, mut last, mut is_over) = (all, view.limit.unwrap_or(usize::MAX), None, false);
+    let (begin, between, end) = if is_toml {
+        ("{\"toml\":\"", "\\n", "\"")
+    } else {
+        ("{\"items\":[", ",", "]")
+    };
+    let (mut all, mut left, mut last, mut is_over) =
+        (all, view.limit.unwrap_or(usize::MAX), None, false);
     let items = std::iter::from_fn(move || -> Option<Parts> {
         if is_over {
             return None;
@@ -128,10 +163,14 @@ fn listing(all: impl Iterator<Item = Resource> + Send + 'static, view: Resources
                 Box::new(text_of(&config::tariff_summary(tariff).to_string()))
             }
             Resource::Tariff(_) => Box::new(config::json_parts(resource)),
-            _ if view.brief => Box::new(text_of(&config::resource_to_brief_json(&resource).to_string())),
+            _ if view.brief => Box::new(text_of(
+                &config::resource_to_brief_json(&resource).to_string(),
+            )),
             _ => Box::new(config::json_parts(resource)),
         };
-        Some(Box::new(text_of(if is_first { "" } else { between }).chain(parts)))
+        Some(Box::new(
+            text_of(if is_first { "" } else { between }).chain(parts),
+        ))
     });
     Box::new(text_of(begin).chain(items.flatten()))
 }
@@ -169,7 +208,10 @@ fn text_of(text: &str) -> std::iter::Once<String> {
 /// Text as it stands between the quotes of a JSON string.
 fn escaped(text: &str) -> String {
     let quoted = json!(text).to_string();
-    quoted.get(1..quoted.len() - 1).unwrap_or_default().to_owned()
+    quoted
+        .get(1..quoted.len() - 1)
+        .unwrap_or_default()
+        .to_owned()
 }
 
 const PAGE_BYTES: usize = 64 << 10;

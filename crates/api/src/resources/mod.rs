@@ -102,14 +102,18 @@ pub(crate) async fn get(
 ) -> Result<Response, Problem> {
     if kind == "profiles" {
         let found = config::profile_to_json(&name);
-        let found = found.ok_or_else(|| Problem::not_found(format!("no profile is called {name}")))?;
+        let found =
+            found.ok_or_else(|| Problem::not_found(format!("no profile is called {name}")))?;
         return Ok(Json(found).into_response());
     }
     let kind = parse(&kind)?;
     let resources = node.cluster().read(|state| state.resources().clone());
-    let found = resources.get(kind, &name).filter(|it| caller.sees_resource(it, &resources));
+    let found = resources
+        .get(kind, &name)
+        .filter(|it| caller.sees_resource(it, &resources));
     let found = found.map(|it| caller.shown(it));
-    let resource = found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
+    let resource =
+        found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
     if let (Resource::Tariff(tariff), Some("csv")) = (&resource, view.format.as_deref()) {
         return Ok(crate::resources::lists::deck(tariff));
     }
@@ -118,12 +122,17 @@ pub(crate) async fn get(
     if is_toml || !(view.describe || view.brief) || kind == Kind::Tariff {
         return Ok((tag, crate::resources::lists::one(resource, is_toml)).into_response());
     }
-    let print = if view.brief { config::resource_to_brief_json } else { config::resource_to_json };
+    let print = if view.brief {
+        config::resource_to_brief_json
+    } else {
+        config::resource_to_json
+    };
     let mut value = print(&resource);
     if let Some(object) = value.as_object_mut().filter(|_| view.describe) {
         // Its failures are read from files.
         let view = TenantView::of(&node, &caller);
-        let facts = crate::http::blocking::run(move || facts(&node, &resource, view.as_ref())).await;
+        let facts =
+            crate::http::blocking::run(move || facts(&node, &resource, view.as_ref())).await;
         for (key, fact) in facts.unwrap_or_default() {
             object.insert(key.to_owned(), fact);
         }
@@ -132,13 +141,17 @@ pub(crate) async fn get(
 }
 
 /// A resource's status: calls and rates in use, and recent failures.
-fn facts(node: &NodeHandle, resource: &Resource, view: Option<&TenantView>) -> Vec<(&'static str, Value)> {
+fn facts(
+    node: &NodeHandle,
+    resource: &Resource,
+    view: Option<&TenantView>,
+) -> Vec<(&'static str, Value)> {
     let (scope, trunk) = match resource {
         Resource::Trunk(it) => (Scope::Trunk(it.name.clone()), Some(it.name.clone())),
         Resource::Gateway(it) => (Scope::Gateway(it.name.clone()), None),
-        Resource::Number(trunk::Number { trunk: Some(trunk), .. }) => {
-            (Scope::Trunk(trunk.clone()), Some(trunk.clone()))
-        }
+        Resource::Number(trunk::Number {
+            trunk: Some(trunk), ..
+        }) => (Scope::Trunk(trunk.clone()), Some(trunk.clone())),
         Resource::Sink(it) => return crate::resources::sinks::facts(node, it),
         Resource::Tenant(it) => {
             return crate::billing::balances::of(node, &it.name)
@@ -148,21 +161,40 @@ fn facts(node: &NodeHandle, resource: &Resource, view: Option<&TenantView>) -> V
         }
         _ => return Vec::new(),
     };
-    let (usage, live) = node.cluster().read(|state| (state.usage(&scope), state.live()));
+    let (usage, live) = node
+        .cluster()
+        .read(|state| (state.usage(&scope), state.live()));
     let has = |party: &Party| party.scope() == scope;
     let calls = live
         .iter()
         .map(cluster::LiveCall::parties)
         .filter(|(caller, callee)| has(caller) || callee.is_some_and(has))
         .count();
-    let Usage { concurrent, paid_legs, second, minute, hour, day, week } = usage;
+    let Usage {
+        concurrent,
+        paid_legs,
+        second,
+        minute,
+        hour,
+        day,
+        week,
+    } = usage;
     let mut facts = Vec::new();
     match resource {
-        Resource::Trunk(it) => facts.push(("registrations", crate::trunks::registrations::of(node, it))),
-        Resource::Gateway(it) => facts.push(("registrations", crate::trunks::registrations::with(node, it))),
+        Resource::Trunk(it) => {
+            facts.push(("registrations", crate::trunks::registrations::of(node, it)))
+        }
+        Resource::Gateway(it) => facts.push((
+            "registrations",
+            crate::trunks::registrations::with(node, it),
+        )),
         _ => {}
     }
-    facts.push(("health", node.cluster().read(|state| crate::trunks::health::of(state, resource))));
+    facts.push((
+        "health",
+        node.cluster()
+            .read(|state| crate::trunks::health::of(state, resource)),
+    ));
     facts.push((
         "in_use",
         json!({
@@ -171,9 +203,17 @@ fn facts(node: &NodeHandle, resource: &Resource, view: Option<&TenantView>) -> V
         }),
     ));
     if let Scope::Gateway(name) = &scope {
-        facts
-            .push(("last_hour", json!(node.cluster().read(|state| crate::trunks::quality::of(state, name)))));
-        facts.push(("recent_failures", crate::trunks::quality::recent_failures(node, name, view)));
+        facts.push((
+            "last_hour",
+            json!(
+                node.cluster()
+                    .read(|state| crate::trunks::quality::of(state, name))
+            ),
+        ));
+        facts.push((
+            "recent_failures",
+            crate::trunks::quality::recent_failures(node, name, view),
+        ));
         return facts;
     }
     let filter = cluster::CdrFilter {
@@ -182,7 +222,10 @@ fn facts(node: &NodeHandle, resource: &Resource, view: Option<&TenantView>) -> V
         ..cluster::CdrFilter::default()
     };
     let records = view::latest_records(node, filter, view);
-    let failed = records.iter().rev().filter(|cdr| cdr["answered_at"].is_null());
+    let failed = records
+        .iter()
+        .rev()
+        .filter(|cdr| cdr["answered_at"].is_null());
     let row = |cdr: &Value| json!({"ended_at": cdr["ended_at"], "to": cdr["to"], "sip_status": cdr["sip_status"], "reason": cdr["reason"]});
     facts.push(("recent_failures", failed.take(5).map(row).collect()));
     facts
@@ -200,11 +243,16 @@ pub(crate) async fn put(
 ) -> Result<Response, Problem> {
     let kind = parse(&kind)?;
     let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
-    let mut set =
-        read(&turn, notation(&headers), Some(kind), body).await.map_err(Problem::of_one_resource)?;
+    let mut set = read(&turn, notation(&headers), Some(kind), body)
+        .await
+        .map_err(Problem::of_one_resource)?;
     match set.resources.as_slice() {
         [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
-        _ => return Err(Problem::bad(format!("the body must be the {kind} {name} and nothing else"))),
+        _ => {
+            return Err(Problem::bad(format!(
+                "the body must be the {kind} {name} and nothing else"
+            )));
+        }
     }
     let _turn = keep_omitted(&node, &caller, &mut set, turn).await?;
     let tag = match set.resources.first().cloned() {
@@ -222,11 +270,17 @@ pub(crate) async fn put(
 
 /// A bare resource in JSON becomes a file with one resource in it.
 fn wrap(turn: &Turn, kind: Kind, body: String) -> Result<String, Problem> {
-    turn.reserve(KEYS_MEMORY_PER_BYTE * body.len()).map_err(Problem::too_large)?;
+    turn.reserve(KEYS_MEMORY_PER_BYTE * body.len())
+        .map_err(Problem::too_large)?;
     let is_file = match serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&body) {
         Ok(keys) => keys.contains_key(&kind.to_string()),
         Err(error) if error.is_data() => false,
-        Err(error) => return Err(Problem::new(Code::MalformedBody, format!("the body is no JSON: {error}"))),
+        Err(error) => {
+            return Err(Problem::new(
+                Code::MalformedBody,
+                format!("the body is no JSON: {error}"),
+            ));
+        }
     };
     Ok(match (is_file, kind.is_single()) {
         (true, _) => body,
@@ -249,10 +303,17 @@ pub(crate) async fn delete(
         let old = resources.get(kind, &name);
         condition.check(old.as_ref(), kind, &name)?;
         flows::check_unnamed(kind, &name, &resources)?;
-        let tenant = old.as_ref().and_then(|old| access::owner(old, &resources)).cloned();
+        let tenant = old
+            .as_ref()
+            .and_then(|old| access::owner(old, &resources))
+            .cloned();
         let order = async {
             match condition.is_any() {
-                true => node.cluster().delete_at(resources.version, kind, name.clone()).await,
+                true => {
+                    node.cluster()
+                        .delete_at(resources.version, kind, name.clone())
+                        .await
+                }
                 false => node.cluster().delete(kind, name.clone()).await.map(Ok),
             }
         };
@@ -263,14 +324,22 @@ pub(crate) async fn delete(
         };
         return match outcome {
             Ok(()) => {
-                caller.note(&node, "deleted", &kind.to_string(), &name, tenant.as_ref()).await;
+                caller
+                    .note(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
+                    .await;
                 let (kind, change) = (kind.to_string(), "deleted".to_owned());
                 let warnings = match &old {
                     Some(Resource::Number(number)) => config::stale_caller_ids(number, &resources),
                     _ => Vec::new(),
                 };
                 let warnings = Some(warnings).filter(|it| !it.is_empty());
-                Ok(Json(Application { kind, name, change, differences: None, warnings }))
+                Ok(Json(Application {
+                    kind,
+                    name,
+                    change,
+                    differences: None,
+                    warnings,
+                }))
             }
             Err(error @ DeleteError::Unknown { .. }) => Err(Problem::not_found(error.to_string())),
             Err(error) => Err(Problem::conflict(error.to_string())),
@@ -291,7 +360,14 @@ pub(crate) async fn apply(
     let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
     let mut set = read(&turn, notation(&headers), None, body).await?;
     let _turn = keep_omitted(&node, &caller, &mut set, turn).await?;
-    put_all(&node, &caller, set, apply.dry_run, &Condition::read(&headers).only_absence()).await
+    put_all(
+        &node,
+        &caller,
+        set,
+        apply.dry_run,
+        &Condition::read(&headers).only_absence(),
+    )
+    .await
 }
 
 /// Fills in the keys that keep their stored values. Kept rates are stored again, so the turn must cover them.
@@ -301,8 +377,9 @@ async fn keep_omitted(
     set: &mut config::ResourceSet,
     turn: Arc<Turn>,
 ) -> Result<Arc<Turn>, Problem> {
-    let (resources, version) =
-        node.cluster().read(|state| (state.resources().clone(), state.apply_version()));
+    let (resources, version) = node
+        .cluster()
+        .read(|state| (state.resources().clone(), state.apply_version()));
     let rate_count = |resource: &Resource| match resource {
         Resource::Tariff(tariff) => tariff.rates.len(),
         _ => 0,
@@ -321,7 +398,8 @@ async fn keep_omitted(
     if kept.is_empty() || caller.tenant.is_some() {
         return Ok(turn);
     }
-    turn.extend(large::aside(move || kept.iter().map(import::memory_to_copy).sum()).await?).await
+    turn.extend(large::aside(move || kept.iter().map(import::memory_to_copy).sum()).await?)
+        .await
 }
 
 pub(crate) async fn put_all(
@@ -338,19 +416,27 @@ pub(crate) async fn put_all(
     let mut handover_warnings = BTreeSet::new();
     for _ in 0..TRIES {
         set.resources.truncate(given);
-        let (resources, version) =
-            node.cluster().read(|state| (state.resources().clone(), state.apply_version()));
+        let (resources, version) = node
+            .cluster()
+            .read(|state| (state.resources().clone(), state.apply_version()));
         let keeps_stored = set.keep_omitted(|kind, name| resources.get(kind, name), version);
         let (mut before, known_mistakes) = judge(caller, &set, &resources, condition)?;
         let handover = trunk::hand_over(&mut set.resources, &resources);
         let changes_hands = handover.is_some();
         handover_warnings.extend(handover.into_iter().flatten());
-        before.extend(set.resources.iter().skip(given).map(|new| resources.get(new.kind(), new.name())));
+        before.extend(
+            set.resources
+                .iter()
+                .skip(given)
+                .map(|new| resources.get(new.kind(), new.name())),
+        );
         flows::check_owners(&set.resources, &resources)?;
         let mixed_currencies = crate::billing::currencies::check(&set.resources, &resources)?;
         // A tenant changes neither sources nor owners, and does not learn those of others.
         let conflicts = match caller.tenant {
-            Some(_) => check_targets(node, &before, &set.resources, &resources).map(|()| Vec::new())?,
+            Some(_) => {
+                check_targets(node, &before, &set.resources, &resources).map(|()| Vec::new())?
+            }
             None => config::conflicts(&set.resources, &resources),
         };
         let mut stored = caller.stored(set.resources.clone(), &resources);
@@ -359,9 +445,13 @@ pub(crate) async fn put_all(
             node.cluster().rehearse(stored)
         } else {
             // If the previous state matters, a concurrent change forces the checks to run again.
-            let depends = condition.is_any() || caller.tenant.is_some() || keeps_stored || changes_hands;
+            let depends =
+                condition.is_any() || caller.tenant.is_some() || keeps_stored || changes_hands;
             let seen = depends.then_some(resources.version);
-            match large::decided(node, node.cluster().put_at(seen, stored)).await?.ok_or_else(fenced)? {
+            match large::decided(node, node.cluster().put_at(seen, stored))
+                .await?
+                .ok_or_else(fenced)?
+            {
                 Ok(outcome) => outcome,
                 Err(Refused::Stale) => continue,
                 Err(other) => return Err(Problem::conflict(other.to_string())),
@@ -370,24 +460,41 @@ pub(crate) async fn put_all(
         let applied = outcome.map_err(|error| refusal(error, caller))?;
         if !dry_run {
             let resources = node.cluster().read(|state| state.resources().clone());
-            let changed =
-                applied.iter().zip(&set.resources).filter(|(one, _)| one.change != Change::Unchanged);
+            let changed = applied
+                .iter()
+                .zip(&set.resources)
+                .filter(|(one, _)| one.change != Change::Unchanged);
             let changed = changed.map(|(one, new)| {
-                (one.kind.to_string(), one.name.clone(), access::owner(new, &resources).cloned())
+                (
+                    one.kind.to_string(),
+                    one.name.clone(),
+                    access::owner(new, &resources).cloned(),
+                )
             });
             let changed: Vec<_> = changed.collect();
-            let keys = crate::access::audit::changed_keys(changes(&applied, &before, &set.resources)).await;
+            let keys =
+                crate::access::audit::changed_keys(changes(&applied, &before, &set.resources))
+                    .await;
             caller.note_with_keys(node, "put", &changed, &keys).await;
         }
         let mut report = report(&applied, &before, &set, dry_run);
         report.warnings.extend(known_mistakes);
         report.warnings.extend(conflicts);
         report.warnings.extend(mixed_currencies);
-        report.warnings.extend(crate::billing::reused_name_warnings(node, &applied, &resources));
+        report.warnings.extend(crate::billing::reused_name_warnings(
+            node, &applied, &resources,
+        ));
         report.warnings.extend(handover_warnings);
-        report.warnings.extend(flows::missing_prompts(node, &set.resources).await);
+        report
+            .warnings
+            .extend(flows::missing_prompts(node, &set.resources).await);
         report.warnings.extend(set.kept_key_warnings(version));
-        report.warnings.extend(crate::recordings::missing_storage_warning(node, &set.resources));
+        report
+            .warnings
+            .extend(crate::recordings::missing_storage_warning(
+                node,
+                &set.resources,
+            ));
         return Ok(Json(report));
     }
     Err(busy())
@@ -424,7 +531,8 @@ fn changes(
     after: &[Resource],
 ) -> impl Iterator<Item = (Option<Resource>, Resource)> {
     let all = applied.iter().zip(before.iter().zip(after));
-    all.filter(|(one, _)| one.change != Change::Unchanged).map(|(_, (old, new))| (old.clone(), new.clone()))
+    all.filter(|(one, _)| one.change != Change::Unchanged)
+        .map(|(_, (old, new))| (old.clone(), new.clone()))
 }
 
 /// Checks that the client may apply these resources, and returns their previous versions. With them come warnings
@@ -438,11 +546,17 @@ fn judge(
     let before: Vec<Option<Resource>> = set
         .resources
         .iter()
-        .map(|new| resources.get(new.kind(), new.name()).map(|old| caller.shown(old)))
+        .map(|new| {
+            resources
+                .get(new.kind(), new.name())
+                .map(|old| caller.shown(old))
+        })
         .collect();
     let pairs = || before.iter().map(Option::as_ref).zip(&set.resources);
-    let forbidden: Vec<String> =
-        pairs().filter_map(|(old, new)| caller.refused(old, new, resources)).take(LISTED_MAX).collect();
+    let forbidden: Vec<String> = pairs()
+        .filter_map(|(old, new)| caller.refused(old, new, resources))
+        .take(LISTED_MAX)
+        .collect();
     if !forbidden.is_empty() {
         return Err(Problem::forbidden(forbidden.join("\n")));
     }
@@ -457,7 +571,11 @@ fn judge(
     }
     let known = known.iter().map(ToString::to_string).collect();
     let refused = refused_names(&set.resources, resources);
-    if refused.is_empty() { Ok((before, known)) } else { Err(Problem::file(refused)) }
+    if refused.is_empty() {
+        Ok((before, known))
+    } else {
+        Err(Problem::file(refused))
+    }
 }
 
 /// Refuses a tenant's targets at addresses that it may not name.
@@ -481,19 +599,25 @@ fn check_targets(
             (None, _) => {}
         }
     }
-    if refused.is_empty() { Ok(()) } else { Err(Problem::forbidden(refused.join("\n"))) }
+    if refused.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::forbidden(refused.join("\n")))
+    }
 }
 
 pub(crate) fn refusal(error: ApplyError, caller: &Caller) -> Problem {
     match error {
-        ApplyError::Dangling { .. } | ApplyError::TooLarge { .. } => Problem::file(vec![error.to_string()]),
+        ApplyError::Dangling { .. } | ApplyError::TooLarge { .. } => {
+            Problem::file(vec![error.to_string()])
+        }
         // Do not reveal the owner of the username to a tenant.
         ApplyError::SharedUsername { username, .. } if caller.tenant.is_some() => {
             Problem::conflict(format!("the username {username} is taken: choose another"))
         }
-        ApplyError::NewKind { .. } | ApplyError::TooNew { .. } | ApplyError::TooLargeForOlder { .. } => {
-            Problem::upgrade_needed(error.to_string())
-        }
+        ApplyError::NewKind { .. }
+        | ApplyError::TooNew { .. }
+        | ApplyError::TooLargeForOlder { .. } => Problem::upgrade_needed(error.to_string()),
         other => Problem::conflict(other.to_string()),
     }
 }
@@ -529,9 +653,14 @@ fn refused_names(set: &[Resource], resources: &Resources) -> Vec<String> {
         })
         .collect();
     let refused = set.iter().filter_map(|resource| match resource {
-        Resource::Number(number) if number.trunk.as_ref().is_some_and(|it| !in_set.contains(it)) => {
+        Resource::Number(number)
+            if number.trunk.as_ref().is_some_and(|it| !in_set.contains(it)) =>
+        {
             let kind = number.refuses_name(resources.trunk_of(number)?)?;
-            Some(format!("number {}: no name can be stored for {kind}; leave cnam out", number.e164))
+            Some(format!(
+                "number {}: no name can be stored for {kind}; leave cnam out",
+                number.e164
+            ))
         }
         _ => None,
     });
@@ -540,8 +669,17 @@ fn refused_names(set: &[Resource], resources: &Resources) -> Vec<String> {
 
 fn differences(old: Option<&Resource>, new: &Resource) -> Vec<KeyChange> {
     // List no differences for a new resource: every key would be one.
-    let changed = old.map(|old| config::diff(Some(old), new)).unwrap_or_default();
-    changed.into_iter().map(|one| KeyChange { key: one.key, old: one.old, new: one.new }).collect()
+    let changed = old
+        .map(|old| config::diff(Some(old), new))
+        .unwrap_or_default();
+    changed
+        .into_iter()
+        .map(|one| KeyChange {
+            key: one.key,
+            old: one.old,
+            new: one.new,
+        })
+        .collect()
 }
 
 /// Reads a file; with `bare`, it may be one resource of that kind in JSON.
@@ -557,16 +695,28 @@ pub(crate) async fn read(
             (Notation::Json, None) => ("body.json", body),
             (Notation::Toml, _) => ("body.toml", body),
         };
-        let sources = [Source { path: path.to_owned(), text }];
-        config::read_resources_within(&sources, notation, &Passwords::Refuse, &|bytes| turn.reserve(bytes))
-            .map_err(|problems| Problem::resources(&problems))
+        let sources = [Source {
+            path: path.to_owned(),
+            text,
+        }];
+        config::read_resources_within(&sources, notation, &Passwords::Refuse, &|bytes| {
+            turn.reserve(bytes)
+        })
+        .map_err(|problems| Problem::resources(&problems))
     };
     turn.run(read).await?
 }
 
 fn notation(headers: &HeaderMap) -> Notation {
-    let kind = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    if kind.contains("json") { Notation::Json } else { Notation::Toml }
+    let kind = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    if kind.contains("json") {
+        Notation::Json
+    } else {
+        Notation::Toml
+    }
 }
 
 pub(crate) fn parse(kind: &str) -> Result<Kind, Problem> {
@@ -576,7 +726,9 @@ pub(crate) fn parse(kind: &str) -> Result<Kind, Problem> {
 
 /// Awaits the cluster's decision, with a timeout.
 pub(crate) async fn decided<T>(order: impl Future<Output = T>) -> Result<T, Problem> {
-    tokio::time::timeout(DECIDED_MAX, order).await.map_err(|_| undecided())
+    tokio::time::timeout(DECIDED_MAX, order)
+        .await
+        .map_err(|_| undecided())
 }
 
 pub(crate) fn undecided() -> Problem {
@@ -588,11 +740,15 @@ pub(crate) fn undecided() -> Problem {
 }
 
 pub(crate) fn fenced() -> Problem {
-    Problem::unavailable("another process runs as this node, or it is no part of the cluster any more")
+    Problem::unavailable(
+        "another process runs as this node, or it is no part of the cluster any more",
+    )
 }
 
 pub(crate) fn busy() -> Problem {
-    Problem::unavailable("others change resources all the time, and nothing of this was done: try again")
+    Problem::unavailable(
+        "others change resources all the time, and nothing of this was done: try again",
+    )
 }
 
 /// The memory that a byte of a resource file takes at worst, as in a list of trunks that have only names.

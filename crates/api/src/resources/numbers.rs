@@ -77,13 +77,18 @@ pub(crate) async fn delete(
                 Err(other) => return Err(Problem::conflict(other.to_string())),
             }
             let tenant = |number: &Number| resources.trunk_of(number)?.tenant.clone();
-            let noted: Vec<_> =
-                numbers.iter().map(|it| ("number".to_owned(), it.e164.to_string(), tenant(it))).collect();
+            let noted: Vec<_> = numbers
+                .iter()
+                .map(|it| ("number".to_owned(), it.e164.to_string(), tenant(it)))
+                .collect();
             caller.note_all(&node, "deleted", &noted).await;
         }
         return Ok(Json(DeletedNumbers {
             deleted: numbers.iter().map(|it| it.e164.to_string()).collect(),
-            warnings: numbers.iter().flat_map(|it| config::stale_caller_ids(it, &resources)).collect(),
+            warnings: numbers
+                .iter()
+                .flat_map(|it| config::stale_caller_ids(it, &resources))
+                .collect(),
         }));
     }
     Err(busy())
@@ -94,13 +99,28 @@ fn select(
     caller: &Caller,
     all: &Arc<Resources>,
 ) -> Result<Vec<Arc<Number>>, Problem> {
-    let NumberSelection { numbers, trunk, tenant, prefix, unassigned } = selection;
-    let mut found: Vec<Arc<Number>> = match (filter(trunk, tenant, prefix, *unassigned)?, numbers.is_empty())
-    {
-        (None, false) => numbers.iter().map(|it| listed(it, all)).collect::<Result<_, _>>()?,
+    let NumberSelection {
+        numbers,
+        trunk,
+        tenant,
+        prefix,
+        unassigned,
+    } = selection;
+    let mut found: Vec<Arc<Number>> = match (
+        filter(trunk, tenant, prefix, *unassigned)?,
+        numbers.is_empty(),
+    ) {
+        (None, false) => numbers
+            .iter()
+            .map(|it| listed(it, all))
+            .collect::<Result<_, _>>()?,
         (Some(filter), true) => {
             check_names(&filter, caller, all)?;
-            let found: Vec<_> = filter.clone().select(all.clone(), "").take(DELETED_MAX + 1).collect();
+            let found: Vec<_> = filter
+                .clone()
+                .select(all.clone(), "")
+                .take(DELETED_MAX + 1)
+                .collect();
             if let Some(block) = found.iter().find(|it| !filter.covers(it)) {
                 return Err(Problem::conflict(format!(
                     "only a part of the block {} begins with {}: change its `e164` or `last` instead",
@@ -147,18 +167,38 @@ pub(crate) fn filter(
     prefix: &Option<String>,
     unassigned: bool,
 ) -> Result<Option<NumberFilter>, Problem> {
-    let prefix = prefix.as_deref().map(international_prefix).transpose()?.unwrap_or_default();
-    let filter = NumberFilter { trunk: trunk.clone(), tenant: tenant.clone(), prefix, unassigned };
+    let prefix = prefix
+        .as_deref()
+        .map(international_prefix)
+        .transpose()?
+        .unwrap_or_default();
+    let filter = NumberFilter {
+        trunk: trunk.clone(),
+        tenant: tenant.clone(),
+        prefix,
+        unassigned,
+    };
     Ok(Some(filter).filter(|it| *it != NumberFilter::default()))
 }
 
 /// Refuses a filter that names a trunk or tenant which the client can't see.
-pub(crate) fn check_names(filter: &NumberFilter, caller: &Caller, all: &Resources) -> Result<(), Problem> {
-    for (kind, name) in [(trunk::Kind::Trunk, &filter.trunk), (trunk::Kind::Tenant, &filter.tenant)] {
-        if let Some(name) =
-            name.as_ref().filter(|it| !all.get(kind, it).is_some_and(|it| caller.sees_resource(&it, all)))
-        {
-            return Err(Problem::not_found(format!("no {kind} is called {}", trunk::clipped(name))));
+pub(crate) fn check_names(
+    filter: &NumberFilter,
+    caller: &Caller,
+    all: &Resources,
+) -> Result<(), Problem> {
+    for (kind, name) in [
+        (trunk::Kind::Trunk, &filter.trunk),
+        (trunk::Kind::Tenant, &filter.tenant),
+    ] {
+        if let Some(name) = name.as_ref().filter(|it| {
+            !all.get(kind, it)
+                .is_some_and(|it| caller.sees_resource(&it, all))
+        }) {
+            return Err(Problem::not_found(format!(
+                "no {kind} is called {}",
+                trunk::clipped(name)
+            )));
         }
     }
     Ok(())
@@ -167,16 +207,21 @@ pub(crate) fn check_names(filter: &NumberFilter, caller: &Caller, all: &Resource
 /// A plus and digits. The plus may be `00` or missing: in a query, an unescaped one arrives as a space.
 pub(crate) fn international_prefix(written: &str) -> Result<String, Problem> {
     let text = trunk::compact(written);
-    let digits =
-        text.strip_prefix('+').or_else(|| text.strip_prefix("00")).unwrap_or(&text).trim_end_matches('*');
+    let digits = text
+        .strip_prefix('+')
+        .or_else(|| text.strip_prefix("00"))
+        .unwrap_or(&text)
+        .trim_end_matches('*');
     if digits.is_empty()
         || digits.len() > 15
         || digits.starts_with('0')
         || !digits.bytes().all(|b| b.is_ascii_digit())
     {
         let written = trunk::clipped(written);
-        return Err(Problem::bad(format!("`{written}` begins no international number: write it as +3120"))
-            .at("prefix"));
+        return Err(Problem::bad(format!(
+            "`{written}` begins no international number: write it as +3120"
+        ))
+        .at("prefix"));
     }
     Ok(format!("+{digits}"))
 }
@@ -184,7 +229,10 @@ pub(crate) fn international_prefix(written: &str) -> Result<String, Problem> {
 /// Refuses a request while a node runs a program that has neither block lists nor deletion in bulk.
 pub(crate) async fn require_version(node: &NodeHandle) -> Result<(), Problem> {
     node.cluster().version_agreed().await;
-    match node.cluster().read(|state| state.version().has_blocklists()) {
+    match node
+        .cluster()
+        .read(|state| state.version().has_blocklists())
+    {
         true => Ok(()),
         false => Err(Problem::upgrade_needed(
             "a node runs an older program, which can't do this: upgrade all nodes first",

@@ -60,11 +60,17 @@ pub(crate) struct PromptListQuery {
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
-    Query(PromptListQuery { tenant, after, limit }): Query<PromptListQuery>,
+    Query(PromptListQuery {
+        tenant,
+        after,
+        limit,
+    }): Query<PromptListQuery>,
 ) -> Result<Json<PromptList>, Problem> {
     let tenant = PromptQuery { tenant }.tenant(&caller)?;
     let prompts = node.cluster().read(|state| state.prompts().clone());
-    let wanted = prompts.iter().filter(|(key, _)| tenant.is_none() || key.tenant == tenant);
+    let wanted = prompts
+        .iter()
+        .filter(|(key, _)| tenant.is_none() || key.tenant == tenant);
     let rows = wanted.map(|(key, prompt)| row(key, prompt.samples(), prompt.uploaded_at()));
     let (items, next) = Paging { after, limit }.page((1_u64..).zip(rows))?;
     Ok(Json(PromptList { items, next }))
@@ -80,7 +86,11 @@ pub(crate) async fn download(
     let prompt = find(&node, &query.key(&caller, name)?)?;
     let file = large::aside(move || {
         let octets = prompt.audio().pieces.iter().flat_map(|piece| piece.iter());
-        media::write_wave(&octets.map(|octet| media::decode(Law::Mu, *octet)).collect::<Vec<_>>())
+        media::write_wave(
+            &octets
+                .map(|octet| media::decode(Law::Mu, *octet))
+                .collect::<Vec<_>>(),
+        )
     });
     Ok(([(header::CONTENT_TYPE, "audio/wav")], file.await?).into_response())
 }
@@ -97,16 +107,26 @@ pub(crate) async fn upload(
     let key = query.key(&caller, name)?;
     let size = media::measure_wave(&body).map_err(|error| Problem::bad(error.to_string()))?;
     if size.seconds > Prompts::ONE_S_MAX {
-        let refused =
-            Refused::PromptTooLong { length_s: size.seconds, what: "one prompt", max_s: Prompts::ONE_S_MAX };
+        let refused = Refused::PromptTooLong {
+            length_s: size.seconds,
+            what: "one prompt",
+            max_s: Prompts::ONE_S_MAX,
+        };
         return Err(Problem::conflict(refused.to_string()));
     }
     let turn = upload.turn(size.memory_bytes).await?;
     let mu_law = turn.run(move |_| {
-        let encoded = |samples: Vec<i16>| samples.into_iter().map(|it| media::encode(Law::Mu, it)).collect();
+        let encoded = |samples: Vec<i16>| {
+            samples
+                .into_iter()
+                .map(|it| media::encode(Law::Mu, it))
+                .collect()
+        };
         media::read_wave(&body).map(encoded)
     });
-    let mu_law: Vec<u8> = mu_law.await?.map_err(|error| Problem::bad(error.to_string()))?;
+    let mu_law: Vec<u8> = mu_law
+        .await?
+        .map_err(|error| Problem::bad(error.to_string()))?;
     node.cluster().version_agreed().await;
     if !node.cluster().read(|state| state.version().has_prompts()) {
         return Err(Problem::upgrade_needed(
@@ -116,11 +136,15 @@ pub(crate) async fn upload(
     let now = node.wall();
     match large::decided(&node, node.cluster().put_prompt(key.clone(), now, &mu_law)).await? {
         Some(Ok(())) => {}
-        Some(Err(error @ Refused::UnknownTenant(_))) => return Err(Problem::not_found(error.to_string())),
+        Some(Err(error @ Refused::UnknownTenant(_))) => {
+            return Err(Problem::not_found(error.to_string()));
+        }
         Some(Err(error)) => return Err(Problem::conflict(error.to_string())),
         None => return Err(fenced()),
     }
-    caller.note(&node, "uploaded", "prompt", &key.name, key.tenant.as_ref()).await;
+    caller
+        .note(&node, "uploaded", "prompt", &key.name, key.tenant.as_ref())
+        .await;
     Ok(Json(row(&key, mu_law.len(), now)))
 }
 
@@ -133,10 +157,15 @@ pub(crate) async fn delete(
 ) -> Result<Json<PromptRow>, Problem> {
     let key = query.key(&caller, name)?;
     let prompt = find(&node, &key)?;
-    if !decided(node.cluster().delete_prompt(key.clone())).await?.ok_or_else(fenced)? {
+    if !decided(node.cluster().delete_prompt(key.clone()))
+        .await?
+        .ok_or_else(fenced)?
+    {
         return Err(unknown(&key));
     }
-    caller.note(&node, "deleted", "prompt", &key.name, key.tenant.as_ref()).await;
+    caller
+        .note(&node, "deleted", "prompt", &key.name, key.tenant.as_ref())
+        .await;
     Ok(Json(row(&key, prompt.samples(), prompt.uploaded_at())))
 }
 
@@ -147,30 +176,45 @@ impl PromptQuery {
             .map_err(|error| Problem::parameter("tenant", error.to_string()))?
             .or_else(|| caller.tenant.clone());
         if !caller.sees(tenant.as_ref()) {
-            return Err(Problem::forbidden("a tenant's token reaches only the prompts of that tenant"));
+            return Err(Problem::forbidden(
+                "a tenant's token reaches only the prompts of that tenant",
+            ));
         }
         Ok(tenant)
     }
 
     fn key(&self, caller: &Caller, name: String) -> Result<PromptKey, Problem> {
-        if !trunk::is_prompt_name(&name) || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+        if !trunk::is_prompt_name(&name)
+            || name.len() > NAME_BYTES_MAX
+            || name.contains(char::is_control)
+        {
             return Err(Problem::bad(format!(
                 "{:?} can't be a prompt's name: write a relative file name of up to {NAME_BYTES_MAX} bytes, such as welcome.wav",
                 clipped(&name)
             )));
         }
-        Ok(PromptKey { tenant: self.tenant(caller)?, name })
+        Ok(PromptKey {
+            tenant: self.tenant(caller)?,
+            name,
+        })
     }
 }
 
 fn find(node: &NodeHandle, key: &PromptKey) -> Result<Prompt, Problem> {
-    node.cluster().read(|state| state.prompts().get(key).cloned()).ok_or_else(|| unknown(key))
+    node.cluster()
+        .read(|state| state.prompts().get(key).cloned())
+        .ok_or_else(|| unknown(key))
 }
 
 fn unknown(key: &PromptKey) -> Problem {
-    let whose =
-        key.tenant.as_ref().map_or_else(|| "shared prompt".to_owned(), |it| format!("prompt of {it}"));
-    Problem::not_found(format!("no {whose} is called {}; `banyan prompt list` shows them", key.name))
+    let whose = key.tenant.as_ref().map_or_else(
+        || "shared prompt".to_owned(),
+        |it| format!("prompt of {it}"),
+    );
+    Problem::not_found(format!(
+        "no {whose} is called {}; `banyan prompt list` shows them",
+        key.name
+    ))
 }
 
 fn row(key: &PromptKey, samples: usize, uploaded_at: WallTime) -> PromptRow {

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use node::NodeHandle;
-use trunk::{Barred, Host, Party, Resource, Resources, ServiceAddress, SipTarget, TargetSpec, Trunk};
+use trunk::{
+    Barred, Host, Party, Resource, Resources, ServiceAddress, SipTarget, TargetSpec, Trunk,
+};
 
 /// The names, addresses and SIP ports of the cluster, as far as this node knows them.
 pub(crate) struct OwnAddresses {
@@ -17,22 +19,47 @@ pub(crate) struct OwnAddresses {
 impl OwnAddresses {
     pub(crate) fn of(node: &NodeHandle) -> OwnAddresses {
         let config = node.config();
-        let floating: Vec<_> = node
-            .cluster()
-            .read(|state| state.homes().filter_map(|(_, home)| home.floating().cloned()).collect());
+        let floating: Vec<_> = node.cluster().read(|state| {
+            state
+                .homes()
+                .filter_map(|(_, home)| home.floating().cloned())
+                .collect()
+        });
         let sockets = node.published().into_iter().filter_map(|it| {
-            if let node::Published::Sip(_, host, port) = it { Some((host, port)) } else { None }
+            if let node::Published::Sip(_, host, port) = it {
+                Some((host, port))
+            } else {
+                None
+            }
         });
         let (mut names, published_ports): (Vec<String>, Vec<u16>) = sockets.unzip();
         names.extend(config.advertise.iter().chain([&config.domain]).cloned());
         let mut addresses: Vec<IpAddr> = config.listen.iter().map(|(_, at)| at.ip()).collect();
         addresses.extend([config.media].into_iter().chain(config.media_advertise));
-        addresses
-            .extend(names.iter().filter_map(|name| name.trim_matches(['[', ']']).parse::<IpAddr>().ok()));
-        addresses.extend(config.interfaces.iter().flat_map(|it| &it.listen).map(|(_, at)| at.ip()));
+        addresses.extend(
+            names
+                .iter()
+                .filter_map(|name| name.trim_matches(['[', ']']).parse::<IpAddr>().ok()),
+        );
+        addresses.extend(
+            config
+                .interfaces
+                .iter()
+                .flat_map(|it| &it.listen)
+                .map(|(_, at)| at.ip()),
+        );
         addresses.extend(floating.iter().map(|home| home.address));
-        addresses.extend(node.cluster().status().members.iter().filter_map(|member| Some(member.at?.ip())));
-        let floating_ports = floating.iter().flat_map(|home| &home.sip).map(|(_, port)| *port);
+        addresses.extend(
+            node.cluster()
+                .status()
+                .members
+                .iter()
+                .filter_map(|member| Some(member.at?.ip())),
+        );
+        let floating_ports = floating
+            .iter()
+            .flat_map(|home| &home.sip)
+            .map(|(_, port)| *port);
         let ports = config
             .listen
             .iter()
@@ -40,15 +67,20 @@ impl OwnAddresses {
             .chain(floating_ports)
             .chain(published_ports)
             .collect();
-        OwnAddresses { names, addresses, ports }
+        OwnAddresses {
+            names,
+            addresses,
+            ports,
+        }
     }
 
     /// A PBX may share a node's machine, where the provider has given its trunk that address.
     fn has(&self, trunk: &Trunk, host: &Host, port: u16) -> bool {
         match host {
-            Host::Name(name) => {
-                self.names.iter().any(|own| own.eq_ignore_ascii_case(name.trim_end_matches('.')))
-            }
+            Host::Name(name) => self
+                .names
+                .iter()
+                .any(|own| own.eq_ignore_ascii_case(name.trim_end_matches('.'))),
             Host::Ip(ip) => {
                 let ip = ip.to_canonical();
                 let is_own = ip.is_unspecified() || self.addresses.contains(&ip);
@@ -74,14 +106,15 @@ pub(crate) fn refused(
         _ => return None,
     };
     let known: BTreeSet<_> = old.delivery_entries().map(TargetSpec::plain).collect();
-    let why = new.delivery_entries().filter(|it| !known.contains(it.plain())).find_map(|spec| match spec
-        .plain()
-    {
-        TargetSpec::Trunk { name, .. } if !all.is_same_customer(trunk, name) => {
-            Some(format!("{spec} {}", Barred::Customer))
-        }
-        _ => refused_target(node, spec, trunk, all, own),
-    })?;
+    let why = new
+        .delivery_entries()
+        .filter(|it| !known.contains(it.plain()))
+        .find_map(|spec| match spec.plain() {
+            TargetSpec::Trunk { name, .. } if !all.is_same_customer(trunk, name) => {
+                Some(format!("{spec} {}", Barred::Customer))
+            }
+            _ => refused_target(node, spec, trunk, all, own),
+        })?;
     Some(format!("{} {}: {why}", new.kind(), new.name()))
 }
 
@@ -100,15 +133,25 @@ pub(crate) fn refused_target(
     } else if own.has(trunk, &target.host, port) {
         Barred::Cluster
     } else {
-        node.barred(&Party::Trunk { name: trunk.name.clone(), account: None }, target.address()?)?
+        node.barred(
+            &Party::Trunk {
+                name: trunk.name.clone(),
+                account: None,
+            },
+            target.address()?,
+        )?
     };
     Some(format!("{spec} {barred}"))
 }
 
 /// Why a tenant's service may not be at a host. Names are checked when they are resolved.
 pub(crate) fn private(node: &NodeHandle, host: Option<&Host>) -> Option<String> {
-    let address = host?.ip().filter(|it| !trunk::may_reach(*it, &node.config().tenant_networks))?;
-    Some(format!("{address} is no public address; the operator can allow it in media.tenant_networks"))
+    let address = host?
+        .ip()
+        .filter(|it| !trunk::may_reach(*it, &node.config().tenant_networks))?;
+    Some(format!(
+        "{address} is no public address; the operator can allow it in media.tenant_networks"
+    ))
 }
 
 /// Why a tenant may not put `new` in place of `old`, if it adds a bot, a look-up or a recorder at an address that it may not
@@ -121,11 +164,19 @@ pub(crate) fn refused_service(
     own: &OwnAddresses,
 ) -> Option<String> {
     let (mut before, mut after) = (old.clone(), new.clone());
-    let known: Vec<String> = ServiceAddress::all_of(&mut before).into_iter().map(|it| it.text).collect();
+    let known: Vec<String> = ServiceAddress::all_of(&mut before)
+        .into_iter()
+        .map(|it| it.text)
+        .collect();
     let refused_recorder = |target: SipTarget| match old {
         Resource::Trunk(trunk) => refused_target(node, &TargetSpec::Sip(target), trunk, all, own),
         Resource::Gateway(gateway) => {
-            let barred = node.barred(&Party::Gateway { name: gateway.name.clone() }, target.address()?)?;
+            let barred = node.barred(
+                &Party::Gateway {
+                    name: gateway.name.clone(),
+                },
+                target.address()?,
+            )?;
             Some(format!("{target} {barred}"))
         }
         _ => None,

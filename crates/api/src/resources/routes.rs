@@ -33,6 +33,8 @@ Route::delete("/v1/prompts/{name}", Own(Admin), prompts::delete).named("delete_p
 ]
 }
 
-const IF_MATCH: Header =
-    Header::optional("If-Match", "the ETag that was read: 412 if somebody has changed it since");
+const IF_MATCH: Header = Header::optional(
+    "If-Match",
+    "the ETag that was read: 412 if somebody has changed it since",
+);
 const IF_NONE_MATCH: Header = Header::optional("If-None-Match", "`*`: 412 if it exists already");

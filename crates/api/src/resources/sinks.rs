@@ -9,26 +9,51 @@ use trunk::Sink;
 pub(crate) fn facts(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value)> {
     let cluster = node.cluster();
     let known = cluster.read(|state| {
-        Some((state.sink(&sink.name)?.clone(), state.deliverer(&sink.name), state.made_for(&sink.name)))
+        Some((
+            state.sink(&sink.name)?.clone(),
+            state.deliverer(&sink.name),
+            state.made_for(&sink.name),
+        ))
     });
-    let Some((progress, deliverer, made)) = known else { return Vec::new() };
+    let Some((progress, deliverer, made)) = known else {
+        return Vec::new();
+    };
     let behind = made.saturating_sub(progress.delivered);
     let next = (behind > 0).then(|| match sink.is_for_alerts() {
         true => cluster.read(|state| state.alerts_after(progress.delivered, 1)),
-        false => cluster.cdrs_after(progress.delivered, 1).unwrap_or_default(),
+        false => cluster
+            .cdrs_after(progress.delivered, 1)
+            .unwrap_or_default(),
     });
     let since = next.as_deref().and_then(ended_at);
     let delay = since.map(|since| (node.wall().0 - since.0).max(0) / 1_000);
     vec![
-        ("state", Value::from(if progress.fails { "failing" } else { "delivering" })),
+        (
+            "state",
+            Value::from(if progress.fails {
+                "failing"
+            } else {
+                "delivering"
+            }),
+        ),
         ("node", Value::from(deliverer.map(|it| it.0))),
         ("delivered_seq", Value::from(progress.delivered)),
         ("behind", Value::from(behind)),
-        ("delay_s", if behind == 0 { Value::from(0) } else { Value::from(delay) }),
+        (
+            "delay_s",
+            if behind == 0 {
+                Value::from(0)
+            } else {
+                Value::from(delay)
+            },
+        ),
         ("errors", Value::from(progress.errors)),
         (
             "last_error",
-            progress.error.map_or(Value::Null, |(why, at)| json!({"at": at.to_rfc3339(), "message": why})),
+            progress.error.map_or(
+                Value::Null,
+                |(why, at)| json!({"at": at.to_rfc3339(), "message": why}),
+            ),
         ),
     ]
 }

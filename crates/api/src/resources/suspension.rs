@@ -61,16 +61,20 @@ async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Ans
     for _ in 0..TRIES {
         let resources = node.cluster().read(|state| state.resources().clone());
         let found = resources.get(kind, &name);
-        let mut resource = found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
+        let mut resource =
+            found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
         match &mut resource {
             Resource::Trunk(it) => (it.suspended, it.hang_up) = (suspended, hang_up),
             Resource::Tenant(it) => (it.suspended, it.hang_up) = (suspended, hang_up),
             _ => {}
         }
         let tenant = access::owner(&resource, &resources).cloned();
-        match decided(node.cluster().put_at(Some(resources.version), vec![resource]))
-            .await?
-            .ok_or_else(fenced)?
+        match decided(
+            node.cluster()
+                .put_at(Some(resources.version), vec![resource]),
+        )
+        .await?
+        .ok_or_else(fenced)?
         {
             Ok(outcome) => drop(outcome.map_err(|error| Problem::conflict(error.to_string()))?),
             Err(Refused::Stale) => continue,
@@ -81,10 +85,20 @@ async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Ans
             (true, false) => "suspended",
             (false, _) => "resumed",
         };
-        caller.note(&node, what, &kind.to_string(), &name, tenant.as_ref()).await;
-        let tenant = tenant.filter(|_| kind == Kind::Trunk).and_then(|it| resources.tenants.get(&it));
+        caller
+            .note(&node, what, &kind.to_string(), &name, tenant.as_ref())
+            .await;
+        let tenant = tenant
+            .filter(|_| kind == Kind::Trunk)
+            .and_then(|it| resources.tenants.get(&it));
         let tenant_suspended = tenant.is_some_and(|it| it.suspended);
-        return Ok(Json(Suspension { kind: kind.to_string(), name, suspended, hang_up, tenant_suspended }));
+        return Ok(Json(Suspension {
+            kind: kind.to_string(),
+            name,
+            suspended,
+            hang_up,
+            tenant_suspended,
+        }));
     }
     Err(busy())
 }

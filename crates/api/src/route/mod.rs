@@ -122,10 +122,13 @@ impl Route {
     }
 
     fn with_idempotency_key(mut self, is_required: bool) -> Route {
-        let description =
-            "a text of its own for each order: a repetition has no second effect, and another body gets 409";
+        let description = "a text of its own for each order: a repetition has no second effect, and another body gets 409";
         self.handler = self.handler.route_layer(from_fn(idempotency::read));
-        self.header(Header { name: "Idempotency-Key", is_required, description })
+        self.header(Header {
+            name: "Idempotency-Key",
+            is_required,
+            description,
+        })
     }
 
     /// Declares a body that the handler reads by itself.
@@ -141,12 +144,18 @@ impl Route {
 
     /// Sets the size of the largest body.
     pub(crate) fn body_max(self, bytes: usize) -> Route {
-        Route { body_max: bytes, ..self }
+        Route {
+            body_max: bytes,
+            ..self
+        }
     }
 
     /// Counts each request in its tenant's share of a pool.
     pub(crate) fn uses(self, pool: RoutePool) -> Route {
-        Route { pool: Some(pool), ..self }
+        Route {
+            pool: Some(pool),
+            ..self
+        }
     }
 
     /// Declares a response that the handler's type does not describe.

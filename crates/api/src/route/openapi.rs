@@ -103,12 +103,16 @@ fn describe(route: &Route, path: &str, kind: Option<Kind>, schemas: &mut Schemas
         "responses": responses(route.access),
     });
     if let Some(kind) = kind {
-        object["operationId"] =
-            operation.id.replace("{kinds}", kind.plural()).replace("{kind}", kind.word()).into();
+        object["operationId"] = operation
+            .id
+            .replace("{kinds}", kind.plural())
+            .replace("{kind}", kind.word())
+            .into();
         object["tags"] = json!(["resources"]);
     }
     if let Some(request) = operation.request {
-        object["requestBody"] = json!({"required": true, "content": request.describe(kind, schemas)});
+        object["requestBody"] =
+            json!({"required": true, "content": request.describe(kind, schemas)});
     }
     if let Some(response) = operation.response {
         object["responses"]["200"]["content"] = response.describe(kind, schemas);
@@ -137,7 +141,9 @@ fn responses(access: Access) -> Value {
         });
     }
     let mut responses = json!({"200": {"description": "done"}});
-    for status in ["400", "401", "403", "404", "409", "412", "422", "429", "503"] {
+    for status in [
+        "400", "401", "403", "404", "409", "412", "422", "429", "503",
+    ] {
         responses[status] = json!({
             "description": "why not, and what to do",
             "content": {"application/problem+json": {"schema": reference("ProblemDocument")}},
@@ -163,19 +169,34 @@ impl Operation {
     fn parameters(&self, path: &str) -> Vec<Value> {
         let text = json!({"type": "string"});
         let mut parameters = Vec::new();
-        for name in path.split('/').filter_map(|part| Some(part.strip_prefix('{')?.split_once('}')?.0)) {
+        for name in path
+            .split('/')
+            .filter_map(|part| Some(part.strip_prefix('{')?.split_once('}')?.0))
+        {
             parameters.push(json!({"name": name, "in": "path", "required": true, "schema": text}));
         }
         for (name, mut schema) in self.query_parameters() {
             // An optional parameter is omitted, never null.
-            if let Some(kind) = schema["type"].as_array().and_then(|kinds| kinds.first()).cloned() {
+            if let Some(kind) = schema["type"]
+                .as_array()
+                .and_then(|kinds| kinds.first())
+                .cloned()
+            {
                 schema["type"] = kind;
             }
-            let description = schema.as_object_mut().and_then(|schema| schema.remove("description"));
-            parameters
-                .push(json!({"name": name, "in": "query", "description": description, "schema": schema}));
+            let description = schema
+                .as_object_mut()
+                .and_then(|schema| schema.remove("description"));
+            parameters.push(
+                json!({"name": name, "in": "query", "description": description, "schema": schema}),
+            );
         }
-        for Header { name, is_required, description } in &self.headers {
+        for Header {
+            name,
+            is_required,
+            description,
+        } in &self.headers
+        {
             let mut header =
                 json!({"name": name, "in": "header", "description": description, "schema": text});
             if *is_required {
@@ -189,7 +210,11 @@ impl Operation {
 
 impl Header {
     pub(crate) const fn optional(name: &'static str, description: &'static str) -> Header {
-        Header { name, is_required: false, description }
+        Header {
+            name,
+            is_required: false,
+            description,
+        }
     }
 }
 
@@ -227,15 +252,16 @@ pub(super) fn component<T: ToSchema>(schemas: &mut Schemas) -> Value {
 
 fn resource(kind: Kind, schemas: &mut Schemas) -> Value {
     let name = capitalised(kind.word());
-    schemas.entry(name.as_str()).or_insert_with(|| config::resource_schema(kind));
+    schemas
+        .entry(name.as_str())
+        .or_insert_with(|| config::resource_schema(kind));
     reference(&name)
 }
 
 fn resource_list(kind: Kind, schemas: &mut Schemas) -> Value {
     let name = format!("{}List", capitalised(kind.word()));
     let items = json!({"type": "array", "items": resource(kind, schemas)});
-    let next =
-        json!({"type": ["string", "null"], "description": "What to ask for as `after` if there are more"});
+    let next = json!({"type": ["string", "null"], "description": "What to ask for as `after` if there are more"});
     let properties = json!({"items": items, "next": next});
     schemas.insert(
         name.clone(),
@@ -254,7 +280,9 @@ fn file(kind: &str) -> Value {
 
 fn capitalised(word: &str) -> String {
     let mut letters = word.chars();
-    letters.next().map_or_else(String::new, |first| first.to_ascii_uppercase().to_string() + letters.as_str())
+    letters.next().map_or_else(String::new, |first| {
+        first.to_ascii_uppercase().to_string() + letters.as_str()
+    })
 }
 
 #[cfg(test)]
@@ -286,11 +314,19 @@ mod tests {
         }
         assert!(found.len() > 40, "{found:?}");
         let paths = document["paths"].as_object().unwrap();
-        let operations: Vec<&Value> =
-            paths.values().flat_map(|it| it.as_object().unwrap().values()).collect();
-        let names: BTreeSet<&str> = operations.iter().filter_map(|it| it["operationId"].as_str()).collect();
+        let operations: Vec<&Value> = paths
+            .values()
+            .flat_map(|it| it.as_object().unwrap().values())
+            .collect();
+        let names: BTreeSet<&str> = operations
+            .iter()
+            .filter_map(|it| it["operationId"].as_str())
+            .collect();
         assert_eq!(names.len(), operations.len());
-        assert_eq!(document["paths"]["/v1/trunks/{name}"]["put"]["x-role"], "admin");
+        assert_eq!(
+            document["paths"]["/v1/trunks/{name}"]["put"]["x-role"],
+            "admin"
+        );
         assert_eq!(document["paths"]["/v1/cdrs"]["get"]["x-tenants"], true);
     }
 
@@ -300,10 +336,18 @@ mod tests {
         for route in crate::route::all() {
             let operation = &route.operation;
             let has_no_content = route.access == Access::Probe || operation.id == "sign_out";
-            assert_eq!(operation.response.is_none(), has_no_content, "{}", operation.id);
+            assert_eq!(
+                operation.response.is_none(),
+                has_no_content,
+                "{}",
+                operation.id
+            );
             let is_large = route.body_max > crate::route::JSON_BODY_MAX;
             assert!(operation.request.is_some() || !is_large, "{}", operation.id);
         }
-        assert!(whole()["components"]["schemas"].get("Value").is_none(), "`Json<Value>` needs `gives`");
+        assert!(
+            whole()["components"]["schemas"].get("Value").is_none(),
+            "`Json<Value>` needs `gives`"
+        );
     }
 }

@@ -22,7 +22,11 @@ use crate::uploads::{self, Budget};
 /// The router of all routes. Only a client with valid credentials learns that a path or method is not served.
 pub(crate) fn router(node: &NodeHandle, guard: Arc<Guard>, budget: Budget) -> Router<NodeHandle> {
     let (budget, shares) = (Arc::new(budget), Arc::new(Shares::default()));
-    let gate = |needs| Gate { guard: guard.clone(), node: node.clone(), needs };
+    let gate = |needs| Gate {
+        guard: guard.clone(),
+        node: node.clone(),
+        needs,
+    };
     let mut router = Router::new();
     for route in super::all() {
         // The router can't match a suffix, so the handler gets it as part of the last parameter.
@@ -30,11 +34,18 @@ pub(crate) fn router(node: &NodeHandle, guard: Arc<Guard>, budget: Budget) -> Ro
         router = router.route(&path, serve(route, &gate, budget.clone(), (&shares, node)));
     }
     let receive = from_fn_with_state((budget, JSON_BODY_MAX), uploads::receive);
-    let receive = (from_fn_with_state((shares, node.clone(), None), shares::admit), receive);
+    let receive = (
+        from_fn_with_state((shares, node.clone(), None), shares::admit),
+        receive,
+    );
     let authenticate = |needs| from_fn_with_state(gate(needs), auth::guard);
     let every_right = (Role::Admin, Reach::Cluster);
     router
-        .fallback(unknown.layer(receive.clone()).layer(authenticate((Role::Read, Reach::Own))))
+        .fallback(
+            unknown
+                .layer(receive.clone())
+                .layer(authenticate((Role::Read, Reach::Own))),
+        )
         .method_not_allowed_fallback(wrong_method.layer(receive).layer(authenticate(every_right)))
 }
 
@@ -44,21 +55,32 @@ fn serve(
     budget: Arc<Budget>,
     (shares, node): (&Arc<Shares>, &NodeHandle),
 ) -> MethodRouter<NodeHandle> {
-    let Route { access, body_max, pool, handler, operation, .. } = route;
+    let Route {
+        access,
+        body_max,
+        pool,
+        handler,
+        operation,
+        ..
+    } = route;
     let checked = |handler: MethodRouter<NodeHandle>| {
         handler
             .route_layer(from_fn_with_state(Arc::new(operation), check_parameters))
             .route_layer(from_fn_with_state((budget, body_max), uploads::receive))
             .route_layer(from_fn(problem::explain))
-            .route_layer(from_fn_with_state((shares.clone(), node.clone(), pool), shares::admit))
+            .route_layer(from_fn_with_state(
+                (shares.clone(), node.clone(), pool),
+                shares::admit,
+            ))
     };
     match access {
         Access::Own(role) => {
             checked(handler).route_layer(from_fn_with_state(gate((role, Reach::Own)), auth::guard))
         }
-        Access::Cluster(role) => {
-            checked(handler).route_layer(from_fn_with_state(gate((role, Reach::Cluster)), auth::guard))
-        }
+        Access::Cluster(role) => checked(handler).route_layer(from_fn_with_state(
+            gate((role, Reach::Cluster)),
+            auth::guard,
+        )),
         Access::StreamKeyOr(role) => checked(handler)
             .fallback(wrong_method)
             .layer(from_fn_with_state(gate((role, Reach::Own)), bots::guard)),
@@ -87,16 +109,25 @@ async fn check_parameters(
 }
 
 fn unknown_parameter(name: &str, known: &[&str]) -> Problem {
-    let hint =
-        if known.is_empty() { "this route takes none".to_owned() } else { config::nearest_hint(name, known) };
+    let hint = if known.is_empty() {
+        "this route takes none".to_owned()
+    } else {
+        config::nearest_hint(name, known)
+    };
     let detail = format!("there is no parameter `{name}` in /openapi.json; {hint}");
     Problem::new(Code::UnknownParameter, detail).at(name)
 }
 
 async fn unknown() -> Problem {
-    Problem::new(Code::UnknownRoute, "there is nothing here; /openapi.json lists what there is")
+    Problem::new(
+        Code::UnknownRoute,
+        "there is nothing here; /openapi.json lists what there is",
+    )
 }
 
 async fn wrong_method() -> Problem {
-    Problem::new(Code::MethodNotAllowed, "this path does not serve this method; see /openapi.json")
+    Problem::new(
+        Code::MethodNotAllowed,
+        "this path does not serve this method; see /openapi.json",
+    )
 }

@@ -17,7 +17,9 @@ pub(crate) trait Signature<Arguments> {
 }
 
 /// An argument of a handler. Most add nothing to the description.
-#[diagnostic::on_unimplemented(note = "take `crate::http::Query` or `JsonBody`, or implement `route::Input`")]
+#[diagnostic::on_unimplemented(
+    note = "take `crate::http::Query` or `JsonBody`, or implement `route::Input`"
+)]
 pub(crate) trait Input {
     fn describe(_operation: &mut Operation) {}
 }

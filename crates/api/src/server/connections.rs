@@ -30,14 +30,19 @@ pub(crate) async fn serve(
     proxies: TrustedProxies,
     app: Router,
 ) -> Infallible {
-    let (mut tasks, mut open) = (JoinSet::new(), BTreeMap::<Id, (tokio::task::AbortHandle, Activity)>::new());
+    let (mut tasks, mut open) = (
+        JoinSet::new(),
+        BTreeMap::<Id, (tokio::task::AbortHandle, Activity)>::new(),
+    );
     loop {
         while let Some(ended) = tasks.try_join_next_with_id() {
             open.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
         }
         if open.len() >= CONNECTIONS_MAX {
             // The connection that is idle for longest makes room.
-            let idle = open.iter().filter_map(|(id, (_, activity))| Some((activity.idle_since()?, *id)));
+            let idle = open
+                .iter()
+                .filter_map(|(id, (_, activity))| Some((activity.idle_since()?, *id)));
             match idle
                 .min()
                 .filter(|(since, _)| since.elapsed() >= IDLE_MIN)
@@ -54,8 +59,12 @@ pub(crate) async fn serve(
             continue;
         };
         let activity = Activity(Arc::new(Mutex::new(Some(Instant::now()))));
-        let connection =
-            Connection { from, proxies: proxies.clone(), app: app.clone(), activity: activity.clone() };
+        let connection = Connection {
+            from,
+            proxies: proxies.clone(),
+            app: app.clone(),
+            activity: activity.clone(),
+        };
         let task = tasks.spawn(connection.run(stream, https.clone()));
         open.insert(task.id(), (task, activity));
     }
@@ -98,19 +107,30 @@ struct Connection {
 
 impl Connection {
     async fn run(self, stream: TcpStream, https: Option<Https>) {
-        let Some(https) = https else { return self.serve(stream).await };
+        let Some(https) = https else {
+            return self.serve(stream).await;
+        };
         match timeout(HANDSHAKE_MAX, https.acceptor().accept(stream)).await {
             Ok(Ok(stream)) => self.serve(stream).await,
-            Ok(Err(error)) => tracing::debug!(from = %self.from, %error, "HTTPS: a handshake failed"),
+            Ok(Err(error)) => {
+                tracing::debug!(from = %self.from, %error, "HTTPS: a handshake failed")
+            }
             Err(_) => tracing::debug!(from = %self.from, "HTTPS: a handshake took too long"),
         }
     }
 
     async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
-        let Connection { from, proxies, app, activity } = self;
+        let Connection {
+            from,
+            proxies,
+            app,
+            activity,
+        } = self;
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             let client = proxies.client(from.ip(), request.headers());
-            request.extensions_mut().insert(ConnectInfo(SocketAddr::new(client, from.port())));
+            request
+                .extensions_mut()
+                .insert(ConnectInfo(SocketAddr::new(client, from.port())));
             let (serving, app) = (activity.begin(), app.clone());
             async move {
                 // The body owns `serving`, so a stream of events counts as served until it ends.
@@ -118,11 +138,17 @@ impl Connection {
                     let _ = &serving;
                     error
                 };
-                Ok::<_, Infallible>(app.oneshot(request).await?.map(|body| Body::new(body.map_err(keep))))
+                Ok::<_, Infallible>(
+                    app.oneshot(request)
+                        .await?
+                        .map(|body| Body::new(body.map_err(keep))),
+                )
             }
         });
         let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(BUFFER_BYTES);
+        http.timer(TokioTimer::new())
+            .header_read_timeout(IDLE_MAX)
+            .max_buf_size(BUFFER_BYTES);
         if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
             tracing::debug!(%from, %error, "HTTP: a connection has ended");
         }

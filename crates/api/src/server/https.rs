@@ -30,16 +30,23 @@ impl Https {
     }
 
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone().into()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+            .into()
     }
 }
 
 fn read(certificate: &[u8], key: &[u8]) -> Result<Arc<ServerConfig>, rustls::Error> {
     let nonsense = |error: rustls::pki_types::pem::Error| rustls::Error::General(error.to_string());
-    let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<_, _>>().map_err(nonsense)?;
+    let chain = CertificateDer::pem_slice_iter(certificate)
+        .collect::<Result<_, _>>()
+        .map_err(nonsense)?;
     let key = PrivateKeyDer::from_pem_slice(key).map_err(nonsense)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let builder =
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let mut config = builder.with_no_client_auth().with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))

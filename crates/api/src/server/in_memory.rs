@@ -29,8 +29,13 @@ impl InMemory {
 
     /// Handles a request in the task that awaits it. The body is read to its end, so this is not for the event stream.
     /// `None` if the body breaks off.
-    pub fn handle(&self, mut request: Request<Vec<u8>>) -> BoxFuture<'static, Option<Response<Vec<u8>>>> {
-        request.extensions_mut().insert(ConnectInfo(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))));
+    pub fn handle(
+        &self,
+        mut request: Request<Vec<u8>>,
+    ) -> BoxFuture<'static, Option<Response<Vec<u8>>>> {
+        request
+            .extensions_mut()
+            .insert(ConnectInfo(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))));
         let router = self.0.clone();
         Box::pin(blocking::in_place(async move {
             let Ok(response) = router.oneshot(request.map(Body::from)).await;

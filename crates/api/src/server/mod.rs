@@ -139,10 +139,19 @@ pub fn bind(options: Options) -> Result<Bound, ServeError> {
             Ok(listener)
         })
         .map_err(|error| ServeError::Listen { at, error })?;
-    let local = listener.local_addr().map_err(|error| ServeError::Listen { at, error })?;
+    let local = listener
+        .local_addr()
+        .map_err(|error| ServeError::Listen { at, error })?;
     let guard = Arc::new(Guard::new(options.token, options.per_minute, options.clock));
     let proxies = proxies::TrustedProxies::new(options.trusted_proxies);
-    Ok(Bound { listener, local, guard, https: options.https, proxies, waiting: cluster::Waiting::default() })
+    Ok(Bound {
+        listener,
+        local,
+        guard,
+        https: options.https,
+        proxies,
+        waiting: cluster::Waiting::default(),
+    })
 }
 
 impl Bound {
@@ -158,7 +167,14 @@ impl Bound {
     /// # Errors
     /// The thread can't be created.
     pub fn serve(self, node: Arc<OnceLock<NodeHandle>>) -> Result<Server, ServeError> {
-        let Bound { listener, local, guard, https, proxies, waiting } = self;
+        let Bound {
+            listener,
+            local,
+            guard,
+            https,
+            proxies,
+            waiting,
+        } = self;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(BLOCKING_MAX)
@@ -182,22 +198,35 @@ impl Bound {
                 }
             });
         };
-        let thread =
-            thread::Builder::new().name("banyan-http".to_owned()).spawn(work).map_err(ServeError::Thread)?;
-        Ok(Server { local, stop: Some(stop), thread: Some(thread) })
+        let thread = thread::Builder::new()
+            .name("banyan-http".to_owned())
+            .spawn(work)
+            .map_err(ServeError::Thread)?;
+        Ok(Server {
+            local,
+            stop: Some(stop),
+            thread: Some(thread),
+        })
     }
 }
 
 /// A router that reports the start-up status until the node is ready, and then serves the node.
-fn until_ready(node: Arc<OnceLock<NodeHandle>>, rule: Arc<Guard>, waiting: cluster::Waiting) -> Router {
+fn until_ready(
+    node: Arc<OnceLock<NodeHandle>>,
+    rule: Arc<Guard>,
+    waiting: cluster::Waiting,
+) -> Router {
     let ready: Arc<OnceLock<Router>> = Arc::default();
     let answer = move |request: Request| {
-        let (node, rule, ready, waiting) = (node.clone(), rule.clone(), ready.clone(), waiting.clone());
+        let (node, rule, ready, waiting) =
+            (node.clone(), rule.clone(), ready.clone(), waiting.clone());
         async move {
             match node.get() {
                 Some(node) => {
                     let budget = || uploads::Budget::new(node::world::machine::free_memory);
-                    let app = ready.get_or_init(|| app(node.clone(), rule, budget())).clone();
+                    let app = ready
+                        .get_or_init(|| app(node.clone(), rule, budget()))
+                        .clone();
                     app.oneshot(request).await.into_response()
                 }
                 None => starting(request.uri().path(), &waiting.words()),
@@ -211,14 +240,17 @@ fn starting(path: &str, waits: &str) -> Response {
     let why = if waits.is_empty() { STARTING } else { waits };
     match path {
         "/livez" => "ok\n".into_response(),
-        "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response(),
+        "/readyz" => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("not ready: {why}\n"),
+        )
+            .into_response(),
         _ => Problem::unavailable(why).into_response(),
     }
 }
 
 /// The usual reasons why a node with a log is slow to start.
-const STARTING: &str =
-    "the node starts; it waits until a majority of the cluster's voters is there, or until it is let in";
+const STARTING: &str = "the node starts; it waits until a majority of the cluster's voters is there, or until it is let in";
 
 fn app(node: NodeHandle, guard: Arc<Guard>, budget: uploads::Budget) -> Router {
     route::router(&node, guard, budget)
@@ -240,12 +272,26 @@ async fn harden(request: Request, next: Next) -> Response {
     let policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                   img-src 'self' data:; media-src 'self' blob:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
                   require-trusted-types-for 'script'; trusted-types 'none'";
-    headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(policy));
-    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers
+        .entry(header::CONTENT_SECURITY_POLICY)
+        .or_insert(HeaderValue::from_static(policy));
+    headers.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
     // A sign-in needs Origin, which `no-referrer` may turn into `null`.
-    headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("same-origin"));
-    headers.insert("cross-origin-opener-policy", HeaderValue::from_static("same-origin"));
-    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
+    headers.insert(
+        header::REFERRER_POLICY,
+        HeaderValue::from_static("same-origin"),
+    );
+    headers.insert(
+        "cross-origin-opener-policy",
+        HeaderValue::from_static("same-origin"),
+    );
+    headers.insert(
+        "cross-origin-resource-policy",
+        HeaderValue::from_static("same-origin"),
+    );
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }

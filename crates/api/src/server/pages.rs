@@ -102,9 +102,15 @@ const FILES: &[(&str, &str)] = files! {
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let page = Router::new().route("/", get(Html(include_str!("../../web/index.html"))));
     FILES.iter().fold(page, |router, &(path, text)| {
-        let kind =
-            if path.ends_with(".css") { "text/css; charset=utf-8" } else { "text/javascript; charset=utf-8" };
-        router.route(&format!("/{path}"), get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }))
+        let kind = if path.ends_with(".css") {
+            "text/css; charset=utf-8"
+        } else {
+            "text/javascript; charset=utf-8"
+        };
+        router.route(
+            &format!("/{path}"),
+            get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }),
+        )
     })
 }
 
@@ -113,7 +119,10 @@ mod tests {
     use std::path::Path;
 
     fn served(root: &Path, folder: &Path, found: &mut Vec<String>) {
-        for entry in std::fs::read_dir(root.join(folder)).expect("the folder is there").flatten() {
+        for entry in std::fs::read_dir(root.join(folder))
+            .expect("the folder is there")
+            .flatten()
+        {
             let path = folder.join(entry.file_name());
             match path.extension().and_then(|it| it.to_str()) {
                 None => served(root, &path, found),
@@ -126,8 +135,18 @@ mod tests {
     #[test]
     fn every_script_and_style_sheet_is_listed() {
         let mut found = Vec::new();
-        served(&Path::new(env!("CARGO_MANIFEST_DIR")).join("web"), Path::new(""), &mut found);
+        served(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("web"),
+            Path::new(""),
+            &mut found,
+        );
         found.sort();
-        assert_eq!(super::FILES.iter().map(|(path, _)| *path).collect::<Vec<_>>(), found);
+        assert_eq!(
+            super::FILES
+                .iter()
+                .map(|(path, _)| *path)
+                .collect::<Vec<_>>(),
+            found
+        );
     }
 }

@@ -22,10 +22,17 @@ impl TrustedProxies {
         if !self.contains(peer) {
             return peer;
         }
-        let standard = joined(headers, header::FORWARDED.as_str())
-            .map(|list| self.last_untrusted(peer, split_from_end(&list, ',').into_iter().map(forwarded_for)));
+        let standard = joined(headers, header::FORWARDED.as_str()).map(|list| {
+            self.last_untrusted(
+                peer,
+                split_from_end(&list, ',').into_iter().map(forwarded_for),
+            )
+        });
         let customary = joined(headers, "x-forwarded-for").map(|list| {
-            let nodes = list.rsplit(',').map(str::trim).filter(|node| !node.is_empty());
+            let nodes = list
+                .rsplit(',')
+                .map(str::trim)
+                .filter(|node| !node.is_empty());
             self.last_untrusted(peer, nodes.map(address))
         });
         match (standard, customary) {
@@ -48,14 +55,19 @@ impl TrustedProxies {
     }
 
     fn contains(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(&address.to_canonical()))
+        self.0
+            .iter()
+            .any(|network| network.contains(&address.to_canonical()))
     }
 }
 
 /// All lines of a field as one list (RFC 9110 §5.3), if there is any.
 fn joined(headers: &HeaderMap, name: &str) -> Option<String> {
-    let lines: Vec<_> =
-        headers.get_all(name).iter().map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
+    let lines: Vec<_> = headers
+        .get_all(name)
+        .iter()
+        .map(|line| String::from_utf8_lossy(line.as_bytes()))
+        .collect();
     (!lines.is_empty()).then(|| lines.join(","))
 }
 
@@ -80,7 +92,9 @@ fn split_from_end(text: &str, separator: char) -> Vec<&str> {
 
 /// The address in the parameter `for` of an element (RFC 7239 §4, §5.2).
 fn forwarded_for(element: &str) -> Option<IpAddr> {
-    let mut pairs = split_from_end(element, ';').into_iter().filter_map(|pair| pair.split_once('='));
+    let mut pairs = split_from_end(element, ';')
+        .into_iter()
+        .filter_map(|pair| pair.split_once('='));
     let (_, value) = pairs.find(|(name, _)| name.eq_ignore_ascii_case("for"))?;
     address(value.trim_matches('"'))
 }
@@ -93,7 +107,9 @@ fn address(node: &str) -> Option<IpAddr> {
         None if node.matches(':').count() > 1 => node,
         None => node.split(':').next()?,
     };
-    host.parse::<IpAddr>().ok().map(|address| address.to_canonical())
+    host.parse::<IpAddr>()
+        .ok()
+        .map(|address| address.to_canonical())
 }
 
 #[cfg(test)]
@@ -109,10 +125,15 @@ mod tests {
         let proxies = TrustedProxies::new(vec!["10.0.0.0/8".parse().expect("a network")]);
         let mut headers = HeaderMap::new();
         for (name, value) in lines.iter().filter_map(|line| line.split_once(": ")) {
-            headers.append(name.parse::<HeaderName>().expect("a name"), value.parse().expect("a value"));
+            headers.append(
+                name.parse::<HeaderName>().expect("a name"),
+                value.parse().expect("a value"),
+            );
         }
         assert_eq!(
-            proxies.client(peer.parse().expect("an address"), &headers).to_string(),
+            proxies
+                .client(peer.parse().expect("an address"), &headers)
+                .to_string(),
             expected,
             "{lines:?}"
         );
@@ -127,7 +148,10 @@ mod tests {
             ("for=192.0.2.43, for=198.51.100.17", "198.51.100.17"),
             (r#"for="192.0.2.43:47011""#, "192.0.2.43"),
             (r#"for="_gazonk""#, PROXY),
-            (r#"for=192.0.2.43,for="[2001:db8:cafe::17]",for=unknown"#, PROXY),
+            (
+                r#"for=192.0.2.43,for="[2001:db8:cafe::17]",for=unknown"#,
+                PROXY,
+            ),
             ("for=192.0.2.43,, for=10.0.0.2", "192.0.2.43"),
             ("for=192.0.2.43, proto=https", PROXY),
             ("", PROXY),
@@ -147,15 +171,42 @@ mod tests {
         ] {
             check(PROXY, &[&format!("X-Forwarded-For: {value}")], expected);
         }
-        check("::ffff:10.0.0.1", &["X-Forwarded-For: 192.0.2.1", "X-Forwarded-For: 192.0.2.2"], "192.0.2.2");
+        check(
+            "::ffff:10.0.0.1",
+            &["X-Forwarded-For: 192.0.2.1", "X-Forwarded-For: 192.0.2.2"],
+            "192.0.2.2",
+        );
     }
 
     #[test]
     fn a_client_does_not_choose_its_address() {
-        check("192.0.2.9", &["Forwarded: for=192.0.2.1", "X-Forwarded-For: 192.0.2.1"], "192.0.2.9");
-        check(PROXY, &[r#"Forwarded: for=192.0.2.1;é=", for=192.0.2.9"#], "192.0.2.9");
-        check(PROXY, &[r#"Forwarded: for=192.0.2.9;host="a\",for=192.0.2.1;b=\\""#], "192.0.2.9");
-        check(PROXY, &["Forwarded: for=192.0.2.1", "X-Forwarded-For: 192.0.2.9"], PROXY);
-        check(PROXY, &["Forwarded: for=192.0.2.9", "X-Forwarded-For: 192.0.2.1, 192.0.2.9"], "192.0.2.9");
+        check(
+            "192.0.2.9",
+            &["Forwarded: for=192.0.2.1", "X-Forwarded-For: 192.0.2.1"],
+            "192.0.2.9",
+        );
+        check(
+            PROXY,
+            &[r#"Forwarded: for=192.0.2.1;é=", for=192.0.2.9"#],
+            "192.0.2.9",
+        );
+        check(
+            PROXY,
+            &[r#"Forwarded: for=192.0.2.9;host="a\",for=192.0.2.1;b=\\""#],
+            "192.0.2.9",
+        );
+        check(
+            PROXY,
+            &["Forwarded: for=192.0.2.1", "X-Forwarded-For: 192.0.2.9"],
+            PROXY,
+        );
+        check(
+            PROXY,
+            &[
+                "Forwarded: for=192.0.2.9",
+                "X-Forwarded-For: 192.0.2.1, 192.0.2.9",
+            ],
+            "192.0.2.9",
+        );
     }
 }

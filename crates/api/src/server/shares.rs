@@ -47,8 +47,12 @@ pub(crate) async fn admit(
     request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    let tenant = request.extensions().get::<Caller>().and_then(|caller| caller.tenant.clone());
-    let has_shares = tenant.is_some() && node.cluster().read(|state| state.resources().has_shares());
+    let tenant = request
+        .extensions()
+        .get::<Caller>()
+        .and_then(|caller| caller.tenant.clone());
+    let has_shares =
+        tenant.is_some() && node.cluster().read(|state| state.resources().has_shares());
     let own_pool = pool.map(|pool| shares.counted(pool));
     let mut places = Vec::new();
     for counted in own_pool.into_iter().chain([&shares.requests]) {
@@ -97,11 +101,18 @@ impl Shares {
 
 impl Default for Shares {
     fn default() -> Shares {
-        let counted = |capacity, what| Counted { pool: Pool::new(Share::THREE_QUARTERS), capacity, what };
+        let counted = |capacity, what| Counted {
+            pool: Pool::new(Share::THREE_QUARTERS),
+            capacity,
+            what,
+        };
         Shares {
             requests: counted(CONNECTIONS_MAX, "requests"),
             event_streams: counted(STREAMS_MAX, "event streams"),
-            recordings: counted(attachments::Playback::READERS_MAX, "requests for recordings"),
+            recordings: counted(
+                attachments::Playback::READERS_MAX,
+                "requests for recordings",
+            ),
             reads: Mutex::default(),
         }
     }
@@ -141,8 +152,9 @@ mod tests {
     #[test]
     fn a_fourth_read_waits_for_its_own_tenant_only() {
         let (shares, [shop, cafe]) = (Shares::default(), tenants());
-        let mut slow: Vec<_> =
-            (0..3).map(|_| Box::pin(shares.in_turn(&shop, std::future::pending::<()>()))).collect();
+        let mut slow: Vec<_> = (0..3)
+            .map(|_| Box::pin(shares.in_turn(&shop, std::future::pending::<()>())))
+            .collect();
         assert!(slow.iter_mut().all(|read| read.now_or_never().is_none()));
         let runs = |tenant| shares.in_turn(tenant, async {}).now_or_never().is_some();
         assert_eq!([runs(&shop), runs(&cafe)], [false, true]);

@@ -10,16 +10,26 @@ pub(crate) fn of(state: &State, resource: &Resource) -> Value {
     let targets: Vec<SipTarget> = match resource {
         Resource::Gateway(it) => it.targets.clone(),
         Resource::Trunk(it) => {
-            let listed = it.delivery.targets.iter().chain(&it.delivery.failover).filter_map(at);
+            let listed = it
+                .delivery
+                .targets
+                .iter()
+                .chain(&it.delivery.failover)
+                .filter_map(at);
             let bound = state.bindings().filter(|(trunk, ..)| **trunk == it.name);
-            listed.chain(bound.filter_map(|(_, _, binding)| binding.place.asked_at())).collect()
+            listed
+                .chain(bound.filter_map(|(_, _, binding)| binding.place.asked_at()))
+                .collect()
         }
         Resource::Number(it) => it.delivery.iter().filter_map(at).collect(),
         _ => Vec::new(),
     };
     let watched = state.watched();
     let row = |target: &SipTarget| {
-        let watcher = watched.iter().find(|it| it.target == target.peer()).map(|it| it.node.0);
+        let watcher = watched
+            .iter()
+            .find(|it| it.target == target.peer())
+            .map(|it| it.node.0);
         let down = state.down(target);
         let word = match (down, watcher) {
             (Some(_), _) => "down",

@@ -48,9 +48,15 @@ impl Addresses {
     /// The addresses that the trunk's region publishes, else all of the cluster's: any of them may serve a call after a takeover.
     pub(crate) fn of(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> Addresses {
         let (mut signalling, mut media) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
-        let region = trunk.region.as_ref().and_then(|name| resources.regions.get(name));
+        let region = trunk
+            .region
+            .as_ref()
+            .and_then(|name| resources.regions.get(name));
         let ports = |first: u16, last: u16| {
-            trunk.media.ports.map_or_else(|| format!("{first}-{last}"), |it| it.to_string())
+            trunk
+                .media
+                .ports
+                .map_or_else(|| format!("{first}-{last}"), |it| it.to_string())
         };
         if let Some(region) = region {
             let own = &node.config().media_ports;
@@ -66,9 +72,10 @@ impl Addresses {
                     signalling.push(format!("{over} {host}:{port}"))
                 }
                 Published::Sip(..) => {}
-                Published::Media(address, first, last) => {
-                    media.entry(ports(first, last)).or_default().push(address.to_string())
-                }
+                Published::Media(address, first, last) => media
+                    .entry(ports(first, last))
+                    .or_default()
+                    .push(address.to_string()),
             }
         }
         let media: Vec<_> = media
@@ -86,22 +93,44 @@ pub(crate) async fn get(
     Path(name): Path<String>,
 ) -> Result<Json<PbxSettings>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
-    let trunk = resources.trunks.get(name.as_str()).filter(|it| caller.sees(it.tenant.as_ref()));
-    let trunk =
-        trunk.ok_or_else(|| Problem::not_found(format!("no trunk is called {}", trunk::clipped(&name))))?;
+    let trunk = resources
+        .trunks
+        .get(name.as_str())
+        .filter(|it| caller.sees(it.tenant.as_ref()));
+    let trunk = trunk.ok_or_else(|| {
+        Problem::not_found(format!("no trunk is called {}", trunk::clipped(&name)))
+    })?;
     let addresses = Addresses::of(&node, &resources, trunk);
-    let floating = node.published_floating().into_iter().filter_map(|it| match it {
-        Published::Sip(over, host, port) => Some(format!("{over} {host}:{port}")),
-        Published::Media(..) => None,
-    });
-    let floating: Vec<String> = floating.filter(|it| addresses.signalling.contains(it)).collect();
+    let floating = node
+        .published_floating()
+        .into_iter()
+        .filter_map(|it| match it {
+            Published::Sip(over, host, port) => Some(format!("{over} {host}:{port}")),
+            Published::Media(..) => None,
+        });
+    let floating: Vec<String> = floating
+        .filter(|it| addresses.signalling.contains(it))
+        .collect();
     Ok(Json(PbxSettings {
-        servers: if floating.is_empty() { addresses.signalling.clone() } else { floating },
+        servers: if floating.is_empty() {
+            addresses.signalling.clone()
+        } else {
+            floating
+        },
         domain: node.domain().to_owned(),
         addresses,
-        usernames: trunk.accounts.iter().map(|it| it.username.clone()).collect(),
+        usernames: trunk
+            .accounts
+            .iter()
+            .map(|it| it.username.clone())
+            .collect(),
         registers: trunk.access.register && !trunk.accounts.is_empty(),
-        networks: trunk.access.networks.iter().map(ToString::to_string).collect(),
+        networks: trunk
+            .access
+            .networks
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         codecs: trunk.media.codecs.iter().map(ToString::to_string).collect(),
         dtmf: trunk.media.dtmf.word(),
         srtp: trunk.media.srtp.word(),

@@ -34,7 +34,8 @@ pub(crate) struct GatewayQuality {
 /// The quality of one gateway.
 pub(crate) fn of(state: &State, gateway: &Name) -> GatewayQuality {
     let sums = state.attempt_sums(gateway, HOUR);
-    let tenths = |sum: u64, count: u64| (count > 0).then(|| (sum as f64 / count as f64).round() / 10.0);
+    let tenths =
+        |sum: u64, count: u64| (count > 0).then(|| (sum as f64 / count as f64).round() / 10.0);
     GatewayQuality {
         gateway: gateway.to_string(),
         attempts: sums.attempts,
@@ -49,32 +50,58 @@ pub(crate) fn of(state: &State, gateway: &Name) -> GatewayQuality {
 
 /// The gateways with the most attempts.
 pub(crate) fn busiest(state: &State, caller: &Caller, limit: usize) -> Vec<GatewayQuality> {
-    let mut rows: Vec<_> = seen(state, caller).map(|it| of(state, it)).filter(|it| it.attempts > 0).collect();
+    let mut rows: Vec<_> = seen(state, caller)
+        .map(|it| of(state, it))
+        .filter(|it| it.attempts > 0)
+        .collect();
     rows.sort_by_key(|it| Reverse(it.attempts));
     rows.truncate(limit);
     rows
 }
 
 /// Gateways that fail or are demoted. The texts stay the same while an alert lasts, so that it is one event.
-pub(crate) fn alerts<'a>(state: &'a State, caller: &'a Caller) -> impl Iterator<Item = (&'a Name, String)> {
+pub(crate) fn alerts<'a>(
+    state: &'a State,
+    caller: &'a Caller,
+) -> impl Iterator<Item = (&'a Name, String)> {
     seen(state, caller).flat_map(|gateway| {
         let sums = state.attempt_sums(gateway, ALERT_SPAN);
         let fails = sums.failed >= FAILURES_MIN && sums.failed * 10 > sums.attempts * 3;
         let fails = fails.then(|| "fails more than 30 % of its attempts".to_owned());
-        let demoted = state.demotion(gateway).map(|it| format!("is demoted: {}", it.shortfall));
-        fails.into_iter().chain(demoted).map(move |what| (gateway, what))
+        let demoted = state
+            .demotion(gateway)
+            .map(|it| format!("is demoted: {}", it.shortfall));
+        fails
+            .into_iter()
+            .chain(demoted)
+            .map(move |what| (gateway, what))
     })
 }
 
 fn seen<'a>(state: &'a State, caller: &'a Caller) -> impl Iterator<Item = &'a Name> {
-    state.attempted_gateways().filter(|it| caller.sees_gateway(it, state.resources()))
+    state
+        .attempted_gateways()
+        .filter(|it| caller.sees_gateway(it, state.resources()))
 }
 
 /// The latest calls that a gateway did not connect, newest first, also those that another gateway then connected.
-pub(crate) fn recent_failures(node: &NodeHandle, gateway: &Name, view: Option<&TenantView>) -> Value {
-    let filter = CdrFilter { gateway: Some(gateway.to_string()), limit: Some(200), ..CdrFilter::default() };
+pub(crate) fn recent_failures(
+    node: &NodeHandle,
+    gateway: &Name,
+    view: Option<&TenantView>,
+) -> Value {
+    let filter = CdrFilter {
+        gateway: Some(gateway.to_string()),
+        limit: Some(200),
+        ..CdrFilter::default()
+    };
     let records = view::latest_records(node, filter, view);
-    records.iter().rev().filter_map(|cdr| failure(cdr, gateway)).take(5).collect()
+    records
+        .iter()
+        .rev()
+        .filter_map(|cdr| failure(cdr, gateway))
+        .take(5)
+        .collect()
 }
 
 fn failure(cdr: &Value, gateway: &str) -> Option<Value> {
@@ -86,7 +113,9 @@ fn failure(cdr: &Value, gateway: &str) -> Option<Value> {
     };
     // The attempts of a forwarded call are in both of its records.
     let is_own = cdr["direction"] != "in";
-    let attempt = attempts.get(at).filter(|it| is_own && it["status"].as_u64() >= Some(300))?;
+    let attempt = attempts
+        .get(at)
+        .filter(|it| is_own && it["status"].as_u64() >= Some(300))?;
     let reason = match attempts.get(at + 1) {
         Some(_) => "the next target was tried".into(),
         None => cdr["reason"].clone(),

@@ -43,7 +43,11 @@ pub(crate) async fn list(
 ) -> Result<Json<RefusalList>, Problem> {
     let list = all(&node).await;
     let (items, next) = paging.select_by_position(list.items)?;
-    Ok(Json(RefusalList { items, next, silent_nodes: list.silent_nodes }))
+    Ok(Json(RefusalList {
+        items,
+        next,
+        silent_nodes: list.silent_nodes,
+    }))
 }
 
 /// GET /v1/refused/{source}: the last refusal of an address.
@@ -51,13 +55,21 @@ pub(crate) async fn by_source(
     State(node): State<NodeHandle>,
     Path(source): Path<String>,
 ) -> Result<Json<RefusalRow>, Problem> {
-    let found = all(&node).await.items.into_iter().find(|item| item.source == source);
-    found.map(Json).ok_or_else(|| Problem::not_found(format!("no node has refused {source} lately")))
+    let found = all(&node)
+        .await
+        .items
+        .into_iter()
+        .find(|item| item.source == source);
+    found
+        .map(Json)
+        .ok_or_else(|| Problem::not_found(format!("no node has refused {source} lately")))
 }
 
 async fn all(node: &NodeHandle) -> RefusalList {
     let mut refused = node.refused().await;
-    refused.refusals.sort_by_key(|(_, refusal)| std::cmp::Reverse(refusal.last_at));
+    refused
+        .refusals
+        .sort_by_key(|(_, refusal)| std::cmp::Reverse(refusal.last_at));
     let row = |(by, it): (call::NodeId, node::Refusal)| RefusalRow {
         source: it.source.to_string(),
         rule: it.rule,
@@ -71,5 +83,9 @@ async fn all(node: &NodeHandle) -> RefusalList {
         advice: it.advice,
     };
     let silent_nodes = refused.silent.iter().map(|node| node.0).collect();
-    RefusalList { items: refused.refusals.into_iter().map(row).collect(), next: None, silent_nodes }
+    RefusalList {
+        items: refused.refusals.into_iter().map(row).collect(),
+        next: None,
+        silent_nodes,
+    }
 }

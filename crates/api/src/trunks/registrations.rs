@@ -43,7 +43,10 @@ impl BindingQuery {
 
     /// The binding, for messages.
     fn suffix(&self) -> String {
-        self.binding.as_ref().map(|id| format!(" with the binding {id}")).unwrap_or_default()
+        self.binding
+            .as_ref()
+            .map(|id| format!(" with the binding {id}"))
+            .unwrap_or_default()
     }
 }
 
@@ -81,20 +84,41 @@ pub(crate) struct Registration {
 impl Registration {
     /// Its place in the list, which stays the same as others come and go.
     pub(crate) fn place(&self) -> String {
-        let owner = self.trunk.as_ref().or(self.gateway.as_ref()).map(String::as_str).unwrap_or_default();
-        let binding = self.binding.as_ref().map(|id| format!(":{id}")).unwrap_or_default();
+        let owner = self
+            .trunk
+            .as_ref()
+            .or(self.gateway.as_ref())
+            .map(String::as_str)
+            .unwrap_or_default();
+        let binding = self
+            .binding
+            .as_ref()
+            .map(|id| format!(":{id}"))
+            .unwrap_or_default();
         format!("{}:{owner}:{}{binding}", self.direction, self.account)
     }
 
     /// Whether it is as another was: a refresh changes nothing.
     pub(crate) fn is_like(&self, other: &Registration) -> bool {
-        let facts = |it: &Registration| (it.state, it.status, it.name.clone(), it.contact.clone(), it.node);
+        let facts = |it: &Registration| {
+            (
+                it.state,
+                it.status,
+                it.name.clone(),
+                it.contact.clone(),
+                it.node,
+            )
+        };
         facts(self) == facts(other)
     }
 
     /// The same when it is over.
     pub(crate) fn gone(self) -> Registration {
-        Registration { state: "gone", expires_s: None, ..self }
+        Registration {
+            state: "gone",
+            expires_s: None,
+            ..self
+        }
     }
 
     /// The tenant of its trunk or gateway.
@@ -142,8 +166,12 @@ pub(crate) async fn by_name(
     Path(name): Path<String>,
     Query(wanted): Query<BindingQuery>,
 ) -> Result<Json<Registration>, Problem> {
-    let found =
-        preferred(&node, all(&node, &caller).into_iter().filter(|it| it.name == name && wanted.matches(it)));
+    let found = preferred(
+        &node,
+        all(&node, &caller)
+            .into_iter()
+            .filter(|it| it.name == name && wanted.matches(it)),
+    );
     found.map(Json).ok_or_else(|| {
         Problem::not_found(format!(
             "no account is called {name}{}; `banyan get registrations` lists them",
@@ -161,10 +189,13 @@ pub(crate) async fn delete(
 ) -> Result<Json<Registration>, Problem> {
     let found = preferred(
         &node,
-        inbound(&node, &caller).into_iter().filter(|it| it.name == name && wanted.matches(it)),
+        inbound(&node, &caller)
+            .into_iter()
+            .filter(|it| it.name == name && wanted.matches(it)),
     );
-    let (resources, can) =
-        node.cluster().read(|state| (state.resources().clone(), state.version().records_moves()));
+    let (resources, can) = node
+        .cluster()
+        .read(|state| (state.resources().clone(), state.version().records_moves()));
     let Some((found, (trunk, account))) = found.zip(resources.owner_of(&name)) else {
         return Err(Problem::not_found(format!(
             "no account {name} of a trunk is registered{}; `banyan get registrations` lists those that are",
@@ -176,9 +207,22 @@ pub(crate) async fn delete(
             "a node runs an older program, which can't delete registrations: upgrade it first",
         ));
     }
-    let device = wanted.binding.as_ref().and_then(|id| u32::from_str_radix(id, 16).ok());
-    decided(node.cluster().unbind(trunk.name.clone(), account, device)).await?.ok_or_else(fenced)?;
-    caller.note(&node, "deleted", "registration", &name, trunk.tenant.as_ref()).await;
+    let device = wanted
+        .binding
+        .as_ref()
+        .and_then(|id| u32::from_str_radix(id, 16).ok());
+    decided(node.cluster().unbind(trunk.name.clone(), account, device))
+        .await?
+        .ok_or_else(fenced)?;
+    caller
+        .note(
+            &node,
+            "deleted",
+            "registration",
+            &name,
+            trunk.tenant.as_ref(),
+        )
+        .await;
     Ok(Json(found.gone()))
 }
 
@@ -186,8 +230,12 @@ pub(crate) async fn delete(
 fn preferred(node: &NodeHandle, rows: impl Iterator<Item = Registration>) -> Option<Registration> {
     rows.min_by_key(|row| {
         let trunk = row.trunk.as_deref().and_then(|name| Name::new(name).ok());
-        let all = trunk.map(|trunk| node.cluster().read(|state| state.bindings_of(&trunk, row.account)));
-        all.and_then(|all| all.iter().position(|it| Some(id_of(it)) == row.binding)).unwrap_or(usize::MAX)
+        let all = trunk.map(|trunk| {
+            node.cluster()
+                .read(|state| state.bindings_of(&trunk, row.account))
+        });
+        all.and_then(|all| all.iter().position(|it| Some(id_of(it)) == row.binding))
+            .unwrap_or(usize::MAX)
     })
 }
 
@@ -209,7 +257,9 @@ fn inbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
             let home = state.home(binding.place.home).map(|it| it.name.clone());
             (trunk.clone(), account, binding.clone(), home)
         };
-        let seen = state.bindings().filter(|(trunk, ..)| caller.sees_trunk(trunk, state.resources()));
+        let seen = state
+            .bindings()
+            .filter(|(trunk, ..)| caller.sees_trunk(trunk, state.resources()));
         seen.map(owned).collect()
     });
     let now = node.cluster().time();
@@ -244,36 +294,44 @@ fn inbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
 /// Ours with carriers.
 fn outbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
     let now = node.cluster().time();
-    let row = |state: &Replicated, gateway: &Name, account: u8, it: &OutboundRegistration| Registration {
-        name: it.username.clone(),
-        direction: "out",
-        state: word(state, it, now),
-        status: it.status,
-        trunk: None,
-        gateway: Some(gateway.to_string()),
-        target: it.target.clone(),
-        account,
-        binding: None,
-        q: None,
-        contact: it.contact.clone(),
-        path: Vec::new(),
-        source: None,
-        transport: None,
-        behind_nat: false,
-        expires_s: it.is_bound(now).then(|| seconds(it.expires, now)),
-        registered_at: it.at.map(|at| at.to_rfc3339()),
-        node: it.node.0,
-        home: state.home(it.home).map(|home| home.name.to_string()),
-        user_agent: None,
-    };
+    let row =
+        |state: &Replicated, gateway: &Name, account: u8, it: &OutboundRegistration| Registration {
+            name: it.username.clone(),
+            direction: "out",
+            state: word(state, it, now),
+            status: it.status,
+            trunk: None,
+            gateway: Some(gateway.to_string()),
+            target: it.target.clone(),
+            account,
+            binding: None,
+            q: None,
+            contact: it.contact.clone(),
+            path: Vec::new(),
+            source: None,
+            transport: None,
+            behind_nat: false,
+            expires_s: it.is_bound(now).then(|| seconds(it.expires, now)),
+            registered_at: it.at.map(|at| at.to_rfc3339()),
+            node: it.node.0,
+            home: state.home(it.home).map(|home| home.name.to_string()),
+            user_agent: None,
+        };
     node.cluster().read(|state| {
-        let seen = state.enrolments().filter(|(gateway, ..)| caller.sees_gateway(gateway, state.resources()));
-        seen.map(|(gateway, account, it)| row(state, gateway, account, it)).collect()
+        let seen = state
+            .enrolments()
+            .filter(|(gateway, ..)| caller.sees_gateway(gateway, state.resources()));
+        seen.map(|(gateway, account, it)| row(state, gateway, account, it))
+            .collect()
     })
 }
 
 /// The state of an outbound registration: `registered`, `failed`, or `trying` until a response arrives.
-fn word(state: &Replicated, registration: &OutboundRegistration, now: machine::ClusterTime) -> &'static str {
+fn word(
+    state: &Replicated,
+    registration: &OutboundRegistration,
+    now: machine::ClusterTime,
+) -> &'static str {
     match registration.status {
         _ if state.is_registered(registration, now) => "registered",
         None | Some(200) => "trying",
@@ -304,7 +362,9 @@ pub(crate) fn with(node: &NodeHandle, gateway: &Gateway) -> Value {
 pub(crate) fn of(node: &NodeHandle, trunk: &Trunk) -> Value {
     let now = node.cluster().time();
     let accounts = trunk.accounts.iter().zip(1u8..).map(|(account, number)| {
-        let bindings = node.cluster().read(|state| state.bindings_of(&trunk.name, number));
+        let bindings = node
+            .cluster()
+            .read(|state| state.bindings_of(&trunk.name, number));
         let binding = bindings.first();
         json!({
             "account": number,

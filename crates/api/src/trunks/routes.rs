@@ -12,19 +12,39 @@ pub(crate) fn routes() -> Vec<Route> {
             "list_registrations",
             "where accounts of trunks are registered with us, and ours with carriers",
         ),
-        Route::get("/v1/registrations/{name}", Own(Read), registrations::by_name)
-            .named("get_registration", "where one account is registered: its preferred binding, or another"),
-        Route::delete("/v1/registrations/{name}", Own(Operate), registrations::delete)
-            .named("delete_registration", "ends the bindings of a trunk's account, or one of them"),
+        Route::get(
+            "/v1/registrations/{name}",
+            Own(Read),
+            registrations::by_name,
+        )
+        .named(
+            "get_registration",
+            "where one account is registered: its preferred binding, or another",
+        ),
+        Route::delete(
+            "/v1/registrations/{name}",
+            Own(Operate),
+            registrations::delete,
+        )
+        .named(
+            "delete_registration",
+            "ends the bindings of a trunk's account, or one of them",
+        ),
         Route::get("/v1/trunks/{name}/pbx", Own(Read), pbx::get)
             .named("get_pbx_settings", "what to enter in a trunk's PBX"),
-        Route::get("/v1/doctor/{trunk}", Own(Read), doctor::examine)
-            .named("examine_trunk", "what may keep a trunk from working, and what to do"),
+        Route::get("/v1/doctor/{trunk}", Own(Read), doctor::examine).named(
+            "examine_trunk",
+            "what may keep a trunk from working, and what to do",
+        ),
         // The response includes carriers' prices.
-        Route::get("/v1/way/{trunk}/{number}", Cluster(Read), way::way)
-            .named("get_way", "where a call from a trunk to a number would go now, at which price, and why"),
-        Route::get("/v1/refused", Cluster(Read), refusals::list)
-            .named("list_refused", "who is not let in, by which rule, how often, and what to do"),
+        Route::get("/v1/way/{trunk}/{number}", Cluster(Read), way::way).named(
+            "get_way",
+            "where a call from a trunk to a number would go now, at which price, and why",
+        ),
+        Route::get("/v1/refused", Cluster(Read), refusals::list).named(
+            "list_refused",
+            "who is not let in, by which rule, how often, and what to do",
+        ),
         Route::get("/v1/refused/{source}", Cluster(Read), refusals::by_source)
             .named("get_refused", "the last refusal of one address"),
     ]

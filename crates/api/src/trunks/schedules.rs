@@ -18,9 +18,17 @@ pub(crate) struct ScheduleState {
 }
 
 /// The schedules of a trunk's call to a number as it dials it.
-pub(crate) fn of(resources: &Resources, trunk: &Trunk, dialled: &str, now: WallTime) -> Vec<ScheduleState> {
-    let schedules =
-        Schedule::of_call(resources, trunk, trunk::DialPlan::new(resources, trunk).target(dialled));
+pub(crate) fn of(
+    resources: &Resources,
+    trunk: &Trunk,
+    dialled: &str,
+    now: WallTime,
+) -> Vec<ScheduleState> {
+    let schedules = Schedule::of_call(
+        resources,
+        trunk,
+        trunk::DialPlan::new(resources, trunk).target(dialled),
+    );
     schedules.into_iter().map(|it| state(it, now)).collect()
 }
 
@@ -29,7 +37,11 @@ fn state(schedule: &Schedule, now: WallTime) -> ScheduleState {
     ScheduleState {
         name: schedule.name.to_string(),
         is_open: opening == Opening::Open,
-        holiday: if let Opening::Holiday(it) = opening { Some(it.to_string()) } else { None },
+        holiday: if let Opening::Holiday(it) = opening {
+            Some(it.to_string())
+        } else {
+            None
+        },
         local_time: schedule.local_time(now),
         time_zone: schedule.time_zone.to_string(),
     }

@@ -7,8 +7,8 @@ use call::{Context, Limited, LimitedBy};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{
-    COMPARED_MS, Carried, Charged, DialPlan, Name, Party, Plan, Price, Rated, Rating, RouteOrder, Routing,
-    Scope, SipTarget, Target, Trunk,
+    COMPARED_MS, Carried, Charged, DialPlan, Name, Party, Plan, Price, Rated, Rating, RouteOrder,
+    Routing, Scope, SipTarget, Target, Trunk,
 };
 
 use trunk::{Listing, LookedUp, Lookups, RoutingNumber};
@@ -58,16 +58,21 @@ pub(crate) struct NumberLookup {
 impl NumberLookup {
     fn of(lookup: &LookedUp) -> NumberLookup {
         let result = match &lookup.result {
-            Ok(Listing::Ported(RoutingNumber::Full(it))) => format!("ported: routed and rated as {it}"),
+            Ok(Listing::Ported(RoutingNumber::Full(it))) => {
+                format!("ported: routed and rated as {it}")
+            }
             Ok(Listing::Ported(code)) => {
                 format!("ported: rn={code} is passed on, and the number itself is rated")
             }
             Ok(Listing::NotPorted) => "not ported".to_owned(),
-            Ok(Listing::CarrierCode) => "it has a carrier code (cic), which is not passed on".to_owned(),
+            Ok(Listing::CarrierCode) => {
+                "it has a carrier code (cic), which is not passed on".to_owned()
+            }
             Ok(Listing::Unlisted) => "the portability service does not list it".to_owned(),
             Err(why) => format!("the portability look-up failed: {why}"),
         };
-        let routing_number = Lookups::Done(std::slice::from_ref(lookup)).routing_number(&lookup.called);
+        let routing_number =
+            Lookups::Done(std::slice::from_ref(lookup)).routing_number(&lookup.called);
         NumberLookup {
             number: lookup.called.clone(),
             routing_number: routing_number.map(str::to_owned),
@@ -78,8 +83,14 @@ impl NumberLookup {
 
 /// A planned call, as tariffs see it.
 fn rated<'a>(plan: &'a Plan, routing: Routing<'a>) -> Rated<'a> {
-    let to = routing.lookups.routing_number(&plan.called).unwrap_or(&plan.called);
-    Rated { canonical: plan.rating.as_deref().and_then(Rating::canonical), ..routing.rated(to) }
+    let to = routing
+        .lookups
+        .routing_number(&plan.called)
+        .unwrap_or(&plan.called);
+    Rated {
+        canonical: plan.rating.as_deref().and_then(Rating::canonical),
+        ..routing.rated(to)
+    }
 }
 
 /// The response that the caller would receive.
@@ -122,19 +133,40 @@ pub(crate) async fn way(
     Query(query): Query<WayQuery>,
 ) -> Result<Json<Way>, Problem> {
     let unknown = || Problem::not_found(format!("no trunk is called {name}"));
-    let caller = Party::Trunk { name: Name::new(&name).map_err(|_| unknown())?, account: None };
+    let caller = Party::Trunk {
+        name: Name::new(&name).map_err(|_| unknown())?,
+        account: None,
+    };
     let resources = node.cluster().read(|state| state.resources().clone());
-    let own = || Some(resources.default_caller_id(resources.trunks.get(caller.name())?).into_owned());
+    let own = || {
+        Some(
+            resources
+                .default_caller_id(resources.trunks.get(caller.name())?)
+                .into_owned(),
+        )
+    };
     // A plus that is not escaped arrives as a space.
-    let from = query.from.map(|it| it.replace(' ', "+")).or_else(own).unwrap_or_default();
+    let from = query
+        .from
+        .map(|it| it.replace(' ', "+"))
+        .or_else(own)
+        .unwrap_or_default();
     let unreadable = || Problem::parameter("at", format!("at: this is not {}", time::LOOKS));
-    let now = query.at.map_or(Ok(node.wall()), |it| time::read(&it).ok_or_else(unreadable))?;
+    let now = query
+        .at
+        .map_or(Ok(node.wall()), |it| time::read(&it).ok_or_else(unreadable))?;
     let numbers = node.look_up_numbers(&caller, &number, &from).await;
     let portability = numbers.iter().map(NumberLookup::of).collect();
     let Some((context, plan)) = node.plan_at(&caller, &number, &from, now, &numbers) else {
-        return Err(Problem::conflict("this node holds no address yet; try again in a moment"));
+        return Err(Problem::conflict(
+            "this node holds no address yet; try again in a moment",
+        ));
     };
-    let trunk = context.resources.trunks.get(caller.name()).ok_or_else(unknown)?;
+    let trunk = context
+        .resources
+        .trunks
+        .get(caller.name())
+        .ok_or_else(unknown)?;
     let routing = Routing {
         draw: 0,
         bindings: &*context.bindings,
@@ -161,7 +193,10 @@ pub(crate) async fn way(
             trunk: name,
             portability,
             called: number,
-            refused: Some(Refusal { status: answer.status, reason: answer.text.to_string() }),
+            refused: Some(Refusal {
+                status: answer.status,
+                reason: answer.text.to_string(),
+            }),
             price: None,
             targets: Vec::new(),
             schedules,
@@ -173,22 +208,47 @@ pub(crate) async fn way(
 fn unpriced(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Option<Answer> {
     let resources = &context.resources;
     let tenant = resources.tenants.get(trunk.tenant.as_ref()?)?;
-    tenant.credit.or(tenant.cap_per_hour).or(tenant.cap_per_day)?;
+    tenant
+        .credit
+        .or(tenant.cap_per_hour)
+        .or(tenant.cap_per_day)?;
     if plan.emergency || plan.rating.as_deref() == Some(&Rating::Exempt) {
         return None;
     }
     let call = rated(plan, routing);
     let rate = resources.tariffs.get(trunk.tariff.as_ref()?)?.rate(call);
     let scope = trunk.name.clone();
-    let limited = Limited { kind: LimitedBy::Unpriced, scope, limit: 0, egress: false, retry_after_s: 0 };
+    let limited = Limited {
+        kind: LimitedBy::Unpriced,
+        scope,
+        limit: 0,
+        egress: false,
+        retry_after_s: 0,
+    };
     (rate == Charged::Unknown).then(|| reject::limited(&limited, resources, plan))
 }
 
 /// The trunk's price for three minutes.
-fn price(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Option<TrunkPrice> {
-    let call = Rated { lasted_ms: Some(COMPARED_MS), ..rated(plan, routing) };
-    let Price { tariff, currency, amount, destination, .. } =
-        context.resources.tariff_of(&Scope::Trunk(trunk.name.clone()))?.price(call)?;
+fn price(
+    trunk: &Trunk,
+    plan: &Plan,
+    context: &Context,
+    routing: Routing<'_>,
+) -> Option<TrunkPrice> {
+    let call = Rated {
+        lasted_ms: Some(COMPARED_MS),
+        ..rated(plan, routing)
+    };
+    let Price {
+        tariff,
+        currency,
+        amount,
+        destination,
+        ..
+    } = context
+        .resources
+        .tariff_of(&Scope::Trunk(trunk.name.clone()))?
+        .price(call)?;
     Some(TrunkPrice {
         tariff: tariff.to_string(),
         currency: currency.to_string(),
@@ -221,7 +281,12 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
 }
 
 /// The reason why this target was selected.
-fn why(plan: &Plan, target: &Target, carried: Option<&Carried<'_>>, resources: &trunk::Resources) -> String {
+fn why(
+    plan: &Plan,
+    target: &Target,
+    carried: Option<&Carried<'_>>,
+    resources: &trunk::Resources,
+) -> String {
     let is_named = resources
         .emergency
         .as_ref()
@@ -234,18 +299,34 @@ fn why(plan: &Plan, target: &Target, carried: Option<&Carried<'_>>, resources: &
         _ if plan.emergency && is_named => "[emergency] names it".to_owned(),
         _ if plan.emergency => "an emergency call, by the routes".to_owned(),
         _ if target.is_failover => "for when those before it fail".to_owned(),
-        Some(Carried { route: Some(route), prefix, .. }) => {
+        Some(Carried {
+            route: Some(route),
+            prefix,
+            ..
+        }) => {
             let order = match route.order {
                 RouteOrder::Listed => "in its order",
                 RouteOrder::Price => "the cheapest first",
                 RouteOrder::Weight => "by weight",
             };
             let times = [("during", &route.during), ("outside", &route.outside)];
-            let when: Vec<_> =
-                times.iter().filter_map(|(word, it)| Some(format!(" {word} {}", it.as_ref()?))).collect();
-            format!("route {} is for {}{}, {order}", route.name, numbers(prefix), when.join(" and"))
+            let when: Vec<_> = times
+                .iter()
+                .filter_map(|(word, it)| Some(format!(" {word} {}", it.as_ref()?)))
+                .collect();
+            format!(
+                "route {} is for {}{}, {order}",
+                route.name,
+                numbers(prefix),
+                when.join(" and")
+            )
         }
-        Some(Carried { prefix, price, gateway, .. }) => {
+        Some(Carried {
+            prefix,
+            price,
+            gateway,
+            ..
+        }) => {
             let carries = match *prefix {
                 "" => "it carries all numbers".to_owned(),
                 prefix => format!("it carries {}", numbers(prefix)),
@@ -253,7 +334,9 @@ fn why(plan: &Plan, target: &Target, carried: Option<&Carried<'_>>, resources: &
             let priority = gateway.priority;
             match (price, &gateway.tariff) {
                 (Some(_), _) => format!("{carries}: by priority ({priority}) and price"),
-                (None, Some(tariff)) => format!("{carries}; tariff {tariff} has no rate for this one"),
+                (None, Some(tariff)) => {
+                    format!("{carries}; tariff {tariff} has no rate for this one")
+                }
                 (None, None) => format!("{carries}: by priority ({priority}) and weight"),
             }
         }
@@ -270,7 +353,9 @@ fn is_down(target: &Target, context: &Context) -> bool {
                 Some(_) => trunk::split_uri(&target.uri)
                     .is_some_and(|(_, _, at)| at.starts_with(&it.host.to_string())),
                 None => {
-                    it.host == target.host && it.port == target.port && it.transport() == target.transport
+                    it.host == target.host
+                        && it.port == target.port
+                        && it.transport() == target.transport
                 }
             };
             gateway.targets.iter().find(is_it)

@@ -21,7 +21,11 @@ pub(crate) async fn receive(
     next: Next,
 ) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
-    let mut upload = budget.begin(head.extensions.get::<Caller>().and_then(|it| it.tenant.as_ref()));
+    let mut upload = budget.begin(
+        head.extensions
+            .get::<Caller>()
+            .and_then(|it| it.tenant.as_ref()),
+    );
     let bytes = upload.receive(body, limit).await?;
     head.extensions.insert(upload.clone());
     Ok(next.run(Request::from_parts(head, bytes.into())).await)
@@ -29,9 +33,17 @@ pub(crate) async fn receive(
 
 impl Upload {
     pub(super) async fn receive(&mut self, body: Body, limit: usize) -> Result<Vec<u8>, Problem> {
-        let declared = body.size_hint().exact().map(|length| usize::try_from(length).unwrap_or(usize::MAX));
+        let declared = body
+            .size_hint()
+            .exact()
+            .map(|length| usize::try_from(length).unwrap_or(usize::MAX));
         let length_max = declared.unwrap_or(limit);
-        let mut incoming = Incoming { body, limit, received: 0, deadline: Instant::now() + PAUSE_MAX };
+        let mut incoming = Incoming {
+            body,
+            limit,
+            received: 0,
+            deadline: Instant::now() + PAUSE_MAX,
+        };
         if length_max > limit {
             return Err(too_large(limit));
         }
@@ -55,28 +67,45 @@ impl Upload {
     ///
     /// The sender's own share is taken for the whole body at once, so that two halves never wait for each other. That of all
     /// tenants is taken as the bytes come, so that a declared length takes nothing from others.
-    async fn grow(&mut self, bytes: &mut Vec<u8>, length: usize, length_max: usize) -> Result<(), Problem> {
+    async fn grow(
+        &mut self,
+        bytes: &mut Vec<u8>,
+        length: usize,
+        length_max: usize,
+    ) -> Result<(), Problem> {
         let capacity = length.next_power_of_two().min(length_max);
         if capacity > UNCOUNTED_BYTES {
             if self.body.is_empty() {
-                let patience = if self.is_tenants() { TENANT_WAIT_MAX } else { Duration::MAX };
-                let room =
-                    timeout(patience, acquire(&self.own.bodies, length_max.min(COMMON_BODIES_BYTES))).await;
-                self.body.push(Arc::new(
-                    room.map_err(|_| busy("this tenant's other uploads use its memory budget"))?,
-                ));
+                let patience = if self.is_tenants() {
+                    TENANT_WAIT_MAX
+                } else {
+                    Duration::MAX
+                };
+                let room = timeout(
+                    patience,
+                    acquire(&self.own.bodies, length_max.min(COMMON_BODIES_BYTES)),
+                )
+                .await;
+                self.body.push(Arc::new(room.map_err(|_| {
+                    busy("this tenant's other uploads use its memory budget")
+                })?));
             }
             if let Some(common) = &self.common {
-                let room = common.bodies.clone().try_acquire_many_owned((capacity - bytes.capacity()) as u32);
-                self.body.push(Arc::new(
-                    room.map_err(|_| busy("other uploads use the node's memory budget for tenants"))?,
-                ));
+                let room = common
+                    .bodies
+                    .clone()
+                    .try_acquire_many_owned((capacity - bytes.capacity()) as u32);
+                self.body.push(Arc::new(room.map_err(|_| {
+                    busy("other uploads use the node's memory budget for tenants")
+                })?));
             }
             if capacity > self.free_memory() / 2 {
                 return Err(busy(SHORT_OF_MEMORY));
             }
         }
-        bytes.try_reserve_exact(capacity - bytes.len()).map_err(|_| busy(SHORT_OF_MEMORY))
+        bytes
+            .try_reserve_exact(capacity - bytes.len())
+            .map_err(|_| busy(SHORT_OF_MEMORY))
     }
 }
 
@@ -111,19 +140,29 @@ impl Incoming {
 
     /// Discards the rest for a while. Most clients read the response only when they have sent all.
     fn discard(mut self) {
-        tokio::spawn(timeout(PAUSE_MAX, async move { while let Ok(Some(_)) = self.next().await {} }));
+        tokio::spawn(timeout(PAUSE_MAX, async move {
+            while let Ok(Some(_)) = self.next().await {}
+        }));
     }
 }
 
 fn too_large(limit: usize) -> Problem {
-    let size = if limit < 1 << 20 { format!("{} KiB", limit >> 10) } else { format!("{} MiB", limit >> 20) };
-    Problem::too_large(format!("the body is too large; send at most {size} at once to this path"))
+    let size = if limit < 1 << 20 {
+        format!("{} KiB", limit >> 10)
+    } else {
+        format!("{} MiB", limit >> 20)
+    };
+    Problem::too_large(format!(
+        "the body is too large; send at most {size} at once to this path"
+    ))
 }
 
 fn busy(why: &str) -> Problem {
     tracing::warn!(why, "an upload is refused");
-    Problem::unavailable(format!("{why}, and nothing was changed: send it again later"))
-        .retry_after(RETRY_AFTER_S)
+    Problem::unavailable(format!(
+        "{why}, and nothing was changed: send it again later"
+    ))
+    .retry_after(RETRY_AFTER_S)
 }
 
 const SHORT_OF_MEMORY: &str = "the node has too little free memory for this body";

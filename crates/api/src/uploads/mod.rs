@@ -83,14 +83,20 @@ impl Share {
     fn new(bodies: usize, small_files: usize) -> Arc<Share> {
         let [bodies, small_files, large_file] =
             [bodies, small_files, 1].map(|it| Arc::new(Semaphore::new(it)));
-        Arc::new(Share { bodies, small_files, large_file })
+        Arc::new(Share {
+            bodies,
+            small_files,
+            large_file,
+        })
     }
 }
 
 impl Upload {
     /// The bytes that the process can still allocate.
     pub(crate) fn free_memory(&self) -> usize {
-        (self.free_memory)().and_then(|free| free.try_into().ok()).unwrap_or(usize::MAX)
+        (self.free_memory)()
+            .and_then(|free| free.try_into().ok())
+            .unwrap_or(usize::MAX)
     }
 
     fn is_tenants(&self) -> bool {
@@ -99,7 +105,11 @@ impl Upload {
 }
 
 async fn acquire(semaphore: &Arc<Semaphore>, permits: usize) -> OwnedSemaphorePermit {
-    semaphore.clone().acquire_many_owned(permits as u32).await.expect("the budget is never closed")
+    semaphore
+        .clone()
+        .acquire_many_owned(permits as u32)
+        .await
+        .expect("the budget is never closed")
 }
 
 /// The bodies of the provider, and those of all tenants together.

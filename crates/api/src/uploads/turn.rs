@@ -34,8 +34,11 @@ impl Upload {
         let mut permits = Vec::new();
         // A tenant's own share comes first, so that it has one large file in the queue of all tenants.
         for share in std::iter::once(&self.own).chain(&self.common) {
-            let (semaphore, count) =
-                if is_small { (&share.small_files, bytes) } else { (&share.large_file, 1) };
+            let (semaphore, count) = if is_small {
+                (&share.small_files, bytes)
+            } else {
+                (&share.large_file, 1)
+            };
             permits.push(acquire(semaphore, count).await);
         }
         // Both large turns together leave memory for calls.
@@ -58,7 +61,9 @@ impl Upload {
 impl Turn {
     /// Takes bytes from the turn's memory. After one refusal, all further ones are refused.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), String> {
-        let before = self.reserved.fetch_add(bytes.min(self.bytes_max + 1), Ordering::Relaxed);
+        let before = self
+            .reserved
+            .fetch_add(bytes.min(self.bytes_max + 1), Ordering::Relaxed);
         if before.saturating_add(bytes) <= self.bytes_max {
             return Ok(());
         }
@@ -77,7 +82,9 @@ impl Turn {
                 "a file is refused: it needs more memory than its budget"
             );
         }
-        Err(format!("the file needs more than {mib} MiB of memory, which is {cause}"))
+        Err(format!(
+            "the file needs more than {mib} MiB of memory, which is {cause}"
+        ))
     }
 
     /// Takes more bytes than the size of the body suggested. A small turn is exchanged for one that has them.

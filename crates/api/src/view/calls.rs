@@ -29,18 +29,26 @@ pub(crate) struct VisibleCalls {
 impl VisibleCalls {
     pub(crate) fn of(node: &NodeHandle, caller: &Caller) -> VisibleCalls {
         let (live, owners) = node.cluster().read(|state| (state.live(), state.owners()));
-        VisibleCalls { live, view: TenantView::at(&owners, caller), owners }
+        VisibleCalls {
+            live,
+            view: TenantView::at(&owners, caller),
+            owners,
+        }
     }
 
     pub(crate) fn has(&self, call: LiveCall<'_>) -> bool {
-        self.view.as_ref().is_none_or(|view| view.part_in(call).is_some())
+        self.view
+            .as_ref()
+            .is_none_or(|view| view.part_in(call).is_some())
     }
 
     /// The call with this id.
     pub(crate) fn find(&self, id: &str) -> Result<LiveCall<'_>, Problem> {
         let found = CallId::from_hex(id.as_bytes()).and_then(|id| self.live.get(id));
         found.filter(|call| self.has(*call)).ok_or_else(|| {
-            Problem::not_found(format!("no call has the id {id}; `banyan calls` lists those that are up"))
+            Problem::not_found(format!(
+                "no call has the id {id}; `banyan calls` lists those that are up"
+            ))
         })
     }
 
@@ -48,7 +56,10 @@ impl VisibleCalls {
     pub(crate) fn find_controlled(&self, id: &str) -> Result<LiveCall<'_>, Problem> {
         let call = self.find(id)?;
         if !self.controls(call) {
-            return Err(Problem::new(Code::CallNotAnswered, "your trunk has not answered the call"));
+            return Err(Problem::new(
+                Code::CallNotAnswered,
+                "your trunk has not answered the call",
+            ));
         }
         Ok(call)
     }
@@ -66,23 +77,36 @@ impl VisibleCalls {
 
     /// Whether the client may act for this trunk of a call.
     pub(crate) fn has_trunk(&self, call: CallId, trunk: &Name) -> bool {
-        self.view.as_ref().is_none_or(|view| view.has_trunk(call, trunk))
+        self.view
+            .as_ref()
+            .is_none_or(|view| view.has_trunk(call, trunk))
     }
 
     /// The tenant for which the client acts on a call: its own, or else the call's, unless that has been deleted.
     pub(crate) fn acting_for(&self, call: LiveCall<'_>) -> Option<Name> {
-        let id = self.view.as_ref().map(|view| view.id.clone()).or_else(|| self.owners.of_call(call))?;
-        self.owners.resources().has_tenant(&id).then(|| id.name().clone())
+        let id = self
+            .view
+            .as_ref()
+            .map(|view| view.id.clone())
+            .or_else(|| self.owners.of_call(call))?;
+        self.owners
+            .resources()
+            .has_tenant(&id)
+            .then(|| id.name().clone())
     }
 }
 
 impl TenantView {
     /// The tenant's part in a call, if it has one.
     pub(crate) fn part_in<'a>(&self, call: LiveCall<'a>) -> Option<Part<'a>> {
-        if call.tenant() == Some(self.id.name()) && self.owners.of_call(call).as_ref() == Some(&self.id) {
+        if call.tenant() == Some(self.id.name())
+            && self.owners.of_call(call).as_ref() == Some(&self.id)
+        {
             return Some(Part::Owner);
         }
-        reached_trunks(call).find(|trunk| self.has_trunk(call.id(), trunk)).map(Part::Called)
+        reached_trunks(call)
+            .find(|trunk| self.has_trunk(call.id(), trunk))
+            .map(Part::Called)
     }
 
     /// Whether a trunk of a call is the tenant's.
@@ -93,7 +117,9 @@ impl TenantView {
     /// The numbers of its ringing and of its answered calls. It finds those of other owners by its channels, without a scan of all.
     pub(crate) fn call_counts(&self, state: &cluster::State, trunks: &[Name]) -> [usize; 2] {
         let name = self.id.name();
-        let mut counts = state.call_counts().of_tenants(|tenant| tenant == Some(name));
+        let mut counts = state
+            .call_counts()
+            .of_tenants(|tenant| tenant == Some(name));
         for call in self.owners.orphans().filter_map(|id| state.live_call(id)) {
             if call.tenant() == Some(name) && self.part_in(call) != Some(Part::Owner) {
                 let count = &mut counts[usize::from(call.answered_at().is_some())];
@@ -119,7 +145,11 @@ impl TenantView {
             None => part == Part::Owner,
         };
         let is_paused = services.is_paused_for(Some(self.id.name()));
-        services.recordings().filter(|(_, tenant)| is_shown(tenant)).map(|_| is_paused).collect()
+        services
+            .recordings()
+            .filter(|(_, tenant)| is_shown(tenant))
+            .map(|_| is_paused)
+            .collect()
     }
 }
 
@@ -136,18 +166,31 @@ pub(crate) fn tenants_in(owners: &Owners, call: LiveCall<'_>) -> Vec<TenantId> {
 fn reached_trunks(call: LiveCall<'_>) -> impl Iterator<Item = &Name> {
     let (record, called, forwarder) = match call {
         LiveCall::Full(record) => {
-            let current =
-                record.attempts.last().filter(|tried| tried.ended.is_none_or(|end| end.status < 300));
+            let current = record
+                .attempts
+                .last()
+                .filter(|tried| tried.ended.is_none_or(|end| end.status < 300));
             let forwarder = current.and_then(|tried| Some(&tried.forwarded.as_ref()?.trunk));
-            (Some(record), current.and_then(|tried| tried.party.trunk()), forwarder)
+            (
+                Some(record),
+                current.and_then(|tried| tried.party.trunk()),
+                forwarder,
+            )
         }
         LiveCall::Summary(summary) => (None, summary.callee.trunk(), None),
     };
-    called.into_iter().chain(forwarder).chain(record.into_iter().flat_map(answering_trunks))
+    called
+        .into_iter()
+        .chain(forwarder)
+        .chain(record.into_iter().flat_map(answering_trunks))
 }
 
 /// The trunk of a call's flow, and those for which it is recorded.
 fn answering_trunks(record: &CallRecord) -> impl Iterator<Item = &Name> {
-    let recorded = record.services.iter().flat_map(|services| &services.parties).map(|(party, _)| party);
+    let recorded = record
+        .services
+        .iter()
+        .flat_map(|services| &services.parties)
+        .map(|(party, _)| party);
     record.ivr.iter().map(|ivr| &ivr.owner).chain(recorded)
 }

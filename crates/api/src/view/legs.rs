@@ -24,8 +24,8 @@ pub(crate) enum OwnLegs {
 impl OwnLegs {
     /// Those of a call; `None` if the tenant has no part in it. It reads the CDR of a call that has ended, and so may block.
     pub(crate) fn of(view: &TenantView, node: &NodeHandle, call: CallId) -> Option<OwnLegs> {
-        let (caller, attempts) =
-            OwnLegs::of_live_call(view, node, call).or_else(|| OwnLegs::of_ended_call(view, node, call))?;
+        let (caller, attempts) = OwnLegs::of_live_call(view, node, call)
+            .or_else(|| OwnLegs::of_ended_call(view, node, call))?;
         if planted("other-leg-traced") {
             return Some(OwnLegs::All);
         }
@@ -35,15 +35,24 @@ impl OwnLegs {
         let own = (0..).zip(attempts).filter(|(_, is_own)| *is_own);
         Some(OwnLegs::Some {
             caller,
-            tags: own.map(|(attempt, _)| node.attempt_tag(call, attempt)).collect(),
+            tags: own
+                .map(|(attempt, _)| node.attempt_tag(call, attempt))
+                .collect(),
         })
     }
 
-    fn of_live_call(view: &TenantView, node: &NodeHandle, id: CallId) -> Option<(Option<String>, Vec<bool>)> {
+    fn of_live_call(
+        view: &TenantView,
+        node: &NodeHandle,
+        id: CallId,
+    ) -> Option<(Option<String>, Vec<bool>)> {
         let (live, owners) = node.cluster().read(|state| (state.live(), state.owners()));
         let call = live.get(id)?;
-        let attempts: Vec<bool> =
-            owners.of_attempts(call).iter().map(|owner| owner.as_ref() == Some(&view.id)).collect();
+        let attempts: Vec<bool> = owners
+            .of_attempts(call)
+            .iter()
+            .map(|owner| owner.as_ref() == Some(&view.id))
+            .collect();
         let is_caller = TenantView::new(view.id.clone(), owners).part_in(call) == Some(Part::Owner);
         (is_caller || attempts.contains(&true))
             .then(|| (is_caller.then(|| call.call_id().to_owned()), attempts))
@@ -63,7 +72,11 @@ impl OwnLegs {
         };
         let record = node.cluster().cdrs(&filter).ok()?.pop()?;
         let record = record.as_object()?;
-        let Ownership { is_caller, attempts, .. } = Ownership::of(record, &view.id);
+        let Ownership {
+            is_caller,
+            attempts,
+            ..
+        } = Ownership::of(record, &view.id);
         let call_id = record.get("call_id_a")?.as_str()?;
         Some((is_caller.then(|| call_id.to_owned()), attempts))
     }

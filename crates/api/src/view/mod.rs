@@ -32,7 +32,10 @@ impl TenantView {
     }
 
     fn at(owners: &Owners, caller: &Caller) -> Option<TenantView> {
-        Some(TenantView::new(owners.resources().tenant_id(caller.tenant.as_ref()?), owners.clone()))
+        Some(TenantView::new(
+            owners.resources().tenant_id(caller.tenant.as_ref()?),
+            owners.clone(),
+        ))
     }
 
     pub(crate) const fn new(id: TenantId, owners: Owners) -> TenantView {
@@ -55,20 +58,32 @@ impl TenantView {
 
     /// Whether a trunk of this name exists, and is not the tenant's.
     pub(crate) fn is_foreign_trunk(&self, name: &str) -> bool {
-        self.resources().trunks.get(name).is_some_and(|trunk| trunk.tenant.as_ref() != Some(self.id.name()))
+        self.resources()
+            .trunks
+            .get(name)
+            .is_some_and(|trunk| trunk.tenant.as_ref() != Some(self.id.name()))
     }
 
     /// Whether there are gateways at an address: `Some(true)` if all of them are the tenant's own.
     pub(crate) fn gateway_at(&self, ip: IpAddr, port: u16) -> Option<bool> {
-        let tenants = self.resources().gate().carriers_at(ip, port, self.id.name());
+        let tenants = self
+            .resources()
+            .gate()
+            .carriers_at(ip, port, self.id.name());
         (!tenants.is_empty()).then(|| tenants.iter().all(|tenant| *tenant == Some(self.id.name())))
     }
 
     /// Whether another owner's trunk or gateway admits this address.
     pub(crate) fn is_foreign_source(&self, ip: IpAddr) -> bool {
         let resources = self.resources();
-        let trunks = resources.trunks.values().map(|trunk| (&trunk.tenant, &trunk.access));
-        let gateways = resources.gateways.values().map(|gateway| (&gateway.tenant, &gateway.access));
+        let trunks = resources
+            .trunks
+            .values()
+            .map(|trunk| (&trunk.tenant, &trunk.access));
+        let gateways = resources
+            .gateways
+            .values()
+            .map(|gateway| (&gateway.tenant, &gateway.access));
         trunks.chain(gateways).any(|(tenant, access)| {
             tenant.as_ref() != Some(self.id.name())
                 && access.networks.iter().any(|network| network.contains(&ip))
@@ -76,7 +91,12 @@ impl TenantView {
     }
 
     /// A reason without the names of others. `trunk` is the tenant's in that call, and may have been deleted since.
-    pub(crate) fn reason<'a>(&self, reason: &'a str, is_shared: bool, trunk: Option<&str>) -> Cow<'a, str> {
+    pub(crate) fn reason<'a>(
+        &self,
+        reason: &'a str,
+        is_shared: bool,
+        trunk: Option<&str>,
+    ) -> Cow<'a, str> {
         call::reason::for_tenant(reason, is_shared, |name| {
             name == self.id.name().as_str()
                 || Some(name) == trunk
@@ -87,13 +107,18 @@ impl TenantView {
 
     /// Whether a Request-URI leads to a gateway that is not the tenant's.
     pub(crate) fn is_carriers(&self, uri: &str) -> bool {
-        let Ok(target) = SipTarget::parse(uri) else { return false };
+        let Ok(target) = SipTarget::parse(uri) else {
+            return false;
+        };
         let port = target.port.unwrap_or(target.transport().default_port());
         match &target.host {
             Host::Ip(ip) => self.gateway_at(*ip, port) == Some(false),
             host => {
-                let mut others =
-                    self.resources().gateways.values().filter(|gateway| !self.has_gateway(&gateway.name));
+                let mut others = self
+                    .resources()
+                    .gateways
+                    .values()
+                    .filter(|gateway| !self.has_gateway(&gateway.name));
                 others.any(|gateway| gateway.targets.iter().any(|target| target.host == *host))
             }
         }

@@ -23,7 +23,11 @@ pub(crate) struct RecordView {
 impl RecordView {
     /// `filter` is limited to the tenant of `client`, if there is one.
     pub(crate) fn new(filter: &CdrFilter, client: Option<TenantView>) -> RecordView {
-        RecordView { trunk: filter.trunk.clone(), tenant: filter.tenant.clone(), client }
+        RecordView {
+            trunk: filter.trunk.clone(),
+            tenant: filter.tenant.clone(),
+            client,
+        }
     }
 
     /// Records that the filter has selected, one on each line, as they are shown.
@@ -38,20 +42,36 @@ impl RecordView {
             if self.client.is_none() && !has_callee {
                 out.extend_from_slice(line.as_bytes());
             } else if let Ok(Value::Object(record)) = serde_json::from_str(line) {
-                out.extend_from_slice(format!("{}\n", Value::Object(self.record(record))).as_bytes());
+                out.extend_from_slice(
+                    format!("{}\n", Value::Object(self.record(record))).as_bytes(),
+                );
             }
         }
         out
     }
 
     fn record(&self, record: Record) -> Record {
-        let is_billed = self.trunk.as_ref().is_none_or(|trunk| text(&record, "trunk") == trunk)
-            && self.tenant.as_ref().is_none_or(|tenant| tenant_id(&record).as_ref() == Some(tenant));
+        let is_billed = self
+            .trunk
+            .as_ref()
+            .is_none_or(|trunk| text(&record, "trunk") == trunk)
+            && self
+                .tenant
+                .as_ref()
+                .is_none_or(|tenant| tenant_id(&record).as_ref() == Some(tenant));
         let Some(client) = &self.client else {
-            return if is_billed { record } else { self.received(&record) };
+            return if is_billed {
+                record
+            } else {
+                self.received(&record)
+            };
         };
         let ownership = Ownership::of(&record, &client.id);
-        let mut shown = if is_billed { billed(&record, &ownership) } else { self.received(&record) };
+        let mut shown = if is_billed {
+            billed(&record, &ownership)
+        } else {
+            self.received(&record)
+        };
         if text(&shown, "reason") != MISSED {
             let reason = ownership.termination(&record).shown_to(
                 client,
@@ -68,13 +88,21 @@ impl RecordView {
     fn received(&self, record: &Record) -> Record {
         let of = |key: &str| record.get(key).cloned().unwrap_or_default();
         let is_asked = |called: &&Value| {
-            self.trunk.as_ref().is_none_or(|trunk| called["trunk"] == trunk.as_str())
-                && self.tenant.as_ref().is_none_or(|tenant| is_id(&called["tenant_id"], tenant))
+            self.trunk
+                .as_ref()
+                .is_none_or(|trunk| called["trunk"] == trunk.as_str())
+                && self
+                    .tenant
+                    .as_ref()
+                    .is_none_or(|tenant| is_id(&called["tenant_id"], tenant))
         };
         let called = owners(record, "called").iter().find(is_asked);
         let missed = called.filter(|called| !called["missed_status"].is_null());
         let (trunk, tenant) = match called {
-            Some(called) => (called["trunk"].clone(), called["tenant_id"].as_str().and_then(TenantId::parse)),
+            Some(called) => (
+                called["trunk"].clone(),
+                called["tenant_id"].as_str().and_then(TenantId::parse),
+            ),
             None => (of("callee_trunk"), callee_id(record)),
         };
         let caller_id = match of("callee_caller_id") {
@@ -106,7 +134,10 @@ impl RecordView {
             _ if OF_BOTH.contains(&key) => value.clone(),
             _ => empty(value),
         };
-        record.iter().map(|(key, value)| (key.clone(), shown(key, value))).collect()
+        record
+            .iter()
+            .map(|(key, value)| (key.clone(), shown(key, value)))
+            .collect()
     }
 }
 
@@ -132,7 +163,10 @@ pub(crate) fn latest_records(
 /// The record of the tenant that it is billed to.
 fn billed(record: &Record, ownership: &Ownership) -> Record {
     let shown = |key: &str, value: &Value| match key {
-        "from" if !ownership.is_caller => record.get("presented_caller_id").cloned().unwrap_or_default(),
+        "from" if !ownership.is_caller => record
+            .get("presented_caller_id")
+            .cloned()
+            .unwrap_or_default(),
         "call_id_a" if !ownership.is_caller => "".into(),
         _ if OF_THE_CALLER.contains(&key) && ownership.is_caller => value.clone(),
         _ if OF_THE_TRUNK.contains(&key) && ownership.has_trunk => value.clone(),
@@ -141,15 +175,28 @@ fn billed(record: &Record, ownership: &Ownership) -> Record {
         "attempts" => ownership.all_attempts(record),
         "events" => value.clone(),
         "queues" => queues_of(value, Some(&ownership.id)),
-        "callee_tenant" | "callee_trunk" | "callee_caller_id" if ownership.has_callee => value.clone(),
+        "callee_tenant" | "callee_trunk" | "callee_caller_id" if ownership.has_callee => {
+            value.clone()
+        }
         "callee_tenant" | "callee_trunk" | "callee_caller_id" => Value::Null,
         _ if OF_BOTH.contains(&key) || OF_THE_PAYER.contains(&key) => value.clone(),
         _ => empty(value),
     };
-    let mut shown: Record = record.iter().map(|(key, value)| (key.clone(), shown(key, value))).collect();
+    let mut shown: Record = record
+        .iter()
+        .map(|(key, value)| (key.clone(), shown(key, value)))
+        .collect();
     if is_withheld(record) {
-        set(&mut shown, &["from", "presented_caller_id"], &Facts::WITHHELD.into());
-        set(&mut shown, &["asserted", "cnam", "charge_number", "jip"], &Value::Null);
+        set(
+            &mut shown,
+            &["from", "presented_caller_id"],
+            &Facts::WITHHELD.into(),
+        );
+        set(
+            &mut shown,
+            &["asserted", "cnam", "charge_number", "jip"],
+            &Value::Null,
+        );
         set(&mut shown, &["diversion"], &json!([]));
     }
     shown
@@ -161,19 +208,35 @@ fn queues_of(visits: &Value, tenant: Option<&TenantId>) -> Value {
         Some(id) => is_id(&visit["tenant_id"], id),
         None => visit["tenant_id"].is_null(),
     };
-    visits.as_array().into_iter().flatten().filter(is_own).cloned().collect()
+    visits
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(is_own)
+        .cloned()
+        .collect()
 }
 
 impl TenantView {
     /// Removes the names and addresses of gateways other than the tenant's own.
     fn hide_carriers(&self, record: &mut Record) {
-        let (direction, to) = (text(record, "direction").to_owned(), text(record, "to").to_owned());
+        let (direction, to) = (
+            text(record, "direction").to_owned(),
+            text(record, "to").to_owned(),
+        );
         let gateway = text(record, "gateway");
         let is_foreign = !gateway.is_empty() && !self.has_gateway(gateway);
         let is_incoming = direction == "in";
         let is_hidden = |uri: &str| (is_foreign && !is_incoming) || self.is_carriers(uri);
-        if ["redirect_server", "redirected_to"].iter().any(|key| is_hidden(text(record, key))) {
-            set(record, &["redirect_server", "redirected_to", "redirect_rule"], &Value::Null);
+        if ["redirect_server", "redirected_to"]
+            .iter()
+            .any(|key| is_hidden(text(record, key)))
+        {
+            set(
+                record,
+                &["redirect_server", "redirected_to", "redirect_rule"],
+                &Value::Null,
+            );
         }
         if is_foreign {
             set(record, &["gateway"], &Value::Null);
@@ -181,12 +244,23 @@ impl TenantView {
         if is_foreign && direction != "out" {
             set(record, &["call_id_a"], &"".into());
         }
-        for attempt in record.get_mut("attempts").and_then(Value::as_array_mut).into_iter().flatten() {
+        for attempt in record
+            .get_mut("attempts")
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+        {
             if attempt["target"].as_str().is_some_and(is_hidden) {
-                attempt["target"] =
-                    if is_incoming { "carrier".into() } else { format!("number:{to}").into() };
+                attempt["target"] = if is_incoming {
+                    "carrier".into()
+                } else {
+                    format!("number:{to}").into()
+                };
             }
-            if attempt["gateway"].as_str().is_some_and(|name| !self.has_gateway(name)) {
+            if attempt["gateway"]
+                .as_str()
+                .is_some_and(|name| !self.has_gateway(name))
+            {
                 attempt["gateway"] = Value::Null;
             }
         }
@@ -215,7 +289,10 @@ impl Ownership {
         let is_billed = tenant_id(record).as_ref() == Some(id);
         let has_callee = callee_id(record).as_ref() == Some(id);
         let has_foreign_callee = !text(record, "callee_trunk").is_empty() && !has_callee;
-        let count = record.get("attempts").and_then(Value::as_array).map_or(0, Vec::len);
+        let count = record
+            .get("attempts")
+            .and_then(Value::as_array)
+            .map_or(0, Vec::len);
         let mut ownership = Ownership {
             id: id.clone(),
             is_recorded: false,
@@ -232,7 +309,9 @@ impl Ownership {
             ownership.is_shared = true;
             ownership.is_caller = is_id(&recorded["caller"], id);
             ownership.has_trunk = is_id(&recorded["trunk"], id);
-            ownership.attempts = (0..count).map(|index| is_id(&recorded["attempts"][index], id)).collect();
+            ownership.attempts = (0..count)
+                .map(|index| is_id(&recorded["attempts"][index], id))
+                .collect();
             // The record of a forwarded leg has the last redirect of the whole call, which is that tenant's or the caller's.
             ownership.has_targets = !ownership.attempts.contains(&false);
         }
@@ -240,7 +319,10 @@ impl Ownership {
     }
 
     fn own_attempts(&self, record: &Record) -> Value {
-        let own = attempts(record).iter().zip(&self.attempts).filter(|(_, is_own)| **is_own);
+        let own = attempts(record)
+            .iter()
+            .zip(&self.attempts)
+            .filter(|(_, is_own)| **is_own);
         own.map(|(attempt, _)| attempt.clone()).collect()
     }
 
@@ -281,7 +363,10 @@ impl Ownership {
                 .any(|own| own["event"] == *event && is_id(&own["tenant_id"], &self.id))
         };
         let is_shown = |event: &&Value| {
-            let name = event.as_str().and_then(|event| event.split(':').next()).unwrap_or_default();
+            let name = event
+                .as_str()
+                .and_then(|event| event.split(':').next())
+                .unwrap_or_default();
             let is_among = |events: &[CdrEvent]| events.iter().any(|known| known.name() == name);
             is_among(EVENTS_OF_BOTH)
                 || is_own_copy(event)
@@ -290,20 +375,27 @@ impl Ownership {
                 || (self.attempts.first() == Some(&true) && is_among(EVENTS_OF_THE_TARGETS))
                 || (!self.is_recorded && is_among(&[CdrEvent::Recorded]))
         };
-        let events = record.get("events").and_then(Value::as_array).into_iter().flatten();
+        let events = record
+            .get("events")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
         events.filter(is_shown).cloned().collect()
     }
 
     fn termination(&self, record: &Record) -> Termination {
         let last = attempts(record).last();
-        let is_forwarded = attempts(record).iter().any(|attempt| attempt["forwarded"] == true);
+        let is_forwarded = attempts(record)
+            .iter()
+            .any(|attempt| attempt["forwarded"] == true);
         Termination {
             is_shared: self.is_shared,
             has_last_attempt: self.attempts.last() == Some(&true),
             last_status: last.and_then(|attempt| u16::try_from(attempt["status"].as_u64()?).ok()),
             is_answered: !text(record, "answered_at").is_empty(),
             is_by_system: text(record, "hangup_by") == "system",
-            is_only_payer: self.is_billed && (text(record, "direction") == "forward" || !is_forwarded),
+            is_only_payer: self.is_billed
+                && (text(record, "direction") == "forward" || !is_forwarded),
         }
     }
 }
@@ -322,23 +414,35 @@ impl Termination {
     /// That of a CDR that has just been made.
     pub(crate) fn of(cdr: &call::Cdr, tenant: &TenantId) -> Termination {
         let is_billed = cdr.tenant_id().as_ref() == Some(tenant);
-        let has_foreign_callee = cdr.callee.as_ref().is_some_and(|callee| callee.tenant != cdr.tenant);
+        let has_foreign_callee = cdr
+            .callee
+            .as_ref()
+            .is_some_and(|callee| callee.tenant != cdr.tenant);
         Termination {
             is_shared: cdr.owners.is_some() || has_foreign_callee,
             has_last_attempt: match &cdr.owners {
-                Some(owners) => owners.attempts.last().is_some_and(|owner| owner.as_ref() == Some(tenant)),
+                Some(owners) => owners
+                    .attempts
+                    .last()
+                    .is_some_and(|owner| owner.as_ref() == Some(tenant)),
                 None => !has_foreign_callee,
             },
             last_status: cdr.attempts.last().and_then(|attempt| attempt.status),
             is_answered: cdr.answered_at.is_some(),
             is_by_system: cdr.hangup_by == call::HangupBy::System,
-            is_only_payer: is_billed && cdr.attempts.iter().all(|attempt| attempt.forwarded_by.is_none()),
+            is_only_payer: is_billed
+                && cdr
+                    .attempts
+                    .iter()
+                    .all(|attempt| attempt.forwarded_by.is_none()),
         }
     }
 
     /// The reason as a tenant is shown it. `trunk` is its own in that call.
     pub(crate) fn shown_to(&self, view: &TenantView, reason: &str, trunk: &str) -> String {
-        let is_redirect = self.last_status.is_some_and(|status| (300..400).contains(&status));
+        let is_redirect = self
+            .last_status
+            .is_some_and(|status| (300..400).contains(&status));
         if self.is_shared && is_redirect && !self.has_last_attempt {
             // The reason has the Contact.
             return "redirect: it is not followed".to_owned();
@@ -350,7 +454,8 @@ impl Termination {
         } else {
             self.has_last_attempt
         };
-        view.reason(reason, self.is_shared && is_ours && !is_own, Some(trunk)).into_owned()
+        view.reason(reason, self.is_shared && is_ours && !is_own, Some(trunk))
+            .into_owned()
     }
 }
 
@@ -362,9 +467,15 @@ fn tenant_id(record: &Record) -> Option<TenantId> {
 /// The id of `callee_tenant`.
 fn callee_id(record: &Record) -> Option<TenantId> {
     let first = TenantId::parse(text(record, "callee_tenant"))?;
-    let called =
-        owners(record, "called").iter().filter_map(|called| TenantId::parse(called["tenant_id"].as_str()?));
-    Some(called.chain(tenant_id(record)).find(|id| id.name() == first.name()).unwrap_or(first))
+    let called = owners(record, "called")
+        .iter()
+        .filter_map(|called| TenantId::parse(called["tenant_id"].as_str()?));
+    Some(
+        called
+            .chain(tenant_id(record))
+            .find(|id| id.name() == first.name())
+            .unwrap_or(first),
+    )
 }
 
 fn is_id(value: &Value, id: &TenantId) -> bool {
@@ -372,15 +483,25 @@ fn is_id(value: &Value, id: &TenantId) -> bool {
 }
 
 fn is_withheld(record: &Record) -> bool {
-    cluster::is_withheld(text(record, "direction"), text(record, "from"), text(record, "presented_caller_id"))
+    cluster::is_withheld(
+        text(record, "direction"),
+        text(record, "from"),
+        text(record, "presented_caller_id"),
+    )
 }
 
 fn owners<'a>(record: &'a Record, key: &str) -> &'a [Value] {
-    record.get("owners").and_then(|owners| owners[key].as_array()).map_or(&[], Vec::as_slice)
+    record
+        .get("owners")
+        .and_then(|owners| owners[key].as_array())
+        .map_or(&[], Vec::as_slice)
 }
 
 fn attempts(record: &Record) -> &[Value] {
-    record.get("attempts").and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    record
+        .get("attempts")
+        .and_then(Value::as_array)
+        .map_or(&[], Vec::as_slice)
 }
 
 fn text<'a>(record: &'a Record, key: &str) -> &'a str {
@@ -398,7 +519,11 @@ fn set(record: &mut Record, keys: &[&str], value: &Value) {
 
 /// What stands in the place of a value that is not shown.
 fn empty(value: &Value) -> Value {
-    if value.is_array() { json!([]) } else { Value::Null }
+    if value.is_array() {
+        json!([])
+    } else {
+        Value::Null
+    }
 }
 
 // A tenant is shown only the fields and, of a call with another owner, the events that are listed here.
@@ -434,7 +559,15 @@ const OF_BOTH: &[&str] = &[
 ];
 
 /// Those that a called tenant is shown of a call that has gone on without it.
-const OF_A_MISSED_CALL: &[&str] = &["seq", "id", "to", "node_start", "node_end", "started_at", "attempts"];
+const OF_A_MISSED_CALL: &[&str] = &[
+    "seq",
+    "id",
+    "to",
+    "node_start",
+    "node_end",
+    "started_at",
+    "attempts",
+];
 /// The reason of such a call.
 pub(crate) const MISSED: &str = "not answered here";
 
@@ -473,7 +606,12 @@ const OF_THE_CALLER: &[&str] = &[
 /// A call that is forwarded to another customer is billed on that one's trunk.
 const OF_THE_TRUNK: &[&str] = &["trunk", "account", "tariff"];
 
-const OF_THE_TARGETS: &[&str] = &["redirect_server", "redirected_to", "redirect_verdict", "redirect_rule"];
+const OF_THE_TARGETS: &[&str] = &[
+    "redirect_server",
+    "redirected_to",
+    "redirect_verdict",
+    "redirect_rule",
+];
 
 const EVENTS_OF_BOTH: &[CdrEvent] = &[
     CdrEvent::Transferred,
@@ -521,7 +659,10 @@ mod tests {
     use super::*;
 
     fn shown(record: &Value, filter: &CdrFilter, is_client: bool) -> Value {
-        let client = filter.tenant.clone().map(|id| TenantView::new(id, cluster::State::default().owners()));
+        let client = filter
+            .tenant
+            .clone()
+            .map(|id| TenantView::new(id, cluster::State::default().owners()));
         let view = RecordView::new(filter, if is_client { client } else { None });
         serde_json::from_slice(&view.shown(format!("{record}\n").into_bytes())).expect("a record")
     }
@@ -540,7 +681,14 @@ mod tests {
     fn the_called_trunk_is_shown_nothing_of_the_caller_but_its_caller_id() {
         let record = of_release_4();
         let of_trunk = |trunk: &str| {
-            shown(&record, &CdrFilter { trunk: Some(trunk.to_owned()), ..CdrFilter::default() }, false)
+            shown(
+                &record,
+                &CdrFilter {
+                    trunk: Some(trunk.to_owned()),
+                    ..CdrFilter::default()
+                },
+                false,
+            )
         };
         let received = json!({
             "seq": 7, "call_id_a": "", "tenant": "barn", "trunk": "yard", "direction": "in",
@@ -555,16 +703,24 @@ mod tests {
     #[test]
     fn a_record_without_owners_hides_the_callee_and_unlisted_fields_from_the_caller() {
         let mut record = of_release_4();
-        record["attempts"] =
-            json!([{"target": "sip:192.0.2.9", "status": 302}, {"target": "sip:192.0.2.8", "status": 200}]);
+        record["attempts"] = json!([{"target": "sip:192.0.2.9", "status": 302}, {"target": "sip:192.0.2.8", "status": 200}]);
         record["redirected_to"] = "sip:192.0.2.8".into();
         record["events"] = json!(["transcoded", "queue-full"]);
-        let shown =
-            shown(&record, &CdrFilter { tenant: TenantId::parse("bakery"), ..CdrFilter::default() }, true);
+        let shown = shown(
+            &record,
+            &CdrFilter {
+                tenant: TenantId::parse("bakery"),
+                ..CdrFilter::default()
+            },
+            true,
+        );
         for private in ["192.0.2", "barn", "yard", "queue", "302"] {
             assert!(!shown.to_string().contains(private), "{private} in {shown}");
         }
-        assert_eq!([&shown["amount"], &shown["a_later_field"]], [&json!("0.012"), &Value::Null]);
+        assert_eq!(
+            [&shown["amount"], &shown["a_later_field"]],
+            [&json!("0.012"), &Value::Null]
+        );
         assert_eq!(
             [&shown["attempts"][0]["status"], &shown["events"]],
             [&json!(200), &json!(["transcoded"])]

@@ -17,7 +17,9 @@ impl Bench {
     pub(super) async fn shared() -> Bench {
         let bench = Bench::with(Some("secret"), 1_000, recorded(3)).await;
         bench.agreed().await;
-        let applied = bench.ask("POST", "/v1/apply", "application/toml", FILE).await;
+        let applied = bench
+            .ask("POST", "/v1/apply", "application/toml", FILE)
+            .await;
         assert_eq!(applied.status, 200, "{}", applied.body);
         bench
     }
@@ -33,7 +35,9 @@ impl Bench {
 
     pub(super) async fn token(&self, name: &str, role: &str, tenant: Option<&str>) -> String {
         let wanted = json!({"name": name, "role": role, "tenant": tenant}).to_string();
-        let made = self.ask("POST", "/v1/tokens", "application/json", &wanted).await;
+        let made = self
+            .ask("POST", "/v1/tokens", "application/json", &wanted)
+            .await;
         assert_eq!(made.status, 200, "{}", made.body);
         made.json()["secret"].as_str().expect("a secret").to_owned()
     }
@@ -47,7 +51,10 @@ impl Bench {
         more: &str,
         body: &str,
     ) -> Answer {
-        let head = format!("Host: {}\r\nAuthorization: Bearer {token}\r\n{more}", self.at);
+        let head = format!(
+            "Host: {}\r\nAuthorization: Bearer {token}\r\n{more}",
+            self.at
+        );
         let length = body.len();
         self.raw(&format!(
             "{method} {path} HTTP/1.1\r\n{head}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
@@ -57,13 +64,24 @@ impl Bench {
 }
 
 fn detail(answer: &Answer) -> String {
-    assert!(answer.head.contains("application/problem+json"), "{} {}", answer.head, answer.body);
-    answer.json()["detail"].as_str().expect("a detail").to_owned()
+    assert!(
+        answer.head.contains("application/problem+json"),
+        "{} {}",
+        answer.head,
+        answer.body
+    );
+    answer.json()["detail"]
+        .as_str()
+        .expect("a detail")
+        .to_owned()
 }
 
 fn names(answer: &Answer, key: &str) -> Vec<String> {
     let items = answer.json()["items"].as_array().expect("a list").clone();
-    items.iter().map(|item| item[key].as_str().expect("a name").to_owned()).collect()
+    items
+        .iter()
+        .map(|item| item[key].as_str().expect("a name").to_owned())
+        .collect()
 }
 
 const JSON: &str = "Content-Type: application/json\r\n";
@@ -97,9 +115,18 @@ async fn each_role_does_what_it_is_for_and_no_more() {
                 continue; // bytes, not text
             }
             let answer = bench.as_bearer(token, method, path, JSON, body).await;
-            assert_eq!(answer.status != 403, allowed, "{method} {path}: {}", answer.body);
+            assert_eq!(
+                answer.status != 403,
+                allowed,
+                "{method} {path}: {}",
+                answer.body
+            );
             if !allowed {
-                assert!(detail(&answer).contains("ask with another token"), "{}", answer.body);
+                assert!(
+                    detail(&answer).contains("ask with another token"),
+                    "{}",
+                    answer.body
+                );
             }
         }
     }
@@ -113,42 +140,93 @@ async fn a_token_that_is_wrong_withdrawn_or_over_is_told_so() {
     let ask = async |token: &str| bench.as_bearer(token, "GET", "/v1/trunks", "", "").await;
     assert_eq!(ask(&token).await.status, 200);
     let listed = bench.get("/v1/tokens").await;
-    assert!(listed.body.contains("\"short\"") && !listed.body.contains(&token[7..]), "{}", listed.body);
+    assert!(
+        listed.body.contains("\"short\"") && !listed.body.contains(&token[7..]),
+        "{}",
+        listed.body
+    );
 
-    assert_eq!(bench.ask("DELETE", "/v1/tokens/short", "text/plain", "").await.status, 200);
+    assert_eq!(
+        bench
+            .ask("DELETE", "/v1/tokens/short", "text/plain", "")
+            .await
+            .status,
+        200
+    );
     for wrong in [&token[..], "guess", &token[..54]] {
         let answer = ask(wrong).await;
         assert_eq!(answer.status, 401);
         assert!(detail(&answer).contains("no such token is known"));
     }
     let brief = json!({"name": "brief", "role": "read", "expires": "50ms"}).to_string();
-    let brief = bench.ask("POST", "/v1/tokens", "application/json", &brief).await.json();
+    let brief = bench
+        .ask("POST", "/v1/tokens", "application/json", &brief)
+        .await
+        .json();
     tokio::time::sleep(std::time::Duration::from_millis(60)).await;
     let over = ask(brief["secret"].as_str().expect("a secret")).await;
-    assert!(over.status == 401 && detail(&over).contains("the token brief ended at "), "{}", over.body);
+    assert!(
+        over.status == 401 && detail(&over).contains("the token brief ended at "),
+        "{}",
+        over.body
+    );
 
     let mistakes = [
-        (json!({"name": "x", "role": "root"}), 400, "read, operate, admin"),
-        (json!({"name": "brief", "role": "read"}), 409, "another name"),
-        (json!({"name": "x", "role": "read", "tenant": "nobody"}), 404, "no tenant is called nobody"),
-        (json!({"name": "x", "role": "read", "until": "1d"}), 400, "unknown field `until`"),
+        (
+            json!({"name": "x", "role": "root"}),
+            400,
+            "read, operate, admin",
+        ),
+        (
+            json!({"name": "brief", "role": "read"}),
+            409,
+            "another name",
+        ),
+        (
+            json!({"name": "x", "role": "read", "tenant": "nobody"}),
+            404,
+            "no tenant is called nobody",
+        ),
+        (
+            json!({"name": "x", "role": "read", "until": "1d"}),
+            400,
+            "unknown field `until`",
+        ),
     ];
     for (wanted, status, says) in mistakes {
-        let answer = bench.ask("POST", "/v1/tokens", "application/json", &wanted.to_string()).await;
-        assert!(answer.status == status && detail(&answer).contains(says), "{}", answer.body);
+        let answer = bench
+            .ask(
+                "POST",
+                "/v1/tokens",
+                "application/json",
+                &wanted.to_string(),
+            )
+            .await;
+        assert!(
+            answer.status == status && detail(&answer).contains(says),
+            "{}",
+            answer.body
+        );
     }
 }
 
 #[tokio::test]
 async fn a_tenants_token_shows_the_tenants_things_alone() {
     let bench = Bench::shared().await;
-    let (own, other) =
-        (bench.token("own", "admin", Some("house")).await, bench.token("other", "admin", Some("barn")).await);
+    let (own, other) = (
+        bench.token("own", "admin", Some("house")).await,
+        bench.token("other", "admin", Some("barn")).await,
+    );
     let get = async |token: &str, path: &str| bench.as_bearer(token, "GET", path, "", "").await;
     for (kind, key, mine, theirs) in [
         ("tenants", "name", vec!["house"], vec!["barn"]),
         ("trunks", "name", vec!["t"], vec!["b"]),
-        ("numbers", "e164", vec!["+31201234567"], vec!["+31207654321"]),
+        (
+            "numbers",
+            "e164",
+            vec!["+31201234567"],
+            vec!["+31207654321"],
+        ),
         ("gateways", "name", vec![], vec!["own"]),
         ("tariffs", "name", vec![], vec![]),
     ] {
@@ -170,14 +248,22 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
         ("/v1/tenants/", "house"),
     ] {
         // Another tenant's resource gets the same response as a missing one.
-        let (answer, nothing) =
-            (get(&other, &format!("{path}{hidden}")).await, get(&other, &format!("{path}nobody")).await);
+        let (answer, nothing) = (
+            get(&other, &format!("{path}{hidden}")).await,
+            get(&other, &format!("{path}nobody")).await,
+        );
         assert_eq!((answer.status, nothing.status), (404, 404), "{path}");
         assert!(!detail(&answer).contains("tenant house") && !detail(&answer).contains("token"));
     }
-    for path in
-        ["/metrics", "/v1/status", "/v1/nodes", "/v1/homes", "/v1/refused", "/v1/tokens", "/v1/backup"]
-    {
+    for path in [
+        "/metrics",
+        "/v1/status",
+        "/v1/nodes",
+        "/v1/homes",
+        "/v1/refused",
+        "/v1/tokens",
+        "/v1/backup",
+    ] {
         let answer = get(&own, path).await;
         assert!(
             answer.status == 403 && detail(&answer).contains("the whole cluster"),
@@ -186,7 +272,10 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
         );
     }
     let overview = get(&own, "/v1/overview").await.json();
-    assert_eq!((&overview["trunks"], &overview["gateways"]), (&json!(1), &json!(0)));
+    assert_eq!(
+        (&overview["trunks"], &overview["gateways"]),
+        (&json!(1), &json!(0))
+    );
     assert_eq!(overview["status"]["nodes"], json!([]));
 }
 
@@ -194,13 +283,19 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
 async fn a_tenant_changes_how_its_trunk_works_and_not_what_it_may_do() {
     let bench = Bench::shared().await;
     let own = bench.token("own", "admin", Some("house")).await;
-    let put =
-        async |path: &str, body: Value| bench.as_bearer(&own, "PUT", path, JSON, &body.to_string()).await;
+    let put = async |path: &str, body: Value| {
+        bench
+            .as_bearer(&own, "PUT", path, JSON, &body.to_string())
+            .await
+    };
     let mut trunk = bench.get("/v1/trunks/t").await.json();
     trunk["delivery"]["targets"] = json!(["sip:127.0.0.8"]);
     let done = put("/v1/trunks/t", trunk.clone()).await;
     assert_eq!(done.status, 200, "{}", done.body);
-    assert_eq!(bench.get("/v1/trunks/t").await.json()["delivery"]["targets"], json!(["sip:127.0.0.8"]));
+    assert_eq!(
+        bench.get("/v1/trunks/t").await.json()["delivery"]["targets"],
+        json!(["sip:127.0.0.8"])
+    );
 
     let with = |key: &str, value: Value| {
         let mut changed = trunk.clone();
@@ -213,26 +308,52 @@ async fn a_tenant_changes_how_its_trunk_works_and_not_what_it_may_do() {
             with("tenant", json!("barn")),
             "`tenant` is changed with a token that has no tenant",
         ),
-        ("/v1/trunks/t", with("limits", json!({"concurrent": 99})), "`limits.concurrent` is changed with"),
-        ("/v1/trunks/t", with("caller_ids", json!(["+31207654321"])), "`caller_ids` is changed with"),
+        (
+            "/v1/trunks/t",
+            with("limits", json!({"concurrent": 99})),
+            "`limits.concurrent` is changed with",
+        ),
+        (
+            "/v1/trunks/t",
+            with("caller_ids", json!(["+31207654321"])),
+            "`caller_ids` is changed with",
+        ),
         (
             "/v1/trunks/t",
             with("delivery", json!({"targets": ["trunk:b:1"]})),
             "the tenant house has no trunk b",
         ),
-        ("/v1/trunks/b", json!({"name": "b"}), "the tenant house has none of this name"),
-        ("/v1/trunks/new", json!({"name": "new"}), "the tenant house has none of this name"),
+        (
+            "/v1/trunks/b",
+            json!({"name": "b"}),
+            "the tenant house has none of this name",
+        ),
+        (
+            "/v1/trunks/new",
+            json!({"name": "new"}),
+            "the tenant house has none of this name",
+        ),
         (
             "/v1/numbers/%2B31207654321",
             json!({"e164": "+31207654321", "trunk": "t"}),
             "has none of this name",
         ),
-        ("/v1/tenants/house", json!({"name": "house", "credit": "1000"}), "`credit` is changed with"),
+        (
+            "/v1/tenants/house",
+            json!({"name": "house", "credit": "1000"}),
+            "`credit` is changed with",
+        ),
     ] {
         let answer = put(path, body).await;
-        assert!(answer.status == 403 && detail(&answer).contains(says), "{path}: {}", answer.body);
+        assert!(
+            answer.status == 403 && detail(&answer).contains(says),
+            "{path}: {}",
+            answer.body
+        );
     }
-    let delete = bench.as_bearer(&own, "DELETE", "/v1/trunks/t", "", "").await;
+    let delete = bench
+        .as_bearer(&own, "DELETE", "/v1/trunks/t", "", "")
+        .await;
     assert_eq!(delete.status, 403);
     assert_eq!(bench.get("/v1/trunks/b").await.json()["tenant"], "barn");
 }
@@ -243,11 +364,17 @@ async fn who_changed_what_can_be_read() {
     let own = bench.token("own", "admin", Some("house")).await;
     let mut trunk = bench.get("/v1/trunks/t").await.json();
     trunk["account"] = json!([{"username": "pbx", "password": "very-secret"}]);
-    let put = bench.as_bearer(&own, "PUT", "/v1/trunks/t", JSON, &trunk.to_string()).await;
+    let put = bench
+        .as_bearer(&own, "PUT", "/v1/trunks/t", JSON, &trunk.to_string())
+        .await;
     assert_eq!(put.status, 200, "{}", put.body);
-    let again = bench.as_bearer(&own, "PUT", "/v1/trunks/t", JSON, &trunk.to_string()).await;
+    let again = bench
+        .as_bearer(&own, "PUT", "/v1/trunks/t", JSON, &trunk.to_string())
+        .await;
     assert_eq!(again.json()["results"][0]["change"], "unchanged");
-    bench.as_bearer(&own, "DELETE", "/v1/trunks/t", "", "").await;
+    bench
+        .as_bearer(&own, "DELETE", "/v1/trunks/t", "", "")
+        .await;
 
     let audit = bench.get("/v1/audit").await;
     let rows = audit.json()["items"].clone();
@@ -262,46 +389,90 @@ async fn who_changed_what_can_be_read() {
         (&last["from"], &last["seq"], &last["tenant"]),
         (&json!("127.0.0.1"), &json!(9), &json!("house"))
     );
-    assert_eq!((&rows[0]["who"], &rows[7]["what"]), (&json!("http.token_file"), &json!("created")));
+    assert_eq!(
+        (&rows[0]["who"], &rows[7]["what"]),
+        (&json!("http.token_file"), &json!("created"))
+    );
     assert!(!audit.body.contains("very-secret"));
     let page = bench.get("/v1/audit?after=2&limit=3").await;
-    assert_eq!((names(&page, "name").len(), &page.json()["next"]), (3, &json!(5)));
+    assert_eq!(
+        (names(&page, "name").len(), &page.json()["next"]),
+        (3, &json!(5))
+    );
     // The tenant sees what was done to its own: itself, its trunk and number, its token, and its change.
     let seen = bench.as_bearer(&own, "GET", "/v1/audit", "", "").await;
-    assert_eq!(names(&seen, "name"), ["house", "t", "+31201234567", "own", "t"]);
-    assert_eq!(names(&seen, "who"), ["provider", "provider", "provider", "provider", "own"]);
+    assert_eq!(
+        names(&seen, "name"),
+        ["house", "t", "+31201234567", "own", "t"]
+    );
+    assert_eq!(
+        names(&seen, "who"),
+        ["provider", "provider", "provider", "provider", "own"]
+    );
     assert_eq!(
         [3, 4].map(|row| seen.json()["items"][row]["from"].clone()),
         [Value::Null, json!("127.0.0.1")]
     );
     let last_page = bench.get("/v1/audit?after=6&limit=3").await;
-    assert_eq!((names(&last_page, "name").len(), &last_page.json()["next"]), (3, &Value::Null));
+    assert_eq!(
+        (names(&last_page, "name").len(), &last_page.json()["next"]),
+        (3, &Value::Null)
+    );
 }
 
 #[tokio::test]
 async fn the_second_of_two_editors_hears_of_the_first() {
     let bench = Bench::shared().await;
     let read = bench.get("/v1/trunks/t").await;
-    let tag = read.head.lines().find_map(|line| line.strip_prefix("etag: ")).expect("a tag").to_owned();
+    let tag = read
+        .head
+        .lines()
+        .find_map(|line| line.strip_prefix("etag: "))
+        .expect("a tag")
+        .to_owned();
     let put = async |concurrent: u32, condition: &str| {
         let mut trunk = read.json();
         trunk["limits"]["concurrent"] = json!(concurrent);
         bench
-            .as_bearer("secret", "PUT", "/v1/trunks/t", &format!("{JSON}{condition}"), &trunk.to_string())
+            .as_bearer(
+                "secret",
+                "PUT",
+                "/v1/trunks/t",
+                &format!("{JSON}{condition}"),
+                &trunk.to_string(),
+            )
             .await
     };
     let seen = format!("If-Match: {tag}\r\n");
     let first = put(10, &seen).await;
     let second = put(20, &seen).await;
     assert_eq!((first.status, second.status), (200, 412), "{}", second.body);
-    assert!(detail(&second).contains("somebody has changed the trunk t since you read it: read it again"));
-    assert_eq!(bench.get("/v1/trunks/t").await.json()["limits"]["concurrent"], 10);
+    assert!(
+        detail(&second)
+            .contains("somebody has changed the trunk t since you read it: read it again")
+    );
+    assert_eq!(
+        bench.get("/v1/trunks/t").await.json()["limits"]["concurrent"],
+        10
+    );
     // A change with the ETag from the first response succeeds.
-    let tag = first.head.lines().find_map(|line| line.strip_prefix("etag: ")).expect("a tag").to_owned();
+    let tag = first
+        .head
+        .lines()
+        .find_map(|line| line.strip_prefix("etag: "))
+        .expect("a tag")
+        .to_owned();
     assert_eq!(put(30, &format!("If-Match: {tag}\r\n")).await.status, 200);
     assert_eq!(put(40, "If-None-Match: *\r\n").await.status, 412);
-    let delete =
-        bench.as_bearer("secret", "DELETE", "/v1/numbers/%2B31201234567", "If-Match: \"old\"\r\n", "").await;
+    let delete = bench
+        .as_bearer(
+            "secret",
+            "DELETE",
+            "/v1/numbers/%2B31201234567",
+            "If-Match: \"old\"\r\n",
+            "",
+        )
+        .await;
     assert_eq!(delete.status, 412);
 }
 
@@ -319,13 +490,28 @@ async fn every_error_is_a_problem_document_that_says_what_to_do() {
     ] {
         let answer = bench.ask(method, path, "text/plain", "").await;
         assert_eq!(answer.status, status, "{path}: {}", answer.body);
-        assert!(detail(&answer).contains("/openapi.json"), "{path}: {}", answer.body);
+        assert!(
+            detail(&answer).contains("/openapi.json"),
+            "{path}: {}",
+            answer.body
+        );
     }
     // A body of 33 MiB is refused by its length alone.
-    let head =
-        format!("Host: {}\r\nAuthorization: Bearer secret\r\nContent-Length: {}\r\n", bench.at, 33 << 20);
-    let large = bench.raw(&format!("POST /v1/apply HTTP/1.1\r\n{head}Connection: close\r\n\r\n")).await;
-    assert!(large.status == 413 && detail(&large).contains("at most 32 MiB"), "{}", large.body);
+    let head = format!(
+        "Host: {}\r\nAuthorization: Bearer secret\r\nContent-Length: {}\r\n",
+        bench.at,
+        33 << 20
+    );
+    let large = bench
+        .raw(&format!(
+            "POST /v1/apply HTTP/1.1\r\n{head}Connection: close\r\n\r\n"
+        ))
+        .await;
+    assert!(
+        large.status == 413 && detail(&large).contains("at most 32 MiB"),
+        "{}",
+        large.body
+    );
 }
 
 /// A local client needs no token, but once tokens exist, an invalid one is rejected.
@@ -333,7 +519,12 @@ async fn every_error_is_a_problem_document_that_says_what_to_do() {
 async fn where_no_token_is_needed_one_that_is_shown_counts() {
     let bench = Bench::start(None, 1_000).await;
     bench.agreed().await;
-    let ask = async |token: &str| bench.as_bearer(token, "GET", "/v1/tokens", "", "").await.status;
+    let ask = async |token: &str| {
+        bench
+            .as_bearer(token, "GET", "/v1/tokens", "", "")
+            .await
+            .status
+    };
     assert_eq!(ask("anything").await, 200, "as long as there are none");
     let token = bench.token("looks", "read", None).await;
     assert_eq!((ask(&token).await, ask("anything").await), (403, 401));
@@ -347,11 +538,17 @@ async fn a_tenant_cannot_deliver_calls_to_a_gateway_or_the_cluster() {
     let bench = Bench::shared().await;
     let token = bench.token("own", "admin", Some("house")).await;
     let cluster = format!("sip:+88212345678@{}", bench.sip);
-    for (target, status) in
-        [("sip:+88212345678@127.0.0.9:5070", 403), (&cluster, 403), ("sip:192.0.2.8", 200)]
-    {
-        let file = format!("[[number]]\ne164 = \"+31201234567\"\ntrunk = \"t\"\ndelivery = [\"{target}\"]\n");
-        let answer = bench.as_bearer(&token, "POST", "/v1/apply", TOML, &file).await;
+    for (target, status) in [
+        ("sip:+88212345678@127.0.0.9:5070", 403),
+        (&cluster, 403),
+        ("sip:192.0.2.8", 200),
+    ] {
+        let file = format!(
+            "[[number]]\ne164 = \"+31201234567\"\ntrunk = \"t\"\ndelivery = [\"{target}\"]\n"
+        );
+        let answer = bench
+            .as_bearer(&token, "POST", "/v1/apply", TOML, &file)
+            .await;
         assert_eq!(answer.status, status, "{target}: {}", answer.body);
     }
 }
@@ -360,18 +557,29 @@ async fn a_tenant_cannot_deliver_calls_to_a_gateway_or_the_cluster() {
 async fn apply_warns_of_what_only_the_cluster_shows() {
     let bench = Bench::shared().await;
     let warnings = async |file: &str| {
-        bench.ask("POST", "/v1/apply", "application/toml", file).await.json()["warnings"].to_string()
+        bench
+            .ask("POST", "/v1/apply", "application/toml", file)
+            .await
+            .json()["warnings"]
+            .to_string()
     };
-    let trunk = |name: &str| format!("[[trunk]]\nname = \"{name}\"\naccess.networks = [\"192.0.2.7/32\"]\n");
+    let trunk = |name: &str| {
+        format!("[[trunk]]\nname = \"{name}\"\naccess.networks = [\"192.0.2.7/32\"]\n")
+    };
     for (name, is_tied) in [("first", false), ("first", false), ("second", true)] {
         assert_eq!(
-            warnings(&trunk(name)).await.contains("192.0.2.7/32 is also trunk `first`"),
+            warnings(&trunk(name))
+                .await
+                .contains("192.0.2.7/32 is also trunk `first`"),
             is_tied,
             "{name}"
         );
     }
     let moved = warnings("[[number]]\ne164 = \"+31201234567\"\ntrunk = \"b\"\n").await;
-    assert!(moved.contains("number +31201234567 moves from tenant `house` to tenant `barn`"), "{moved}");
+    assert!(
+        moved.contains("number +31201234567 moves from tenant `house` to tenant `barn`"),
+        "{moved}"
+    );
 }
 
 #[tokio::test]
@@ -379,15 +587,34 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
     // Without records in its files, whose numbers would be taken.
     let bench = Bench::with(Some("secret"), 100_000, recorded(0)).await;
     bench.agreed().await;
-    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", FILE).await.status, 200);
-    let bind = async |at| tokio::net::UdpSocket::bind((at, 0)).await.expect("loopback");
+    assert_eq!(
+        bench
+            .ask("POST", "/v1/apply", "application/toml", FILE)
+            .await
+            .status,
+        200
+    );
+    let bind = async |at| {
+        tokio::net::UdpSocket::bind((at, 0))
+            .await
+            .expect("loopback")
+    };
     let (carrier, pbx) = (bind("127.0.0.4").await, bind("127.0.0.5").await);
-    let (from, to) = (carrier.local_addr().expect("bound"), pbx.local_addr().expect("bound"));
+    let (from, to) = (
+        carrier.local_addr().expect("bound"),
+        pbx.local_addr().expect("bound"),
+    );
     let file = format!(
         "[[gateway]]\nname = \"wholesale\"\ntargets = [\"sip:{from}\"]\nprobe.interval = \"0s\"\n\
          [[trunk]]\nname = \"t\"\ntenant = \"house\"\ndelivery.targets = [\"sip:{to}\"]\nprobe.interval = \"0s\"\n"
     );
-    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", &file).await.status, 200);
+    assert_eq!(
+        bench
+            .ask("POST", "/v1/apply", "application/toml", &file)
+            .await
+            .status,
+        200
+    );
     let token = bench.token("own", "read", Some("house")).await;
     let invite = format!(
         "INVITE sip:+31201234567@{0} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKw\r\nMax-Forwards: 70\r\n\
@@ -395,21 +622,42 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
          P-Asserted-Identity: <sip:+31687654321@{from}>\r\nPrivacy: id\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n",
         bench.sip
     );
-    carrier.send_to(invite.as_bytes(), bench.sip).await.expect("sent");
-    let asked = super::receive(&pbx, |text| text.starts_with("INVITE")).await.expect("the PBX is called");
+    carrier
+        .send_to(invite.as_bytes(), bench.sip)
+        .await
+        .expect("sent");
+    let asked = super::receive(&pbx, |text| text.starts_with("INVITE"))
+        .await
+        .expect("the PBX is called");
     let own = async |path: &str| bench.as_bearer(&token, "GET", path, "", "").await.body;
     let check = async |path: &str| {
         let (all, own) = (bench.get(path).await.body, own(path).await);
-        assert!(all.contains("687654321") && all.contains("wholesale"), "{path}: {all}");
+        assert!(
+            all.contains("687654321") && all.contains("wholesale"),
+            "{path}: {all}"
+        );
         assert!(own.contains("+31201234567"), "{path}: {own}");
-        assert!(["687654321", "wholesale", "127.0.0.4"].iter().all(|it| !own.contains(it)), "{path}: {own}");
+        assert!(
+            ["687654321", "wholesale", "127.0.0.4"]
+                .iter()
+                .all(|it| !own.contains(it)),
+            "{path}: {own}"
+        );
     };
     check("/v1/calls").await;
-    let id = bench.get("/v1/calls").await.json()["items"][0]["id"].as_str().expect("an id").to_owned();
-    let fields = asked
-        .split_inclusive("\r\n")
-        .filter(|it| ["Via", "From", "To", "Call-ID", "CSeq"].iter().any(|name| it.starts_with(name)));
-    let busy = format!("SIP/2.0 486 Busy\r\n{}Content-Length: 0\r\n\r\n", fields.collect::<String>());
+    let id = bench.get("/v1/calls").await.json()["items"][0]["id"]
+        .as_str()
+        .expect("an id")
+        .to_owned();
+    let fields = asked.split_inclusive("\r\n").filter(|it| {
+        ["Via", "From", "To", "Call-ID", "CSeq"]
+            .iter()
+            .any(|name| it.starts_with(name))
+    });
+    let busy = format!(
+        "SIP/2.0 486 Busy\r\n{}Content-Length: 0\r\n\r\n",
+        fields.collect::<String>()
+    );
     pbx.send_to(busy.as_bytes(), bench.sip).await.expect("sent");
     for _ in 0..500 {
         if bench.get(&format!("/v1/cdrs/{id}")).await.status == 200 {
@@ -417,7 +665,11 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         }
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
-    for path in [format!("/v1/cdrs/{id}"), format!("/v1/cdrs?id={id}"), format!("/v1/trace/{id}")] {
+    for path in [
+        format!("/v1/cdrs/{id}"),
+        format!("/v1/cdrs?id={id}"),
+        format!("/v1/trace/{id}"),
+    ] {
         check(&path).await;
     }
     // Nor can it try numbers until one is found.
@@ -432,15 +684,26 @@ async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
     let schedule = |name: &str, more: &str| {
         format!("[[schedule]]\nname = '{name}'\ntime_zone = 'Europe/Amsterdam'\n{more}")
     };
-    let carrier = "[[gateway]]\nname = 'carrier'\ntargets = ['sip:127.0.0.8']\nprobe.interval = '0s'\n";
+    let carrier =
+        "[[gateway]]\nname = 'carrier'\ntargets = ['sip:127.0.0.8']\nprobe.interval = '0s'\n";
     let file = schedule("office", "tenant = 'house'\n") + &schedule("peak", "") + carrier;
-    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", &file).await.status, 200);
+    assert_eq!(
+        bench
+            .ask("POST", "/v1/apply", "application/toml", &file)
+            .await
+            .status,
+        200
+    );
     let token = bench.token("house", "admin", Some("house")).await;
-    let number =
-        |target: &str| format!("[[number]]\ne164 = '+31201234567'\ntrunk = 't'\ndelivery = ['{target}']\n");
+    let number = |target: &str| {
+        format!("[[number]]\ne164 = '+31201234567'\ntrunk = 't'\ndelivery = ['{target}']\n")
+    };
     for (file, status) in [
         (
-            schedule("office", "tenant = 'house'\nhours = ['mon-fri 09:00-17:00']\nholidays = ['25 dec']\n"),
+            schedule(
+                "office",
+                "tenant = 'house'\nhours = ['mon-fri 09:00-17:00']\nholidays = ['25 dec']\n",
+            ),
             200,
         ),
         (schedule("peak", "hours = ['sun']\n"), 403),
@@ -448,17 +711,34 @@ async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
         (number("sip:+88212345678@127.0.0.8 during office"), 403),
         (number("sip:127.0.0.2 during office"), 200),
     ] {
-        let answer = bench.as_bearer(&token, "POST", "/v1/apply", "", &file).await;
+        let answer = bench
+            .as_bearer(&token, "POST", "/v1/apply", "", &file)
+            .await;
         assert_eq!(answer.status, status, "{file}{}", answer.body);
     }
-    let open = bench.get("/v1/way/b/%2B31201234567?at=2026-12-24T08:00:00Z").await.json();
+    let open = bench
+        .get("/v1/way/b/%2B31201234567?at=2026-12-24T08:00:00Z")
+        .await
+        .json();
     assert_eq!(open["targets"][0]["uri"], "sip:+31201234567@127.0.0.2");
-    let closed = bench.get("/v1/way/b/%2B31201234567?at=2026-12-25T08:00:00Z").await.json();
+    let closed = bench
+        .get("/v1/way/b/%2B31201234567?at=2026-12-25T08:00:00Z")
+        .await
+        .json();
     let state = json!({
         "name": "office", "is_open": false, "holiday": "25 dec", "local_time": "fri 2026-12-25 09:00",
         "time_zone": "Europe/Amsterdam",
     });
-    assert_eq!((&closed["refused"]["status"], &closed["schedules"]), (&json!(480), &json!([state])));
+    assert_eq!(
+        (&closed["refused"]["status"], &closed["schedules"]),
+        (&json!(480), &json!([state]))
+    );
     // Nor does it learn which carrier took its calls.
-    assert_eq!(bench.as_bearer(&token, "GET", "/v1/cdrs?gateway=carrier", "", "").await.status, 403);
+    assert_eq!(
+        bench
+            .as_bearer(&token, "GET", "/v1/cdrs?gateway=carrier", "", "")
+            .await
+            .status,
+        403
+    );
 }

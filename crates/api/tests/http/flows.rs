@@ -21,7 +21,9 @@ const FILE: &str = "
 /// The node with these flows, and a token of the tenant `house`.
 pub(super) async fn bench() -> (Bench, String) {
     let bench = Bench::shared().await;
-    let applied = bench.ask("POST", "/v1/apply", "application/toml", FILE).await;
+    let applied = bench
+        .ask("POST", "/v1/apply", "application/toml", FILE)
+        .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
     let token = bench.token("own", "admin", Some("house")).await;
     (bench, token)
@@ -29,11 +31,22 @@ pub(super) async fn bench() -> (Bench, String) {
 
 /// Reads a resource, changes some of its keys, and stores it.
 pub(super) async fn edit(bench: &Bench, token: &str, path: &str, changes: Value) -> Answer {
-    let mut resource = bench.as_bearer(token, "GET", &format!("{path}?brief=true"), "", "").await.json();
+    let mut resource = bench
+        .as_bearer(token, "GET", &format!("{path}?brief=true"), "", "")
+        .await
+        .json();
     for (key, value) in changes.as_object().expect("a table") {
         resource[key] = value.clone();
     }
-    bench.as_bearer(token, "PUT", path, "Content-Type: application/json\r\n", &resource.to_string()).await
+    bench
+        .as_bearer(
+            token,
+            "PUT",
+            path,
+            "Content-Type: application/json\r\n",
+            &resource.to_string(),
+        )
+        .await
 }
 
 #[tokio::test]
@@ -44,31 +57,75 @@ async fn every_mistake_of_a_new_flow_is_an_error_and_a_missing_prompt_a_warning(
         {"gather": {"timeout": "5", "1": "numbr:112", "2": "flow:gone"}},
         {"connect": "account:1 during ofice"},
     ]);
-    let refused = edit(&bench, "secret", "/v1/flows/shared", json!({"steps": steps})).await;
+    let refused = edit(
+        &bench,
+        "secret",
+        "/v1/flows/shared",
+        json!({"steps": steps}),
+    )
+    .await;
     assert_eq!(refused.status, 422, "{}", refused.body);
-    let fields = refused.json()["fields"].as_array().cloned().unwrap_or_default();
-    let mut paths: Vec<_> = fields.iter().filter_map(|field| field["path"].as_str()).collect();
+    let fields = refused.json()["fields"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    let mut paths: Vec<_> = fields
+        .iter()
+        .filter_map(|field| field["path"].as_str())
+        .collect();
     paths.sort_unstable();
     assert_eq!(
         paths,
-        ["steps[1].gather.1", "steps[1].gather.2", "steps[1].gather.timeout", "steps[2].connect"]
+        [
+            "steps[1].gather.1",
+            "steps[1].gather.2",
+            "steps[1].gather.timeout",
+            "steps[2].connect"
+        ]
     );
-    for expected in ["no time span", "`numbr:112` is no target", "no flow `gone`", "no schedule `ofice`"] {
-        assert!(refused.body.contains(expected), "{expected}: {}", refused.body);
+    for expected in [
+        "no time span",
+        "`numbr:112` is no target",
+        "no flow `gone`",
+        "no schedule `ofice`",
+    ] {
+        assert!(
+            refused.body.contains(expected),
+            "{expected}: {}",
+            refused.body
+        );
     }
-    assert_eq!(bench.get("/v1/flows/shared").await.json()["steps"], json!([{"hangup": {}}]));
+    assert_eq!(
+        bench.get("/v1/flows/shared").await.json()["steps"],
+        json!([{"hangup": {}}])
+    );
 
-    let stored = edit(&bench, "secret", "/v1/flows/shared", json!({"steps": [{"play": "gone.wav"}]})).await;
-    let warning =
-        "flow shared: steps[0].play: there is no prompt `gone.wav`: upload it, or callers will not hear it";
-    assert_eq!((stored.status, &stored.json()["warnings"]), (200, &json!([warning])));
+    let stored = edit(
+        &bench,
+        "secret",
+        "/v1/flows/shared",
+        json!({"steps": [{"play": "gone.wav"}]}),
+    )
+    .await;
+    let warning = "flow shared: steps[0].play: there is no prompt `gone.wav`: upload it, or callers will not hear it";
+    assert_eq!(
+        (stored.status, &stored.json()["warnings"]),
+        (200, &json!([warning]))
+    );
 }
 
 #[tokio::test]
 async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
     let (bench, token) = bench().await;
-    let listed = bench.as_bearer(&token, "GET", "/v1/flows", "", "").await.json();
-    assert_eq!(listed["items"].as_array().map(Vec::len), Some(1), "{listed}");
+    let listed = bench
+        .as_bearer(&token, "GET", "/v1/flows", "", "")
+        .await
+        .json();
+    assert_eq!(
+        listed["items"].as_array().map(Vec::len),
+        Some(1),
+        "{listed}"
+    );
     for (target, status) in [
         ("stream:ws://10.0.0.1/providers outside office", 200),
         ("stream:ws://10.0.0.1/its-own", 403),
@@ -83,47 +140,111 @@ async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
         ("number:0612345678 during office", 200),
         ("stream:wss://bot.example/", 200),
     ] {
-        let answer = edit(&bench, &token, "/v1/flows/menu", json!({"steps": [{"connect": target}]})).await;
+        let answer = edit(
+            &bench,
+            &token,
+            "/v1/flows/menu",
+            json!({"steps": [{"connect": target}]}),
+        )
+        .await;
         assert_eq!(answer.status, status, "{target}: {}", answer.body);
         assert!(!answer.body.contains("barn"), "{}", answer.body);
     }
     let long = vec![json!({"answer": {}}); 3_000];
-    for changes in [json!({"tenant": null}), json!({"fallout_via": "gateway:own"}), json!({"steps": long})] {
-        assert_eq!(edit(&bench, &token, "/v1/flows/menu", changes).await.status, 403);
+    for changes in [
+        json!({"tenant": null}),
+        json!({"fallout_via": "gateway:own"}),
+        json!({"steps": long}),
+    ] {
+        assert_eq!(
+            edit(&bench, &token, "/v1/flows/menu", changes).await.status,
+            403
+        );
     }
     for name in ["theirs", "shared", "new"] {
         let path = format!("/v1/flows/{name}");
-        let flow = format!("[[flow]]\nname = '{name}'\ntenant = 'house'\nsteps = [{{ hangup = 486 }}]");
-        assert_eq!(bench.as_bearer(&token, "GET", &path, "", "").await.status, 404);
-        assert_eq!(bench.as_bearer(&token, "PUT", &path, "", &flow).await.status, 403);
+        let flow =
+            format!("[[flow]]\nname = '{name}'\ntenant = 'house'\nsteps = [{{ hangup = 486 }}]");
+        assert_eq!(
+            bench.as_bearer(&token, "GET", &path, "", "").await.status,
+            404
+        );
+        assert_eq!(
+            bench
+                .as_bearer(&token, "PUT", &path, "", &flow)
+                .await
+                .status,
+            403
+        );
     }
 }
 
 #[tokio::test]
 async fn nobody_else_is_given_a_tenants_flow() {
     let (bench, _) = bench().await;
-    assert_eq!(edit(&bench, "secret", NUMBER, json!({"delivery": ["flow:shared"]})).await.status, 200);
+    assert_eq!(
+        edit(
+            &bench,
+            "secret",
+            NUMBER,
+            json!({"delivery": ["flow:shared"]})
+        )
+        .await
+        .status,
+        200
+    );
     for (path, changes, expected) in [
-        (NUMBER, json!({"delivery": ["flow:theirs"]}), "delivery[0]: flow `theirs` belongs to tenant `barn`"),
-        ("/v1/flows/shared", json!({"tenant": "barn"}), "number `+31201234567` uses this flow"),
+        (
+            NUMBER,
+            json!({"delivery": ["flow:theirs"]}),
+            "delivery[0]: flow `theirs` belongs to tenant `barn`",
+        ),
+        (
+            "/v1/flows/shared",
+            json!({"tenant": "barn"}),
+            "number `+31201234567` uses this flow",
+        ),
         (
             "/v1/flows/menu",
             json!({"steps": [{"connect": "flow:theirs"}]}),
             "steps[0].connect: flow `theirs` belongs",
         ),
-        ("/v1/flows/menu", json!({"fallout_via": "gateway:own"}), "gateway `own` does not belong"),
+        (
+            "/v1/flows/menu",
+            json!({"fallout_via": "gateway:own"}),
+            "gateway `own` does not belong",
+        ),
     ] {
         let answer = edit(&bench, "secret", path, changes).await;
-        assert!(answer.status == 422 && answer.body.contains(expected), "{expected}: {}", answer.body);
+        assert!(
+            answer.status == 422 && answer.body.contains(expected),
+            "{expected}: {}",
+            answer.body
+        );
     }
-    assert_eq!(edit(&bench, "secret", "/v1/flows/shared", json!({"tenant": "house"})).await.status, 200);
+    assert_eq!(
+        edit(
+            &bench,
+            "secret",
+            "/v1/flows/shared",
+            json!({"tenant": "house"})
+        )
+        .await
+        .status,
+        200
+    );
 }
 
 #[tokio::test]
 async fn what_a_step_names_is_not_deleted() {
     let (bench, _) = bench().await;
     let steps = json!({"steps": [{"connect": ["flow:other during office", "flow:shared"]}]});
-    assert_eq!(edit(&bench, "secret", "/v1/flows/shared", steps).await.status, 200);
+    assert_eq!(
+        edit(&bench, "secret", "/v1/flows/shared", steps)
+            .await
+            .status,
+        200
+    );
     for (path, status) in [
         ("schedules/office", 409),
         ("flows/other", 409),
@@ -132,7 +253,10 @@ async fn what_a_step_names_is_not_deleted() {
         ("schedules/office", 200),
     ] {
         assert_eq!(
-            bench.ask("DELETE", &format!("/v1/{path}"), "text/plain", "").await.status,
+            bench
+                .ask("DELETE", &format!("/v1/{path}"), "text/plain", "")
+                .await
+                .status,
             status,
             "{path}"
         );
@@ -142,7 +266,17 @@ async fn what_a_step_names_is_not_deleted() {
 #[tokio::test]
 async fn a_tenant_goes_back_to_the_flow_that_the_provider_gave_it() {
     let (bench, token) = bench().await;
-    assert_eq!(edit(&bench, "secret", NUMBER, json!({"delivery": ["flow:shared"]})).await.status, 200);
+    assert_eq!(
+        edit(
+            &bench,
+            "secret",
+            NUMBER,
+            json!({"delivery": ["flow:shared"]})
+        )
+        .await
+        .status,
+        200
+    );
     for (token, target, status) in [
         (token.as_str(), "number:+31612340099", 200),
         (&token, "number:+31612340098", 200),
@@ -162,41 +296,98 @@ async fn a_tenant_goes_back_to_the_flow_that_the_provider_gave_it() {
 #[tokio::test]
 async fn a_forward_outlasts_the_providers_file_until_it_is_switched_off() {
     let (bench, token) = bench().await;
-    assert_eq!(edit(&bench, &token, NUMBER, json!({"forward": ["sip:10.0.0.1"]})).await.status, 403);
-    assert_eq!(edit(&bench, &token, NUMBER, json!({"forward": ["number:+31612340099"]})).await.status, 200);
+    assert_eq!(
+        edit(&bench, &token, NUMBER, json!({"forward": ["sip:10.0.0.1"]}))
+            .await
+            .status,
+        403
+    );
+    assert_eq!(
+        edit(
+            &bench,
+            &token,
+            NUMBER,
+            json!({"forward": ["number:+31612340099"]})
+        )
+        .await
+        .status,
+        200
+    );
     let file = "[[number]]\ne164 = '+31201234567'\ntrunk = 't'";
-    let applied = bench.ask("POST", "/v1/apply", "application/toml", file).await;
+    let applied = bench
+        .ask("POST", "/v1/apply", "application/toml", file)
+        .await;
     assert_eq!(applied.json()["results"][0]["change"], "unchanged");
-    assert!(applied.body.contains("`forward` is omitted"), "{}", applied.body);
-    assert_eq!(edit(&bench, &token, NUMBER, json!({"forward": []})).await.status, 200);
+    assert!(
+        applied.body.contains("`forward` is omitted"),
+        "{}",
+        applied.body
+    );
+    assert_eq!(
+        edit(&bench, &token, NUMBER, json!({"forward": []}))
+            .await
+            .status,
+        200
+    );
     assert_eq!(bench.get(NUMBER).await.json()["forward"], json!([]));
 }
 
 #[tokio::test]
 async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
     let (bench, token) = bench().await;
-    let file = "[[flow]]\nname = 'menu'\ntenant = 'house'\nsteps = [{ gather = { 2 = 'numbr:112' } }]";
-    let source = config::Source { path: String::new(), text: file.to_owned() };
-    let set = config::read_resources(&[source], config::Notation::Toml, &config::Passwords::Refuse).unwrap();
+    let file =
+        "[[flow]]\nname = 'menu'\ntenant = 'house'\nsteps = [{ gather = { 2 = 'numbr:112' } }]";
+    let source = config::Source {
+        path: String::new(),
+        text: file.to_owned(),
+    };
+    let set = config::read_resources(
+        &[source],
+        config::Notation::Toml,
+        &config::Passwords::Refuse,
+    )
+    .unwrap();
     // As an earlier release has stored it.
     drop(bench.node.cluster().put(set.resources).await);
 
     let barn = bench.token("barn", "admin", Some("barn")).await;
     let alerts = async |token: &str| {
-        let overview = bench.as_bearer(token, "GET", "/v1/overview", "", "").await.json();
+        let overview = bench
+            .as_bearer(token, "GET", "/v1/overview", "", "")
+            .await
+            .json();
         let all = overview["alerts"].as_array().cloned().unwrap_or_default();
-        all.into_iter().filter(|alert| alert["kind"] == "flow").collect::<Vec<_>>()
+        all.into_iter()
+            .filter(|alert| alert["kind"] == "flow")
+            .collect::<Vec<_>>()
     };
     let what = "steps[0].gather.2: `numbr:112` is no target; correct that step";
     let expected = [json!({"level": "bad", "kind": "flow", "name": "menu", "what": what})];
     assert_eq!(alerts("secret").await, expected);
     assert_eq!(alerts(&token).await, expected);
     assert!(alerts(&barn).await.is_empty());
-    assert!(bench.get("/metrics").await.body.contains("banyan_flow_broken{flow=\"menu\"} 1\n"));
+    assert!(
+        bench
+            .get("/metrics")
+            .await
+            .body
+            .contains("banyan_flow_broken{flow=\"menu\"} 1\n")
+    );
 
-    let again = bench.ask("POST", "/v1/apply", "application/toml", file).await;
-    assert!(again.status == 200 && again.body.contains("warning: `numbr:112`"), "{}", again.body);
+    let again = bench
+        .ask("POST", "/v1/apply", "application/toml", file)
+        .await;
+    assert!(
+        again.status == 200 && again.body.contains("warning: `numbr:112`"),
+        "{}",
+        again.body
+    );
     let corrected = json!({"steps": [{"gather": {"2": "number:112"}}]});
-    assert_eq!(edit(&bench, &token, "/v1/flows/menu", corrected).await.status, 200);
+    assert_eq!(
+        edit(&bench, &token, "/v1/flows/menu", corrected)
+            .await
+            .status,
+        200
+    );
     assert!(alerts("secret").await.is_empty());
 }

@@ -8,8 +8,7 @@ use super::flows::{NUMBER, bench, edit};
 /// The provider and the tenant `house` have both set up the number.
 async fn with_number() -> (Bench, String) {
     let (bench, token) = bench().await;
-    let providers =
-        json!({"cnam": "HOUSE", "display_name": "Reception", "delivery": ["sip:127.0.0.20", "flow:shared"]});
+    let providers = json!({"cnam": "HOUSE", "display_name": "Reception", "delivery": ["sip:127.0.0.20", "flow:shared"]});
     assert_eq!(edit(&bench, "secret", NUMBER, providers).await.status, 200);
     let delivery = [
         "sip:127.0.0.20",
@@ -35,30 +34,62 @@ async fn a_number_loses_its_former_tenants_settings_however_it_moves() {
             "put" => edit(&bench, "secret", NUMBER, json!({"trunk": "b"})).await,
             "apply" => {
                 let export = bench.get(&format!("{NUMBER}?format=toml")).await.json();
-                let file = export["toml"].as_str().unwrap().replace("trunk = \"t\"", "trunk = \"b\"");
-                bench.ask("POST", "/v1/apply", "application/toml", &file).await
+                let file = export["toml"]
+                    .as_str()
+                    .unwrap()
+                    .replace("trunk = \"t\"", "trunk = \"b\"");
+                bench
+                    .ask("POST", "/v1/apply", "application/toml", &file)
+                    .await
             }
-            _ => bench.ask("POST", "/v1/import/numbers", "text/csv", "e164,trunk\n+31201234567,b\n").await,
+            _ => {
+                bench
+                    .ask(
+                        "POST",
+                        "/v1/import/numbers",
+                        "text/csv",
+                        "e164,trunk\n+31201234567,b\n",
+                    )
+                    .await
+            }
         };
-        assert!(moved.body.contains("`forward` number:+31612340099"), "{way}: {}", moved.body);
+        assert!(
+            moved.body.contains("`forward` number:+31612340099"),
+            "{way}: {}",
+            moved.body
+        );
         let expected = json!({"e164": "+31201234567", "trunk": "b", "delivery": ["account:1"]});
         assert_eq!(brief(&bench, NUMBER).await, expected, "{way}");
         let barn = bench.token("barn", "admin", Some("barn")).await;
-        assert_eq!(edit(&bench, &barn, NUMBER, json!({"delivery": ["flow:shared"]})).await.status, 403);
+        assert_eq!(
+            edit(&bench, &barn, NUMBER, json!({"delivery": ["flow:shared"]}))
+                .await
+                .status,
+            403
+        );
     }
 }
 
 #[tokio::test]
 async fn a_move_keeps_its_new_values_and_one_within_a_tenant_keeps_all() {
     let (bench, _) = with_number().await;
-    bench.ask("POST", "/v1/apply", "application/toml", "[[trunk]]\nname = 't2'\ntenant = 'house'").await;
+    bench
+        .ask(
+            "POST",
+            "/v1/apply",
+            "application/toml",
+            "[[trunk]]\nname = 't2'\ntenant = 'house'",
+        )
+        .await;
     let mut expected = brief(&bench, NUMBER).await;
     expected["trunk"] = "t2".into();
     edit(&bench, "secret", NUMBER, json!({"trunk": "t2"})).await;
     assert_eq!(brief(&bench, NUMBER).await, expected);
 
     let new = json!({"e164": "+31201234567", "trunk": "b", "cnam": "BARN", "delivery": ["number:+31600000001", "flow:theirs"]});
-    bench.ask("PUT", NUMBER, "application/json", &new.to_string()).await;
+    bench
+        .ask("PUT", NUMBER, "application/json", &new.to_string())
+        .await;
     assert_eq!(brief(&bench, NUMBER).await, new);
 }
 
@@ -66,9 +97,13 @@ async fn a_move_keeps_its_new_values_and_one_within_a_tenant_keeps_all() {
 async fn a_trunk_and_its_numbers_keep_only_the_providers_connection() {
     let (bench, token) = with_number().await;
     let trunk = "/v1/trunks/t";
-    let providers =
-        json!({"delivery": {"targets": ["sip:127.0.0.20"]}, "recording": {"siprec": ["sip:127.0.0.5"]}});
-    assert_eq!(edit(&bench, "secret", trunk, providers.clone()).await.status, 200);
+    let providers = json!({"delivery": {"targets": ["sip:127.0.0.20"]}, "recording": {"siprec": ["sip:127.0.0.5"]}});
+    assert_eq!(
+        edit(&bench, "secret", trunk, providers.clone())
+            .await
+            .status,
+        200
+    );
     let own = json!({
         "account": [{"username": "house-1", "password": "known only to the house"}],
         "delivery": {
@@ -81,11 +116,19 @@ async fn a_trunk_and_its_numbers_keep_only_the_providers_connection() {
     assert_eq!(changed.status, 200, "{}", changed.body);
 
     let moved = edit(&bench, "secret", trunk, json!({"tenant": "barn"})).await;
-    for expected in ["the account `house-1`", "keeps `delivery.targets` sip:127.0.0.20"] {
-        assert!(moved.body.contains(expected) && !moved.body.contains("canary"), "{}", moved.body);
+    for expected in [
+        "the account `house-1`",
+        "keeps `delivery.targets` sip:127.0.0.20",
+    ] {
+        assert!(
+            moved.body.contains(expected) && !moved.body.contains("canary"),
+            "{}",
+            moved.body
+        );
     }
     let expected = json!({"name": "t", "tenant": "barn", "delivery": providers["delivery"], "recording": providers["recording"]});
     assert_eq!(brief(&bench, trunk).await, expected);
-    let expected = json!({"e164": "+31201234567", "trunk": "t", "delivery": ["sip:127.0.0.20", "account:1"]});
+    let expected =
+        json!({"e164": "+31201234567", "trunk": "t", "delivery": ["sip:127.0.0.20", "account:1"]});
     assert_eq!(brief(&bench, NUMBER).await, expected);
 }

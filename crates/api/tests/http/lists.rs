@@ -11,12 +11,27 @@ use super::Bench;
 #[tokio::test]
 async fn long_lists_come_in_pages_each_thing_once() {
     let bench = Bench::start(None, 0).await;
-    let tenants: String = (1..=7).map(|n| format!("[[tenant]]\nname = \"t{n}\"\n")).collect();
-    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", &tenants).await.status, 200);
+    let tenants: String = (1..=7)
+        .map(|n| format!("[[tenant]]\nname = \"t{n}\"\n"))
+        .collect();
+    assert_eq!(
+        bench
+            .ask("POST", "/v1/apply", "application/toml", &tenants)
+            .await
+            .status,
+        200
+    );
     let (mut seen, mut after, mut pages) = (Vec::new(), String::new(), 0);
     loop {
-        let page = bench.get(&format!("/v1/tenants?limit=3&after={after}")).await.json();
-        let names = page["items"].as_array().expect("a list").iter().map(|it| it["name"].clone());
+        let page = bench
+            .get(&format!("/v1/tenants?limit=3&after={after}"))
+            .await
+            .json();
+        let names = page["items"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|it| it["name"].clone());
         seen.extend(names);
         pages += 1;
         match page["next"].as_str() {
@@ -24,15 +39,26 @@ async fn long_lists_come_in_pages_each_thing_once() {
             None => break,
         }
     }
-    assert_eq!((json!(seen), pages), (json!(["t1", "t2", "t3", "t4", "t5", "t6", "t7"]), 3));
-    assert_eq!(bench.get("/v1/tenants").await.json()["items"].as_array().map(Vec::len), Some(7));
+    assert_eq!(
+        (json!(seen), pages),
+        (json!(["t1", "t2", "t3", "t4", "t5", "t6", "t7"]), 3)
+    );
+    assert_eq!(
+        bench.get("/v1/tenants").await.json()["items"]
+            .as_array()
+            .map(Vec::len),
+        Some(7)
+    );
     assert_eq!(
         bench.get("/v1/calls?after=0&limit=5").await.json(),
         json!({"items": [], "next": null, "count": 0})
     );
     assert_eq!(bench.get("/v1/calls?after=x").await.status, 400);
     assert_eq!(
-        bench.get("/v1/registrations?after=in:t:1&limit=1").await.json(),
+        bench
+            .get("/v1/registrations?after=in:t:1&limit=1")
+            .await
+            .json(),
         json!({"items": [], "next": null})
     );
 }
@@ -54,7 +80,10 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
     let bench = Bench::start(None, 1_000).await;
     bench.agreed().await;
     // A port on which nothing listens any more.
-    let nobody = std::net::TcpListener::bind("127.0.0.9:0").expect("loopback").local_addr().expect("bound");
+    let nobody = std::net::TcpListener::bind("127.0.0.9:0")
+        .expect("loopback")
+        .local_addr()
+        .expect("bound");
     let target = format!("sip:{nobody};transport=tcp");
     let file = format!(
         "[[tenant]]\nname = \"house\"\n[[tenant]]\nname = \"barn\"\n[[gateway]]\nname = \"own\"\ntenant = \"house\"\n\
@@ -62,8 +91,17 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
     );
     let [house, barn] = {
         let tenants = "[[tenant]]\nname = \"house\"\n[[tenant]]\nname = \"barn\"\n";
-        assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", tenants).await.status, 200);
-        [bench.token("h", "read", Some("house")).await, bench.token("b", "read", Some("barn")).await]
+        assert_eq!(
+            bench
+                .ask("POST", "/v1/apply", "application/toml", tenants)
+                .await
+                .status,
+            200
+        );
+        [
+            bench.token("h", "read", Some("house")).await,
+            bench.token("b", "read", Some("barn")).await,
+        ]
     };
     let open = async |token: &str, query: &str| {
         let mut stream = TcpStream::connect(bench.at).await.expect("it listens");
@@ -76,20 +114,42 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
     };
     let (mut own, mut other) = (open(&house, "?kinds=health").await, open(&barn, "").await);
     let begin = read_until(&mut own, "reset").await;
-    assert!(begin.contains("200 OK") && begin.contains("text/event-stream"), "{begin}");
+    assert!(
+        begin.contains("200 OK") && begin.contains("text/event-stream"),
+        "{begin}"
+    );
     read_until(&mut other, "reset").await;
-    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", &file).await.status, 200);
+    assert_eq!(
+        bench
+            .ask("POST", "/v1/apply", "application/toml", &file)
+            .await
+            .status,
+        200
+    );
     let heard = read_until(&mut own, "\"state\":\"down\"").await;
-    assert!(heard.contains("event: health\ndata: ") && heard.contains(&nobody.to_string()), "{heard}");
+    assert!(
+        heard.contains("event: health\ndata: ") && heard.contains(&nobody.to_string()),
+        "{heard}"
+    );
     // The other tenant receives only keep-alives.
     let quiet = read_until(&mut other, "\n: ").await;
     assert!(!quiet.contains("event: "), "{quiet}");
 
     // Revoking a token ends its streams.
-    assert_eq!(bench.ask("DELETE", "/v1/tokens/b", "text/plain", "").await.status, 200);
+    assert_eq!(
+        bench
+            .ask("DELETE", "/v1/tokens/b", "text/plain", "")
+            .await
+            .status,
+        200
+    );
     read_until(&mut other, "0\r\n\r\n").await;
     let wrong = bench.get("/v1/events?kinds=cals").await;
-    assert!(wrong.status == 400 && wrong.body.contains("did you mean `call`?"), "{}", wrong.body);
+    assert!(
+        wrong.status == 400 && wrong.body.contains("did you mean `call`?"),
+        "{}",
+        wrong.body
+    );
 }
 
 /// A client is indistinguishable from one that reads too slowly, and neither blocks other requests.
@@ -101,7 +161,11 @@ async fn streams_beyond_the_last_place_are_refused_at_once() {
         let mut stream = TcpStream::connect(bench.at).await.expect("it listens");
         let request = format!("GET /v1/events HTTP/1.1\r\nHost: {}\r\n\r\n", bench.at);
         stream.write_all(request.as_bytes()).await.expect("sent");
-        let says = if n < 200 { "200 OK" } else { "close some, or ask another node" };
+        let says = if n < 200 {
+            "200 OK"
+        } else {
+            "close some, or ask another node"
+        };
         read_until(&mut stream, says).await;
         streams.push(stream);
     }

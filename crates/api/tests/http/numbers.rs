@@ -7,13 +7,22 @@ use super::{Answer, Bench};
 const JSON: &str = "Content-Type: application/json\r\n";
 
 fn column(answer: &Answer, key: &str) -> String {
-    let items = answer.json()["items"].as_array().cloned().unwrap_or_default();
-    items.iter().filter_map(|item| item[key].as_str()).collect::<Vec<_>>().join(" ")
+    let items = answer.json()["items"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    items
+        .iter()
+        .filter_map(|item| item[key].as_str())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 impl Bench {
     pub(super) async fn applied(&self, file: &str) -> Value {
-        let applied = self.ask("POST", "/v1/apply", "application/toml", file).await;
+        let applied = self
+            .ask("POST", "/v1/apply", "application/toml", file)
+            .await;
         assert_eq!(applied.status, 200, "{}", applied.body);
         applied.json()
     }
@@ -25,12 +34,20 @@ async fn numbers_are_filtered_and_deleted_all_or_none() {
     let file = "[[trunk]]\nname = 't'\ntenant = 'house'\ndefault_caller_id = '+31205550150'\n\
                 [[number]]\ne164 = '+31205550100'\nlast = '+31205550199'\ntrunk = 't'\n[[number]]\ne164 = '+31305550100'\n";
     bench.applied(file).await;
-    let listed = async |query: &str| column(&bench.get(&format!("/v1/numbers?{query}")).await, "e164");
+    let listed =
+        async |query: &str| column(&bench.get(&format!("/v1/numbers?{query}")).await, "e164");
     assert_eq!(listed("trunk=t").await, "+31201234567 +31205550100");
     assert_eq!(listed("prefix=+3120&tenant=barn").await, "+31207654321");
     assert_eq!(listed("unassigned=true").await, "+31305550100");
     let delete = async |body: Value| {
-        bench.ask("POST", "/v1/numbers/delete", "application/json", &body.to_string()).await
+        bench
+            .ask(
+                "POST",
+                "/v1/numbers/delete",
+                "application/json",
+                &body.to_string(),
+            )
+            .await
     };
     for (body, status) in [
         (json!({}), 400),
@@ -52,55 +69,130 @@ async fn a_tenant_neither_sees_a_note_nor_lifts_a_suspension() {
     let bench = Bench::shared().await;
     let file = "[[trunk]]\nname = 't'\ntenant = 'house'\nnote = 'pays late'\n";
     bench.applied(file).await;
-    let suspended =
-        bench.ask("POST", "/v1/trunks/t/suspend?hang_up=true", "application/json", "{}").await.json();
-    assert_eq!((&suspended["suspended"], &suspended["hang_up"]), (&json!(true), &json!(true)));
+    let suspended = bench
+        .ask(
+            "POST",
+            "/v1/trunks/t/suspend?hang_up=true",
+            "application/json",
+            "{}",
+        )
+        .await
+        .json();
+    assert_eq!(
+        (&suspended["suspended"], &suspended["hang_up"]),
+        (&json!(true), &json!(true))
+    );
     let token = bench.token("house", "admin", Some("house")).await;
-    let ask = async |method, path, body: &str| bench.as_bearer(&token, method, path, JSON, body).await;
-    for path in ["/v1/trunks", "/v1/trunks/t", "/v1/trunks?format=toml", "/v1/trunks/t?describe=true"] {
+    let ask =
+        async |method, path, body: &str| bench.as_bearer(&token, method, path, JSON, body).await;
+    for path in [
+        "/v1/trunks",
+        "/v1/trunks/t",
+        "/v1/trunks?format=toml",
+        "/v1/trunks/t?describe=true",
+    ] {
         assert!(bench.get(path).await.body.contains("pays late"), "{path}");
         let shown = ask("GET", path, "").await;
-        assert!(shown.status == 200 && !shown.body.contains("pays late"), "{path}");
+        assert!(
+            shown.status == 200 && !shown.body.contains("pays late"),
+            "{path}"
+        );
     }
     let mut trunk = json!({"name": "t", "tenant": "house", "suspended": true, "hang_up": true, "media": {"codecs": ["PCMA"]}});
-    assert!(!ask("PUT", "/v1/trunks/t?dry_run=true", &trunk.to_string()).await.body.contains("note"));
-    assert_eq!(ask("PUT", "/v1/trunks/t", &trunk.to_string()).await.status, 200);
+    assert!(
+        !ask("PUT", "/v1/trunks/t?dry_run=true", &trunk.to_string())
+            .await
+            .body
+            .contains("note")
+    );
+    assert_eq!(
+        ask("PUT", "/v1/trunks/t", &trunk.to_string()).await.status,
+        200
+    );
     assert_eq!(bench.get("/v1/trunks/t").await.json()["note"], "pays late");
     trunk["suspended"] = false.into();
-    assert_eq!(ask("PUT", "/v1/trunks/t", &trunk.to_string()).await.status, 403);
+    assert_eq!(
+        ask("PUT", "/v1/trunks/t", &trunk.to_string()).await.status,
+        403
+    );
     assert_eq!(ask("POST", "/v1/trunks/t/resume", "{}").await.status, 403);
-    assert!(bench.applied(file).await["warnings"].to_string().contains("is suspended, and this resumes it"));
+    assert!(
+        bench.applied(file).await["warnings"]
+            .to_string()
+            .contains("is suspended, and this resumes it")
+    );
 }
 
 #[tokio::test]
 async fn a_block_list_is_loaded_paged_and_kept_apart_from_those_of_tenants() {
     let bench = Bench::shared().await;
     let load = async |query: &str, text: &str| {
-        bench.ask("POST", &format!("/v1/blocklists/callers{query}"), "text/plain", text).await
+        bench
+            .ask(
+                "POST",
+                &format!("/v1/blocklists/callers{query}"),
+                "text/plain",
+                text,
+            )
+            .await
     };
-    let file = (0..5_000).map(|n| format!("+3161{n:07}")).collect::<Vec<_>>().join("\n");
+    let file = (0..5_000)
+        .map(|n| format!("+3161{n:07}"))
+        .collect::<Vec<_>>()
+        .join("\n");
     assert_eq!(load("", &format!("{file}\nx")).await.status, 422);
     assert_eq!(load("?dry_run=true", &file).await.json()["added"], 5_000);
-    assert_eq!(load("", &file).await.json(), json!({"added": 5_000, "removed": 0, "total": 5_000}));
-    let page = bench.get("/v1/blocklists/callers?limit=2&after=%2B31610004000").await;
+    assert_eq!(
+        load("", &file).await.json(),
+        json!({"added": 5_000, "removed": 0, "total": 5_000})
+    );
+    let page = bench
+        .get("/v1/blocklists/callers?limit=2&after=%2B31610004000")
+        .await;
     assert_eq!(
         (column(&page, "entry"), page.json()["next"].clone()),
-        ("+31610004001 +31610004002".to_owned(), json!("+31610004002"))
+        (
+            "+31610004001 +31610004002".to_owned(),
+            json!("+31610004002")
+        )
     );
     let replaced = load("?mode=replace", "+31610000007\n+316*\n").await.json();
     assert_eq!(replaced, json!({"added": 1, "removed": 4_999, "total": 2}));
     assert_eq!(load("?mode=replace", "").await.status, 400);
     assert_eq!(
-        column(&bench.get("/v1/blocklists/callers?number=31610000007").await, "entry"),
+        column(
+            &bench.get("/v1/blocklists/callers?number=31610000007").await,
+            "entry"
+        ),
         "+316* +31610000007"
     );
 
     let token = bench.token("house", "admin", Some("house")).await;
     let ask = async |method, path| bench.as_bearer(&token, method, path, "", "").await;
-    assert_eq!(ask("PUT", "/v1/blocklists/callers/+49*").await.json()["total"], 1);
-    assert_eq!(ask("DELETE", "/v1/blocklists/callers/+316*").await.json()["removed"], 0);
-    assert_eq!(ask("PUT", "/v1/blocklists/callers/+49*?tenant=barn").await.status, 404);
-    assert_eq!(column(&ask("GET", "/v1/blocklists/callers").await, "entry"), "+49*");
-    assert_eq!(column(&bench.get("/v1/blocklists/callers?tenant=house").await, "entry"), "+49*");
+    assert_eq!(
+        ask("PUT", "/v1/blocklists/callers/+49*").await.json()["total"],
+        1
+    );
+    assert_eq!(
+        ask("DELETE", "/v1/blocklists/callers/+316*").await.json()["removed"],
+        0
+    );
+    assert_eq!(
+        ask("PUT", "/v1/blocklists/callers/+49*?tenant=barn")
+            .await
+            .status,
+        404
+    );
+    assert_eq!(
+        column(&ask("GET", "/v1/blocklists/callers").await, "entry"),
+        "+49*"
+    );
+    assert_eq!(
+        column(
+            &bench.get("/v1/blocklists/callers?tenant=house").await,
+            "entry"
+        ),
+        "+49*"
+    );
     assert_eq!(bench.get("/v1/blocklists/callers").await.json()["total"], 2);
 }

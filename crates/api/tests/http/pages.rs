@@ -15,7 +15,9 @@ const RESOURCES: &str = "[[tenant]]\nname = 'a'\n[[tenant]]\nname = 'b'\n\
 
 async fn bench() -> Bench {
     let bench = Bench::start(Some("secret"), 1_000).await;
-    let applied = bench.ask("POST", "/v1/apply", "application/toml", RESOURCES).await;
+    let applied = bench
+        .ask("POST", "/v1/apply", "application/toml", RESOURCES)
+        .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
     bench
 }
@@ -23,20 +25,39 @@ async fn bench() -> Bench {
 /// One field of each item.
 fn column(answer: &Answer, key: &str) -> String {
     let items = answer.json()["items"].take();
-    let texts: Vec<String> =
-        items.as_array().expect(&answer.body).iter().map(|it| it[key].to_string()).collect();
+    let texts: Vec<String> = items
+        .as_array()
+        .expect(&answer.body)
+        .iter()
+        .map(|it| it[key].to_string())
+        .collect();
     texts.join(" ").replace('"', "")
 }
 
 #[tokio::test]
 async fn lists_are_searched_and_brief() {
     let bench = bench().await;
-    assert_eq!(column(&bench.get("/v1/trunks?search=CAF%C3%89").await, "name"), "one");
-    assert_eq!(column(&bench.get("/v1/trunks?tenant=a").await, "name"), "one two");
-    assert_eq!(column(&bench.get("/v1/numbers?tenant=a").await, "e164"), "+3120001 +3120003");
-    assert_eq!(column(&bench.get("/v1/balances?tenants=b").await, "tenant"), "b");
+    assert_eq!(
+        column(&bench.get("/v1/trunks?search=CAF%C3%89").await, "name"),
+        "one"
+    );
+    assert_eq!(
+        column(&bench.get("/v1/trunks?tenant=a").await, "name"),
+        "one two"
+    );
+    assert_eq!(
+        column(&bench.get("/v1/numbers?tenant=a").await, "e164"),
+        "+3120001 +3120003"
+    );
+    assert_eq!(
+        column(&bench.get("/v1/balances?tenants=b").await, "tenant"),
+        "b"
+    );
     let expected = json!({"name": "one", "display_name": "Café Noord", "tenant": "a", "tariff": "nl", "limits": {"concurrent": 5}});
-    assert_eq!(bench.get("/v1/trunks/one?brief=true").await.json(), expected);
+    assert_eq!(
+        bench.get("/v1/trunks/one?brief=true").await.json(),
+        expected
+    );
 }
 
 #[tokio::test]
@@ -44,34 +65,64 @@ async fn rates_are_read_by_page_and_changed_one_at_a_time() {
     let bench = bench().await;
     let rates = async |query: &str| bench.get(&format!("/v1/tariffs/nl/rates?{query}")).await;
     assert_eq!(
-        (column(&rates("limit=2").await, "prefix"), &rates("limit=2").await.json()["next"]),
+        (
+            column(&rates("limit=2").await, "prefix"),
+            &rates("limit=2").await.json()["next"]
+        ),
         ("+31 +316".into(), &json!(2))
     );
-    for (query, expected) in
-        [("after=2", "+49"), ("search=0031612345678", "+31 +316"), ("search=nether", "+31")]
-    {
+    for (query, expected) in [
+        ("after=2", "+49"),
+        ("search=0031612345678", "+31 +316"),
+        ("search=nether", "+31"),
+    ] {
         assert_eq!(column(&rates(query).await, "prefix"), expected, "{query}");
     }
     let amend = async |query: &str, body: Value| {
         bench
-            .ask("PATCH", &format!("/v1/tariffs/nl/rates?{query}"), "application/json", &body.to_string())
+            .ask(
+                "PATCH",
+                &format!("/v1/tariffs/nl/rates?{query}"),
+                "application/json",
+                &body.to_string(),
+            )
             .await
     };
     let change = json!({"number_fee": "1", "rates": [{"prefix": "+316", "per_minute": "0.07"}, {"prefix": "+1", "per_minute": "0.03"}]});
     let preview = amend("dry_run=true", change.clone()).await.json();
-    let keys: Vec<&Value> =
-        preview["results"][0]["differences"].as_array().unwrap().iter().map(|it| &it["key"]).collect();
+    let keys: Vec<&Value> = preview["results"][0]["differences"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| &it["key"])
+        .collect();
     assert_eq!(keys, ["number_fee", "rates.+316", "rates.+1"]);
     assert_eq!(column(&rates("").await, "per_minute"), "0.01 0.05 0.02");
     assert_eq!(amend("", change).await.status, 200);
     assert_eq!(
-        amend("remove=true", json!({"rates": [{"prefix": "+49", "per_minute": "0"}]})).await.status,
+        amend(
+            "remove=true",
+            json!({"rates": [{"prefix": "+49", "per_minute": "0"}]})
+        )
+        .await
+        .status,
         200
     );
-    assert_eq!(amend("", json!({"rates": [{"prefix": "+44"}]})).await.status, 422);
+    assert_eq!(
+        amend("", json!({"rates": [{"prefix": "+44"}]}))
+            .await
+            .status,
+        422
+    );
     let after = rates("").await;
     assert_eq!(column(&after, "per_minute"), "0.01 0.07 0.03");
-    assert_eq!([&after.json()["tariff"]["trunk_fee"], &after.json()["tariff"]["number_fee"]], ["5", "1"]);
+    assert_eq!(
+        [
+            &after.json()["tariff"]["trunk_fee"],
+            &after.json()["tariff"]["number_fee"]
+        ],
+        ["5", "1"]
+    );
 }
 
 #[tokio::test]
@@ -79,13 +130,21 @@ async fn a_tenant_reads_only_the_tariffs_of_its_trunks() {
     let bench = bench().await;
     for (tenant, status) in [("a", 200), ("b", 404)] {
         let token = json!({"name": tenant, "role": "read", "tenant": tenant}).to_string();
-        let secret =
-            bench.ask("POST", "/v1/tokens", "application/json", &token).await.json()["secret"].take();
+        let secret = bench
+            .ask("POST", "/v1/tokens", "application/json", &token)
+            .await
+            .json()["secret"]
+            .take();
         for path in ["/v1/tariffs/nl/rates", "/v1/trunks/one/pbx"] {
-            let head =
-                format!("Host: a\r\nAuthorization: Bearer {}\r\nConnection: close", secret.as_str().unwrap());
+            let head = format!(
+                "Host: a\r\nAuthorization: Bearer {}\r\nConnection: close",
+                secret.as_str().unwrap()
+            );
             assert_eq!(
-                bench.raw(&format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n")).await.status,
+                bench
+                    .raw(&format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n"))
+                    .await
+                    .status,
                 status,
                 "{path}"
             );
@@ -103,7 +162,10 @@ async fn records_are_paged_back_from_the_newest() {
         ("before=10&trunk=t", "7 8 9"),
     ] {
         assert_eq!(
-            column(&bench.get(&format!("/v1/cdrs?limit=3&{query}")).await, "seq"),
+            column(
+                &bench.get(&format!("/v1/cdrs?limit=3&{query}")).await,
+                "seq"
+            ),
             expected,
             "{query}"
         );

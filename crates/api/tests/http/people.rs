@@ -16,42 +16,86 @@ impl Bench {
     async fn with_user(role: &str) -> Bench {
         let bench = Bench::start(Some("secret"), 1_000).await;
         assert_eq!(
-            bench.ask("POST", "/v1/apply", "application/toml", "[[tenant]]\nname = 'shop'").await.status,
+            bench
+                .ask(
+                    "POST",
+                    "/v1/apply",
+                    "application/toml",
+                    "[[tenant]]\nname = 'shop'"
+                )
+                .await
+                .status,
             200
         );
         let user = json!({"name": "Anna@Example.net", "role": role, "tenant": "shop", "password": PASSWORD});
-        let made = bench.ask("POST", "/v1/users", "application/json", &user.to_string()).await;
-        assert_eq!((made.status, made.body.contains("pass")), (200, false), "{}", made.body);
+        let made = bench
+            .ask("POST", "/v1/users", "application/json", &user.to_string())
+            .await;
+        assert_eq!(
+            (made.status, made.body.contains("pass")),
+            (200, false),
+            "{}",
+            made.body
+        );
         bench
     }
 
     /// A request without a token.
     async fn browser(&self, request: &str, headers: &str, body: Value) -> Answer {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        let head =
-            format!("Host: {}\r\nContent-Type: application/json\r\nContent-Length: {}", self.at, body.len());
-        self.raw(&format!("{request} HTTP/1.1\r\n{head}\r\n{headers}Connection: close\r\n\r\n{body}")).await
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        let head = format!(
+            "Host: {}\r\nContent-Type: application/json\r\nContent-Length: {}",
+            self.at,
+            body.len()
+        );
+        self.raw(&format!(
+            "{request} HTTP/1.1\r\n{head}\r\n{headers}Connection: close\r\n\r\n{body}"
+        ))
+        .await
     }
 
     async fn sign_in(&self, password: &str, headers: &str) -> Answer {
-        self.browser("POST /v1/session", headers, json!({"name": " ANNA@example.net", "password": password}))
-            .await
+        self.browser(
+            "POST /v1/session",
+            headers,
+            json!({"name": " ANNA@example.net", "password": password}),
+        )
+        .await
     }
 
     async fn session(&self) -> Session {
         let answer = self.sign_in(PASSWORD, "").await;
-        let pair = cookie(&answer).split(';').next().expect("a name and a value");
-        let csrf = format!("X-CSRF-Token: {}\r\n", answer.json()["csrf_token"].as_str().expect("a token"));
-        Session { cookie: format!("Cookie: other=1; {pair}\r\n"), csrf }
+        let pair = cookie(&answer)
+            .split(';')
+            .next()
+            .expect("a name and a value");
+        let csrf = format!(
+            "X-CSRF-Token: {}\r\n",
+            answer.json()["csrf_token"].as_str().expect("a token")
+        );
+        Session {
+            cookie: format!("Cookie: other=1; {pair}\r\n"),
+            csrf,
+        }
     }
 
     async fn status_with(&self, session: &Session, request: &str) -> u16 {
-        self.browser(request, &session.cookie, Value::Null).await.status
+        self.browser(request, &session.cookie, Value::Null)
+            .await
+            .status
     }
 }
 
 fn cookie(answer: &Answer) -> &str {
-    answer.head.lines().find_map(|it| it.strip_prefix("set-cookie: ")).expect("a cookie")
+    answer
+        .head
+        .lines()
+        .find_map(|it| it.strip_prefix("set-cookie: "))
+        .expect("a cookie")
 }
 
 /// The attributes are those of OWASP's Session Management Cheat Sheet.
@@ -59,10 +103,25 @@ fn cookie(answer: &Answer) -> &str {
 async fn a_cookie_is_hidden_from_scripts_and_other_sites_and_secure_under_https() {
     let bench = Bench::with_user("read").await;
     let plain = bench.sign_in(PASSWORD, "").await;
-    assert!(cookie(&plain).ends_with("; path=/; httponly; samesite=strict"), "{}", plain.head);
-    let secure = bench.sign_in(PASSWORD, "Origin: https://sip.example.net\r\n").await;
-    assert!(cookie(&secure).starts_with("__host-banyan_session=") && cookie(&secure).ends_with("; secure"));
-    assert_eq!(bench.sign_in(PASSWORD, "Sec-Fetch-Site: cross-site\r\n").await.status, 403);
+    assert!(
+        cookie(&plain).ends_with("; path=/; httponly; samesite=strict"),
+        "{}",
+        plain.head
+    );
+    let secure = bench
+        .sign_in(PASSWORD, "Origin: https://sip.example.net\r\n")
+        .await;
+    assert!(
+        cookie(&secure).starts_with("__host-banyan_session=")
+            && cookie(&secure).ends_with("; secure")
+    );
+    assert_eq!(
+        bench
+            .sign_in(PASSWORD, "Sec-Fetch-Site: cross-site\r\n")
+            .await
+            .status,
+        403
+    );
 }
 
 #[tokio::test]
@@ -81,19 +140,44 @@ async fn a_change_needs_the_csrf_token_and_the_role() {
     };
     assert_eq!(block("").await, 403);
     assert_eq!(block(&other.csrf).await, 403);
-    assert_eq!(block(&format!("{}Sec-Fetch-Site: same-site\r\n", session.csrf)).await, 403);
+    assert_eq!(
+        block(&format!("{}Sec-Fetch-Site: same-site\r\n", session.csrf)).await,
+        403
+    );
     assert_eq!(block(&session.csrf).await, 200);
-    assert_eq!(bench.get("/v1/audit?limit=1").await.json()["items"][0]["who"], "anna@example.net");
-    assert_eq!(bench.status_with(&session, "GET /v1/users").await, 403, "a tenant's user");
+    assert_eq!(
+        bench.get("/v1/audit?limit=1").await.json()["items"][0]["who"],
+        "anna@example.net"
+    );
+    assert_eq!(
+        bench.status_with(&session, "GET /v1/users").await,
+        403,
+        "a tenant's user"
+    );
 
-    bench.ask("PATCH", "/v1/users/anna@example.net", "application/json", r#"{"role": "read"}"#).await;
-    assert_eq!(block(&session.csrf).await, 403, "the new role counts at once");
+    bench
+        .ask(
+            "PATCH",
+            "/v1/users/anna@example.net",
+            "application/json",
+            r#"{"role": "read"}"#,
+        )
+        .await;
+    assert_eq!(
+        block(&session.csrf).await,
+        403,
+        "the new role counts at once"
+    );
 }
 
 #[tokio::test]
 async fn a_session_ends_by_sign_out_by_a_new_password_and_with_its_tenant() {
     let bench = Bench::with_user("read").await;
-    let sessions = [bench.session().await, bench.session().await, bench.session().await];
+    let sessions = [
+        bench.session().await,
+        bench.session().await,
+        bench.session().await,
+    ];
     let live = async || {
         let mut all = Vec::new();
         for session in &sessions {
@@ -101,20 +185,37 @@ async fn a_session_ends_by_sign_out_by_a_new_password_and_with_its_tenant() {
         }
         all
     };
-    assert_eq!(bench.status_with(&sessions[0], "DELETE /v1/session").await, 200);
+    assert_eq!(
+        bench.status_with(&sessions[0], "DELETE /v1/session").await,
+        200
+    );
     assert_eq!(live().await, [401, 200, 200]);
 
     let headers = format!("{}{}", sessions[1].cookie, sessions[1].csrf);
-    for (current, password, status) in
-        [("wrong", "a new password", 400), (PASSWORD, "short", 400), (PASSWORD, "a new password", 200)]
-    {
+    for (current, password, status) in [
+        ("wrong", "a new password", 400),
+        (PASSWORD, "short", 400),
+        (PASSWORD, "a new password", 200),
+    ] {
         let body = json!({"current": current, "password": password});
-        assert_eq!(bench.browser("PUT /v1/session/password", &headers, body).await.status, status);
+        assert_eq!(
+            bench
+                .browser("PUT /v1/session/password", &headers, body)
+                .await
+                .status,
+            status
+        );
     }
     assert_eq!(live().await, [401, 200, 401]);
     assert_eq!(bench.sign_in(PASSWORD, "").await.status, 401);
 
-    assert_eq!(bench.ask("DELETE", "/v1/tenants/shop", "text/plain", "").await.status, 200);
+    assert_eq!(
+        bench
+            .ask("DELETE", "/v1/tenants/shop", "text/plain", "")
+            .await
+            .status,
+        200
+    );
     assert_eq!(live().await, [401, 401, 401]);
     assert_eq!(bench.get("/v1/users").await.json()["items"], json!([]));
 }
@@ -122,7 +223,13 @@ async fn a_session_ends_by_sign_out_by_a_new_password_and_with_its_tenant() {
 #[tokio::test]
 async fn wrong_passwords_and_unknown_names_get_the_same_response_and_are_limited() {
     let bench = Bench::with_user("read").await;
-    let unknown = bench.browser("POST /v1/session", "", json!({"name": "nobody", "password": "x"})).await;
+    let unknown = bench
+        .browser(
+            "POST /v1/session",
+            "",
+            json!({"name": "nobody", "password": "x"}),
+        )
+        .await;
     for _ in 0..5 {
         let wrong = bench.sign_in("x", "").await;
         assert_eq!((wrong.status, &wrong.body), (401, &unknown.body));
@@ -131,18 +238,37 @@ async fn wrong_passwords_and_unknown_names_get_the_same_response_and_are_limited
 }
 
 #[tokio::test]
-async fn behind_a_trusted_proxy_one_clients_failures_stop_no_other_and_the_audit_log_has_its_address() {
+async fn behind_a_trusted_proxy_one_clients_failures_stop_no_other_and_the_audit_log_has_its_address()
+ {
     let bench = Bench::with_user("admin").await;
-    let (guesser, anna) = ("X-Forwarded-For: 192.0.2.1, 203.0.113.9\r\n", "Forwarded: for=192.0.2.1\r\n");
+    let (guesser, anna) = (
+        "X-Forwarded-For: 192.0.2.1, 203.0.113.9\r\n",
+        "Forwarded: for=192.0.2.1\r\n",
+    );
     for number in 0..50 {
         let guess = json!({"name": format!("user{number}"), "password": "x"});
-        assert_eq!(bench.browser("POST /v1/session", guesser, guess).await.status, 401);
+        assert_eq!(
+            bench
+                .browser("POST /v1/session", guesser, guess)
+                .await
+                .status,
+            401
+        );
     }
     assert_eq!(bench.sign_in(PASSWORD, guesser).await.status, 429);
     assert_eq!(bench.sign_in(PASSWORD, anna).await.status, 200);
 
     let session = bench.session().await;
     let headers = format!("{}{}{anna}", session.cookie, session.csrf);
-    bench.browser("PUT /v1/blocklists/callers/+31612345678", &headers, Value::Null).await;
-    assert_eq!(bench.get("/v1/audit?limit=1").await.json()["items"][0]["from"], "192.0.2.1");
+    bench
+        .browser(
+            "PUT /v1/blocklists/callers/+31612345678",
+            &headers,
+            Value::Null,
+        )
+        .await;
+    assert_eq!(
+        bench.get("/v1/audit?limit=1").await.json()["items"][0]["from"],
+        "192.0.2.1"
+    );
 }

@@ -8,18 +8,26 @@ use super::Bench;
 impl Bench {
     /// The tokens of two tenants.
     async fn tenants(&self) -> [String; 2] {
-        [self.token("house", "admin", Some("house")).await, self.token("barn", "admin", Some("barn")).await]
+        [
+            self.token("house", "admin", Some("house")).await,
+            self.token("barn", "admin", Some("barn")).await,
+        ]
     }
 
     /// Sends the header section of a request. Gives the connection, and the status of the first response.
     async fn open(&self, token: &str, request: &str, more: &str) -> (TcpStream, String) {
         let mut stream = TcpStream::connect(self.at).await.expect("it listens");
-        let head =
-            format!("{request} HTTP/1.1\r\nHost: {}\r\nAuthorization: Bearer {token}\r\n{more}\r\n", self.at);
+        let head = format!(
+            "{request} HTTP/1.1\r\nHost: {}\r\nAuthorization: Bearer {token}\r\n{more}\r\n",
+            self.at
+        );
         stream.write_all(head.as_bytes()).await.expect("sent");
         let mut start = [0; "HTTP/1.1 200".len()];
         stream.read_exact(&mut start).await.expect("a response");
-        (stream, String::from_utf8_lossy(&start).replace("HTTP/1.1 ", ""))
+        (
+            stream,
+            String::from_utf8_lossy(&start).replace("HTTP/1.1 ", ""),
+        )
     }
 
     /// Opens requests that stay in progress, until one is refused with 503.
@@ -44,14 +52,27 @@ async fn a_tenant_leaves_a_quarter_of_the_event_streams() {
     let streams = bench.fill(&house, "GET /v1/events", "").await;
     assert_eq!(streams.len(), 150);
     assert_eq!(bench.open(&barn, "GET /v1/events", "").await.1, "200");
-    assert_eq!(bench.as_bearer(&house, "GET", "/v1/trunks", "", "").await.status, 200);
+    assert_eq!(
+        bench
+            .as_bearer(&house, "GET", "/v1/trunks", "", "")
+            .await
+            .status,
+        200
+    );
 }
 
 #[tokio::test]
 async fn the_only_tenant_may_open_all_event_streams() {
     let bench = Bench::start(Some("secret"), 1_000).await;
     bench.agreed().await;
-    bench.ask("POST", "/v1/apply", "application/toml", "[[tenant]]\nname = 'house'").await;
+    bench
+        .ask(
+            "POST",
+            "/v1/apply",
+            "application/toml",
+            "[[tenant]]\nname = 'house'",
+        )
+        .await;
     let house = bench.token("house", "read", Some("house")).await;
     assert_eq!(bench.fill(&house, "GET /v1/events", "").await.len(), 200);
 }
@@ -60,11 +81,27 @@ async fn the_only_tenant_may_open_all_event_streams() {
 async fn a_tenant_whose_bodies_do_not_come_leaves_a_quarter_of_the_connections() {
     let bench = Bench::shared().await;
     let [house, barn] = bench.tenants().await;
-    let waiting = bench.fill(&house, "POST /v1/apply", "Content-Length: 9\r\nExpect: 100-continue\r\n").await;
+    let waiting = bench
+        .fill(
+            &house,
+            "POST /v1/apply",
+            "Content-Length: 9\r\nExpect: 100-continue\r\n",
+        )
+        .await;
     assert_eq!(waiting.len(), 384);
     let refused = bench.as_bearer(&house, "GET", "/v1/trunks", "", "").await;
-    assert!(refused.head.contains("retry-after: ") && refused.body.contains("its share"), "{}", refused.body);
-    assert_eq!(bench.as_bearer(&barn, "GET", "/v1/trunks", "", "").await.status, 200);
+    assert!(
+        refused.head.contains("retry-after: ") && refused.body.contains("its share"),
+        "{}",
+        refused.body
+    );
+    assert_eq!(
+        bench
+            .as_bearer(&barn, "GET", "/v1/trunks", "", "")
+            .await
+            .status,
+        200
+    );
     assert_eq!(bench.get("/v1/trunks").await.status, 200);
 }
 
@@ -72,12 +109,29 @@ async fn a_tenant_whose_bodies_do_not_come_leaves_a_quarter_of_the_connections()
 async fn a_tenants_full_block_list_leaves_those_of_others() {
     let bench = Bench::shared().await;
     let [house, barn] = bench.tenants().await;
-    let file: Vec<String> = (0..100_000).map(|number| format!("+3161{number:07}")).collect();
+    let file: Vec<String> = (0..100_000)
+        .map(|number| format!("+3161{number:07}"))
+        .collect();
     assert_eq!(
-        bench.as_bearer(&house, "POST", "/v1/blocklists/callers", "", &file.join("\n")).await.status,
+        bench
+            .as_bearer(
+                &house,
+                "POST",
+                "/v1/blocklists/callers",
+                "",
+                &file.join("\n")
+            )
+            .await
+            .status,
         200
     );
     for (token, status) in [(&house, 409), (&barn, 200)] {
-        assert_eq!(bench.as_bearer(token, "PUT", "/v1/blocklists/callers/+49*", "", "").await.status, status);
+        assert_eq!(
+            bench
+                .as_bearer(token, "PUT", "/v1/blocklists/callers/+49*", "", "")
+                .await
+                .status,
+            status
+        );
     }
 }

@@ -9,24 +9,33 @@ const TRUNK: &str = "[[trunk]]\nname = 't'\ntenant = 'house'\n";
 /// The node with these further resources, and a token of the tenant `house`.
 async fn bench(file: &str) -> (Bench, String) {
     let bench = Bench::shared().await;
-    let applied = bench.ask("POST", "/v1/apply", "application/toml", file).await;
+    let applied = bench
+        .ask("POST", "/v1/apply", "application/toml", file)
+        .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
     let token = bench.token("own", "admin", Some("house")).await;
     (bench, token)
 }
 
 async fn apply(bench: &Bench, token: &str, keys: &str) -> Answer {
-    bench.as_bearer(token, "POST", "/v1/apply", "", &format!("{TRUNK}{keys}")).await
+    bench
+        .as_bearer(token, "POST", "/v1/apply", "", &format!("{TRUNK}{keys}"))
+        .await
 }
 
 #[tokio::test]
 async fn another_customers_address_is_refused_when_it_is_set_or_resolved() {
     let other = "[[trunk]]\nname = 'b'\ntenant = 'barn'\naccess.networks = ['127.0.0.2/32']\n";
-    let (bench, token) =
-        bench(&format!("{other}{TRUNK}delivery.targets = ['sip:127.0.0.20', 'trunk:b:1']")).await;
+    let (bench, token) = bench(&format!(
+        "{other}{TRUNK}delivery.targets = ['sip:127.0.0.20', 'trunk:b:1']"
+    ))
+    .await;
     for (keys, status) in [
         ("delivery.targets = ['trunk:b:204']", 403),
-        ("delivery.failover = ['sip:204@127.0.0.2:5070;transport=tcp']", 403),
+        (
+            "delivery.failover = ['sip:204@127.0.0.2:5070;transport=tcp']",
+            403,
+        ),
         ("recording.siprec = ['sip:127.0.0.2']", 403),
         ("delivery.targets = ['sip:127.0.0.21']", 403),
         ("delivery.targets = ['number:+31207654321']", 200),
@@ -37,9 +46,14 @@ async fn another_customers_address_is_refused_when_it_is_set_or_resolved() {
         assert_eq!(answer.status, status, "{keys}: {}", answer.body);
     }
     let doctor = bench.get("/v1/doctor/t").await.body;
-    assert!(doctor.contains("that address belongs to another party"), "{doctor}");
+    assert!(
+        doctor.contains("that address belongs to another party"),
+        "{doctor}"
+    );
     let call = json!({"trunk": "t", "from": "sip:204@127.0.0.2", "to": "account:1"}).to_string();
-    let placed = bench.as_bearer(&token, "POST", "/v1/calls", "Idempotency-Key: 1\r\n", &call).await;
+    let placed = bench
+        .as_bearer(&token, "POST", "/v1/calls", "Idempotency-Key: 1\r\n", &call)
+        .await;
     assert_eq!(placed.status, 403, "{}", placed.body);
 }
 
@@ -72,7 +86,12 @@ async fn a_trunk_gets_an_addition_to_its_profile_only_when_a_file_writes_it() {
         ("secret", "", "unchanged"),
     ] {
         let answer = apply(&bench, token, &format!("profile = 'flip'\n{key}")).await;
-        assert_eq!(answer.json()["results"][0]["change"], change, "{}", answer.body);
+        assert_eq!(
+            answer.json()["results"][0]["change"],
+            change,
+            "{}",
+            answer.body
+        );
     }
 }
 
@@ -89,7 +108,10 @@ async fn doctor_resolves_the_names_of_sources() {
 #[tokio::test]
 async fn a_note_has_several_lines_and_no_other_control_characters() {
     let (bench, _) = bench(&format!("{TRUNK}note = \"pays late\\r\\n\\tcall first\"")).await;
-    assert_eq!(bench.get("/v1/trunks/t").await.json()["note"], "pays late\r\n\tcall first");
+    assert_eq!(
+        bench.get("/v1/trunks/t").await.json()["note"],
+        "pays late\r\n\tcall first"
+    );
     for keys in ["note = \"\\u001b\"", "display_name = \"a\\nb\""] {
         assert_eq!(apply(&bench, "secret", keys).await.status, 422, "{keys}");
     }

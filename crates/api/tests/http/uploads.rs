@@ -9,37 +9,79 @@ async fn a_file_that_would_exhaust_the_node_is_refused_with_its_cause() {
     let budget = "MiB of memory";
     let level = format!("{{{}a=", "a.".repeat(78));
     for (body, expected) in [
-        (format!("{{\"number\":[{}{{}}]}}", "{},".repeat(500_000)), budget),
+        (
+            format!("{{\"number\":[{}{{}}]}}", "{},".repeat(500_000)),
+            budget,
+        ),
         (format!("number=[{}]", "{a.b.c=1},".repeat(100_000)), budget),
-        (format!("a={}1{}", level.repeat(79), "}".repeat(79)), "nested too deeply"),
+        (
+            format!("a={}1{}", level.repeat(79), "}".repeat(79)),
+            "nested too deeply",
+        ),
         ("{\"a\":".repeat(10_000), "nested too deeply"),
     ] {
-        let answer = bench.as_bearer(&token, "POST", "/v1/apply", "", &body).await;
-        assert!(answer.status == 422 && answer.body.contains(expected), "{expected}: {}", answer.body);
+        let answer = bench
+            .as_bearer(&token, "POST", "/v1/apply", "", &body)
+            .await;
+        assert!(
+            answer.status == 422 && answer.body.contains(expected),
+            "{expected}: {}",
+            answer.body
+        );
     }
     let head = "Authorization: Bearer secret\r\nContent-Length: 300000\r\nConnection: close";
-    let order = bench.raw(&format!("POST /v1/calls HTTP/1.1\r\n{head}\r\n\r\n")).await;
-    assert!(order.status == 413 && order.body.contains("256 KiB"), "{}", order.body);
+    let order = bench
+        .raw(&format!("POST /v1/calls HTTP/1.1\r\n{head}\r\n\r\n"))
+        .await;
+    assert!(
+        order.status == 413 && order.body.contains("256 KiB"),
+        "{}",
+        order.body
+    );
 }
 
 #[tokio::test]
 async fn a_tariff_remembers_which_blocks_are_from_a_deck() {
     let bench = Bench::shared().await;
-    let import = |deck| bench.ask("POST", "/v1/import/rates?tariff=t&currency=EUR", "text/csv", deck);
+    let import = |deck| {
+        bench.ask(
+            "POST",
+            "/v1/import/rates?tariff=t&currency=EUR",
+            "text/csv",
+            deck,
+        )
+    };
     assert_eq!(import("Prefix,Rate\n31,1\n53,blocked\n").await.status, 200);
     let by_hand = r#"{"rates": [{"prefix": "+31", "blocked": true}]}"#;
-    assert_eq!(bench.ask("PATCH", "/v1/tariffs/t/rates", "application/json", by_hand).await.status, 200);
+    assert_eq!(
+        bench
+            .ask("PATCH", "/v1/tariffs/t/rates", "application/json", by_hand)
+            .await
+            .status,
+        200
+    );
     let summary = &import("Prefix,Rate\n31,2\n53,2\n").await.json()["summary"];
-    assert_eq!(["kept", "withheld", "new"].map(|key| summary[key].as_u64()), [Some(1); 3], "{summary}");
+    assert_eq!(
+        ["kept", "withheld", "new"].map(|key| summary[key].as_u64()),
+        [Some(1); 3],
+        "{summary}"
+    );
 }
 
 #[tokio::test]
 async fn a_prompt_that_is_too_long_is_refused_before_it_is_resampled() {
     let bench = Bench::shared().await;
     // Mono, 4,096 Hz, 8 bits.
-    let head = "RIFF\0\0\0\0WAVEfmt \x10\0\0\0\x01\0\x01\0\0\x10\0\0\0\x10\0\0\x01\0\x08\0data\0\0\0\0";
+    let head =
+        "RIFF\0\0\0\0WAVEfmt \x10\0\0\0\x01\0\x01\0\0\x10\0\0\0\x10\0\0\x01\0\x08\0data\0\0\0\0";
     let file = head.to_owned() + &"a".repeat(4_096 * 7_000);
     let token = bench.token("own", "admin", Some("house")).await;
-    let answer = bench.as_bearer(&token, "POST", "/v1/prompts/a.wav", "", &file).await;
-    assert!(answer.status == 409 && answer.body.contains("it lasts 7000 s"), "{}", answer.body);
+    let answer = bench
+        .as_bearer(&token, "POST", "/v1/prompts/a.wav", "", &file)
+        .await;
+    assert!(
+        answer.status == 409 && answer.body.contains("it lasts 7000 s"),
+        "{}",
+        answer.body
+    );
 }

@@ -161,7 +161,10 @@ impl Backlog {
 
     /// Adds a recording whose call is over and whose parts another node has left.
     pub fn adopt(&mut self, recording: String) {
-        self.entries.entry(recording).or_insert_with(|| Entry { grace: LEFTOVER_GRACE, ..Entry::default() });
+        self.entries.entry(recording).or_insert_with(|| Entry {
+            grace: LEFTOVER_GRACE,
+            ..Entry::default()
+        });
     }
 
     pub fn spooled_end(&self, recording: &str) -> u64 {
@@ -188,9 +191,17 @@ impl Backlog {
     /// Takes the segment back, which ended at `old_end` before. It is shorter now if its file was torn.
     pub fn end_append(&mut self, recording: &str, segment: Segment, old_end: u64) {
         let policy = self.parts_policy();
-        let Some(entry) = self.entries.get_mut(recording) else { return };
-        self.used.add(recording, segment.end().saturating_sub(old_end) * FRAME_BYTES);
-        self.used.remove(recording, old_end.saturating_sub(segment.end()) * FRAME_BYTES);
+        let Some(entry) = self.entries.get_mut(recording) else {
+            return;
+        };
+        self.used.add(
+            recording,
+            segment.end().saturating_sub(old_end) * FRAME_BYTES,
+        );
+        self.used.remove(
+            recording,
+            old_end.saturating_sub(segment.end()) * FRAME_BYTES,
+        );
         if segment.end() < old_end {
             self.torn.insert(recording.to_owned());
         }
@@ -222,7 +233,9 @@ impl Backlog {
             if entry.activity != Activity::Idle || now < entry.retry_at {
                 continue;
             }
-            let is_due = entry.assembly_at(self.is_shared, recovered_at).is_some_and(|at| now >= at);
+            let is_due = entry
+                .assembly_at(self.is_shared, recovered_at)
+                .is_some_and(|at| now >= at);
             if is_due && (entry.segments.is_empty() || !policy.is_assembled_from_parts(entry)) {
                 entry.activity = Activity::Claiming;
                 self.unclaimed.push(recording.clone());
@@ -243,10 +256,12 @@ impl Backlog {
     /// The number of queued jobs for which a lane has idle threads.
     pub fn runnable(&self, lane: Lane) -> usize {
         match lane {
-            Lane::Parts => {
-                (self.continued.len() + self.parts_due.len()).min(lane.threads() - self.parts_running)
-            }
-            Lane::Files => self.files_due.len().min(lane.threads() - self.files_running),
+            Lane::Parts => (self.continued.len() + self.parts_due.len())
+                .min(lane.threads() - self.parts_running),
+            Lane::Files => self
+                .files_due
+                .len()
+                .min(lane.threads() - self.files_running),
             Lane::Probe => 0,
         }
     }
@@ -261,7 +276,9 @@ impl Backlog {
             return Some(Work::FindEnd { recording, input });
         }
         while let Some(recording) = self.parts_due.pop_front() {
-            let Some(entry) = self.entries.get_mut(&recording) else { continue };
+            let Some(entry) = self.entries.get_mut(&recording) else {
+                continue;
+            };
             if let Some(segment) = entry.segments.pop_front() {
                 entry.activity = Activity::Running(Lane::Parts, now);
                 entry.uploading = vec![segment.clone()];
@@ -284,7 +301,10 @@ impl Backlog {
         entry.activity = Activity::Running(Lane::Files, now);
         entry.uploading = entry.segments.drain(..).collect();
         self.files_running += 1;
-        Some(Work::Assemble { segments: entry.uploading.clone(), recording })
+        Some(Work::Assemble {
+            segments: entry.uploading.clone(),
+            recording,
+        })
     }
 
     pub const fn found_end(&mut self) {
@@ -295,7 +315,9 @@ impl Backlog {
     pub fn succeeded(&mut self, lane: Lane, recording: &str, is_torn: bool) {
         let policy = self.parts_policy();
         self.release(lane);
-        let Some(entry) = self.entries.get_mut(recording) else { return };
+        let Some(entry) = self.entries.get_mut(recording) else {
+            return;
+        };
         for segment in entry.uploading.drain(..) {
             self.used.remove(recording, segment.bytes());
             if !is_torn {
@@ -327,12 +349,17 @@ impl Backlog {
     /// A job has failed, and its segments stay in the spool. Returns the number of failures in a row.
     pub fn failed(&mut self, now: Instant, lane: Lane, recording: &str) -> u32 {
         self.release(lane);
-        let Some(entry) = self.entries.get_mut(recording) else { return 0 };
+        let Some(entry) = self.entries.get_mut(recording) else {
+            return 0;
+        };
         for segment in entry.uploading.drain(..).rev() {
             entry.segments.push_front(segment);
         }
         entry.activity = Activity::Idle;
-        entry.retry_at = now + RETRY_MIN.saturating_mul(1 << entry.failures.min(16)).min(RETRY_MAX);
+        entry.retry_at = now
+            + RETRY_MIN
+                .saturating_mul(1 << entry.failures.min(16))
+                .min(RETRY_MAX);
         entry.failures = entry.failures.saturating_add(1);
         let failures = entry.failures;
         self.discard_stored(recording);
@@ -350,11 +377,14 @@ impl Backlog {
     /// The open recordings whose last job has failed or is overdue.
     pub fn delayed(&self, now: Instant) -> BTreeSet<String> {
         let is_delayed = |entry: &Entry| {
-            let is_overdue =
-                matches!(entry.activity, Activity::Running(_, since) if now.since(since) >= OVERDUE);
+            let is_overdue = matches!(entry.activity, Activity::Running(_, since) if now.since(since) >= OVERDUE);
             entry.open_inputs > 0 && (entry.failures > 0 || is_overdue)
         };
-        self.entries.iter().filter(|(_, entry)| is_delayed(entry)).map(|(name, _)| name.clone()).collect()
+        self.entries
+            .iter()
+            .filter(|(_, entry)| is_delayed(entry))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// The number of ended calls without a file, and how long the first of them has waited.
@@ -363,8 +393,18 @@ impl Backlog {
         let is_own = |entry: &&Entry| {
             entry.grace < LEFTOVER_GRACE || entry.activity != Activity::Idle || entry.failures > 0
         };
-        let ends = || self.entries.values().filter(is_own).filter_map(|entry| entry.ended_at);
-        (ends().count() as u64, ends().min().map_or(Duration::ZERO, |first| now.since(first)))
+        let ends = || {
+            self.entries
+                .values()
+                .filter(is_own)
+                .filter_map(|entry| entry.ended_at)
+        };
+        (
+            ends().count() as u64,
+            ends()
+                .min()
+                .map_or(Duration::ZERO, |first| now.since(first)),
+        )
     }
 
     /// Whether a job for a closed recording is running, or will run soon.
@@ -389,7 +429,8 @@ struct PartsPolicy {
 impl PartsPolicy {
     /// Parts free the spool during a long call. They also stand in for a second copy.
     const fn stores_parts(self, entry: &Entry) -> bool {
-        let lacks_copy = self.is_shared && entry.open_inputs > 0 && (!self.has_second || entry.is_lagging);
+        let lacks_copy =
+            self.is_shared && entry.open_inputs > 0 && (!self.has_second || entry.is_lagging);
         self.is_half_full || lacks_copy || self.is_assembled_from_parts(entry)
     }
 
@@ -417,7 +458,12 @@ impl Entry {
 
     /// The time from which its file may be written.
     fn assembly_at(&self, is_shared: bool, recovered_at: Option<Instant>) -> Option<Instant> {
-        let after_call = self.ended_at? + if is_shared { self.grace } else { Duration::ZERO };
+        let after_call = self.ended_at?
+            + if is_shared {
+                self.grace
+            } else {
+                Duration::ZERO
+            };
         match recovered_at {
             // The call's other owners are emptying their spools.
             Some(at) if is_shared => Some(after_call.max(at + self.grace.max(OUTAGE_GRACE))),

@@ -21,11 +21,16 @@ impl Backlog {
     }
 
     pub fn spooled_recordings(&self) -> impl Iterator<Item = &str> {
-        self.entries.keys().map(String::as_str).filter(|recording| self.has_audio(recording))
+        self.entries
+            .keys()
+            .map(String::as_str)
+            .filter(|recording| self.has_audio(recording))
     }
 
     pub fn is_open(&self, recording: &str) -> bool {
-        self.entries.get(recording).is_some_and(|entry| entry.open_inputs > 0)
+        self.entries
+            .get(recording)
+            .is_some_and(|entry| entry.open_inputs > 0)
     }
 
     pub fn needs_copy(&self, recording: &str) -> bool {
@@ -33,12 +38,16 @@ impl Backlog {
     }
 
     pub fn has_call_ended(&self, recording: &str) -> bool {
-        self.entries.get(recording).is_some_and(|entry| entry.ended_at.is_some())
+        self.entries
+            .get(recording)
+            .is_some_and(|entry| entry.ended_at.is_some())
     }
 
     /// Whether the last upload of a recording has failed.
     pub fn has_failed(&self, recording: &str) -> bool {
-        self.entries.get(recording).is_some_and(|entry| entry.failures > 0)
+        self.entries
+            .get(recording)
+            .is_some_and(|entry| entry.failures > 0)
     }
 
     /// Whether a segment of this recording was found shorter than it was written.
@@ -53,12 +62,19 @@ impl Backlog {
 
     pub fn is_writing_file(&self, recording: &str) -> bool {
         let activity = self.entries.get(recording).map(|entry| entry.activity);
-        matches!(activity, Some(Activity::Queued(Lane::Files) | Activity::Running(Lane::Files, _)))
+        matches!(
+            activity,
+            Some(Activity::Queued(Lane::Files) | Activity::Running(Lane::Files, _))
+        )
     }
 
     /// The frames of a recording that this node has stored, or will store.
     pub fn held_frames(&self, recording: &str) -> FrameSet {
-        let mut frames = self.entries.get(recording).map(|entry| entry.stored.clone()).unwrap_or_default();
+        let mut frames = self
+            .entries
+            .get(recording)
+            .map(|entry| entry.stored.clone())
+            .unwrap_or_default();
         frames.extend(self.segments(recording).map(Segment::range));
         frames
     }
@@ -103,7 +119,9 @@ impl Backlog {
     }
 
     pub(super) fn discard_stored(&mut self, recording: &str) {
-        let Some(entry) = self.entries.get_mut(recording) else { return };
+        let Some(entry) = self.entries.get_mut(recording) else {
+            return;
+        };
         for segment in std::mem::take(&mut entry.segments) {
             if entry.stored.contains(&segment.range()) {
                 self.used.remove(recording, segment.bytes());
@@ -124,7 +142,9 @@ impl Backlog {
     pub fn take_unclaimed(&mut self) -> Vec<String> {
         let mut unclaimed = std::mem::take(&mut self.unclaimed);
         unclaimed.retain(|recording| {
-            self.entries.get(recording).is_some_and(|entry| entry.activity == Activity::Claiming)
+            self.entries
+                .get(recording)
+                .is_some_and(|entry| entry.activity == Activity::Claiming)
         });
         unclaimed
     }

@@ -38,6 +38,8 @@ impl Usage {
     /// Whether more bytes of a recording are within its tenant's share of a spool of this capacity.
     pub fn is_within_share(&self, recording: &str, bytes: u64, capacity: u64) -> bool {
         let held = tenant_of(recording).and_then(|tenant| self.by_tenant.get(tenant));
-        held.is_none_or(|held| Share::NINE_TENTHS.allows(*held, bytes, capacity.saturating_sub(self.total)))
+        held.is_none_or(|held| {
+            Share::NINE_TENTHS.allows(*held, bytes, capacity.saturating_sub(self.total))
+        })
     }
 }

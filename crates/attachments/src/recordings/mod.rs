@@ -106,10 +106,16 @@ impl Recordings {
         settings: RecordingSettings,
     ) -> io::Result<Arc<Recordings>> {
         let mut backlog = Backlog::default();
-        let mut replication = Replication::new(Owner { node: settings.node, boot: settings.boot });
+        let mut replication = Replication::new(Owner {
+            node: settings.node,
+            boot: settings.boot,
+        });
         let mut files = spool.list()?;
         files.sort();
-        for file in files.into_iter().filter_map(|(file, length)| Segment::recover(file, length)) {
+        for file in files
+            .into_iter()
+            .filter_map(|(file, length)| Segment::recover(file, length))
+        {
             match file.owner {
                 Some(owner) => replication.recover(owner, file),
                 None => backlog.recover(file),
@@ -152,19 +158,33 @@ impl Recordings {
     }
 
     /// Begins or continues a recording, without waiting. Dropping the result ends it.
-    pub fn open(self: &Arc<Self>, file: &FileRecording, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
+    pub fn open(
+        self: &Arc<Self>,
+        file: &FileRecording,
+        feedback: Arc<dyn Feedback>,
+    ) -> Box<dyn Consumer> {
         // Threads of a low priority hold `queues`, so the threads of calls must not wait for it.
         let input = lock(&self.inputs).open(file.clone(), feedback);
         self.writer_ready.notify_one();
-        Box::new(OpenRecording { recordings: self.clone(), input })
+        Box::new(OpenRecording {
+            recordings: self.clone(),
+            input,
+        })
     }
 
     /// Checks the deadlines, queues the jobs that are due, and tells calls of delays. It waits for no disk and no storage.
     /// `has_ended` tells whether the call with an id is known to be over.
     pub fn tend(&self, now: Instant, membership: &Membership, has_ended: &dyn Fn(&str) -> bool) {
         let mut queues = lock(&self.queues);
-        let Queues { backlog, prober, failed_uploads, unassembled, members, copy_bytes, single_copies } =
-            &mut *queues;
+        let Queues {
+            backlog,
+            prober,
+            failed_uploads,
+            unassembled,
+            members,
+            copy_bytes,
+            single_copies,
+        } = &mut *queues;
         *members = Some(membership.replicating.clone());
         prober.check(now, &membership.probing);
         for recording in unassembled.drain(..) {
@@ -180,7 +200,11 @@ impl Recordings {
             failed_uploads: *failed_uploads,
             spool_bytes: backlog.used(),
             copy_bytes: *copy_bytes,
-            single_copies: if membership.is_shared { *single_copies } else { 0 },
+            single_copies: if membership.is_shared {
+                *single_copies
+            } else {
+                0
+            },
             spool_capacity: backlog.capacity(),
             backlog: waiting,
             backlog_age,
@@ -198,15 +222,19 @@ impl Recordings {
 
         let mut inputs = lock(&self.inputs);
         let is_failing = status.store_failure.is_some();
-        let reported =
-            inputs.check(now, |recording| (is_failing || delayed.contains(recording)).then_some(event));
+        let reported = inputs.check(now, |recording| {
+            (is_failing || delayed.contains(recording)).then_some(event)
+        });
         status.lost = Duration::from_millis(inputs.lost_frames / FRAMES_PER_MS);
         drop(inputs);
 
         *lock(&self.status) = status;
         self.report_events();
         for recording in reported {
-            tracing::warn!(recording, "a recording can't be stored yet, and waits in the spool");
+            tracing::warn!(
+                recording,
+                "a recording can't be stored yet, and waits in the spool"
+            );
         }
         self.writer_ready.notify_one();
         self.wake(Lane::Probe, 1);
@@ -228,7 +256,10 @@ impl Recordings {
         match &job.0 {
             Work::FindEnd { recording, .. } => {
                 let end = Span::end_of(&Span::all(&store.list(&folder_of(recording))?, &[]));
-                Ok(Outcome { end, ..Outcome::default() })
+                Ok(Outcome {
+                    end,
+                    ..Outcome::default()
+                })
             }
             Work::StorePart { recording, segment } => {
                 let intact = segment.intact_part(spool)?;
@@ -238,19 +269,36 @@ impl Recordings {
                     store.put(&name, &mut bytes.as_slice(), bytes.len() as u64)?;
                 }
                 segment.remove(spool);
-                Ok(Outcome { torn_frames: segment.frames - intact.frames, ..Outcome::default() })
+                Ok(Outcome {
+                    torn_frames: segment.frames - intact.frames,
+                    ..Outcome::default()
+                })
             }
-            Work::Assemble { recording, segments } => {
-                let intact: Vec<Segment> =
-                    segments.iter().map(|segment| segment.intact_part(spool)).collect::<io::Result<_>>()?;
+            Work::Assemble {
+                recording,
+                segments,
+            } => {
+                let intact: Vec<Segment> = segments
+                    .iter()
+                    .map(|segment| segment.intact_part(spool))
+                    .collect::<io::Result<_>>()?;
                 let scratch = self.settings.scratch.as_deref();
-                Assembly { store, spool, scratch, name: recording }.run(&intact)?;
+                Assembly {
+                    store,
+                    spool,
+                    scratch,
+                    name: recording,
+                }
+                .run(&intact)?;
                 let mut torn_frames = 0;
                 for (segment, intact) in segments.iter().zip(&intact) {
                     segment.remove(spool);
                     torn_frames += segment.frames - intact.frames;
                 }
-                Ok(Outcome { torn_frames, ..Outcome::default() })
+                Ok(Outcome {
+                    torn_frames,
+                    ..Outcome::default()
+                })
             }
             Work::Probe(steps) => probe::run(store, self.settings.node, *steps),
         }
@@ -282,7 +330,9 @@ impl Recordings {
         };
         let error = match result {
             Ok(Outcome { torn_frames, .. }) => {
-                lock(&self.queues).backlog.succeeded(lane, &recording, torn_frames > 0);
+                lock(&self.queues)
+                    .backlog
+                    .succeeded(lane, &recording, torn_frames > 0);
                 lock(&self.inputs).lost_frames += torn_frames;
                 return self.writer_ready.notify_one();
             }
@@ -291,7 +341,10 @@ impl Recordings {
         let mut queues = lock(&self.queues);
         let failures = queues.backlog.failed(now, lane, &recording);
         // Another node has just written the file, and is deleting the parts.
-        let is_race = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists);
+        let is_race = matches!(
+            error.kind(),
+            io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists
+        );
         if lane == Lane::Files && is_race && failures == 1 {
             return;
         }
@@ -319,7 +372,8 @@ impl Recordings {
     /// Deletes the recordings that are older than `keep_days` at `now`.
     pub fn expire(&self, now: WallTime, has_ended: &dyn Fn(&str) -> bool) {
         if self.settings.keep_days > 0 {
-            let failures = Deletion::new(&*self.store).expire(now, self.settings.keep_days, has_ended);
+            let failures =
+                Deletion::new(&*self.store).expire(now, self.settings.keep_days, has_ended);
             self.retention_failures.store(failures, Ordering::Relaxed);
         }
     }
@@ -336,7 +390,9 @@ impl Recordings {
             if let Some(job) = queues.poll(now(), lane) {
                 return job;
             }
-            queues = self.job_ready[lane as usize].wait(queues).unwrap_or_else(PoisonError::into_inner);
+            queues = self.job_ready[lane as usize]
+                .wait(queues)
+                .unwrap_or_else(PoisonError::into_inner);
         }
     }
 

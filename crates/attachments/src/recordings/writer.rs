@@ -46,7 +46,9 @@ impl Recordings {
         let replication = &mut *lock(&self.replication);
         let room = self.spool.room().saturating_add(replication.copy_bytes());
         let mut queues = lock(&self.queues);
-        queues.backlog.set_capacity(self.settings.spool_bytes_max, room);
+        queues
+            .backlog
+            .set_capacity(self.settings.spool_bytes_max, room);
         replication.make_room(&queues.backlog);
         drop(queues);
 
@@ -56,7 +58,12 @@ impl Recordings {
             self.handle_frame(now, replication, from, &frame);
         }
         let mut queues = lock(&self.queues);
-        let Queues { backlog, prober, members, .. } = &mut *queues;
+        let Queues {
+            backlog,
+            prober,
+            members,
+            ..
+        } = &mut *queues;
         if let Some(members) = members.take() {
             replication.tick(now, &members, backlog, prober);
         }
@@ -81,13 +88,22 @@ impl Recordings {
         if !replication.receive(now, from, frame.header) {
             return;
         }
-        let sender = Owner { node: from, boot: frame.header.boot };
+        let sender = Owner {
+            node: from,
+            boot: frame.header.boot,
+        };
         for message in frame.messages {
             let recording = &message.recording;
             match message.body {
                 Body::Audio(chunk) => self.spool_copy(now, replication, sender, recording, &chunk),
                 Body::End { end } => lock(&self.inputs).raise_earlier_end(recording, end),
-                body => replication.handle(now, &mut lock(&self.queues).backlog, sender, recording, body),
+                body => replication.handle(
+                    now,
+                    &mut lock(&self.queues).backlog,
+                    sender,
+                    recording,
+                    body,
+                ),
             }
         }
     }
@@ -100,7 +116,8 @@ impl Recordings {
         recording: &str,
         chunk: &Chunk,
     ) {
-        let segment = replication.begin_copy(now, &lock(&self.queues).backlog, owner, recording, chunk);
+        let segment =
+            replication.begin_copy(now, &lock(&self.queues).backlog, owner, recording, chunk);
         let Some(mut segment) = segment else { return };
         // What a torn copy lacks is sent again after the next renewal.
         if let Err(error) = segment.append(&*self.spool, &chunk.bytes)
@@ -174,14 +191,19 @@ impl Recordings {
     }
 
     fn append_to_segment(&self, batch: &Batch, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let segment = lock(&self.queues).backlog.begin_append(&batch.recording, offset, bytes.len() as u64);
-        let mut segment =
-            segment.ok_or_else(|| io::Error::other("the spool, or the tenant's share of it, is full"))?;
+        let segment =
+            lock(&self.queues)
+                .backlog
+                .begin_append(&batch.recording, offset, bytes.len() as u64);
+        let mut segment = segment
+            .ok_or_else(|| io::Error::other("the spool, or the tenant's share of it, is full"))?;
         let before = segment.range();
         let result = segment.append(&*self.spool, bytes);
         let torn = segment.end()..before.end;
         let mut queues = lock(&self.queues);
-        queues.backlog.end_append(&batch.recording, segment, before.end);
+        queues
+            .backlog
+            .end_append(&batch.recording, segment, before.end);
         let has_copy = queues.backlog.has_second();
         drop(queues);
         if !torn.is_empty() {
@@ -198,7 +220,10 @@ impl Recordings {
         drop(queues);
         for transmit in transmits {
             // An upload may have stored and deleted the segment meanwhile.
-            let bytes = transmit.segment.read_frames(&*self.spool, &transmit.frames).unwrap_or_default();
+            let bytes = transmit
+                .segment
+                .read_frames(&*self.spool, &transmit.frames)
+                .unwrap_or_default();
             replication.transmit(transmit, bytes);
         }
         for (node, frame) in replication.take_frames(now) {

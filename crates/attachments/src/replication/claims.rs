@@ -27,7 +27,11 @@ struct Claim {
 impl Claims {
     pub fn begin(&mut self, now: Instant, recording: String) {
         self.last_round += 1;
-        let claim = Claim { round: self.last_round, granted_by: BTreeSet::new(), deadline: now + WAIT_MAX };
+        let claim = Claim {
+            round: self.last_round,
+            granted_by: BTreeSet::new(),
+            deadline: now + WAIT_MAX,
+        };
         self.all.insert(recording, claim);
     }
 
@@ -60,17 +64,30 @@ impl Claims {
 
     /// Sends a claim, also to the nodes that have granted it: one of them may have taken over audio since.
     pub fn send(&self, now: Instant, peers: &mut Peers, backlog: &Backlog, recording: &str) {
-        let Some(claim) = self.all.get(recording) else { return };
+        let Some(claim) = self.all.get(recording) else {
+            return;
+        };
         let has_audio = backlog.has_audio(recording);
         for node in peers.reachable(now) {
-            peers.send(node, recording, Body::Claim { round: claim.round, has_audio });
+            peers.send(
+                node,
+                recording,
+                Body::Claim {
+                    round: claim.round,
+                    has_audio,
+                },
+            );
         }
     }
 
     /// Ends a claim if it has all grants, or has waited too long for them. Returns whether the file may be written.
     pub fn take_complete(&mut self, now: Instant, peers: &Peers, recording: &str) -> bool {
         let is_complete = |claim: &Claim| {
-            now >= claim.deadline || peers.reachable(now).iter().all(|node| claim.granted_by.contains(node))
+            now >= claim.deadline
+                || peers
+                    .reachable(now)
+                    .iter()
+                    .all(|node| claim.granted_by.contains(node))
         };
         self.all.get(recording).is_some_and(is_complete) && self.all.remove(recording).is_some()
     }

@@ -35,7 +35,11 @@ impl Copies {
     pub fn recover(&mut self, owner: Owner, file: Recovered) {
         self.last_segment = self.last_segment.max(file.number);
         self.bytes += file.segment.bytes();
-        self.all.entry((file.recording, owner)).or_default().segments.push(file.segment);
+        self.all
+            .entry((file.recording, owner))
+            .or_default()
+            .segments
+            .push(file.segment);
     }
 
     pub const fn bytes(&self) -> u64 {
@@ -54,7 +58,10 @@ impl Copies {
         let mut inherited = Vec::new();
         for ((_, earlier), copy) in self.all.range_mut(of(recording)) {
             if earlier.node == owner.node && *earlier != owner {
-                inherited.extend(copy.segments.extract_if(.., |segment| frames.contains(&segment.range())));
+                inherited.extend(
+                    copy.segments
+                        .extract_if(.., |segment| frames.contains(&segment.range())),
+                );
             }
         }
         let key = (recording.to_owned(), owner);
@@ -77,11 +84,19 @@ impl Copies {
     }
 
     pub fn segments(&self, owner: Owner, recording: &str) -> &[Segment] {
-        self.all.get(&(recording.to_owned(), owner)).map_or(&[], |copy| &copy.segments)
+        self.all
+            .get(&(recording.to_owned(), owner))
+            .map_or(&[], |copy| &copy.segments)
     }
 
     /// Takes the segment to which audio from the frame `offset` on is to be appended.
-    pub fn begin_append(&mut self, now: Instant, owner: Owner, recording: &str, offset: u64) -> Segment {
+    pub fn begin_append(
+        &mut self,
+        now: Instant,
+        owner: Owner,
+        recording: &str,
+        offset: u64,
+    ) -> Segment {
         let copy = self.all.entry((recording.to_owned(), owner)).or_default();
         copy.renewed_at = Some(now);
         copy.has_owner = true;
@@ -95,7 +110,10 @@ impl Copies {
 
     /// Takes the segment back.
     pub fn end_append(&mut self, owner: Owner, recording: &str, segment: Segment) {
-        let copy = self.all.get_mut(&(recording.to_owned(), owner)).expect("begin_append has made it");
+        let copy = self
+            .all
+            .get_mut(&(recording.to_owned(), owner))
+            .expect("begin_append has made it");
 
         if segment.frames > 0 {
             self.bytes += segment.bytes();
@@ -127,13 +145,19 @@ impl Copies {
 
     /// The frame after the last one of a recording.
     pub fn end(&self, recording: &str) -> u64 {
-        let segments = self.all.range(of(recording)).flat_map(|(_, copy)| &copy.segments);
+        let segments = self
+            .all
+            .range(of(recording))
+            .flat_map(|(_, copy)| &copy.segments);
         segments.map(Segment::end).max().unwrap_or(0)
     }
 
     /// The nodes from which it has audio of a recording, or had.
     pub fn owners(&self, recording: &str) -> Vec<u64> {
-        self.all.range(of(recording)).map(|((_, owner), _)| owner.node).collect()
+        self.all
+            .range(of(recording))
+            .map(|((_, owner), _)| owner.node)
+            .collect()
     }
 
     /// Whether it has audio of a recording from another owner than this one.
@@ -145,7 +169,9 @@ impl Copies {
 
     /// Whether a copy waits for this node to upload it.
     pub fn has_due(&self) -> bool {
-        self.all.values().any(|copy| copy.due_since.is_some() && !copy.segments.is_empty())
+        self.all
+            .values()
+            .any(|copy| copy.due_since.is_some() && !copy.segments.is_empty())
     }
 
     /// The number of copies whose owner is gone.
@@ -156,8 +182,11 @@ impl Copies {
 
     /// Takes all segments of a recording.
     pub fn take(&mut self, recording: &str) -> Vec<Segment> {
-        let segments: Vec<Segment> =
-            self.all.range_mut(of(recording)).flat_map(|(_, copy)| copy.segments.drain(..)).collect();
+        let segments: Vec<Segment> = self
+            .all
+            .range_mut(of(recording))
+            .flat_map(|(_, copy)| copy.segments.drain(..))
+            .collect();
         self.bytes -= segments.iter().map(Segment::bytes).sum::<u64>();
         segments
     }
@@ -179,8 +208,10 @@ impl Copies {
                 copy.has_owner = false;
                 copy.due_since.get_or_insert(now);
             }
-            let can_upload =
-                copy.due_since.zip(store_worked_at).is_some_and(|(since, worked)| worked >= since);
+            let can_upload = copy
+                .due_since
+                .zip(store_worked_at)
+                .is_some_and(|(since, worked)| worked >= since);
             let bytes = copy.bytes();
             if !copy.segments.is_empty() && (can_upload || has_expired && bytes <= spare_bytes) {
                 self.bytes -= bytes;
@@ -202,7 +233,13 @@ impl SecondCopy {
 /// The keys of a recording's copies.
 fn of(recording: &str) -> Range<(String, Owner)> {
     (recording.to_owned(), Owner { node: 0, boot: 0 })
-        ..(recording.to_owned(), Owner { node: u64::MAX, boot: 0 })
+        ..(
+            recording.to_owned(),
+            Owner {
+                node: u64::MAX,
+                boot: 0,
+            },
+        )
 }
 
 /// An owner renews its copies every second. Taking one too early loses nothing: the audio is uploaded twice.

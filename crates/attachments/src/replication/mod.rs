@@ -80,12 +80,15 @@ impl Replication {
     pub fn make_room(&mut self, backlog: &Backlog) {
         let eighth = backlog.capacity() / 8;
         self.copy_bytes_max = (6 * eighth).saturating_sub(backlog.used());
-        self.copies.shrink_to((7 * eighth).saturating_sub(backlog.used()));
+        self.copies
+            .shrink_to((7 * eighth).saturating_sub(backlog.used()));
     }
 
     fn has_room(&self, now: Instant) -> bool {
         self.copies.bytes() < self.copy_bytes_max
-            && self.append_failed_at.is_none_or(|at| now.since(at) >= APPEND_PAUSE)
+            && self
+                .append_failed_at
+                .is_none_or(|at| now.since(at) >= APPEND_PAUSE)
     }
 
     /// Asks the other nodes where their audio of a continued recording ends. Returns where this node's does.
@@ -98,7 +101,9 @@ impl Replication {
 
     /// The frame after the last one of a recording that this node knows.
     pub fn end(&self, backlog: &Backlog, recording: &str) -> u64 {
-        backlog.spooled_end(recording).max(self.copies.end(recording))
+        backlog
+            .spooled_end(recording)
+            .max(self.copies.end(recording))
     }
 
     /// The spool has new audio of a recording, from the frame `offset` on.
@@ -120,16 +125,28 @@ impl Replication {
         recording: &str,
         chunk: &Chunk,
     ) -> Option<Segment> {
-        if !self.has_room(now) || self.held_frames(backlog, owner, recording).contains(&chunk.frames) {
+        if !self.has_room(now)
+            || self
+                .held_frames(backlog, owner, recording)
+                .contains(&chunk.frames)
+        {
             return None;
         }
-        Some(self.copies.begin_append(now, owner, recording, chunk.frames.start))
+        Some(
+            self.copies
+                .begin_append(now, owner, recording, chunk.frames.start),
+        )
     }
 
     /// The frames of an owner's recording that need no further copy here.
     fn held_frames(&self, backlog: &Backlog, owner: Owner, recording: &str) -> FrameSet {
         let mut frames = backlog.held_frames(recording);
-        frames.extend(self.copies.segments(owner, recording).iter().map(Segment::range));
+        frames.extend(
+            self.copies
+                .segments(owner, recording)
+                .iter()
+                .map(Segment::range),
+        );
         frames
     }
 
@@ -144,22 +161,39 @@ impl Replication {
     }
 
     /// Handles a message of a node.
-    pub fn handle(&mut self, now: Instant, backlog: &mut Backlog, from: Owner, recording: &str, body: Body) {
+    pub fn handle(
+        &mut self,
+        now: Instant,
+        backlog: &mut Backlog,
+        from: Owner,
+        recording: &str,
+        body: Body,
+    ) {
         match body {
-            Body::Renew { frames, position, hands_over } => {
+            Body::Renew {
+                frames,
+                position,
+                hands_over,
+            } => {
                 let mut spooled = FrameSet::default();
                 spooled.extend(frames);
-                self.copies.renew(now, from, recording, &spooled, hands_over);
+                self.copies
+                    .renew(now, from, recording, &spooled, hands_over);
                 let held = self.held_frames(backlog, from, recording);
-                let missing =
-                    spooled.ranges().iter().find_map(|range| Some(held.missing(range).first()?.start));
+                let missing = spooled
+                    .ranges()
+                    .iter()
+                    .find_map(|range| Some(held.missing(range).first()?.start));
                 if let Some(position) = missing.filter(|frame| *frame < position) {
-                    self.peers.send(from.node, recording, Body::Rewind { position });
+                    self.peers
+                        .send(from.node, recording, Body::Rewind { position });
                 }
             }
             Body::Rewind { position } => self.sender.rewind(from.node, recording, position),
             Body::Release => self.copies.release(from, recording),
-            Body::Stored { frames, has_file } => backlog.stored_elsewhere(recording, frames, has_file),
+            Body::Stored { frames, has_file } => {
+                backlog.stored_elsewhere(recording, frames, has_file)
+            }
             Body::Claim { round, has_audio } => {
                 match self.judge_claim(now, backlog, from, recording, has_audio) {
                     Response::Refuse => {}
@@ -225,7 +259,11 @@ impl Replication {
             let comes_first = self.claims.is_pending(recording) && !claimant_has_audio && !is_lower;
             !has_audio && !comes_first
         };
-        if may_grant { Response::Grant } else { Response::Refuse }
+        if may_grant {
+            Response::Grant
+        } else {
+            Response::Refuse
+        }
     }
 
     fn withdraw_claim(&mut self, backlog: &mut Backlog, recording: &str) {
@@ -241,20 +279,35 @@ impl Replication {
     }
 
     /// Does what is due at each [`crate::Recordings::tend`]. `members` are the other nodes that take part.
-    pub fn tick(&mut self, now: Instant, members: &[u64], backlog: &mut Backlog, prober: &mut Prober) {
+    pub fn tick(
+        &mut self,
+        now: Instant,
+        members: &[u64],
+        backlog: &mut Backlog,
+        prober: &mut Prober,
+    ) {
         self.peers.set_members(now, members);
         self.is_store_failing = prober.failure().is_some();
         let spare_bytes = (backlog.capacity() / 4).saturating_sub(backlog.used());
-        for (recording, segments) in self.copies.take_due(now, prober.worked_at(now), spare_bytes) {
-            let offset = segments.iter().map(|segment| segment.offset).min().unwrap_or(0);
+        for (recording, segments) in self
+            .copies
+            .take_due(now, prober.worked_at(now), spare_bytes)
+        {
+            let offset = segments
+                .iter()
+                .map(|segment| segment.offset)
+                .min()
+                .unwrap_or(0);
             backlog.take_over(&recording, segments);
             self.sender.appended(&recording, offset);
         }
         if self.copies.has_due() {
             prober.request_probe();
         }
-        self.single_copies =
-            self.sender.tick(now, &mut self.peers, backlog, self.is_store_failing) + self.copies.orphans();
+        self.single_copies = self
+            .sender
+            .tick(now, &mut self.peers, backlog, self.is_store_failing)
+            + self.copies.orphans();
         for recording in self.claims.recordings() {
             self.finish_claim(now, backlog, &recording);
             self.claims.send(now, &mut self.peers, backlog, &recording);
@@ -271,10 +324,18 @@ impl Replication {
         for upload in backlog.take_uploads() {
             for owner in self.copies.owners(&upload.recording) {
                 let frames = upload.frames.ranges().to_vec();
-                self.peers.send(owner, &upload.recording, Body::Stored { frames, has_file: upload.has_file });
+                self.peers.send(
+                    owner,
+                    &upload.recording,
+                    Body::Stored {
+                        frames,
+                        has_file: upload.has_file,
+                    },
+                );
             }
             if !backlog.needs_copy(&upload.recording) {
-                self.sender.release(&mut self.peers, backlog, &upload.recording);
+                self.sender
+                    .release(&mut self.peers, backlog, &upload.recording);
             }
         }
         self.sender.poll_transmits(now, &mut self.peers, backlog)
@@ -286,8 +347,12 @@ impl Replication {
             return;
         }
         if bytes.len() as u64 == transmit.bytes() {
-            let chunk = Chunk { frames: transmit.frames, bytes };
-            self.peers.send(transmit.to, &transmit.recording, Body::Audio(chunk));
+            let chunk = Chunk {
+                frames: transmit.frames,
+                bytes,
+            };
+            self.peers
+                .send(transmit.to, &transmit.recording, Body::Audio(chunk));
         }
     }
 

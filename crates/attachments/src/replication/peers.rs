@@ -32,7 +32,10 @@ struct Peer {
 
 impl Peers {
     pub const fn new(own: Owner) -> Peers {
-        Peers { own, all: BTreeMap::new() }
+        Peers {
+            own,
+            all: BTreeMap::new(),
+        }
     }
 
     pub const fn own(&self) -> Owner {
@@ -42,13 +45,18 @@ impl Peers {
     pub fn set_members(&mut self, now: Instant, members: &[u64]) {
         self.all.retain(|node, _| members.contains(node));
         for node in members {
-            self.all.entry(*node).or_insert_with(|| Peer { heard_at: now, ..Peer::default() });
+            self.all.entry(*node).or_insert_with(|| Peer {
+                heard_at: now,
+                ..Peer::default()
+            });
         }
     }
 
     /// Takes the header of a node's frame. Returns whether that node is a member.
     pub fn receive(&mut self, now: Instant, from: u64, header: Header) -> bool {
-        let Some(peer) = self.all.get_mut(&from) else { return false };
+        let Some(peer) = self.all.get_mut(&from) else {
+            return false;
+        };
         peer.heard_at = now;
         peer.has_room = header.has_room;
         peer.received = header.sent;
@@ -65,11 +73,17 @@ impl Peers {
     }
 
     pub fn is_reachable(&self, now: Instant, node: u64) -> bool {
-        self.all.get(&node).is_some_and(|peer| now.since(peer.heard_at) < SILENCE_MAX)
+        self.all
+            .get(&node)
+            .is_some_and(|peer| now.since(peer.heard_at) < SILENCE_MAX)
     }
 
     pub fn reachable(&self, now: Instant) -> Vec<u64> {
-        self.all.keys().copied().filter(|node| self.is_reachable(now, *node)).collect()
+        self.all
+            .keys()
+            .copied()
+            .filter(|node| self.is_reachable(now, *node))
+            .collect()
     }
 
     pub fn takes_copies(&self, now: Instant, node: u64) -> bool {
@@ -78,13 +92,19 @@ impl Peers {
 
     /// The next node in the ring of ids that takes copies. So each node holds those of one other.
     pub fn second(&self, now: Instant) -> Option<u64> {
-        let ring = self.all.range(self.own.node..).chain(self.all.range(..self.own.node));
-        ring.map(|(node, _)| *node).find(|node| self.takes_copies(now, *node))
+        let ring = self
+            .all
+            .range(self.own.node..)
+            .chain(self.all.range(..self.own.node));
+        ring.map(|(node, _)| *node)
+            .find(|node| self.takes_copies(now, *node))
     }
 
     /// The bytes of audio that a node has not acknowledged.
     pub fn in_flight(&self, node: u64) -> u64 {
-        self.all.get(&node).map_or(0, |peer| peer.sent - peer.acknowledged)
+        self.all
+            .get(&node)
+            .map_or(0, |peer| peer.sent - peer.acknowledged)
     }
 
     /// Counts audio that is about to be sent.
@@ -96,7 +116,10 @@ impl Peers {
 
     pub fn send(&mut self, to: u64, recording: &str, body: Body) {
         if let Some(peer) = self.all.get_mut(&to) {
-            peer.outbox.push(Message { recording: recording.to_owned(), body });
+            peer.outbox.push(Message {
+                recording: recording.to_owned(),
+                body,
+            });
         }
     }
 
@@ -104,7 +127,12 @@ impl Peers {
     pub fn take_frames(&mut self, now: Instant, has_room: bool) -> Vec<(u64, Frame)> {
         let mut frames = Vec::new();
         for (node, peer) in &mut self.all {
-            let header = Header { boot: self.own.boot, sent: peer.sent, received: peer.received, has_room };
+            let header = Header {
+                boot: self.own.boot,
+                sent: peer.sent,
+                received: peer.received,
+                has_room,
+            };
             let is_header_due = peer.last_sent.is_none_or(|(at, last)| {
                 now.since(at) >= HEARTBEAT
                     || last.has_room != has_room
@@ -115,10 +143,19 @@ impl Peers {
                 while peer.outbox.len() > MESSAGES_MAX {
                     frames.push((
                         *node,
-                        Frame { header, messages: peer.outbox.drain(..MESSAGES_MAX).collect() },
+                        Frame {
+                            header,
+                            messages: peer.outbox.drain(..MESSAGES_MAX).collect(),
+                        },
                     ));
                 }
-                frames.push((*node, Frame { header, messages: std::mem::take(&mut peer.outbox) }));
+                frames.push((
+                    *node,
+                    Frame {
+                        header,
+                        messages: std::mem::take(&mut peer.outbox),
+                    },
+                ));
             }
         }
         frames

@@ -73,7 +73,13 @@ impl Sender {
     }
 
     /// Whether a reachable node has been sent all audio of a recording.
-    pub fn is_copied(&self, now: Instant, peers: &Peers, backlog: &Backlog, recording: &str) -> bool {
+    pub fn is_copied(
+        &self,
+        now: Instant,
+        peers: &Peers,
+        backlog: &Backlog,
+        recording: &str,
+    ) -> bool {
         self.streams.get(recording).is_some_and(|stream| {
             stream.is_second_reachable(now, peers) && stream.unsent_frames(backlog, recording) == 0
         })
@@ -88,8 +94,12 @@ impl Sender {
         is_store_failing: bool,
     ) -> u64 {
         self.catch_up_bytes = CATCH_UP_BYTES_MAX;
-        let finished: Vec<String> =
-            self.streams.keys().filter(|recording| !backlog.needs_copy(recording)).cloned().collect();
+        let finished: Vec<String> = self
+            .streams
+            .keys()
+            .filter(|recording| !backlog.needs_copy(recording))
+            .cloned()
+            .collect();
         for recording in finished {
             self.release(peers, backlog, &recording);
         }
@@ -112,10 +122,14 @@ impl Sender {
             }
             let is_lagging = unsent > LAG_FRAMES_MAX;
             backlog.set_lagging(recording, is_lagging);
-            if is_lagging || !stream.is_second_reachable(now, peers) && backlog.has_audio(recording) {
+            if is_lagging || !stream.is_second_reachable(now, peers) && backlog.has_audio(recording)
+            {
                 single_copies += 1;
             }
-            if stream.renewed_at.is_none_or(|at| now.since(at) >= HEARTBEAT) {
+            if stream
+                .renewed_at
+                .is_none_or(|at| now.since(at) >= HEARTBEAT)
+            {
                 stream.renewed_at = Some(now);
                 stream.renew(peers, backlog, recording, is_store_failing);
             }
@@ -124,7 +138,12 @@ impl Sender {
     }
 
     /// The audio that the windows of the second nodes have room for.
-    pub fn poll_transmits(&mut self, now: Instant, peers: &mut Peers, backlog: &Backlog) -> Vec<Transmit> {
+    pub fn poll_transmits(
+        &mut self,
+        now: Instant,
+        peers: &mut Peers,
+        backlog: &Backlog,
+    ) -> Vec<Transmit> {
         let mut transmits = Vec::new();
         for recording in std::mem::take(&mut self.live) {
             match self.next_transmit(now, peers, backlog, &recording, WINDOW_BYTES) {
@@ -156,15 +175,21 @@ impl Sender {
         recording: &str,
         window_bytes: u64,
     ) -> Next {
-        let Some(stream) = self.streams.get_mut(recording) else { return Next::Nothing };
+        let Some(stream) = self.streams.get_mut(recording) else {
+            return Next::Nothing;
+        };
         if stream.next_segment(backlog, recording).is_none() {
             return Next::Nothing;
         }
-        let Some(to) = stream.choose_second(now, peers) else { return Next::Nothing };
+        let Some(to) = stream.choose_second(now, peers) else {
+            return Next::Nothing;
+        };
         if peers.in_flight(to) >= window_bytes {
             return Next::Blocked;
         }
-        let segment = stream.next_segment(backlog, recording).expect("a new second node lacks even more");
+        let segment = stream
+            .next_segment(backlog, recording)
+            .expect("a new second node lacks even more");
         let start = segment.offset.max(stream.position);
         let transmit = Transmit {
             to,
@@ -191,12 +216,16 @@ enum Next {
 
 impl Stream {
     fn is_second_reachable(&self, now: Instant, peers: &Peers) -> bool {
-        self.second.is_some_and(|node| peers.is_reachable(now, node))
+        self.second
+            .is_some_and(|node| peers.is_reachable(now, node))
     }
 
     /// The node that takes its audio. If there is none, the last one keeps what it has.
     fn choose_second(&mut self, now: Instant, peers: &Peers) -> Option<u64> {
-        if self.second.is_some_and(|node| peers.takes_copies(now, node)) {
+        if self
+            .second
+            .is_some_and(|node| peers.takes_copies(now, node))
+        {
             return self.second;
         }
         let node = peers.second(now)?;
@@ -209,14 +238,18 @@ impl Stream {
     }
 
     fn release_former(&mut self, now: Instant, peers: &mut Peers, recording: &str) {
-        let reachable: Vec<u64> = self.former.extract_if(.., |node| peers.is_reachable(now, *node)).collect();
+        let reachable: Vec<u64> = self
+            .former
+            .extract_if(.., |node| peers.is_reachable(now, *node))
+            .collect();
         for node in reachable {
             peers.send(node, recording, Body::Release);
         }
     }
 
     fn next_segment<'a>(&self, backlog: &'a Backlog, recording: &str) -> Option<&'a Segment> {
-        let unsent = copied_segments(backlog, recording).filter(|segment| segment.end() > self.position);
+        let unsent =
+            copied_segments(backlog, recording).filter(|segment| segment.end() > self.position);
         unsent.min_by_key(|segment| segment.offset)
     }
 
@@ -227,15 +260,35 @@ impl Stream {
             let hands_over =
                 is_store_failing && backlog.has_call_ended(recording) || backlog.is_torn(recording);
             let frames = spooled.ranges().to_vec();
-            peers.send(second, recording, Body::Renew { frames, position: self.position, hands_over });
+            peers.send(
+                second,
+                recording,
+                Body::Renew {
+                    frames,
+                    position: self.position,
+                    hands_over,
+                },
+            );
         }
         for node in &self.former {
-            peers.send(*node, recording, Body::Renew { frames: Vec::new(), position: 0, hands_over: false });
+            peers.send(
+                *node,
+                recording,
+                Body::Renew {
+                    frames: Vec::new(),
+                    position: 0,
+                    hands_over: false,
+                },
+            );
         }
     }
 
     fn unsent_frames(&self, backlog: &Backlog, recording: &str) -> u64 {
-        let unsent = |segment: &Segment| segment.end().saturating_sub(segment.offset.max(self.position));
+        let unsent = |segment: &Segment| {
+            segment
+                .end()
+                .saturating_sub(segment.offset.max(self.position))
+        };
         copied_segments(backlog, recording).map(unsent).sum()
     }
 }
@@ -247,8 +300,13 @@ impl Transmit {
 }
 
 /// The segments of a recording, without those that are empty or beyond the length that a file can have.
-fn copied_segments<'a>(backlog: &'a Backlog, recording: &str) -> impl Iterator<Item = &'a Segment> + use<'a> {
-    backlog.segments(recording).filter(|segment| segment.frames > 0 && segment.end() <= FRAMES_MAX)
+fn copied_segments<'a>(
+    backlog: &'a Backlog,
+    recording: &str,
+) -> impl Iterator<Item = &'a Segment> + use<'a> {
+    backlog
+        .segments(recording)
+        .filter(|segment| segment.frames > 0 && segment.end() <= FRAMES_MAX)
 }
 
 /// The audio in flight to one node. It is a quarter of the link's send window, so Raft never waits for it.

@@ -83,7 +83,10 @@ impl Cluster {
     fn record(&mut self, call: &dyn Consumer, parts: Range<u64>) {
         for part in parts {
             let samples = vec![part as i16 + 1; PART as usize * 2];
-            call.take(AttachmentOutput::Part { offset: part * PART, samples });
+            call.take(AttachmentOutput::Part {
+                offset: part * PART,
+                samples,
+            });
             self.step();
         }
     }
@@ -103,7 +106,8 @@ impl Cluster {
         self.now += Recordings::TEND_INTERVAL;
         for node in self.nodes.values_mut() {
             node.now = self.now;
-            node.recordings.tend(self.now, &node.membership, &|_| self.has_call_ended);
+            node.recordings
+                .tend(self.now, &node.membership, &|_| self.has_call_ended);
         }
         for _ in 0..3 {
             self.exchange_frames();
@@ -114,7 +118,10 @@ impl Cluster {
     fn exchange_frames(&mut self) {
         for (from, node) in &self.nodes {
             for (to, frame) in node.write_spool() {
-                let is_lost = self.chance.as_mut().is_some_and(|chance| chance.below(10) == 0);
+                let is_lost = self
+                    .chance
+                    .as_mut()
+                    .is_some_and(|chance| chance.below(10) == 0);
                 let is_cut = self.isolated.contains(from) || self.isolated.contains(&to);
                 if let Some(receiver) = self.nodes.get(&to)
                     && !is_lost
@@ -139,18 +146,28 @@ impl Cluster {
                 && self.nodes[id].recordings.status().store_failure.is_none()
         };
         let writers = self.jobs.iter().filter(writes_file).count();
-        assert!(writers <= 1 || !self.isolated.is_empty(), "two nodes write the file: {:?}", self.jobs);
+        assert!(
+            writers <= 1 || !self.isolated.is_empty(),
+            "two nodes write the file: {:?}",
+            self.jobs
+        );
 
         for (id, job) in std::mem::take(&mut self.jobs) {
             let is_held = self.holds_files && matches!(job.0, Work::Assemble { .. });
-            if is_held || self.chance.as_mut().is_some_and(|chance| chance.below(4) > 0) {
+            if is_held
+                || self
+                    .chance
+                    .as_mut()
+                    .is_some_and(|chance| chance.below(4) > 0)
+            {
                 self.jobs.push((id, job));
                 continue;
             }
             let node = &self.nodes[&id];
             let result = node.recordings.execute(&job);
             node.recordings.complete(self.now, job, result);
-            self.written.extend(lock(&node.store.written).drain(..).map(|name| (id, name)));
+            self.written
+                .extend(lock(&node.store.written).drain(..).map(|name| (id, name)));
         }
     }
 
@@ -160,16 +177,26 @@ impl Cluster {
 
     /// The nodes that have written the file.
     fn writers(&self) -> Vec<u64> {
-        self.written.iter().filter(|(_, name)| name == NAME).map(|(id, _)| *id).collect()
+        self.written
+            .iter()
+            .filter(|(_, name)| name == NAME)
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     fn parts_written(&self) -> usize {
-        self.written.iter().filter(|(_, name)| name.starts_with("parts/")).count()
+        self.written
+            .iter()
+            .filter(|(_, name)| name.starts_with("parts/"))
+            .count()
     }
 
     /// The size of the copies in each live node's spool, in parts.
     fn copies(&self) -> Vec<u64> {
-        self.nodes.values().map(|node| node.recordings.status().copy_bytes / (PART * 4)).collect()
+        self.nodes
+            .values()
+            .map(|node| node.recordings.status().copy_bytes / (PART * 4))
+            .collect()
     }
 
     #[track_caller]
@@ -218,7 +245,11 @@ fn a_destroyed_owner_loses_nothing_during_an_outage() {
         cluster.run_for(15);
         assert_eq!(cluster.file(), [1, 2, 3, 4, 0, 0, 7, 8]);
         assert_eq!(cluster.writers().len(), 1);
-        assert!(cluster.nodes[&successor].events().contains(&AttachmentEvent::Gap(1_600, 2_400)));
+        assert!(
+            cluster.nodes[&successor]
+                .events()
+                .contains(&AttachmentEvent::Gap(1_600, 2_400))
+        );
         cluster.assert_spools_are_empty();
     }
 }
@@ -332,7 +363,11 @@ fn without_a_second_node_audio_is_stored_in_parts_or_reported() {
     cluster.set_failing(true);
     cluster.record(&*call, 3..9);
     assert_eq!(cluster.nodes[&1].recordings.status().single_copies, 1);
-    assert!(cluster.nodes[&1].problems().contains("1 recordings have no copy"));
+    assert!(
+        cluster.nodes[&1]
+            .problems()
+            .contains("1 recordings have no copy")
+    );
 
     cluster.isolated.clear();
     cluster.run_for(3);
@@ -391,7 +426,10 @@ fn an_owners_restart_during_an_outage_leaves_its_copy_a_copy() {
     assert_eq!(cluster.nodes[&2].recordings.status().spool_bytes, 0);
     cluster.set_failing(false);
     cluster.run_for(10);
-    assert_eq!((cluster.file(), cluster.writers()), (counted(0..10), vec![1]));
+    assert_eq!(
+        (cluster.file(), cluster.writers()),
+        (counted(0..10), vec![1])
+    );
     cluster.assert_spools_are_empty();
 }
 
@@ -400,12 +438,18 @@ fn the_second_node_restores_what_a_torn_spool_lacks() {
     let mut cluster = Cluster::new();
     let call = cluster.nodes[&1].open(NAME, 0);
     cluster.record(&*call, 0..5);
-    let segment = fs::OpenOptions::new().write(true).open(&cluster.nodes[&1].segments()[0]).unwrap();
+    let segment = fs::OpenOptions::new()
+        .write(true)
+        .open(&cluster.nodes[&1].segments()[0])
+        .unwrap();
     segment.set_len(2 * PART * 4).unwrap();
     cluster.hang_up(call);
     cluster.run_for(10);
     assert_eq!(cluster.file(), counted(0..5));
-    assert_eq!(cluster.nodes[&1].recordings.status().lost.as_millis(), 1_200);
+    assert_eq!(
+        cluster.nodes[&1].recordings.status().lost.as_millis(),
+        1_200
+    );
     cluster.assert_spools_are_empty();
 }
 
@@ -418,9 +462,12 @@ fn a_spool_that_is_torn_during_the_call_gives_one_whole_file() {
         let path = &cluster.nodes[&damaged].segments()[0];
         match parts_left {
             None => fs::remove_file(path).unwrap(),
-            Some(parts) => {
-                fs::File::options().write(true).open(path).unwrap().set_len(parts * PART * 4).unwrap()
-            }
+            Some(parts) => fs::File::options()
+                .write(true)
+                .open(path)
+                .unwrap()
+                .set_len(parts * PART * 4)
+                .unwrap(),
         }
         cluster.record(&*call, 5..15);
         if damaged == 2 {
@@ -428,7 +475,11 @@ fn a_spool_that_is_torn_during_the_call_gives_one_whole_file() {
         }
         cluster.hang_up(call);
         cluster.run_for(10);
-        assert_eq!(cluster.file(), counted(0..15), "node {damaged}, {parts_left:?}");
+        assert_eq!(
+            cluster.file(),
+            counted(0..15),
+            "node {damaged}, {parts_left:?}"
+        );
         assert_eq!(cluster.writers().len(), 1);
         cluster.assert_spools_are_empty();
     }

@@ -40,13 +40,20 @@ pub(crate) enum Body {
     Audio(Chunk),
     /// To the second node: the owner lives and has these frames, of which it has sent those before `position`. It
     /// `hands_over` the upload if its spool is torn, or if the call is over and it can't reach the storage.
-    Renew { frames: Vec<Range<u64>>, position: u64, hands_over: bool },
+    Renew {
+        frames: Vec<Range<u64>>,
+        position: u64,
+        hands_over: bool,
+    },
     /// To the owner: the copy lacks the frame at `position`.
     Rewind { position: u64 },
     /// To the second node: its copy is not needed.
     Release,
     /// To the owner: the storage has these frames, and perhaps the finished file.
-    Stored { frames: Vec<Range<u64>>, has_file: bool },
+    Stored {
+        frames: Vec<Range<u64>>,
+        has_file: bool,
+    },
     /// To all: the sender wants to write the file.
     Claim { round: u64, has_audio: bool },
     /// A response to a claim: the claimant may write.
@@ -110,10 +117,21 @@ mod tests {
     const NAME: &str = "2026-03-01/shop/00000000000000a1.wav";
 
     fn frame(recording: &str, frames: Range<u64>) -> Frame {
-        let body = Body::Audio(Chunk { frames, bytes: b"llrrLLRR".to_vec() });
+        let body = Body::Audio(Chunk {
+            frames,
+            bytes: b"llrrLLRR".to_vec(),
+        });
         Frame {
-            header: Header { boot: 4, sent: 8, received: 0, has_room: true },
-            messages: vec![Message { recording: recording.to_owned(), body }],
+            header: Header {
+                boot: 4,
+                sent: 8,
+                received: 0,
+                has_room: true,
+            },
+            messages: vec![Message {
+                recording: recording.to_owned(),
+                body,
+            }],
         }
     }
 

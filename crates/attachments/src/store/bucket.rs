@@ -12,7 +12,8 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::path::Path;
 use object_store::{
-    GetOptions, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload, RetryConfig,
+    GetOptions, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload,
+    RetryConfig,
 };
 use thiserror::Error;
 use ureq::http::Uri;
@@ -55,7 +56,9 @@ pub enum BucketError {
     #[error("recording.s3 must be https://HOST/BUCKET or https://BUCKET.HOST")]
     Url,
     /// The prefix is no path.
-    #[error("recording.s3_prefix must be a path such as banyan/calls, without empty names, `.` or `..`")]
+    #[error(
+        "recording.s3_prefix must be a path such as banyan/calls, without empty names, `.` or `..`"
+    )]
     Prefix,
     /// The file of keys can't be read.
     #[error("recording.s3_key_file {}: {}", .0.display(), .1)]
@@ -77,7 +80,11 @@ impl Bucket {
     /// A setting is wrong, or the file of keys can't be read.
     pub fn new(settings: &BucketSettings<'_>, authorities: &[u8]) -> Result<Bucket, BucketError> {
         // The queue of uploads repeats a failed request for as long as it takes.
-        let retry = RetryConfig { max_retries: 2, retry_timeout: RETRY_TIME_MAX, ..RetryConfig::default() };
+        let retry = RetryConfig {
+            max_retries: 2,
+            retry_timeout: RETRY_TIME_MAX,
+            ..RetryConfig::default()
+        };
         let mut builder = locate(settings.url)
             .ok_or(BucketError::Url)?
             .with_region(settings.region)
@@ -94,11 +101,22 @@ impl Bucket {
             Some(key) => builder.with_sse_kms_encryption(key),
         };
         let prefix = Path::parse(settings.prefix).map_err(|_| BucketError::Prefix)?;
-        let prefix = if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") };
+        let prefix = if prefix.as_ref().is_empty() {
+            String::new()
+        } else {
+            format!("{prefix}/")
+        };
         let client = builder.clone().build()?;
-        let single_deletes =
-            builder.with_credentials(client.credentials().clone()).with_disable_bulk_delete(true).build()?;
-        Ok(Bucket { client, single_deletes, prefix, lacks_conditions: AtomicBool::new(false) })
+        let single_deletes = builder
+            .with_credentials(client.credentials().clone())
+            .with_disable_bulk_delete(true)
+            .build()?;
+        Ok(Bucket {
+            client,
+            single_deletes,
+            prefix,
+            lacks_conditions: AtomicBool::new(false),
+        })
     }
 
     /// `Path::from` would escape the `~` in the names of parts.
@@ -135,7 +153,11 @@ impl Store for Bucket {
         if length > UPLOAD_PART_BYTES {
             return self.put_in_parts(name, body, length, || Ok(()));
         }
-        wait(self.client.put(&self.path(name)?, read_exactly(body, length)?.into())).map(drop)
+        wait(
+            self.client
+                .put(&self.path(name)?, read_exactly(body, length)?.into()),
+        )
+        .map(drop)
     }
 
     fn create(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
@@ -149,7 +171,10 @@ impl Store for Bucket {
         let path = self.path(name)?;
         let payload = PutPayload::from(read_exactly(body, length)?);
         if !self.lacks_conditions.load(Ordering::Relaxed) {
-            match wait(self.client.put_opts(&path, payload.clone(), PutMode::Create.into())) {
+            match wait(
+                self.client
+                    .put_opts(&path, payload.clone(), PutMode::Create.into()),
+            ) {
                 Err(error) if is_unsupported(&error) => {}
                 result => return result.map(drop),
             }
@@ -169,22 +194,34 @@ impl Store for Bucket {
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
         let path = self.path(name)?;
-        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+        let options = GetOptions {
+            range: range.map(Into::into),
+            ..GetOptions::default()
+        };
         let bytes = wait(async { self.client.get_opts(&path, options).await?.bytes().await })?;
         Ok(bytes.into())
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let listing = wait(self.client.list_with_delimiter(Some(&self.path(folder)?)))?;
-        let objects = listing.objects.iter().map(|object| self.name(&object.location).to_owned());
-        let folders = listing.common_prefixes.iter().map(|path| format!("{}/", self.name(path)));
+        let objects = listing
+            .objects
+            .iter()
+            .map(|object| self.name(&object.location).to_owned());
+        let folders = listing
+            .common_prefixes
+            .iter()
+            .map(|path| format!("{}/", self.name(path)));
         Ok(objects.chain(folders).collect())
     }
 
     fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
         let prefix = format!("{}{prefix}", self.prefix);
         let offset = (!after.is_empty()).then(|| format!("{}{after}", self.prefix));
-        let mut options = PaginatedListOptions { offset, ..PaginatedListOptions::default() };
+        let mut options = PaginatedListOptions {
+            offset,
+            ..PaginatedListOptions::default()
+        };
         let mut objects = Vec::new();
         loop {
             let page = wait(self.client.list_paginated(Some(&prefix), options.clone()))?;
@@ -192,7 +229,11 @@ impl Store for Bucket {
                 let name = self.name(&object.location).to_owned();
                 if name.as_str() > after {
                     let modified = WallTime(object.last_modified.timestamp_millis());
-                    objects.push(Object { name, length: object.size, modified });
+                    objects.push(Object {
+                        name,
+                        length: object.size,
+                        modified,
+                    });
                 }
             }
             options.page_token = page.page_token;
@@ -215,8 +256,13 @@ impl Store for Bucket {
     }
 
     fn delete_all(&self, names: &[String]) -> io::Result<()> {
-        let paths: Vec<Path> = names.iter().map(|name| self.path(name)).collect::<io::Result<_>>()?;
-        let deleted = self.client.delete_stream(futures::stream::iter(paths).map(Ok).boxed());
+        let paths: Vec<Path> = names
+            .iter()
+            .map(|name| self.path(name))
+            .collect::<io::Result<_>>()?;
+        let deleted = self
+            .client
+            .delete_stream(futures::stream::iter(paths).map(Ok).boxed());
         if wait(deleted.try_collect::<Vec<Path>>()).is_err() {
             for name in names {
                 self.delete(name)?;
@@ -247,10 +293,19 @@ fn locate(url: &str) -> Option<AmazonS3Builder> {
         return None;
     }
     let (bucket, _) = host.split_once('.')?;
-    Some(builder.with_endpoint(url).with_bucket_name(bucket).with_virtual_hosted_style_request(true))
+    Some(
+        builder
+            .with_endpoint(url)
+            .with_bucket_name(bucket)
+            .with_virtual_hosted_style_request(true),
+    )
 }
 
-fn send_parts(upload: &mut dyn MultipartUpload, body: &mut dyn Read, length: u64) -> io::Result<()> {
+fn send_parts(
+    upload: &mut dyn MultipartUpload,
+    body: &mut dyn Read,
+    length: u64,
+) -> io::Result<()> {
     let mut left = length;
     while left > 0 {
         let part = left.min(UPLOAD_PART_BYTES);
@@ -275,10 +330,14 @@ fn read_exactly(body: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
 
 /// Runs a request on this thread. The runtime only times the pauses between its attempts.
 fn wait<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
     runtime.block_on(request).map_err(|error| match error {
         object_store::Error::NotFound { .. } => io::Error::new(io::ErrorKind::NotFound, error),
-        object_store::Error::AlreadyExists { .. } => io::Error::new(io::ErrorKind::AlreadyExists, error),
+        object_store::Error::AlreadyExists { .. } => {
+            io::Error::new(io::ErrorKind::AlreadyExists, error)
+        }
         object_store::Error::PermissionDenied { .. } => {
             io::Error::new(io::ErrorKind::PermissionDenied, error)
         }

@@ -15,7 +15,10 @@ pub(crate) struct Counted {
 
 impl Counted {
     pub fn new(store: Arc<dyn Store>) -> Counted {
-        Counted { store, responses: AtomicU64::new(0) }
+        Counted {
+            store,
+            responses: AtomicU64::new(0),
+        }
     }
 
     pub fn responses(&self) -> u64 {
@@ -23,7 +26,8 @@ impl Counted {
     }
 
     fn count<T>(&self, result: io::Result<T>) -> io::Result<T> {
-        self.responses.fetch_add(result.is_ok().into(), Ordering::Relaxed);
+        self.responses
+            .fetch_add(result.is_ok().into(), Ordering::Relaxed);
         result
     }
 }

@@ -20,10 +20,16 @@ pub enum Credentials<'a> {
 }
 
 impl Credentials<'_> {
-    pub(super) fn configure(&self, mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, BucketError> {
+    pub(super) fn configure(
+        &self,
+        mut builder: AmazonS3Builder,
+    ) -> Result<AmazonS3Builder, BucketError> {
         match self {
             Credentials::File(path) => {
-                let file = KeyFile { path: path.to_path_buf(), last: Mutex::new(read_keys(path)?) };
+                let file = KeyFile {
+                    path: path.to_path_buf(),
+                    last: Mutex::new(read_keys(path)?),
+                };
                 Ok(builder.with_credentials(Arc::new(file)))
             }
             Credentials::Role(variable) => {
@@ -59,12 +65,15 @@ impl CredentialProvider for KeyFile {
 
 impl std::fmt::Debug for KeyFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("KeyFile").field("path", &self.path).finish_non_exhaustive()
+        f.debug_struct("KeyFile")
+            .field("path", &self.path)
+            .finish_non_exhaustive()
     }
 }
 
 fn read_keys(path: &Path) -> Result<Arc<AwsCredential>, BucketError> {
-    let text = std::fs::read_to_string(path).map_err(|error| BucketError::KeyFile(path.to_owned(), error))?;
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| BucketError::KeyFile(path.to_owned(), error))?;
     let words: Vec<&str> = text.split_whitespace().collect();
     let (id, secret, token) = match words[..] {
         [id, secret] => (id, secret, None),
@@ -72,7 +81,11 @@ fn read_keys(path: &Path) -> Result<Arc<AwsCredential>, BucketError> {
         _ => return Err(BucketError::Keys),
     };
     // These two are sent in header fields.
-    if !id.bytes().chain(token.unwrap_or_default().bytes()).all(|byte| byte.is_ascii_graphic()) {
+    if !id
+        .bytes()
+        .chain(token.unwrap_or_default().bytes())
+        .all(|byte| byte.is_ascii_graphic())
+    {
         return Err(BucketError::Keys);
     }
     Ok(Arc::new(AwsCredential {
@@ -83,12 +96,27 @@ fn read_keys(path: &Path) -> Result<Arc<AwsCredential>, BucketError> {
 }
 
 const ROLE_VARIABLES: [(&str, AmazonS3ConfigKey); 8] = [
-    ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
+    (
+        "AWS_WEB_IDENTITY_TOKEN_FILE",
+        AmazonS3ConfigKey::WebIdentityTokenFile,
+    ),
     ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
     ("AWS_ROLE_SESSION_NAME", AmazonS3ConfigKey::RoleSessionName),
     ("AWS_ENDPOINT_URL_STS", AmazonS3ConfigKey::StsEndpoint),
-    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", AmazonS3ConfigKey::ContainerCredentialsRelativeUri),
-    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", AmazonS3ConfigKey::ContainerCredentialsFullUri),
-    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", AmazonS3ConfigKey::ContainerAuthorizationTokenFile),
-    ("AWS_EC2_METADATA_SERVICE_ENDPOINT", AmazonS3ConfigKey::MetadataEndpoint),
+    (
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+        AmazonS3ConfigKey::ContainerCredentialsRelativeUri,
+    ),
+    (
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+        AmazonS3ConfigKey::ContainerCredentialsFullUri,
+    ),
+    (
+        "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+        AmazonS3ConfigKey::ContainerAuthorizationTokenFile,
+    ),
+    (
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+        AmazonS3ConfigKey::MetadataEndpoint,
+    ),
 ];

@@ -24,7 +24,11 @@ impl Directory {
     /// The storage at `root`. If it `is_shared` with other nodes, its parent must exist. The file `last_used` is on the node's
     /// own disk, and tells a new directory from one that has disappeared.
     pub const fn new(root: PathBuf, last_used: PathBuf, is_shared: bool) -> Directory {
-        Directory { root, last_used, is_shared }
+        Directory {
+            root,
+            last_used,
+            is_shared,
+        }
     }
 
     fn is_mounted(&self) -> io::Result<bool> {
@@ -69,10 +73,17 @@ impl Directory {
         fs::create_dir_all(folder)?;
         // Programs that collect recordings skip a hidden file. Retention recognises it if the node dies before the rename.
         let prefix = format!(".{}.", name.rsplit('/').next().unwrap_or_default());
-        let mut file = tempfile::Builder::new().prefix(&prefix).suffix(TEMPORARY).tempfile_in(folder)?;
-        io::copy(&mut io::BufReader::with_capacity(256 << 10, body), &mut file)?;
+        let mut file = tempfile::Builder::new()
+            .prefix(&prefix)
+            .suffix(TEMPORARY)
+            .tempfile_in(folder)?;
+        io::copy(
+            &mut io::BufReader::with_capacity(256 << 10, body),
+            &mut file,
+        )?;
         // Nodes may run as different users of one group.
-        file.as_file().set_permissions(Permissions::from_mode(0o640))?;
+        file.as_file()
+            .set_permissions(Permissions::from_mode(0o640))?;
         file.as_file().sync_data()?;
         rename(file, &path)?;
         if !name.starts_with(PARTS) {
@@ -89,11 +100,13 @@ impl Store for Directory {
     }
 
     fn create(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
-        self.write(name, body, |file, path| match file.persist_noclobber(path) {
-            Ok(file) => Ok(file),
-            Err(_) if path.try_exists()? => Err(io::ErrorKind::AlreadyExists.into()),
-            // Some network file systems have neither an exclusive rename nor hard links.
-            Err(failure) => Ok(failure.file.persist(path)?),
+        self.write(name, body, |file, path| {
+            match file.persist_noclobber(path) {
+                Ok(file) => Ok(file),
+                Err(_) if path.try_exists()? => Err(io::ErrorKind::AlreadyExists.into()),
+                // Some network file systems have neither an exclusive rename nor hard links.
+                Err(failure) => Ok(failure.file.persist(path)?),
+            }
         })
     }
 
@@ -110,7 +123,8 @@ impl Store for Directory {
         let mut file = File::open(self.root.join(name))?;
         file.seek(SeekFrom::Start(range.start))?;
         let mut bytes = Vec::new();
-        file.take(range.end.saturating_sub(range.start).min(GET_BYTES_MAX)).read_to_end(&mut bytes)?;
+        file.take(range.end.saturating_sub(range.start).min(GET_BYTES_MAX))
+            .read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
@@ -118,13 +132,18 @@ impl Store for Directory {
         let mut names = Vec::new();
         let entries = match fs::read_dir(self.root.join(folder)) {
             // A foreign file may have the name of a tenant's folder.
-            Err(error) if error.kind() == io::ErrorKind::NotADirectory && !folder.is_empty() => None,
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory && !folder.is_empty() => {
+                None
+            }
             result => found(result)?,
         };
         for entry in entries.into_iter().flatten() {
             let entry = entry?;
             let end = if entry.file_type()?.is_dir() { "/" } else { "" };
-            names.push(format!("{folder}{}{end}", entry.file_name().to_string_lossy()));
+            names.push(format!(
+                "{folder}{}{end}",
+                entry.file_name().to_string_lossy()
+            ));
         }
         if names.is_empty() {
             self.check_still_mounted()?;
@@ -134,8 +153,13 @@ impl Store for Directory {
 
     fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
         walk(self, prefix, after, limit, |name| {
-            let Some(metadata) = found(fs::metadata(self.root.join(name)))? else { return Ok(None) };
-            let ms = metadata.mtime().saturating_mul(1_000).saturating_add(metadata.mtime_nsec() / 1_000_000);
+            let Some(metadata) = found(fs::metadata(self.root.join(name)))? else {
+                return Ok(None);
+            };
+            let ms = metadata
+                .mtime()
+                .saturating_mul(1_000)
+                .saturating_add(metadata.mtime_nsec() / 1_000_000);
             Ok(Some((metadata.len(), WallTime(ms))))
         })
     }
@@ -155,8 +179,9 @@ impl Store for Directory {
     fn prepare(&self) -> io::Result<()> {
         let was_used = self.was_used()?;
         if !self.is_mounted()? {
-            let lacks_parent =
-                std::path::absolute(&self.root)?.parent().is_some_and(|parent| !parent.exists());
+            let lacks_parent = std::path::absolute(&self.root)?
+                .parent()
+                .is_some_and(|parent| !parent.exists());
             if was_used || self.is_shared && lacks_parent {
                 return Err(self.not_mounted());
             }

@@ -29,7 +29,11 @@ impl BlockingClient {
             }
         }
         let config = ureq::Agent::config_builder()
-            .tls_config(TlsConfig::builder().root_certs(RootCerts::Specific(Arc::new(roots))).build())
+            .tls_config(
+                TlsConfig::builder()
+                    .root_certs(RootCerts::Specific(Arc::new(roots)))
+                    .build(),
+            )
             .timeout_connect(Some(request_timeout(0)))
             .http_status_as_error(false)
             .max_redirects(0)
@@ -60,7 +64,12 @@ impl BlockingClient {
         request: Request<impl ureq::AsSendBody>,
         timeout: Duration,
     ) -> Result<Response<ureq::Body>, ureq::Error> {
-        self.0.run(self.0.configure_request(request).timeout_global(Some(timeout)).build())
+        self.0.run(
+            self.0
+                .configure_request(request)
+                .timeout_global(Some(timeout))
+                .build(),
+        )
     }
 }
 
@@ -90,14 +99,21 @@ impl HttpService for BlockingClient {
 fn timeout_of(head: &Parts, length: u64) -> Duration {
     let is_download = head.method == Method::GET && head.uri.query().is_none();
     // A POST completes a multipart upload, or deletes up to 1,000 objects.
-    if is_download || head.method == Method::POST { LONG_TIMEOUT } else { request_timeout(length) }
+    if is_download || head.method == Method::POST {
+        LONG_TIMEOUT
+    } else {
+        request_timeout(length)
+    }
 }
 
 /// The `Code` of an S3 error. The rest must not reach the log, since it can repeat the request's session token.
 fn error_code(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     let code = text.split_once("<Code>").map_or("", |(_, rest)| rest);
-    code.chars().take_while(|letter| letter.is_ascii_alphanumeric() || *letter == '.').take(64).collect()
+    code.chars()
+        .take_while(|letter| letter.is_ascii_alphanumeric() || *letter == '.')
+        .take(64)
+        .collect()
 }
 
 const LONG_TIMEOUT: Duration = Duration::from_secs(30);

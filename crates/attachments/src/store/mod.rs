@@ -40,7 +40,9 @@ pub trait Store: Send + Sync {
 
     /// The first `limit` objects, at any depth, whose names begin with `prefix` and sort behind `after`, ordered by name.
     fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
-        walk(self, prefix, after, limit, |name| Ok(self.length(name)?.map(|length| (length, WallTime(0)))))
+        walk(self, prefix, after, limit, |name| {
+            Ok(self.length(name)?.map(|length| (length, WallTime(0))))
+        })
     }
 
     /// Deletes an object, if there is one. A lock or a missing permission is `PermissionDenied`.
@@ -93,11 +95,17 @@ fn walk<S: Store + ?Sized>(
         if name.is_empty() || name.ends_with('/') {
             let mut names = store.list(&name)?;
             let holds_after = |name: &str| name.ends_with('/') && after.starts_with(name);
-            names.retain(|name| name.starts_with(prefix) && (name.as_str() > after || holds_after(name)));
+            names.retain(|name| {
+                name.starts_with(prefix) && (name.as_str() > after || holds_after(name))
+            });
             names.sort_unstable();
             pending.extend(names.into_iter().rev());
         } else if let Some((length, modified)) = inspect(&name)? {
-            objects.push(Object { name, length, modified });
+            objects.push(Object {
+                name,
+                length,
+                modified,
+            });
         }
     }
     Ok(objects)

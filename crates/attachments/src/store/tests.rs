@@ -36,21 +36,38 @@ impl Server {
                     "ETag: \"1\"\r\n{modified}\r\nConnection: close\r\nContent-Length: {}",
                     body.len()
                 );
-                write!(stream, "HTTP/1.1 {status} S3\r\n{fields}\r\n\r\n{body}").expect("the client waits");
+                write!(stream, "HTTP/1.1 {status} S3\r\n{fields}\r\n\r\n{body}")
+                    .expect("the client waits");
             }
         });
         let keys = NamedTempFile::new().expect("a file");
         std::fs::write(&keys, "first\nsecret\n").expect("a file");
-        Server { address, heads, keys }
+        Server {
+            address,
+            heads,
+            keys,
+        }
     }
 
     fn bucket(&self, prefix: &str) -> Bucket {
         let url = format!("http://{}/calls", self.address);
-        Bucket::new(&BucketSettings { prefix, ..settings(&url, &self.keys) }, &[]).expect("valid settings")
+        Bucket::new(
+            &BucketSettings {
+                prefix,
+                ..settings(&url, &self.keys)
+            },
+            &[],
+        )
+        .expect("valid settings")
     }
 
     fn requests(&self) -> Vec<String> {
-        let first_line = |head: &String| head.split(" http/1.1").next().unwrap_or_default().to_owned();
+        let first_line = |head: &String| {
+            head.split(" http/1.1")
+                .next()
+                .unwrap_or_default()
+                .to_owned()
+        };
         lock(&self.heads).iter().map(first_line).collect()
     }
 
@@ -64,7 +81,9 @@ fn read_request(stream: &TcpStream) -> String {
     let mut head = String::new();
     while reader.read_line(&mut head).expect("a request") > 2 {}
     let head = head.to_lowercase();
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let length = head
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     std::io::copy(&mut reader.take(length.unwrap_or(0)), &mut std::io::sink()).expect("a body");
     head
 }
@@ -84,10 +103,18 @@ fn settings<'a>(url: &'a str, keys: &'a NamedTempFile) -> BucketSettings<'a> {
 #[test]
 fn a_part_keeps_its_name_and_has_a_checksum() {
     let server = Server::start(|_| (200, ""));
-    server.bucket("").put("parts/a~b/1", &mut &b"data"[..], 4).unwrap();
+    server
+        .bucket("")
+        .put("parts/a~b/1", &mut &b"data"[..], 4)
+        .unwrap();
     assert_eq!(server.requests(), ["put /calls/parts/a~b/1"]);
-    let field = "x-amz-checksum-sha256: Om6weQ85rIfJTzhWst0sXREOaBFgImGpqSPTuyOtyLc=".to_lowercase();
-    assert!(server.last_head().contains(&field), "{}", server.last_head());
+    let field =
+        "x-amz-checksum-sha256: Om6weQ85rIfJTzhWst0sXREOaBFgImGpqSPTuyOtyLc=".to_lowercase();
+    assert!(
+        server.last_head().contains(&field),
+        "{}",
+        server.last_head()
+    );
 }
 
 #[test]
@@ -107,9 +134,21 @@ fn changed_keys_are_used_at_once_and_a_broken_file_is_ignored() {
 
 #[test]
 fn slow_down_is_repeated_and_an_error_has_only_its_code() {
-    let server = Server::start(|_| (503, "<Error><Code>SlowDown</Code><Token-0>session</Token-0></Error>"));
-    let error = server.bucket("").put("name", &mut &b""[..], 0).unwrap_err().to_string();
-    assert!(error.contains("SlowDown") && !error.contains("session"), "{error}");
+    let server = Server::start(|_| {
+        (
+            503,
+            "<Error><Code>SlowDown</Code><Token-0>session</Token-0></Error>",
+        )
+    });
+    let error = server
+        .bucket("")
+        .put("name", &mut &b""[..], 0)
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("SlowDown") && !error.contains("session"),
+        "{error}"
+    );
     assert!(server.requests().len() > 1);
 }
 
@@ -122,8 +161,14 @@ fn a_long_file_is_a_multipart_upload_that_is_aborted_if_it_fails() {
         _ => (200, ""),
     });
     let bucket = server.bucket("");
-    bucket.put("long", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1).unwrap();
-    assert!(bucket.put("denied", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1).is_err());
+    bucket
+        .put("long", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1)
+        .unwrap();
+    assert!(
+        bucket
+            .put("denied", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1)
+            .is_err()
+    );
     let expected = [
         "post /calls/long?uploads=",
         "put /calls/long?partnumber=1&uploadid=7",
@@ -139,38 +184,87 @@ fn a_long_file_is_a_multipart_upload_that_is_aborted_if_it_fails() {
 #[test]
 fn a_new_file_does_not_replace_an_object() {
     let server = Server::start(|head| match head {
-        _ if head.contains("if-none-match: *") => (412, "<Error><Code>PreconditionFailed</Code></Error>"),
+        _ if head.contains("if-none-match: *") => {
+            (412, "<Error><Code>PreconditionFailed</Code></Error>")
+        }
         _ if head.contains("?uploads") => (200, "<Result><UploadId>7</UploadId></Result>"),
         _ => (200, ""),
     });
     for length in [1, UPLOAD_PART_BYTES + 1] {
-        let error = server.bucket("").create("name", &mut std::io::repeat(1), length).unwrap_err();
+        let error = server
+            .bucket("")
+            .create("name", &mut std::io::repeat(1), length)
+            .unwrap_err();
         assert_eq!(error.kind(), ErrorKind::AlreadyExists, "{error}");
     }
-    assert_eq!(server.requests().last().unwrap(), "delete /calls/name?uploadid=7");
+    assert_eq!(
+        server.requests().last().unwrap(),
+        "delete /calls/name?uploadid=7"
+    );
 }
 
 #[test]
 fn a_server_without_conditional_writes_is_asked_for_them_once() {
     let answers: [Answer; 2] = [
-        |head| (if head.contains("if-none-match") { 501 } else { 200 }, ""),
-        |head| (if head.contains("if-none-match") { 400 } else { 200 }, ""),
+        |head| {
+            (
+                if head.contains("if-none-match") {
+                    501
+                } else {
+                    200
+                },
+                "",
+            )
+        },
+        |head| {
+            (
+                if head.contains("if-none-match") {
+                    400
+                } else {
+                    200
+                },
+                "",
+            )
+        },
     ];
     for answer in answers {
         let server = Server::start(answer);
         let bucket = server.bucket("");
         bucket.create("first", &mut &b"data"[..], 4).unwrap();
-        assert!(server.last_head().contains("content-length: 4"), "{}", server.last_head());
+        assert!(
+            server.last_head().contains("content-length: 4"),
+            "{}",
+            server.last_head()
+        );
         bucket.create("second", &mut &b"data"[..], 4).unwrap();
-        assert_eq!(server.requests().iter().filter(|request| request.ends_with("second")).count(), 1);
+        assert_eq!(
+            server
+                .requests()
+                .iter()
+                .filter(|request| request.ends_with("second"))
+                .count(),
+            1
+        );
     }
 }
 
 #[test]
 fn a_locked_object_is_permission_denied() {
-    let server = Server::start(|head| (if head.starts_with("delete /calls/a") { 403 } else { 409 }, ""));
+    let server = Server::start(|head| {
+        (
+            if head.starts_with("delete /calls/a") {
+                403
+            } else {
+                409
+            },
+            "",
+        )
+    });
     for name in ["a", "b"] {
-        assert_eq!(server.bucket("").delete(name).unwrap_err().kind(), ErrorKind::PermissionDenied);
+        assert_eq!(
+            server.bucket("").delete(name).unwrap_err().kind(),
+            ErrorKind::PermissionDenied
+        );
     }
 }
 
@@ -180,13 +274,26 @@ fn a_scan_starts_after_a_name_and_follows_pages_up_to_its_limit() {
         <Size>1</Size><LastModified>1970-01-01T00:00:07Z</LastModified></Contents></ListBucketResult>";
     const SECOND: &str = "<ListBucketResult><NextContinuationToken>3</NextContinuationToken><Contents><Key>own/d/c/e</Key>\
         <Size>5</Size><LastModified>1970-01-01T00:00:09Z</LastModified></Contents></ListBucketResult>";
-    let server =
-        Server::start(|head| (200, if head.contains("continuation-token=2") { SECOND } else { FIRST }));
+    let server = Server::start(|head| {
+        (
+            200,
+            if head.contains("continuation-token=2") {
+                SECOND
+            } else {
+                FIRST
+            },
+        )
+    });
     let objects = server.bucket("own").scan("d/", "d/a", 2).unwrap();
-    let found: Vec<_> =
-        objects.iter().map(|object| (&*object.name, object.length, object.modified.0)).collect();
+    let found: Vec<_> = objects
+        .iter()
+        .map(|object| (&*object.name, object.length, object.modified.0))
+        .collect();
     assert_eq!(found, [("d/b", 1, 7_000), ("d/c/e", 5, 9_000)]);
-    assert_eq!(server.requests()[0], "get /calls?list-type=2&prefix=own%2fd%2f&start-after=own%2fd%2fa");
+    assert_eq!(
+        server.requests()[0],
+        "get /calls?list-type=2&prefix=own%2fd%2f&start-after=own%2fd%2fa"
+    );
     assert_eq!(server.requests().len(), 2);
 }
 
@@ -195,26 +302,61 @@ fn a_listing_lacks_the_prefix() {
     const LISTING: &str = "<ListBucketResult><CommonPrefixes><Prefix>our/own/parts/a~b/</Prefix></CommonPrefixes><Contents>\
         <Key>our/own/parts/c</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>";
     let server = Server::start(|_| (200, LISTING));
-    assert_eq!(server.bucket("/our/own/").list("parts/").unwrap(), ["parts/c", "parts/a~b/"]);
-    assert!(server.requests()[0].contains("prefix=our%2fown%2fparts%2f"), "{:?}", server.requests());
+    assert_eq!(
+        server.bucket("/our/own/").list("parts/").unwrap(),
+        ["parts/c", "parts/a~b/"]
+    );
+    assert!(
+        server.requests()[0].contains("prefix=our%2fown%2fparts%2f"),
+        "{:?}",
+        server.requests()
+    );
 }
 
 #[test]
 fn objects_are_deleted_one_by_one_where_the_server_lacks_delete_objects() {
-    let server = Server::start(|head| if head.starts_with("post") { (501, "") } else { (200, "") });
-    server.bucket("").delete_all(&["a".to_owned(), "b".to_owned()]).unwrap();
-    assert_eq!(server.requests()[1..], ["delete /calls/a", "delete /calls/b"]);
+    let server = Server::start(|head| {
+        if head.starts_with("post") {
+            (501, "")
+        } else {
+            (200, "")
+        }
+    });
+    server
+        .bucket("")
+        .delete_all(&["a".to_owned(), "b".to_owned()])
+        .unwrap();
+    assert_eq!(
+        server.requests()[1..],
+        ["delete /calls/a", "delete /calls/b"]
+    );
 }
 
 #[test]
 fn a_url_names_its_bucket_in_the_path_or_in_the_host() {
     let keys = NamedTempFile::new().unwrap();
     std::fs::write(&keys, "first secret").unwrap();
-    for url in ["https://s3.example/calls/", "https://s3.example/below/calls", "https://calls.s3.example"] {
+    for url in [
+        "https://s3.example/calls/",
+        "https://s3.example/below/calls",
+        "https://calls.s3.example",
+    ] {
         let bucket = Bucket::new(&settings(url, &keys), &[]).unwrap();
         assert_eq!(bucket.client.to_string(), "AmazonS3(calls)", "{url}");
     }
-    for url in ["calls", "s3://calls", "https://calls", "http://192.0.2.1:9000", "https://s3.example/a b"] {
-        assert!(matches!(Bucket::new(&settings(url, &keys), &[]), Err(BucketError::Url)), "{url}");
+    for url in [
+        "calls",
+        "s3://calls",
+        "https://calls",
+        "http://192.0.2.1:9000",
+        "https://s3.example/a b",
+    ] {
+        assert!(
+            matches!(
+                Bucket::new(&settings(url, &keys), &[]),
+                Err(BucketError::Url)
+            ),
+            "{url}"
+        );
     }
 }

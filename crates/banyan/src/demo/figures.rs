@@ -44,7 +44,12 @@ pub(super) struct Figures {
 }
 
 impl Figures {
-    pub(super) fn new(command: &DemoCommand, report: &Report, cdrs: u64, killed: Option<Killed>) -> Figures {
+    pub(super) fn new(
+        command: &DemoCommand,
+        report: &Report,
+        cdrs: u64,
+        killed: Option<Killed>,
+    ) -> Figures {
         Figures {
             nodes: command.nodes(),
             placed: report.placed,
@@ -85,23 +90,48 @@ pub(super) fn table(figures: &Figures) -> String {
         table.add_row([name.to_owned(), value]);
     };
     if let Some(detect) = figures.detect_ms {
-        row("nodes", format!("{}; one is held dead after {detect} ms", figures.nodes));
+        row(
+            "nodes",
+            format!("{}; one is held dead after {detect} ms", figures.nodes),
+        );
     }
-    if let Some(Killed { node, home, calls, after_s, .. }) = &figures.killed {
-        row("killed", format!("node {node} after {after_s:.1} s, holding {home} and {calls} calls"));
+    if let Some(Killed {
+        node,
+        home,
+        calls,
+        after_s,
+        ..
+    }) = &figures.killed
+    {
+        row(
+            "killed",
+            format!("node {node} after {after_s:.1} s, holding {home} and {calls} calls"),
+        );
     }
     row("placed", figures.placed.to_string());
     row("answered", figures.answered.to_string());
     row("lost", figures.lost.to_string());
     row("audio both ways", figures.audio_both_ways.to_string());
-    row("longest audio gap", format!("{:.0} ms", figures.longest_gap_ms));
+    row(
+        "longest audio gap",
+        format!("{:.0} ms", figures.longest_gap_ms),
+    );
     row("RTP packets lost", figures.packets_lost.to_string());
     row("CDRs", figures.cdrs.to_string());
-    row("post-dial delay", format!("p50 {:.1} ms, p99 {:.1} ms", figures.pdd_ms_p50, figures.pdd_ms_p99));
+    row(
+        "post-dial delay",
+        format!(
+            "p50 {:.1} ms, p99 {:.1} ms",
+            figures.pdd_ms_p50, figures.pdd_ms_p99
+        ),
+    );
     for (reason, count) in &figures.failed {
         row(&format!("failed: {reason}"), count.to_string());
     }
-    table.lines().map(|line| line.trim().to_owned() + "\n").collect()
+    table
+        .lines()
+        .map(|line| line.trim().to_owned() + "\n")
+        .collect()
 }
 
 pub(super) const NEXT_STEPS: &str = "\nThe nodes of this demo are gone. To look around in them:\n  banyan demo --keep\nTo run your own:\n  \
@@ -113,7 +143,12 @@ mod tests {
     use super::*;
 
     fn report() -> Report {
-        let mut report = Report { placed: 10, answered: 10, completed: 10, ..Report::default() };
+        let mut report = Report {
+            placed: 10,
+            answered: 10,
+            completed: 10,
+            ..Report::default()
+        };
         report.rtp.both_ways = 10;
         report
     }
@@ -138,7 +173,14 @@ mod tests {
     #[test]
     fn a_kill_counts_only_if_the_node_carried_calls() {
         let killing = command(3, true);
-        let killed = |calls| Some(Killed { node: 2, home: "line-1".to_owned(), calls, after_s: 10.0 });
+        let killed = |calls| {
+            Some(Killed {
+                node: 2,
+                home: "line-1".to_owned(),
+                calls,
+                after_s: 10.0,
+            })
+        };
         assert!(Figures::new(&killing, &report(), 10, killed(4)).is_good());
         assert!(!Figures::new(&killing, &report(), 10, killed(0)).is_good());
         assert!(!Figures::new(&killing, &report(), 10, None).is_good());

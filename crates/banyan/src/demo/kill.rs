@@ -45,17 +45,27 @@ pub(super) fn in_the_middle(
         if began.is_none() && progress.placed.load(Ordering::Relaxed) > 0 {
             began = Some(Instant::now());
         }
-        let Some(elapsed) = began.map(|at| at.elapsed()).filter(|elapsed| *elapsed >= middle) else {
+        let Some(elapsed) = began
+            .map(|at| at.elapsed())
+            .filter(|elapsed| *elapsed >= middle)
+        else {
             continue;
         };
         let answer = stage.first().client().get("/v1/calls")?;
-        let Some((node, home, calls)) = busiest(&answer) else { continue };
+        let Some((node, home, calls)) = busiest(&answer) else {
+            continue;
+        };
         nodes.kill(node)?;
         let after_s = (elapsed.as_secs_f64() * 10.0).round() / 10.0;
         announce(&format!(
             "{after_s} s: node {node} held {home} and {calls} live calls; it was killed with SIGKILL"
         ));
-        return Ok(Some(Killed { node, home, calls, after_s }));
+        return Ok(Some(Killed {
+            node,
+            home,
+            calls,
+            after_s,
+        }));
     }
     Ok(None)
 }
@@ -75,13 +85,19 @@ fn busiest(answer: &Value) -> Option<(u64, String, u64)> {
 
 fn announce(line: &str) {
     // The progress bar draws itself anew below.
-    let clear = if std::io::stderr().is_terminal() { "\r\u{1b}[2K" } else { "" };
+    let clear = if std::io::stderr().is_terminal() {
+        "\r\u{1b}[2K"
+    } else {
+        ""
+    };
     eprintln!("{clear}{line}");
 }
 
 /// The error for a node that holds the calls but is not one of the demo's.
 pub(super) fn unknown(node: u64) -> Failure {
-    Failure::No(format!("node {node} holds the calls and is none of the demo's"))
+    Failure::No(format!(
+        "node {node} holds the calls and is none of the demo's"
+    ))
 }
 
 #[cfg(test)]
@@ -92,8 +108,7 @@ mod tests {
     #[test]
     fn the_holder_of_most_calls_is_found() {
         let call = |node, home| json!({"node": node, "home": home});
-        let answer =
-            json!({"items": [call(1, "a"), call(2, "b"), call(2, "b"), {"node": null, "home": null}]});
+        let answer = json!({"items": [call(1, "a"), call(2, "b"), call(2, "b"), {"node": null, "home": null}]});
         assert_eq!(busiest(&answer), Some((2, "b".to_owned(), 2)));
         assert_eq!(busiest(&json!({"items": []})), None);
     }

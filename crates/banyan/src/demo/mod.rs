@@ -87,7 +87,10 @@ pub fn run(command: &DemoCommand) -> Result {
         nodes.await_ready(&stage)?;
         let sample = sample::Sample::start(&stage, stage.load(command))?;
         let hints = stage.hints(figures.killed.as_ref());
-        let hints = format!("Sample customers place calls until Ctrl-C. {hints}\n{}", sample.hint());
+        let hints = format!(
+            "Sample customers place calls until Ctrl-C. {hints}\n{}",
+            sample.hint()
+        );
         match command.output {
             LoadFormat::Json => eprintln!("{hints}"),
             LoadFormat::Table => say(&(table(&figures) + &hints)),
@@ -119,12 +122,17 @@ fn check(command: &DemoCommand) -> Result {
         return Err(Failure::Usage(format!("--nodes must be 1 to {NODES_MAX}")));
     }
     if command.kills() && command.nodes() < 3 {
-        return usage("--kill-node needs --nodes 3 or more: two of three can still decide, one of two can't");
+        return usage(
+            "--kill-node needs --nodes 3 or more: two of three can still decide, one of two can't",
+        );
     }
     if command.calls == 0 || command.calls > CALLS_MAX {
         return Err(Failure::Usage(format!("--calls must be 1 to {CALLS_MAX}")));
     }
-    if !(command.rate > 0.0 && command.rate.is_finite() && (1.0..=86_400.0).contains(&command.seconds)) {
+    if !(command.rate > 0.0
+        && command.rate.is_finite()
+        && (1.0..=86_400.0).contains(&command.seconds))
+    {
         return usage("--rate must be above 0, --seconds at least 1");
     }
     Ok(())
@@ -134,7 +142,11 @@ fn check(command: &DemoCommand) -> Result {
 fn act(command: &DemoCommand, stage: &Stage, nodes: &Nodes) -> Result<Figures> {
     nodes.await_ready(stage)?;
     let seat = stage.first();
-    seat.client().post("/v1/apply", "application/toml", stage.resources().as_bytes())?;
+    seat.client().post(
+        "/v1/apply",
+        "application/toml",
+        stage.resources().as_bytes(),
+    )?;
     stage.await_target()?;
     match stage.seats().len() {
         1 => eprintln!("A node is up at {}. {}", seat.http, stage.hints(None)),
@@ -162,8 +174,12 @@ fn act(command: &DemoCommand, stage: &Stage, nodes: &Nodes) -> Result<Figures> {
 type Killer<'scope> = std::thread::ScopedJoinHandle<'scope, Result<Option<Killed>>>;
 
 fn killed_by(killer: Option<Killer<'_>>) -> Result<Option<Killed>> {
-    let Some(killer) = killer else { return Ok(None) };
-    killer.join().unwrap_or_else(|_| Err(Failure::No("nobody was there to kill a node".to_owned())))
+    let Some(killer) = killer else {
+        return Ok(None);
+    };
+    killer
+        .join()
+        .unwrap_or_else(|_| Err(Failure::No("nobody was there to kill a node".to_owned())))
 }
 
 /// A record is written when its call's end is committed: waits until there are as many as calls.
@@ -172,7 +188,10 @@ fn count_cdrs(client: &Client, expected: u64) -> Result<u64> {
     let mut count = 0;
     for _ in 0..CDR_POLLS {
         let answer = client.get(&path)?;
-        count = answer.get("items").and_then(|items| items.as_array()).map_or(0, |items| items.len() as u64);
+        count = answer
+            .get("items")
+            .and_then(|items| items.as_array())
+            .map_or(0, |items| items.len() as u64);
         if count >= expected {
             break;
         }
@@ -184,10 +203,15 @@ fn count_cdrs(client: &Client, expected: u64) -> Result<u64> {
 /// SIGTERM and SIGHUP end the nodes too, and leave no files behind.
 fn end_when_told(nodes: Arc<Nodes>, directory: PathBuf) {
     std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
         let Ok(runtime) = runtime else { return };
         let told = runtime.block_on(async {
-            let (mut term, mut hup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+            let (mut term, mut hup) = (
+                signal(SignalKind::terminate())?,
+                signal(SignalKind::hangup())?,
+            );
             tokio::select! {
                 _ = term.recv() => {}
                 _ = hup.recv() => {}
@@ -204,7 +228,9 @@ fn end_when_told(nodes: Arc<Nodes>, directory: PathBuf) {
 }
 
 fn await_interrupt() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
     if let Ok(runtime) = runtime {
         // A failure to listen ends the wait, as Ctrl-C does.
         let _ = runtime.block_on(tokio::signal::ctrl_c());
@@ -227,14 +253,40 @@ mod tests {
     fn a_node_is_killed_only_where_two_are_left() {
         let command = command(1, false);
         assert!(check(&command).is_ok());
-        assert!(check(&DemoCommand { nodes: Some(3), kill_node: true, ..command.clone() }).is_ok());
+        assert!(
+            check(&DemoCommand {
+                nodes: Some(3),
+                kill_node: true,
+                ..command.clone()
+            })
+            .is_ok()
+        );
         for wrong in [
-            DemoCommand { nodes: Some(0), ..command.clone() },
-            DemoCommand { nodes: Some(6), ..command.clone() },
-            DemoCommand { nodes: Some(2), kill_node: true, ..command.clone() },
-            DemoCommand { kill_node: true, ..command.clone() },
-            DemoCommand { calls: 0, ..command.clone() },
-            DemoCommand { rate: 0.0, ..command },
+            DemoCommand {
+                nodes: Some(0),
+                ..command.clone()
+            },
+            DemoCommand {
+                nodes: Some(6),
+                ..command.clone()
+            },
+            DemoCommand {
+                nodes: Some(2),
+                kill_node: true,
+                ..command.clone()
+            },
+            DemoCommand {
+                kill_node: true,
+                ..command.clone()
+            },
+            DemoCommand {
+                calls: 0,
+                ..command.clone()
+            },
+            DemoCommand {
+                rate: 0.0,
+                ..command
+            },
         ] {
             assert_eq!(check(&wrong).expect_err("not allowed").code(), 2);
         }
@@ -242,7 +294,10 @@ mod tests {
 
     #[test]
     fn without_a_word_one_of_three_nodes_is_killed() {
-        let silent = DemoCommand { nodes: None, ..command(1, false) };
+        let silent = DemoCommand {
+            nodes: None,
+            ..command(1, false)
+        };
         assert_eq!((silent.nodes(), silent.kills()), (3, true));
         let told = command(3, false);
         assert_eq!((told.nodes(), told.kills()), (3, false));

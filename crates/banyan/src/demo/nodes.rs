@@ -23,7 +23,9 @@ impl Nodes {
     /// # Errors
     /// The system gives no process.
     pub(super) fn start(stage: &Stage) -> Result<Nodes> {
-        let nodes = Nodes { running: Mutex::default() };
+        let nodes = Nodes {
+            running: Mutex::default(),
+        };
         nodes.start_missing(stage).map(|()| nodes)
     }
 
@@ -34,10 +36,16 @@ impl Nodes {
     pub(super) fn start_missing(&self, stage: &Stage) -> Result {
         let refused = |error: std::io::Error| Failure::No(format!("cannot start a node: {error}"));
         let binary = std::env::current_exe().map_err(refused)?;
-        for seat in
-            stage.seats().iter().filter(|it| self.with(|all| all.iter().all(|(id, _)| *id != it.node)))
+        for seat in stage
+            .seats()
+            .iter()
+            .filter(|it| self.with(|all| all.iter().all(|(id, _)| *id != it.node)))
         {
-            let log = File::options().create(true).append(true).open(&seat.log).map_err(refused)?;
+            let log = File::options()
+                .create(true)
+                .append(true)
+                .open(&seat.log)
+                .map_err(refused)?;
             let child = server(&binary, &seat.file, log).map_err(refused)?;
             self.with(|running| running.push((seat.node, child)));
         }
@@ -54,13 +62,20 @@ impl Nodes {
             let mut polls = 0;
             while client.get("/readyz").is_err() {
                 if let Some((node, status)) = self.with(|running| {
-                    running.iter_mut().find_map(|(node, child)| Some((*node, child.try_wait().ok()??)))
+                    running
+                        .iter_mut()
+                        .find_map(|(node, child)| Some((*node, child.try_wait().ok()??)))
                 }) {
-                    return Err(Failure::No(format!("node {node} ended before it was ready ({status})")));
+                    return Err(Failure::No(format!(
+                        "node {node} ended before it was ready ({status})"
+                    )));
                 }
                 polls += 1;
                 if polls > READY_POLLS {
-                    return Err(Failure::No(format!("node {} was not ready within 30 seconds", seat.node)));
+                    return Err(Failure::No(format!(
+                        "node {} was not ready within 30 seconds",
+                        seat.node
+                    )));
                 }
                 std::thread::sleep(POLL);
             }
@@ -78,7 +93,9 @@ impl Nodes {
             Some(running.swap_remove(at).1)
         });
         let mut child = found.ok_or_else(|| unknown(node))?;
-        child.kill().map_err(|error| Failure::No(format!("node {node} can't be killed: {error}")))?;
+        child
+            .kill()
+            .map_err(|error| Failure::No(format!("node {node} can't be killed: {error}")))?;
         // Its exit status is the kill's.
         let _ = child.wait();
         Ok(())
@@ -133,9 +150,15 @@ fn ends_well(child: &mut Child) -> bool {
 fn server(binary: &Path, config: &Path, log: File) -> std::io::Result<Child> {
     let out = log.try_clone()?;
     let mut command = Command::new(binary);
-    command.arg("server").arg("--ends-with-parent").arg("--config").arg(config);
+    command
+        .arg("server")
+        .arg("--ends-with-parent")
+        .arg("--config")
+        .arg(config);
     // Nothing of the caller's environment may point the node elsewhere.
-    command.env_remove("BANYAN_ENDPOINT").env_remove("BANYAN_TOKEN");
+    command
+        .env_remove("BANYAN_ENDPOINT")
+        .env_remove("BANYAN_TOKEN");
     command.stdin(Stdio::null()).stdout(out).stderr(log).spawn()
 }
 

@@ -63,9 +63,16 @@ pub(super) struct Sample {
 impl Sample {
     /// Applies the sample resources, adds a customer's user, and starts the calls. The demo's own go on, slowly.
     pub(super) fn start(stage: &Stage, own: LoadArgs) -> Result<Sample> {
-        let address =
-            |last| stage.free_address(last).map_err(|it| Failure::No(format!("no port is free: {it}")));
-        let own = LoadArgs { rate: 0.1, calls: ENDLESS, ..own };
+        let address = |last| {
+            stage
+                .free_address(last)
+                .map_err(|it| Failure::No(format!("no port is free: {it}")))
+        };
+        let own = LoadArgs {
+            rate: 0.1,
+            calls: ENDLESS,
+            ..own
+        };
         let (mut resources, mut loads) = (include_str!("sample.toml").to_owned(), vec![own]);
         for (n, customer) in (1..).zip(&CUSTOMERS) {
             let (pbx, carrier) = (address(FIRST_PBX + n)?, address(FIRST_CARRIER + n)?);
@@ -73,19 +80,29 @@ impl Sample {
                 .replace(&format!("{{pbx-{n}}}"), &pbx.to_string())
                 .replace(&format!("{{pbx-ip-{n}}}"), &pbx.ip().to_string())
                 .replace(&format!("{{carrier-{n}}}"), &carrier.to_string());
-            loads.push(LoadArgs { seed: n.into(), ..customer.load(stage.home(n), pbx, carrier) });
+            loads.push(LoadArgs {
+                seed: n.into(),
+                ..customer.load(stage.home(n), pbx, carrier)
+            });
         }
         let (callers, agents) = (address(QUEUE_CARRIER)?, address(QUEUE_PBX)?);
-        resources =
-            resources.replace("{callers}", &callers.to_string()).replace("{agents}", &agents.to_string());
+        resources = resources
+            .replace("{callers}", &callers.to_string())
+            .replace("{agents}", &agents.to_string());
         loads.push(queue_load(stage.home(1), callers, agents));
         let client = stage.first().client();
         let post = |path, body: serde_json::Value| {
             client.post(path, "application/json", body.to_string().as_bytes())
         };
         client.post("/v1/apply", "application/toml", resources.as_bytes())?;
-        post("/v1/balances/bakery", json!({"id": "INV-1", "amount": "250", "currency": "EUR"}))?;
-        let user = post("/v1/users", json!({"name": CUSTOMER_USER, "role": "admin", "tenant": "bakery"}))?;
+        post(
+            "/v1/balances/bakery",
+            json!({"id": "INV-1", "amount": "250", "currency": "EUR"}),
+        )?;
+        let user = post(
+            "/v1/users",
+            json!({"name": CUSTOMER_USER, "role": "admin", "tenant": "bakery"}),
+        )?;
         let progress = Arc::new(Progress::default());
         for load in loads {
             let progress = progress.clone();
@@ -94,12 +111,18 @@ impl Sample {
                     .inspect_err(|why| eprintln!("The sample calls have stopped: {why}"))
             });
         }
-        Ok(Sample { progress, password: user["password"].as_str().unwrap_or_default().to_owned() })
+        Ok(Sample {
+            progress,
+            password: user["password"].as_str().unwrap_or_default().to_owned(),
+        })
     }
 
     /// How to see the customer's side.
     pub(super) fn hint(&self) -> String {
-        format!("For a customer's view, sign in there as {CUSTOMER_USER} with the password {}", self.password)
+        format!(
+            "For a customer's view, sign in there as {CUSTOMER_USER} with the password {}",
+            self.password
+        )
     }
 }
 

@@ -64,7 +64,8 @@ impl Stage {
     /// # Errors
     /// The system has no room or no ports.
     pub(super) fn build(command: &DemoCommand) -> Result<Stage> {
-        Stage::lay_out(command).map_err(|error| Failure::No(format!("cannot prepare the demo: {error}")))
+        Stage::lay_out(command)
+            .map_err(|error| Failure::No(format!("cannot prepare the demo: {error}")))
     }
 
     fn lay_out(command: &DemoCommand) -> io::Result<Stage> {
@@ -118,7 +119,10 @@ impl Stage {
     /// A node that lives.
     pub(super) fn survivor(&self, killed: Option<&Killed>) -> &DemoNode {
         let dead = killed.map(|killed| killed.node);
-        self.seats.iter().find(|seat| Some(seat.node) != dead).unwrap_or_else(|| self.first())
+        self.seats
+            .iter()
+            .find(|seat| Some(seat.node) != dead)
+            .unwrap_or_else(|| self.first())
     }
 
     /// A file in the directory.
@@ -131,7 +135,9 @@ impl Stage {
     }
 
     fn node_file(&self, seat: &DemoNode) -> String {
-        let DemoNode { node, http, sip, .. } = seat;
+        let DemoNode {
+            node, http, sip, ..
+        } = seat;
         let (ip, ports) = (sip.ip(), self.media_ports());
         let data = toml::Value::String(self.path(&format!("data-{node}")).display().to_string());
         let mut text = format!(
@@ -142,7 +148,10 @@ impl Stage {
         if self.homes.is_empty() {
             return text;
         }
-        let peers = self.seats.iter().map(|seat| format!("\"{}@{}\"", seat.node, seat.cluster));
+        let peers = self
+            .seats
+            .iter()
+            .map(|seat| format!("\"{}@{}\"", seat.node, seat.cluster));
         let (peers, detect) = (peers.collect::<Vec<_>>().join(", "), DETECT.as_millis());
         let key = toml::Value::String(self.path("cluster.key").display().to_string());
         text += &format!(
@@ -162,7 +171,8 @@ impl Stage {
     /// The sample: a carrier hands us calls to a number, whose trunk delivers them to a PBX.
     pub(super) fn resources(&self) -> String {
         let (carrier, pbx, ports) = (self.carrier, self.pbx, self.media_ports());
-        let (carrier_ip, pbx_ip, concurrent) = (carrier.ip(), pbx.ip(), self.calls.saturating_mul(2));
+        let (carrier_ip, pbx_ip, concurrent) =
+            (carrier.ip(), pbx.ip(), self.calls.saturating_mul(2));
         format!(
             "[[tenant]]\nname = \"demo\"\n\n[[gateway]]\nname = \"demo-carrier\"\ntargets = [\"sip:{carrier}\"]\nnetworks = \
              [\"{carrier_ip}/32\"]\nconcurrent = {concurrent}\n\n[[trunk]]\nname = \"demo-pbx\"\ntenant = \"demo\"\nprofile = \
@@ -175,12 +185,18 @@ impl Stage {
 
     /// The address for callers' INVITEs: a floating home, if there is one.
     fn target(&self) -> SocketAddr {
-        self.homes.first().copied().unwrap_or_else(|| self.first().sip)
+        self.homes
+            .first()
+            .copied()
+            .unwrap_or_else(|| self.first().sip)
     }
 
     /// The floating home with this number, counted from 1, or the one address that there is.
     pub(super) fn home(&self, number: u8) -> SocketAddr {
-        self.homes.get(usize::from(number) - 1).copied().unwrap_or_else(|| self.target())
+        self.homes
+            .get(usize::from(number) - 1)
+            .copied()
+            .unwrap_or_else(|| self.target())
     }
 
     /// A free port at the loopback address with this last byte.
@@ -197,8 +213,14 @@ impl Stage {
         for _ in 0..TARGET_POLLS {
             for seat in &self.seats {
                 let homes = seat.client().get("/v1/homes")?;
-                let homes = homes.get("items").and_then(|items| items.as_array()).into_iter().flatten();
-                let mut addresses = homes.filter_map(|home| home.get("addresses")?.as_array()).flatten();
+                let homes = homes
+                    .get("items")
+                    .and_then(|items| items.as_array())
+                    .into_iter()
+                    .flatten();
+                let mut addresses = homes
+                    .filter_map(|home| home.get("addresses")?.as_array())
+                    .flatten();
                 if addresses.any(|address| address.as_str() == Some(wanted.as_str())) {
                     return Ok(());
                 }
@@ -219,7 +241,11 @@ impl Stage {
             calls: command.calls,
             to: NUMBER.to_owned(),
             media: true,
-            mix: Mix { answer: Duration::from_millis(100), hold, ..Mix::default() },
+            mix: Mix {
+                answer: Duration::from_millis(100),
+                hold,
+                ..Mix::default()
+            },
             ..LoadArgs::new(self.target(), self.carrier)
         }
     }
@@ -230,7 +256,10 @@ impl Stage {
         let at_risk = killed.map(|killed| killed.node).or_else(|| self.holder());
         let mut seats: Vec<&DemoNode> = self.seats.iter().collect();
         seats.sort_by_key(|seat| Some(seat.node) == at_risk);
-        let urls: Vec<String> = seats.iter().map(|seat| format!("http://{}", seat.http)).collect();
+        let urls: Vec<String> = seats
+            .iter()
+            .map(|seat| format!("http://{}", seat.http))
+            .collect();
         let mut text = format!(
             "Look at it from another terminal:\n  export BANYAN_ENDPOINT={}\n  banyan calls --watch\n  banyan get cdrs\n  \
              banyan describe trunk demo-pbx",
@@ -239,11 +268,17 @@ impl Stage {
         if self.seats.len() > 1 {
             text += "\n  banyan get homes\nThe nodes:";
             for seat in &self.seats {
-                text += &format!("\n  node {}: http://{} sip:{}", seat.node, seat.http, seat.sip);
+                text += &format!(
+                    "\n  node {}: http://{} sip:{}",
+                    seat.node, seat.http, seat.sip
+                );
             }
             text += &format!("\nCalls go to the floating home sip:{}", self.target());
         }
-        text + &format!("\nThe console: {}/", urls.first().map_or("", String::as_str))
+        text + &format!(
+            "\nThe console: {}/",
+            urls.first().map_or("", String::as_str)
+        )
     }
 
     /// The node that holds the floating home to which calls are sent.
@@ -251,7 +286,13 @@ impl Stage {
         let homes = self.first().client().get("/v1/homes").ok()?;
         let target = self.target().ip().to_string();
         let is_target = |home: &&serde_json::Value| home["address"] == target.as_str();
-        homes.get("items")?.as_array()?.iter().find(is_target)?.get("holder")?.as_u64()
+        homes
+            .get("items")?
+            .as_array()?
+            .iter()
+            .find(is_target)?
+            .get("holder")?
+            .as_u64()
     }
 
     /// The last lines of every node's log.
@@ -259,7 +300,10 @@ impl Stage {
         let tail = |seat: &DemoNode| {
             let text = fs::read_to_string(&seat.log).unwrap_or_default();
             let lines: Vec<&str> = text.lines().collect();
-            let last = lines.get(lines.len().saturating_sub(LOG_LINES)..).unwrap_or_default().join("\n");
+            let last = lines
+                .get(lines.len().saturating_sub(LOG_LINES)..)
+                .unwrap_or_default()
+                .join("\n");
             format!("The log of node {} ends:\n{last}", seat.node)
         };
         self.seats.iter().map(tail).collect::<Vec<_>>().join("\n")
@@ -326,21 +370,37 @@ mod tests {
         let stage = Stage::build(&command(3, true)).expect("loopback has room");
         for (seat, node) in stage.seats.iter().zip(1..) {
             let text = fs::read_to_string(&seat.file).expect("just written");
-            let source = config::Source { path: "node.toml".to_owned(), text };
+            let source = config::Source {
+                path: "node.toml".to_owned(),
+                text,
+            };
             let (file, _) = config::read_node(&source).expect("valid");
             assert_eq!((file.node.id, file.homes.len()), (node, 3));
             let cluster = file.cluster.expect("three nodes are a cluster");
             assert_eq!((cluster.peers.len(), cluster.detect), (3, DETECT));
-            assert!(!stage.homes.iter().any(|home| home.ip() == file.media.address), "fixed homes are apart");
+            assert!(
+                !stage
+                    .homes
+                    .iter()
+                    .any(|home| home.ip() == file.media.address),
+                "fixed homes are apart"
+            );
         }
-        assert_eq!(stage.target(), *stage.homes.first().expect("three homes"), "calls go to a floating home");
+        assert_eq!(
+            stage.target(),
+            *stage.homes.first().expect("three homes"),
+            "calls go to a floating home"
+        );
     }
 
     #[test]
     fn a_node_alone_has_its_own_address_only() {
         let stage = Stage::build(&command(1, false)).expect("loopback has room");
         let text = stage.node_file(stage.first());
-        assert!(!text.contains("[cluster]") && !text.contains("[[home]]"), "{text}");
+        assert!(
+            !text.contains("[cluster]") && !text.contains("[[home]]"),
+            "{text}"
+        );
         assert_eq!(stage.target(), stage.first().sip);
     }
 }

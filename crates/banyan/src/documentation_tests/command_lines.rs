@@ -8,7 +8,9 @@ use super::repository::Repository;
 use crate::cli::Cli;
 
 /// Words after which the shell, or a wrapper, expects a program.
-const PREFIXES: &[&str] = &["$", "!", "if", "then", "else", "while", "until", "do", "sudo", "time", "watch"];
+const PREFIXES: &[&str] = &[
+    "$", "!", "if", "then", "else", "while", "until", "do", "sudo", "time", "watch",
+];
 
 /// Values that are tried in place of a placeholder such as `SEQ` or `$VIP:5060`.
 const SAMPLE_VALUES: &[&str] = &["1", "192.0.2.1", "192.0.2.1:5060"];
@@ -26,11 +28,18 @@ fn rejected_command_lines(repository: &Repository) -> Vec<String> {
     let mut parser = Cli::command();
     let mut problems = Vec::new();
     for (path, page) in &repository.pages {
-        for (place, snippets) in [(Place::Inline, &page.inline_code), (Place::Block, &page.block_lines)] {
+        for (place, snippets) in [
+            (Place::Inline, &page.inline_code),
+            (Place::Block, &page.block_lines),
+        ] {
             for snippet in snippets {
                 for command in simple_commands(&snippet.text) {
                     if let Some(problem) = check_command(&mut parser, command, place) {
-                        problems.push(format!("{path}:{}: `{}`: {problem}", snippet.line, command.trim()));
+                        problems.push(format!(
+                            "{path}:{}: `{}`: {problem}",
+                            snippet.line,
+                            command.trim()
+                        ));
                     }
                 }
             }
@@ -92,17 +101,25 @@ fn program_position(words: &[String]) -> Option<usize> {
     let position = words.iter().position(|word| word == "banyan")?;
     let before = &words[..position];
     let runs_in_container = before.iter().any(|word| word == "exec");
-    let is_first = before.iter().all(|word| PREFIXES.contains(&word.as_str()) || is_assignment(word));
+    let is_first = before
+        .iter()
+        .all(|word| PREFIXES.contains(&word.as_str()) || is_assignment(word));
     (runs_in_container || is_first).then_some(position)
 }
 
 fn is_assignment(word: &str) -> bool {
-    word.split_once('=').is_some_and(|(name, _)| !name.is_empty())
+    word.split_once('=')
+        .is_some_and(|(name, _)| !name.is_empty())
 }
 
 fn parse(parser: &mut clap::Command, words: &[String], place: Place) -> Result<(), clap::Error> {
-    let Err(error) = parser.try_get_matches_from_mut(words) else { return Ok(()) };
-    let value = error.get(ContextKind::InvalidValue).map(ToString::to_string).unwrap_or_default();
+    let Err(error) = parser.try_get_matches_from_mut(words) else {
+        return Ok(());
+    };
+    let value = error
+        .get(ContextKind::InvalidValue)
+        .map(ToString::to_string)
+        .unwrap_or_default();
     let is_acceptable = match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => true,
         ErrorKind::MissingRequiredArgument
@@ -110,10 +127,15 @@ fn parse(parser: &mut clap::Command, words: &[String], place: Place) -> Result<(
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => place == Place::Inline,
         ErrorKind::InvalidValue if value.is_empty() => place == Place::Inline,
         // The parser stops at its first error, so the remaining words need another pass.
-        ErrorKind::ValueValidation if is_placeholder(&value) => SAMPLE_VALUES.iter().any(|sample| {
-            let words: Vec<String> = words.iter().map(|word| word.replace(&value, sample)).collect();
-            parse(parser, &words, place).is_ok()
-        }),
+        ErrorKind::ValueValidation if is_placeholder(&value) => {
+            SAMPLE_VALUES.iter().any(|sample| {
+                let words: Vec<String> = words
+                    .iter()
+                    .map(|word| word.replace(&value, sample))
+                    .collect();
+                parse(parser, &words, place).is_ok()
+            })
+        }
         _ => false,
     };
     if is_acceptable { Ok(()) } else { Err(error) }

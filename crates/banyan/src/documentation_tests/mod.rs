@@ -9,5 +9,9 @@ mod repository;
 
 #[track_caller]
 fn assert_no_problems(problems: &[String]) {
-    assert!(problems.is_empty(), "the documentation has mistakes:\n{}", problems.join("\n"));
+    assert!(
+        problems.is_empty(),
+        "the documentation has mistakes:\n{}",
+        problems.join("\n")
+    );
 }

@@ -27,14 +27,23 @@ pub struct Snippet {
 impl Page {
     pub fn parse(markdown: &str) -> Self {
         let mut page = Self::default();
-        let newlines: Vec<usize> = markdown.match_indices('\n').map(|(offset, _)| offset).collect();
+        let newlines: Vec<usize> = markdown
+            .match_indices('\n')
+            .map(|(offset, _)| offset)
+            .collect();
         // The text since the start of the last heading or code block.
-        let mut content = Snippet { line: 1, text: String::new() };
+        let mut content = Snippet {
+            line: 1,
+            text: String::new(),
+        };
         for (event, range) in Parser::new_ext(markdown, Options::ENABLE_TABLES).into_offset_iter() {
             let line = 1 + newlines.partition_point(|offset| *offset < range.start);
             match event {
                 Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
-                    page.links.push(Snippet { line, text: dest_url.into_string() });
+                    page.links.push(Snippet {
+                        line,
+                        text: dest_url.into_string(),
+                    });
                 }
                 Event::Start(Tag::Heading { .. } | Tag::CodeBlock(_)) => content.text.clear(),
                 Event::Text(text) => {
@@ -45,7 +54,10 @@ impl Page {
                 }
                 Event::Code(code) => {
                     content.text.push_str(&code);
-                    page.inline_code.push(Snippet { line, text: code.into_string() });
+                    page.inline_code.push(Snippet {
+                        line,
+                        text: code.into_string(),
+                    });
                 }
                 Event::End(TagEnd::Heading(_)) => page.add_anchor(&content.text),
                 Event::End(TagEnd::CodeBlock) => page.add_block(&content),
@@ -84,7 +96,11 @@ impl Page {
 
 #[test]
 fn anchors_follow_the_rules_of_github() {
-    let page =
-        Page::parse("# Behind 1:1 NAT?\n## `[sip.client_ca]`\n## Limits\n## Limits\n```sh\n# comment\n```\n");
-    assert_eq!(Vec::from_iter(page.anchors), ["behind-11-nat", "limits", "limits-1", "sipclient_ca"]);
+    let page = Page::parse(
+        "# Behind 1:1 NAT?\n## `[sip.client_ca]`\n## Limits\n## Limits\n```sh\n# comment\n```\n",
+    );
+    assert_eq!(
+        Vec::from_iter(page.anchors),
+        ["behind-11-nat", "limits", "limits-1", "sipclient_ca"]
+    );
 }

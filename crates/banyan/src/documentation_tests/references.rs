@@ -13,7 +13,9 @@ fn broken_links(repository: &Repository) -> Vec<String> {
     for (path, page) in &repository.pages {
         for link in &page.links {
             let is_url = link.text.contains(':');
-            if !is_url && !resolve(path, &link.text).is_some_and(|target| exists(repository, &target)) {
+            if !is_url
+                && !resolve(path, &link.text).is_some_and(|target| exists(repository, &target))
+            {
                 problems.push(format!("{path}:{}: broken link {}", link.line, link.text));
             }
         }
@@ -30,7 +32,9 @@ fn missing_paths(repository: &Repository) -> Vec<String> {
         for code in page.inline_code.iter().chain(&page.block_lines) {
             for word in words(&code.text).filter(|word| is_repository_path(word)) {
                 let suffix = format!("/{}", word.trim_start_matches("../").trim_end_matches('/'));
-                if !exists(repository, word) && !repository.paths.iter().any(|path| path.ends_with(&suffix)) {
+                if !exists(repository, word)
+                    && !repository.paths.iter().any(|path| path.ends_with(&suffix))
+                {
                     problems.push(format!("{path}:{}: no such path {word}", code.line));
                 }
             }
@@ -43,7 +47,10 @@ fn missing_paths(repository: &Repository) -> Vec<String> {
 fn broken_mentions(repository: &Repository) -> Vec<String> {
     let mut problems = Vec::new();
     for (path, source) in &repository.sources {
-        for (line, text) in (1..).zip(source.lines()).filter(|(_, text)| text.contains("docs/")) {
+        for (line, text) in (1..)
+            .zip(source.lines())
+            .filter(|(_, text)| text.contains("docs/"))
+        {
             for word in words(text) {
                 let target = word.trim_start_matches(['.', '/']);
                 if target.starts_with("docs/") && !exists(repository, target) {
@@ -56,8 +63,15 @@ fn broken_mentions(repository: &Repository) -> Vec<String> {
 }
 
 fn unlisted_pages(repository: &Repository) -> Vec<String> {
-    let index = repository.pages.get(INDEX).expect("the manual has an index");
-    let listed: BTreeSet<String> = index.links.iter().filter_map(|link| resolve(INDEX, &link.text)).collect();
+    let index = repository
+        .pages
+        .get(INDEX)
+        .expect("the manual has an index");
+    let listed: BTreeSet<String> = index
+        .links
+        .iter()
+        .filter_map(|link| resolve(INDEX, &link.text))
+        .collect();
     let mut problems = Vec::new();
     for path in repository.pages.keys() {
         if path.starts_with("docs/") && path != INDEX && !listed.contains(path) {
@@ -89,7 +103,10 @@ fn resolve(page: &str, link: &str) -> Option<String> {
 /// Whether a path from the root exists, and its `#anchor` if it has one.
 fn exists(repository: &Repository, target: &str) -> bool {
     match target.split_once('#') {
-        Some((path, anchor)) => repository.pages.get(path).is_some_and(|page| page.anchors.contains(anchor)),
+        Some((path, anchor)) => repository
+            .pages
+            .get(path)
+            .is_some_and(|page| page.anchors.contains(anchor)),
         None => repository.paths.contains(target.trim_end_matches('/')),
     }
 }
@@ -108,7 +125,9 @@ fn is_repository_path(word: &str) -> bool {
     }
     ROOT_FOLDERS.iter().any(|folder| word.starts_with(folder))
         || word.contains("/src/")
-        || [".rs", ".md", ".mjs"].iter().any(|extension| word.ends_with(extension) && word != *extension)
+        || [".rs", ".md", ".mjs"]
+            .iter()
+            .any(|extension| word.ends_with(extension) && word != *extension)
 }
 
 #[test]
@@ -135,13 +154,30 @@ fn the_index_lists_every_page() {
 fn a_broken_link_is_reported() {
     let check = |markdown: &str| {
         let page = format!("# Top\n{markdown}");
-        broken_links(&Repository::example(&[("docs/a.md", &page), ("README.md", "# Quick start")]))
+        broken_links(&Repository::example(&[
+            ("docs/a.md", &page),
+            ("README.md", "# Quick start"),
+        ]))
     };
-    for link in ["#top", "./a.md", "../README.md#quick-start", "../docs/", "https://example.net/b.md"] {
+    for link in [
+        "#top",
+        "./a.md",
+        "../README.md#quick-start",
+        "../docs/",
+        "https://example.net/b.md",
+    ] {
         assert_no_problems(&check(&format!("[text]({link})")));
     }
-    for link in ["#quick-start", "README.md", "../README.md#top", "../../README.md"] {
-        assert_eq!(check(&format!("[text]({link})")), [format!("docs/a.md:2: broken link {link}")]);
+    for link in [
+        "#quick-start",
+        "README.md",
+        "../README.md#top",
+        "../../README.md",
+    ] {
+        assert_eq!(
+            check(&format!("[text]({link})")),
+            [format!("docs/a.md:2: broken link {link}")]
+        );
     }
     assert_eq!(check("![text](a.png)"), ["docs/a.md:2: broken link a.png"]);
 }
@@ -149,29 +185,54 @@ fn a_broken_link_is_reported() {
 #[test]
 fn a_missing_path_is_reported() {
     let check = |page: &str| {
-        missing_paths(&Repository::example(&[("a.md", page), ("crates/call/src/call/mod.rs", "")]))
+        missing_paths(&Repository::example(&[
+            ("a.md", page),
+            ("crates/call/src/call/mod.rs", ""),
+        ]))
     };
     assert_no_problems(&check(
         "`crates/call/` `call/mod.rs` `crates/*/src` `deploy/NAME.toml` `/usr/src/linux` `RTP/AVP`",
     ));
-    for path in ["call/src/call.rs", "call/src/record", "all/mod.rs", "ringing.rs", "crates/sip"] {
-        assert_eq!(check(&format!("`{path}`")), [format!("a.md:1: no such path {path}")]);
+    for path in [
+        "call/src/call.rs",
+        "call/src/record",
+        "all/mod.rs",
+        "ringing.rs",
+        "crates/sip",
+    ] {
+        assert_eq!(
+            check(&format!("`{path}`")),
+            [format!("a.md:1: no such path {path}")]
+        );
     }
-    assert_eq!(check("```sh\ncat deploy/a.toml\n```"), ["a.md:2: no such path deploy/a.toml"]);
+    assert_eq!(
+        check("```sh\ncat deploy/a.toml\n```"),
+        ["a.md:2: no such path deploy/a.toml"]
+    );
 }
 
 #[test]
 fn a_broken_mention_is_reported() {
     let source = "// See docs/a.md#top.\n// See docs/a.md#end.\nread(\"../docs/b.md\");\n// https://example.net/docs/c";
     assert_eq!(
-        broken_mentions(&Repository::example(&[("docs/a.md", "# Top"), ("a.rs", source)])),
-        ["a.rs:2: no such page or anchor docs/a.md#end", "a.rs:3: no such page or anchor docs/b.md"]
+        broken_mentions(&Repository::example(&[
+            ("docs/a.md", "# Top"),
+            ("a.rs", source)
+        ])),
+        [
+            "a.rs:2: no such page or anchor docs/a.md#end",
+            "a.rs:3: no such page or anchor docs/b.md"
+        ]
     );
 }
 
 #[test]
 fn an_unlisted_page_is_reported() {
-    let files = [(INDEX, "[a](start/a.md)"), ("docs/start/a.md", "[b](b.md)"), ("docs/start/b.md", "")];
+    let files = [
+        (INDEX, "[a](start/a.md)"),
+        ("docs/start/a.md", "[b](b.md)"),
+        ("docs/start/b.md", ""),
+    ];
     assert_eq!(
         unlisted_pages(&Repository::example(&files)),
         ["docs/start/b.md is not listed in docs/README.md"]

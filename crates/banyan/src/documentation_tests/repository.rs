@@ -7,11 +7,24 @@ use std::path::Path;
 use super::page::Page;
 
 /// The folders that are read, in addition to the files at the root.
-pub const ROOT_FOLDERS: &[&str] =
-    &[".cargo/", ".ci/", ".config/", "cluster/", "crates/", "deploy/", "docs/", "simulation/", "tests/"];
+pub const ROOT_FOLDERS: &[&str] = &[
+    ".cargo/",
+    ".ci/",
+    ".config/",
+    "cluster/",
+    "crates/",
+    "deploy/",
+    "docs/",
+    "simulation/",
+    "tests/",
+];
 
 /// Folders below those that tools write to.
-const OUTPUT_FOLDERS: &[&str] = &["tests/fuzz/artifacts/", "tests/fuzz/corpus/", "tests/fuzz/target/"];
+const OUTPUT_FOLDERS: &[&str] = &[
+    "tests/fuzz/artifacts/",
+    "tests/fuzz/corpus/",
+    "tests/fuzz/target/",
+];
 
 /// Files, by their paths from the root.
 #[derive(Debug, Default)]
@@ -31,8 +44,14 @@ impl Repository {
         let mut repository = Self::default();
         repository.read_folder(&root, "");
         // The examples in these tests are wrong on purpose.
-        repository.sources.retain(|path, _| !path.contains("/documentation_tests/"));
-        assert!(repository.pages.contains_key("README.md"), "{} is not the checkout", root.display());
+        repository
+            .sources
+            .retain(|path, _| !path.contains("/documentation_tests/"));
+        assert!(
+            repository.pages.contains_key("README.md"),
+            "{} is not the checkout",
+            root.display()
+        );
         repository
     }
 

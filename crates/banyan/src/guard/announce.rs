@@ -11,7 +11,9 @@ use super::netlink::Interface;
 
 /// Announces an address to an interface's neighbours. Does nothing on an interface without a hardware address.
 pub(super) fn announce(interface: Interface, address: IpAddr) -> io::Result<()> {
-    let Some(hardware) = interface.hardware else { return Ok(()) };
+    let Some(hardware) = interface.hardware else {
+        return Ok(());
+    };
     match address {
         IpAddr::V4(address) => {
             let socket = packet_socket(interface.index, FrameFilter::Nothing)?;
@@ -68,7 +70,10 @@ mod tests {
     fn an_arp_announcement_names_the_address_as_sender_and_target() {
         let frame = arp(HARDWARE, Ipv4Addr::new(192, 0, 2, 9));
         assert_eq!(frame.len(), 60);
-        assert_eq!(frame[..14], [255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 7, 8, 6]);
+        assert_eq!(
+            frame[..14],
+            [255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 7, 8, 6]
+        );
         assert_eq!(frame[14..22], [0, 1, 8, 0, 6, 4, 0, 1]);
         assert_eq!(frame[22..32], [2, 0, 0, 0, 0, 7, 192, 0, 2, 9]);
         assert_eq!(frame[32..42], [0, 0, 0, 0, 0, 0, 192, 0, 2, 9]);

@@ -30,7 +30,9 @@ pub(super) fn tell(life: &Life) {
         })
     });
     // Peers that were not reached detect the failure by timeout.
-    told.collect::<Vec<_>>().into_iter().for_each(|thread| drop(thread.join()));
+    told.collect::<Vec<_>>()
+        .into_iter()
+        .for_each(|thread| drop(thread.join()));
 }
 
 /// Sends each form of the notice until the peer acknowledges one. Returns whether it has.
@@ -64,7 +66,9 @@ pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
 pub(crate) async fn hear(listener: TcpListener, keys: Arc<[[u8; 32]]>, node: NodeHandle) {
     let guests = Arc::new(Semaphore::new(GUESTS_MAX));
     loop {
-        let Ok(guest) = guests.clone().acquire_owned().await else { return };
+        let Ok(guest) = guests.clone().acquire_owned().await else {
+            return;
+        };
         let Ok((mut stream, _)) = listener.accept().await else {
             // Out of descriptors, most likely: that passes.
             tokio::time::sleep(TELL_AGAIN).await;
@@ -92,9 +96,14 @@ pub(crate) async fn hear(listener: TcpListener, keys: Arc<[[u8; 32]]>, node: Nod
 
 /// Reports the death to the cluster, if the notice is about a current process of it.
 fn receive(node: &NodeHandle, notice: DeathNotice) -> NoticeSubject {
-    let DeathNotice { node: dead, incarnation, .. } = notice;
-    let (subject, is_alive) =
-        node.cluster().read(|state| (notice.subject(state), state.is_alive(dead, incarnation)));
+    let DeathNotice {
+        node: dead,
+        incarnation,
+        ..
+    } = notice;
+    let (subject, is_alive) = node
+        .cluster()
+        .read(|state| (notice.subject(state), state.is_alive(dead, incarnation)));
     if subject != NoticeSubject::Current {
         tracing::debug!(node = %dead, incarnation = incarnation.0, ?subject, "a death notice is ignored");
         return subject;
@@ -124,7 +133,10 @@ mod tests {
         let listener = Listener::bind("127.0.0.1:0").expect("bind");
         let peer = listener.local_addr().expect("bound");
         let notices = vec![vec![1; DeathNotice::LEN], vec![2; DeathNotice::LEN]];
-        let life = Life { notices, peers: [peer].into() };
+        let life = Life {
+            notices,
+            peers: [peer].into(),
+        };
         let hearer = thread::spawn(move || {
             let mut heard = Vec::new();
             for answer in [false, false, false, true] {

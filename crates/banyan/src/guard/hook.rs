@@ -35,7 +35,10 @@ pub(super) fn run_unless(
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|error| io::Error::other(format!("{command}: {error}")))?;
-    let output = child.stderr.take().and_then(|pipe| Output::follow(pipe, command.clone()).ok());
+    let output = child
+        .stderr
+        .take()
+        .and_then(|pipe| Output::follow(pipe, command.clone()).ok());
     let what = if wait(patience, || has_ended(&child) || is_cancelled()) && has_ended(&child) {
         match child.wait()? {
             status if status.success() => return Ok(()),
@@ -44,11 +47,17 @@ pub(super) fn run_unless(
     } else {
         stop(&mut child)?;
         if is_cancelled() {
-            return Err(io::Error::new(io::ErrorKind::Interrupted, format!("{command}: cancelled")));
+            return Err(io::Error::new(
+                io::ErrorKind::Interrupted,
+                format!("{command}: cancelled"),
+            ));
         }
         format!("not done after {patience:?}")
     };
-    let last = output.and_then(Output::last_line).map(|line| format!(": {line}")).unwrap_or_default();
+    let last = output
+        .and_then(Output::last_line)
+        .map(|line| format!(": {line}"))
+        .unwrap_or_default();
     Err(io::Error::other(format!("{command}: {what}{last}")))
 }
 
@@ -64,8 +73,16 @@ impl Output {
         let shared = last.clone();
         let read = move || {
             let (mut pipe, mut bytes, mut count) = (BufReader::new(pipe), Vec::new(), 0_usize);
-            while pipe.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).is_ok_and(|it| it > 0) {
-                let line = String::from_utf8_lossy(&bytes).replace(char::is_control, " ").trim().to_owned();
+            while pipe
+                .by_ref()
+                .take(LINE_BYTES_MAX)
+                .read_until(b'\n', &mut bytes)
+                .is_ok_and(|it| it > 0)
+            {
+                let line = String::from_utf8_lossy(&bytes)
+                    .replace(char::is_control, " ")
+                    .trim()
+                    .to_owned();
                 bytes.clear();
                 if line.is_empty() {
                     continue;
@@ -77,13 +94,21 @@ impl Output {
                 *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(line);
             }
         };
-        Ok(Output { reader: thread::Builder::new().name("hook output".to_owned()).spawn(read)?, last })
+        Ok(Output {
+            reader: thread::Builder::new()
+                .name("hook output".to_owned())
+                .spawn(read)?,
+            last,
+        })
     }
 
     /// A process that the hook has left behind may keep the pipe open, so its end is awaited only briefly.
     fn last_line(self) -> Option<String> {
         wait(OUTPUT_WAIT, || self.reader.is_finished());
-        self.last.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.last
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
     }
 }
 
@@ -102,7 +127,10 @@ fn stop(child: &mut Child) -> io::Result<()> {
 /// Whether the child has ended. It is not reaped.
 fn has_ended(child: &Child) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    !matches!(waitid(WaitId::Pid(Pid::from_child(child)), options), Ok(None))
+    !matches!(
+        waitid(WaitId::Pid(Pid::from_child(child)), options),
+        Ok(None)
+    )
 }
 
 /// Polls a condition; false if it is not met in time.
@@ -136,14 +164,23 @@ mod tests {
     fn a_hook_is_told_what_to_do_with_which_address() {
         let dir = tempfile::tempdir().expect("a directory");
         let (hook, log) = (dir.path().join("hook"), dir.path().join("log"));
-        let script = format!("#!/bin/sh\necho \"$@\" >> {}\n[ \"$1\" = add ]\n", log.display());
+        let script = format!(
+            "#!/bin/sh\necho \"$@\" >> {}\n[ \"$1\" = add ]\n",
+            log.display()
+        );
         fs::write(&hook, script).expect("written");
         fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).expect("executable");
         let patience = Duration::from_secs(10);
         run(&hook, &["add", "192.0.2.1"], patience).expect("it says yes");
         let error = run(&hook, &["del", "192.0.2.1"], patience).expect_err("it says no");
-        assert!(error.to_string().contains("del 192.0.2.1: exit status: 1"), "{error}");
-        assert_eq!(fs::read_to_string(&log).expect("it ran"), "add 192.0.2.1\ndel 192.0.2.1\n");
+        assert!(
+            error.to_string().contains("del 192.0.2.1: exit status: 1"),
+            "{error}"
+        );
+        assert_eq!(
+            fs::read_to_string(&log).expect("it ran"),
+            "add 192.0.2.1\ndel 192.0.2.1\n"
+        );
         assert!(run(&dir.path().join("none"), &["add", "192.0.2.1"], patience).is_err());
     }
 }

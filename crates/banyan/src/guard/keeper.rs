@@ -69,30 +69,45 @@ impl Keeper {
     ) -> io::Result<Arc<Keeper>> {
         let runner = |(address, place): (&IpAddr, &Place)| match place {
             Place::Interface(_) => None,
-            Place::Hook(program) => Some((*address, Runner::new(*address, program.clone(), clock.clone()))),
+            Place::Hook(program) => Some((
+                *address,
+                Runner::new(*address, program.clone(), clock.clone()),
+            )),
         };
         let runners = places.iter().filter_map(runner).collect();
-        let keeper = Arc::new(Keeper { places, runners, sends_notices, clock, state: Arc::default() });
+        let keeper = Arc::new(Keeper {
+            places,
+            runners,
+            sends_notices,
+            clock,
+            state: Arc::default(),
+        });
         if !keeper.has_interfaces() {
             return Ok(keeper);
         }
         let (tell, told) = oneshot::channel();
         keeper.lock().waiting.push((0, tell));
         keeper.spawn()?;
-        let report = tokio::time::timeout(PATIENCE, told).await.map_err(|_| io::ErrorKind::TimedOut)?;
+        let report = tokio::time::timeout(PATIENCE, told)
+            .await
+            .map_err(|_| io::ErrorKind::TimedOut)?;
         let report = report.map_err(|_| io::Error::other("the guard ended at once"))?;
         match report.refused.first_key_value() {
             None => Ok(keeper),
             Some((address, why)) => {
                 let place = keeper.interface(*address).unwrap_or_default();
-                Err(io::Error::other(format!("{address} on {place}: {why} (this needs CAP_NET_ADMIN)")))
+                Err(io::Error::other(format!(
+                    "{address} on {place}: {why} (this needs CAP_NET_ADMIN)"
+                )))
             }
         }
     }
 
     /// Whether any address belongs onto an interface.
     pub(crate) fn has_interfaces(&self) -> bool {
-        self.places.values().any(|place| matches!(place, Place::Interface(_)))
+        self.places
+            .values()
+            .any(|place| matches!(place, Place::Interface(_)))
     }
 
     /// Whether any address needs an interface or a hook.
@@ -137,10 +152,15 @@ impl Keeper {
             let others = members.iter().filter(|member| member.node != own);
             let forms = cluster.read(|state| DeathNotice::forms(state, own));
             // If another process has booted with this id, the notices in the state are for that one.
-            let notices = forms.iter().filter(|notice| notice.incarnation == cluster.booted().incarnation);
+            let notices = forms
+                .iter()
+                .filter(|notice| notice.incarnation == cluster.booted().incarnation);
             let notices: Vec<_> = notices.map(|notice| notice.seal(&key).to_vec()).collect();
             if !notices.is_empty() {
-                self.live(Life { notices, peers: others.filter_map(|member| member.at).collect() });
+                self.live(Life {
+                    notices,
+                    peers: others.filter_map(|member| member.at).collect(),
+                });
             }
             tokio::time::sleep(MEMBERS_AGAIN).await;
         }
@@ -158,7 +178,9 @@ impl Keeper {
     }
 
     fn run_hook(&self, address: IpAddr, action: HookAction) -> BoxFuture<'static, io::Result<()>> {
-        self.runners.get(&address).map_or_else(|| Box::pin(async { Ok(()) }) as _, |it| it.run(action))
+        self.runners
+            .get(&address)
+            .map_or_else(|| Box::pin(async { Ok(()) }) as _, |it| it.run(action))
     }
 
     fn interface(&self, address: IpAddr) -> Option<&str> {
@@ -182,10 +204,16 @@ impl Keeper {
         let pipe = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
         // A guard that stands still must not stop its server.
         rustix::io::ioctl_fionbio(&pipe, true)?;
-        let interfaces = self.places.keys().filter_map(|it| Some((*it, self.interface(*it)?.to_owned())));
+        let interfaces = self
+            .places
+            .keys()
+            .filter_map(|it| Some((*it, self.interface(*it)?.to_owned())));
         let mut holder = None;
         if self.has_interfaces() {
-            match super::sockets::hold(&pipe, child.stdout.as_ref().ok_or(io::ErrorKind::BrokenPipe)?) {
+            match super::sockets::hold(
+                &pipe,
+                child.stdout.as_ref().ok_or(io::ErrorKind::BrokenPipe)?,
+            ) {
                 Ok(started) => holder = Some(started),
                 Err(error) => {
                     tracing::warn!(%error, "if this server is killed, its TCP peers may reconnect before its address has moved");
@@ -202,7 +230,9 @@ impl Keeper {
         }
         let (ear, guard) = (self.state.clone(), state.guard);
         drop(state);
-        thread::Builder::new().name("guard".to_owned()).spawn(move || listen(child, &ear, guard))?;
+        thread::Builder::new()
+            .name("guard".to_owned())
+            .spawn(move || listen(child, &ear, guard))?;
         Ok(())
     }
 
@@ -212,10 +242,21 @@ impl Keeper {
         // The guard's clock first: a pause in between makes the deadline earlier, never later.
         let guards_now = super::now();
         let left = state.until.map(|until| until.since(self.clock.now()));
-        let until_ns = left.filter(|left| !left.is_zero()).map_or(0, |left| (guards_now + left).as_nanos());
+        let until_ns = left
+            .filter(|left| !left.is_zero())
+            .map_or(0, |left| (guards_now + left).as_nanos());
         let (number, addresses) = (state.number, state.wanted.clone());
-        let Keeping { limit: keep_for, repeats } = state.keeping;
-        state.tell(&Order::Hold(Hold { number, until_ns, addresses, keep_for, repeats }));
+        let Keeping {
+            limit: keep_for,
+            repeats,
+        } = state.keeping;
+        state.tell(&Order::Hold(Hold {
+            number,
+            until_ns,
+            addresses,
+            keep_for,
+            repeats,
+        }));
         number
     }
 
@@ -226,7 +267,9 @@ impl Keeper {
         let (tell, told) = oneshot::channel();
         state.waiting.push((number, tell));
         async move {
-            let report = tokio::time::timeout(PATIENCE, told).await.map_err(|_| io::ErrorKind::TimedOut)?;
+            let report = tokio::time::timeout(PATIENCE, told)
+                .await
+                .map_err(|_| io::ErrorKind::TimedOut)?;
             report.map_err(|_| io::Error::other("the guard has ended"))
         }
     }
@@ -245,7 +288,9 @@ impl Addresses for Keeper {
                 self.lock().wanted.insert(address);
                 let (report, state) = (self.hold_and_wait(), self.state.clone());
                 Box::pin(async move {
-                    let refused = report.await.map(|mut report| report.refused.remove(&address));
+                    let refused = report
+                        .await
+                        .map(|mut report| report.refused.remove(&address));
                     let error = match refused {
                         Ok(None) => return Ok(()),
                         Ok(Some(why)) => io::Error::other(why),
@@ -308,7 +353,9 @@ impl Addresses for Keeper {
 impl State {
     /// Writes a line. A pipe takes less than a page whole or not at all.
     fn tell(&mut self, order: &Order) {
-        let (Some(pipe), Ok(mut line)) = (&mut self.pipe, serde_json::to_vec(order)) else { return };
+        let (Some(pipe), Ok(mut line)) = (&mut self.pipe, serde_json::to_vec(order)) else {
+            return;
+        };
         line.push(b'\n');
         if let Err(error) = pipe.write_all(&line) {
             tracing::error!(%error, "the guard does not listen");
@@ -321,18 +368,27 @@ impl State {
 
 /// Reads a guard's reports until it exits.
 fn listen(mut child: Child, state: &Mutex<State>, guard: u64) {
-    let lines = child.stdout.take().map(BufReader::new).into_iter().flat_map(BufRead::lines);
+    let lines = child
+        .stdout
+        .take()
+        .map(BufReader::new)
+        .into_iter()
+        .flat_map(BufRead::lines);
     for line in lines.map_while(Result::ok) {
-        let Ok(report) = serde_json::from_str::<Report>(&line) else { continue };
+        let Ok(report) = serde_json::from_str::<Report>(&line) else {
+            continue;
+        };
         let mut state = lock(state);
         if state.guard == guard {
             state.kept.clone_from(&report.kept);
         }
-        let (done, rest): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut state.waiting).into_iter().partition(|(number, _)| *number <= report.number);
+        let (done, rest): (Vec<_>, Vec<_>) = std::mem::take(&mut state.waiting)
+            .into_iter()
+            .partition(|(number, _)| *number <= report.number);
         state.waiting = rest;
         // The receiver may have stopped waiting.
-        done.into_iter().for_each(|(_, tell)| drop(tell.send(report.clone())));
+        done.into_iter()
+            .for_each(|(_, tell)| drop(tell.send(report.clone())));
     }
     let status = child.wait();
     tracing::error!(?status, "the guard has ended");

@@ -47,9 +47,17 @@ pub(crate) use sockets::await_predecessor;
 pub fn guard() -> Result {
     let refused = |error: io::Error| Failure::No(format!("guard: {error}"));
     // Ignore signals to the process group: they are for the server, whose exit closes the pipe.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(refused)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(refused)?;
     let inside = runtime.enter();
-    let deaf = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(signal);
+    let deaf = [
+        SignalKind::terminate(),
+        SignalKind::interrupt(),
+        SignalKind::hangup(),
+    ]
+    .map(signal);
     drop(inside);
     let mut guard = Guard::new().map_err(refused)?;
     let result = guard.serve();
@@ -75,7 +83,14 @@ impl Guard {
     fn new() -> io::Result<Guard> {
         let netlink = Netlink::open()?;
         let (fence, interfaces, watch, reported) = Default::default();
-        Ok(Guard { fence, netlink, interfaces, life: None, watch, reported })
+        Ok(Guard {
+            fence,
+            netlink,
+            interfaces,
+            life: None,
+            watch,
+            reported,
+        })
     }
 
     /// Follows orders until the pipe ends.
@@ -85,7 +100,11 @@ impl Guard {
         loop {
             let left = self.fence.timeout().map(|at| timespec(at.since(now())));
             let mut polled = vec![PollFd::new(&stdin, PollFlags::IN)];
-            polled.extend(self.watch.sockets().map(|socket| PollFd::new(socket, PollFlags::IN)));
+            polled.extend(
+                self.watch
+                    .sockets()
+                    .map(|socket| PollFd::new(socket, PollFlags::IN)),
+            );
             match poll(&mut polled, left.as_ref()) {
                 Ok(_) => {}
                 Err(rustix::io::Errno::INTR) => continue,
@@ -121,7 +140,10 @@ impl Guard {
     /// Sends a report, with the addresses that are kept.
     fn report(&mut self, report: Report) -> io::Result<()> {
         self.reported.clone_from(self.fence.kept());
-        let mut line = serde_json::to_vec(&Report { kept: self.reported.clone(), ..report })?;
+        let mut line = serde_json::to_vec(&Report {
+            kept: self.reported.clone(),
+            ..report
+        })?;
         line.push(b'\n');
         io::stdout().write_all(&line)?;
         io::stdout().flush()
@@ -150,9 +172,15 @@ impl Guard {
             Order::Interfaces(interfaces) => {
                 self.interfaces = interfaces;
                 let addresses: Vec<IpAddr> = self.interfaces.keys().copied().collect();
-                let tried = addresses.into_iter().map(|address| (address, self.probe(address)));
-                let refused = tried.filter_map(|(address, tried)| Some((address, tried.err()?.to_string())));
-                Some(Report { refused: refused.collect(), ..Report::default() })
+                let tried = addresses
+                    .into_iter()
+                    .map(|address| (address, self.probe(address)));
+                let refused =
+                    tried.filter_map(|(address, tried)| Some((address, tried.err()?.to_string())));
+                Some(Report {
+                    refused: refused.collect(),
+                    ..Report::default()
+                })
             }
             Order::Live(life) => {
                 self.life = Some(life);
@@ -164,9 +192,19 @@ impl Guard {
             }
             Order::Hold(hold) => {
                 let until = Instant::from_nanos(hold.until_ns);
-                self.fence.keep(now(), Keeping { limit: hold.keep_for, repeats: hold.repeats });
+                self.fence.keep(
+                    now(),
+                    Keeping {
+                        limit: hold.keep_for,
+                        repeats: hold.repeats,
+                    },
+                );
                 let refused = self.perform(|fence, now| fence.hold(now, hold.addresses, until));
-                Some(Report { number: hold.number, refused, ..Report::default() })
+                Some(Report {
+                    number: hold.number,
+                    refused,
+                    ..Report::default()
+                })
             }
         }
     }
@@ -182,13 +220,20 @@ impl Guard {
     }
 
     fn interface(&mut self, address: IpAddr) -> io::Result<Interface> {
-        let name = self.interfaces.get(&address).ok_or(io::ErrorKind::NotFound)?;
+        let name = self
+            .interfaces
+            .get(&address)
+            .ok_or(io::ErrorKind::NotFound)?;
         self.netlink.interface(name)
     }
 
     /// Adds or renews an address. If it is to be kept, announcements of it are received from before it is added.
     fn put(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
-        if let Some(name) = self.interfaces.get(&address).filter(|_| self.fence.needs_watch()) {
+        if let Some(name) = self
+            .interfaces
+            .get(&address)
+            .filter(|_| self.fence.needs_watch())
+        {
             let is_watched = self.watch.start(name, interface, address).unwrap_or_else(|error| {
                 eprintln!(
                     "banyan guard: {address} is not kept without a majority: can't listen on {name}: {error}"
@@ -201,7 +246,10 @@ impl Guard {
     }
 
     /// Performs the fence's actions. Returns the addresses that could not be added, with the errors.
-    fn perform(&mut self, ask: impl FnOnce(&mut Fence, Instant) -> Vec<Act>) -> BTreeMap<IpAddr, String> {
+    fn perform(
+        &mut self,
+        ask: impl FnOnce(&mut Fence, Instant) -> Vec<Act>,
+    ) -> BTreeMap<IpAddr, String> {
         let mut refused = BTreeMap::new();
         for act in ask(&mut self.fence, now()) {
             let (Act::Put(address) | Act::Take(address) | Act::Announce(address)) = act;

@@ -31,12 +31,18 @@ impl Netlink {
         attribute(&mut body, IFLA_IFNAME, &text);
         let answer = self.0.ask(RTM_GETLINK, 0, &body)?;
         let answer = answer.first().ok_or(io::ErrorKind::NotFound)?;
-        let index = answer.get(4..8).and_then(|it| <[u8; 4]>::try_from(it).ok()).map(u32::from_ne_bytes);
+        let index = answer
+            .get(4..8)
+            .and_then(|it| <[u8; 4]>::try_from(it).ok())
+            .map(u32::from_ne_bytes);
         let hardware = attributes(answer.get(LINK_HEAD..).unwrap_or_default())
             .find(|(kind, _)| *kind == IFLA_ADDRESS)
             .and_then(|(_, value)| <[u8; 6]>::try_from(value).ok())
             .filter(|hardware| *hardware != [0; 6]);
-        Ok(Interface { index: index.ok_or(io::ErrorKind::InvalidData)?, hardware })
+        Ok(Interface {
+            index: index.ok_or(io::ErrorKind::InvalidData)?,
+            hardware,
+        })
     }
 
     /// Puts an address onto an interface for a while; one that is there already gets that while anew.
@@ -51,12 +57,17 @@ impl Netlink {
             lifetime.extend_from_slice(&number.to_ne_bytes());
         }
         attribute(&mut body, IFA_CACHEINFO, &lifetime);
-        self.0.ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body).map(drop)
+        self.0
+            .ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body)
+            .map(drop)
     }
 
     /// Takes an address off an interface; one that is not there counts as taken off.
     pub(super) fn take(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
-        match self.0.ask(RTM_DELADDR, 0, &address_body(interface, address)) {
+        match self
+            .0
+            .ask(RTM_DELADDR, 0, &address_body(interface, address))
+        {
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => Ok(()),
             result => result.map(drop),
         }
@@ -104,21 +115,42 @@ mod tests {
     fn interfaces_are_found_by_name() {
         let mut netlink = Netlink::open().expect("the kernel talks");
         let loopback = netlink.interface("lo").expect("every machine has one");
-        assert_eq!(loopback, Interface { index: 1, hardware: None });
+        assert_eq!(
+            loopback,
+            Interface {
+                index: 1,
+                hardware: None
+            }
+        );
         let missing = netlink.interface("no-such-one").expect_err("nobody has it");
         assert_eq!(missing.raw_os_error(), Some(19)); // ENODEV
     }
 
     #[test]
     fn a_request_has_its_attributes_aligned() {
-        let interface = Interface { index: 2, hardware: None };
+        let interface = Interface {
+            index: 2,
+            hardware: None,
+        };
         let body = address_body(interface, IpAddr::from([192, 0, 2, 1]));
         let two = 2_u32.to_ne_bytes();
-        assert_eq!(body.get(..8), Some(&[2, 32, 2, 0, two[0], two[1], two[2], two[3]][..]));
+        assert_eq!(
+            body.get(..8),
+            Some(&[2, 32, 2, 0, two[0], two[1], two[2], two[3]][..])
+        );
         let found: Vec<_> = attributes(&body[8..]).collect();
-        assert_eq!(found, [(IFA_LOCAL, &[192, 0, 2, 1][..]), (IFA_ADDRESS, &[192, 0, 2, 1][..])]);
+        assert_eq!(
+            found,
+            [
+                (IFA_LOCAL, &[192, 0, 2, 1][..]),
+                (IFA_ADDRESS, &[192, 0, 2, 1][..])
+            ]
+        );
         let mut odd = Vec::new();
         attribute(&mut odd, IFLA_IFNAME, b"lo\0");
-        assert_eq!((odd.len(), attributes(&odd).next()), (8, Some((IFLA_IFNAME, &b"lo\0"[..]))));
+        assert_eq!(
+            (odd.len(), attributes(&odd).next()),
+            (8, Some((IFLA_IFNAME, &b"lo\0"[..])))
+        );
     }
 }

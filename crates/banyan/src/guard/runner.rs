@@ -48,23 +48,38 @@ struct Queue {
 
 impl Runner {
     pub(super) fn new(address: IpAddr, program: Program, clock: Arc<dyn Clock>) -> Arc<Runner> {
-        Arc::new(Runner { address, program, clock, queue: Mutex::default() })
+        Arc::new(Runner {
+            address,
+            program,
+            clock,
+            queue: Mutex::default(),
+        })
     }
 
     /// Queues a run. It takes place whether or not the future is awaited.
-    pub(super) fn run(self: &Arc<Runner>, action: HookAction) -> BoxFuture<'static, io::Result<()>> {
+    pub(super) fn run(
+        self: &Arc<Runner>,
+        action: HookAction,
+    ) -> BoxFuture<'static, io::Result<()>> {
         let (sender, result) = oneshot::channel();
         let mut queue = self.lock();
         queue.waiting.push_back((action, sender));
         if !queue.is_busy {
             let runner = self.clone();
-            if let Err(error) = thread::Builder::new().name("hook".to_owned()).spawn(move || runner.work()) {
+            if let Err(error) = thread::Builder::new()
+                .name("hook".to_owned())
+                .spawn(move || runner.work())
+            {
                 queue.waiting.clear();
                 return Box::pin(async { Err(error) });
             }
             queue.is_busy = true;
         }
-        Box::pin(async { result.await.map_err(|_| io::Error::from(io::ErrorKind::Interrupted))? })
+        Box::pin(async {
+            result
+                .await
+                .map_err(|_| io::Error::from(io::ErrorKind::Interrupted))?
+        })
     }
 
     /// The state of the last run; `None` before the first.
@@ -90,7 +105,12 @@ impl Runner {
             } else {
                 self.begin(action);
                 let words = [action.word(), &self.address.to_string()];
-                let result = hook::run_unless(&self.program.path, &words, self.program.timeout, is_cancelled);
+                let result = hook::run_unless(
+                    &self.program.path,
+                    &words,
+                    self.program.timeout,
+                    is_cancelled,
+                );
                 self.end(&result);
                 result
             };
@@ -109,7 +129,10 @@ impl Runner {
     fn begin(&self, action: HookAction) {
         let mut queue = self.lock();
         let failures = queue.state.as_ref().map_or(0, |it| it.failures);
-        let error = queue.add_error.clone().filter(|_| action == HookAction::Add);
+        let error = queue
+            .add_error
+            .clone()
+            .filter(|_| action == HookAction::Add);
         queue.state = Some(HookState {
             home: self.program.home.clone(),
             address: self.address,
@@ -124,12 +147,16 @@ impl Runner {
 
     fn end(&self, result: &io::Result<()>) {
         let mut queue = self.lock();
-        let Some(state) = &mut queue.state else { return };
+        let Some(state) = &mut queue.state else {
+            return;
+        };
         let took = self.clock.now().since(state.began);
         state.took = Some(took);
         match result {
             Ok(()) => (state.phase, state.error) = (HookPhase::Done, None),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => state.phase = HookPhase::Cancelled,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                state.phase = HookPhase::Cancelled
+            }
             Err(error) => {
                 (state.phase, state.error) = (HookPhase::Failed, Some(error.to_string()));
                 state.failures += 1;
@@ -156,7 +183,11 @@ impl Runner {
 
 impl Queue {
     fn cancels_add(&self) -> bool {
-        self.is_closed || self.waiting.iter().any(|(action, _)| *action == HookAction::Del)
+        self.is_closed
+            || self
+                .waiting
+                .iter()
+                .any(|(action, _)| *action == HookAction::Del)
     }
 }
 
@@ -179,14 +210,22 @@ mod tests {
         fn new(script: &str) -> Bench {
             let dir = tempfile::tempdir().expect("a directory");
             let (path, at) = (dir.path().join("hook"), dir.path().display());
-            fs::write(&path, format!("#!/bin/sh\ncd {at}\necho \"$@\" >> log\n{script}\n")).expect("written");
+            fs::write(
+                &path,
+                format!("#!/bin/sh\ncd {at}\necho \"$@\" >> log\n{script}\n"),
+            )
+            .expect("written");
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("executable");
             Bench(dir)
         }
 
         fn runner(&self, last: u8, timeout: Duration) -> Arc<Runner> {
             let clock = Arc::new(SystemClock::in_step());
-            let program = Program { home: "h".to_owned(), path: self.0.path().join("hook"), timeout };
+            let program = Program {
+                home: "h".to_owned(),
+                path: self.0.path().join("hook"),
+                timeout,
+            };
             Runner::new([192, 0, 2, last].into(), program, clock)
         }
 
@@ -199,14 +238,23 @@ mod tests {
         }
 
         fn await_line(&self, name: &str) {
-            assert!(hook::wait(LONG, || self.read(name).ends_with('\n')), "{name} is not written");
+            assert!(
+                hook::wait(LONG, || self.read(name).ends_with('\n')),
+                "{name} is not written"
+            );
         }
 
         /// Waits until the process whose id is in the file `child` is gone or a zombie.
         fn await_childs_end(&self) {
-            let stat = format!("/proc/{}/stat", self.read("child").trim().parse::<u32>().expect("an id"));
+            let stat = format!(
+                "/proc/{}/stat",
+                self.read("child").trim().parse::<u32>().expect("an id")
+            );
             let runs = || fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "));
-            assert!(hook::wait(Duration::from_secs(10), || !runs()), "the hook's child still runs");
+            assert!(
+                hook::wait(Duration::from_secs(10), || !runs()),
+                "the hook's child still runs"
+            );
         }
     }
 
@@ -240,31 +288,55 @@ mod tests {
         bench.await_line("child");
         let waiting = runner.run(HookAction::Add);
         runner.run(HookAction::Del).await.expect("it ends");
-        assert_eq!(waiting.await.map_err(|error| error.kind()), Err(io::ErrorKind::Interrupted));
+        assert_eq!(
+            waiting.await.map_err(|error| error.kind()),
+            Err(io::ErrorKind::Interrupted)
+        );
         assert_eq!(bench.read("log"), "add 192.0.2.1\ndel 192.0.2.1\n");
         bench.await_childs_end();
         let state = runner.state().expect("it ran");
-        assert_eq!((state.action, state.phase, state.failures), (HookAction::Del, HookPhase::Done, 0));
+        assert_eq!(
+            (state.action, state.phase, state.failures),
+            (HookAction::Del, HookPhase::Done, 0)
+        );
     }
 
     #[tokio::test]
     async fn a_hook_is_stopped_at_its_time_limit_which_it_is_told() {
-        let bench = Bench::new(&format!("echo \"limit $BANYAN_HOOK_TIMEOUT\" >&2; {STUBBORN}"));
-        let error = bench.runner(1, Duration::from_secs(2)).run(HookAction::Add).await.expect_err("too slow");
-        assert!(error.to_string().ends_with("hook add 192.0.2.1: not done after 2s: limit 2"), "{error}");
+        let bench = Bench::new(&format!(
+            "echo \"limit $BANYAN_HOOK_TIMEOUT\" >&2; {STUBBORN}"
+        ));
+        let error = bench
+            .runner(1, Duration::from_secs(2))
+            .run(HookAction::Add)
+            .await
+            .expect_err("too slow");
+        assert!(
+            error
+                .to_string()
+                .ends_with("hook add 192.0.2.1: not done after 2s: limit 2"),
+            "{error}"
+        );
         bench.await_childs_end();
     }
 
     #[tokio::test]
     async fn a_server_that_stops_cancels_an_add_which_can_clean_up() {
-        let bench = Bench::new("trap 'echo cleaned >> log; exit 1' TERM; sleep 25 & echo $! > child; wait");
+        let bench =
+            Bench::new("trap 'echo cleaned >> log; exit 1' TERM; sleep 25 & echo $! > child; wait");
         let runner = bench.runner(1, LONG);
         let add = runner.run(HookAction::Add);
         bench.await_line("child");
         runner.close();
-        assert_eq!(add.await.map_err(|error| error.kind()), Err(io::ErrorKind::Interrupted));
+        assert_eq!(
+            add.await.map_err(|error| error.kind()),
+            Err(io::ErrorKind::Interrupted)
+        );
         assert_eq!(bench.read("log"), "add 192.0.2.1\ncleaned\n");
-        assert_eq!(runner.state().map(|it| (it.phase, it.failures)), Some((HookPhase::Cancelled, 0)));
+        assert_eq!(
+            runner.state().map(|it| (it.phase, it.failures)),
+            Some((HookPhase::Cancelled, 0))
+        );
     }
 
     #[tokio::test]
@@ -274,12 +346,21 @@ mod tests {
              echo > again; until [ -e go ]; do sleep 0.02; done",
         );
         let runner = bench.runner(1, LONG);
-        let seen = || runner.state().map(|it| (it.phase, it.failures, it.error, it.took.is_some()));
+        let seen = || {
+            runner
+                .state()
+                .map(|it| (it.phase, it.failures, it.error, it.took.is_some()))
+        };
         assert_eq!(seen(), None);
         runner.run(HookAction::Add).await.expect_err("it fails");
-        let reason =
-            format!("{}/hook add 192.0.2.1: exit status: 3: no  permission", bench.0.path().display());
-        assert_eq!(seen(), Some((HookPhase::Failed, 1, Some(reason.clone()), true)));
+        let reason = format!(
+            "{}/hook add 192.0.2.1: exit status: 3: no  permission",
+            bench.0.path().display()
+        );
+        assert_eq!(
+            seen(),
+            Some((HookPhase::Failed, 1, Some(reason.clone()), true))
+        );
         let retry = runner.run(HookAction::Add);
         bench.await_line("again");
         assert_eq!(seen(), Some((HookPhase::Running, 1, Some(reason), false)));

@@ -22,14 +22,18 @@ static MARKER: OnceLock<UnixDatagram> = OnceLock::new();
 /// Waits until the sockets and files of the last server with this cluster address are closed. If that server still
 /// runs, the wait ends, and the first port that is taken says so.
 pub(crate) async fn await_predecessor(listen: SocketAddr) {
-    let Ok(name) = net::SocketAddr::from_abstract_name(format!("banyan/{listen}")) else { return };
+    let Ok(name) = net::SocketAddr::from_abstract_name(format!("banyan/{listen}")) else {
+        return;
+    };
     for _ in 0..ATTEMPTS {
         match UnixDatagram::bind_addr(&name) {
             Ok(marker) => {
                 MARKER.get_or_init(|| marker);
                 return;
             }
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => tokio::time::sleep(RETRY).await,
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                tokio::time::sleep(RETRY).await
+            }
             Err(_) => return,
         }
     }
@@ -37,7 +41,9 @@ pub(crate) async fn await_predecessor(listen: SocketAddr) {
 
 /// Starts the process that keeps the sockets open for the guard at these pipes.
 pub(super) fn hold(orders: &ChildStdin, reports: &ChildStdout) -> io::Result<DescriptorHolder> {
-    let marker = MARKER.get().ok_or_else(|| io::Error::other("no abstract Unix socket could be bound"))?;
+    let marker = MARKER
+        .get()
+        .ok_or_else(|| io::Error::other("no abstract Unix socket could be bound"))?;
     let mut request = serde_json::to_vec(&Order::Ended)?;
     request.push(b'\n');
     DescriptorHolder::start(LastExchange {

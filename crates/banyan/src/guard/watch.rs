@@ -20,14 +20,26 @@ pub(super) struct Watch {
 impl Watch {
     /// Makes sure that announcements of this address are received on the interface of this name. False if it has no
     /// link-layer neighbours, and so carries no announcements.
-    pub(super) fn start(&mut self, name: &str, interface: Interface, address: IpAddr) -> io::Result<bool> {
+    pub(super) fn start(
+        &mut self,
+        name: &str,
+        interface: Interface,
+        address: IpAddr,
+    ) -> io::Result<bool> {
         if interface.hardware.is_none() {
             return Ok(false);
         }
         let key = (name.to_owned(), if address.is_ipv4() { ARP } else { IPV6 });
         // An interface that was created again has another index.
-        if self.sockets.get(&key).is_none_or(|(known, _)| *known != interface) {
-            let socket = Socket::from(packet_socket(interface.index, FrameFilter::Arriving(key.1))?);
+        if self
+            .sockets
+            .get(&key)
+            .is_none_or(|(known, _)| *known != interface)
+        {
+            let socket = Socket::from(packet_socket(
+                interface.index,
+                FrameFilter::Arriving(key.1),
+            )?);
             if address.is_ipv6() {
                 socket.attach_filter(&ADVERTISEMENTS)?;
             }
@@ -47,7 +59,9 @@ impl Watch {
         for ((name, _), (interface, socket)) in &self.sockets {
             for _ in 0..BURST {
                 // Nothing waits, or the interface went down, which is reported once.
-                let Ok((length, _)) = recv(socket, &mut frame, RecvFlags::DONTWAIT) else { break };
+                let Ok((length, _)) = recv(socket, &mut frame, RecvFlags::DONTWAIT) else {
+                    break;
+                };
                 let found = frame.get(..length).and_then(announcement);
                 let foreign = found.filter(|(hardware, _)| interface.hardware != Some(*hardware));
                 announced.extend(foreign.map(|(_, address)| (name.clone(), address)));
@@ -106,8 +120,16 @@ mod tests {
     #[test]
     fn an_arp_packet_announces_its_sender() {
         let head = [8, 6, 0, 1, 8, 0, 6, 4, 0, 2];
-        let frame =
-            [&[0xff; 6][..], &SENDER, &head, &SENDER, &[192, 0, 2, 9], &[0; 6], &[192, 0, 2, 1]].concat();
+        let frame = [
+            &[0xff; 6][..],
+            &SENDER,
+            &head,
+            &SENDER,
+            &[192, 0, 2, 9],
+            &[0; 6],
+            &[192, 0, 2, 1],
+        ]
+        .concat();
         assert_eq!(announcement(&frame), Some((SENDER, [192, 0, 2, 9].into())));
         assert!((0..32).all(|length| announcement(&frame[..length]).is_none()));
     }
@@ -117,12 +139,34 @@ mod tests {
     fn an_advertisement_from_the_link_announces_its_target() {
         let target = std::net::Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 9);
         let frame = |hops: u8, kind: u8| {
-            let (head, icmp) = ([0x86, 0xdd, 0x60, 0, 0, 0, 0, 24, 58, hops], [kind, 0, 0, 0, 0x20, 0, 0, 0]);
-            [&[0x33, 0x33, 0, 0, 0, 1][..], &SENDER, &head, &[0; 32], &icmp, &target.octets()].concat()
+            let (head, icmp) = (
+                [0x86, 0xdd, 0x60, 0, 0, 0, 0, 24, 58, hops],
+                [kind, 0, 0, 0, 0x20, 0, 0, 0],
+            );
+            [
+                &[0x33, 0x33, 0, 0, 0, 1][..],
+                &SENDER,
+                &head,
+                &[0; 32],
+                &icmp,
+                &target.octets(),
+            ]
+            .concat()
         };
-        assert_eq!(announcement(&frame(255, 136)), Some((SENDER, target.into())));
-        assert_eq!(announcement(&frame(254, 136)), None, "it has passed a router");
-        assert_eq!(announcement(&frame(255, 135)), None, "a solicitation only asks");
+        assert_eq!(
+            announcement(&frame(255, 136)),
+            Some((SENDER, target.into()))
+        );
+        assert_eq!(
+            announcement(&frame(254, 136)),
+            None,
+            "it has passed a router"
+        );
+        assert_eq!(
+            announcement(&frame(255, 135)),
+            None,
+            "a solicitation only asks"
+        );
         assert!((0..HEAD).all(|length| announcement(&frame(255, 136)[..length]).is_none()));
     }
 }

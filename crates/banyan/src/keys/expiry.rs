@@ -39,7 +39,11 @@ pub(super) enum Usage {
 
 impl CertificateFile {
     pub(super) fn new(setting: &str, usage: Usage, pem: &[u8]) -> CertificateFile {
-        CertificateFile { setting: setting.to_owned(), usage, periods: Validity::of_pem(pem) }
+        CertificateFile {
+            setting: setting.to_owned(),
+            usage,
+            periods: Validity::of_pem(pem),
+        }
     }
 
     /// The files that a node reads only at its start. One that can't be read is left to its user to report.
@@ -48,19 +52,37 @@ impl CertificateFile {
         let acme = file.sip.tls.as_ref().and_then(|tls| tls.acme.as_ref());
         let stir = file.sip.stir.as_ref();
         let paths = [
-            ("cluster.certificate", Usage::Cluster, cluster.and_then(|table| table.certificate.as_ref())),
-            ("cluster.ca", Usage::Cluster, cluster.and_then(|table| table.ca.as_ref())),
-            ("sip.stir.authorities", Usage::StartCas, stir.map(|stir| &stir.authorities)),
+            (
+                "cluster.certificate",
+                Usage::Cluster,
+                cluster.and_then(|table| table.certificate.as_ref()),
+            ),
+            (
+                "cluster.ca",
+                Usage::Cluster,
+                cluster.and_then(|table| table.ca.as_ref()),
+            ),
+            (
+                "sip.stir.authorities",
+                Usage::StartCas,
+                stir.map(|stir| &stir.authorities),
+            ),
             (
                 "sip.stir.crl_authorities",
                 Usage::StartCas,
                 stir.and_then(|stir| stir.crl_authorities.as_ref()),
             ),
-            ("sip.tls.acme.ca", Usage::StartCas, acme.and_then(|acme| acme.ca.as_ref())),
+            (
+                "sip.tls.acme.ca",
+                Usage::StartCas,
+                acme.and_then(|acme| acme.ca.as_ref()),
+            ),
         ];
         paths
             .into_iter()
-            .filter_map(|(setting, usage, path)| Some(Self::new(setting, usage, &fs::read(path?).ok()?)))
+            .filter_map(|(setting, usage, path)| {
+                Some(Self::new(setting, usage, &fs::read(path?).ok()?))
+            })
             .collect()
     }
 
@@ -68,12 +90,20 @@ impl CertificateFile {
     pub fn of_sip(tls: &TlsFiles, is_acme: bool) -> Vec<CertificateFile> {
         let mut files = Vec::new();
         if !is_acme {
-            files.push(Self::new("sip.tls.certificate", Usage::Sip, &tls.certificate));
+            files.push(Self::new(
+                "sip.tls.certificate",
+                Usage::Sip,
+                &tls.certificate,
+            ));
         } else if !tls.is_interim {
             files.push(Self::new("sip.tls.acme", Usage::Acme, &tls.certificate));
         }
         for (name, (chain, _)) in &tls.clients {
-            files.push(Self::new(&format!("sip.tls.client.{name}"), Usage::Sip, chain));
+            files.push(Self::new(
+                &format!("sip.tls.client.{name}"),
+                Usage::Sip,
+                chain,
+            ));
         }
         if let Authorities::File(pem) = &tls.authorities {
             files.push(Self::new("sip.tls.ca", Usage::PeerCas, pem));
@@ -86,7 +116,10 @@ impl CertificateFile {
 
     /// When the file next needs attention.
     pub fn expiry(&self, now: WallTime) -> Option<CertificateExpiry> {
-        Some(CertificateExpiry { setting: self.setting.clone(), expires: self.first_to_expire(now)?.ends })
+        Some(CertificateExpiry {
+            setting: self.setting.clone(),
+            expires: self.first_to_expire(now)?.ends,
+        })
     }
 
     /// A warning if a certificate in it has expired, or will soon.
@@ -129,8 +162,10 @@ impl CertificateFile {
             }
             // A published list of CAs often keeps expired ones, which matter only if no other is left.
             Usage::PeerCas | Usage::StartCas | Usage::SinkCas => {
-                let next =
-                    periods.clone().filter(|period| period.ends >= now).min_by_key(|period| period.ends);
+                let next = periods
+                    .clone()
+                    .filter(|period| period.ends >= now)
+                    .min_by_key(|period| period.ends);
                 next.or_else(|| periods.max_by_key(|period| period.ends))
             }
         }
@@ -145,9 +180,17 @@ mod tests {
 
     /// The warning on a day, for certificates that are valid from day 0 until these days.
     fn warning(usage: Usage, last_days: &[i64], today: i64) -> Option<Problem> {
-        let period = |day: &i64| Validity { starts: WallTime(0), ends: WallTime(day * DAY_MS) };
+        let period = |day: &i64| Validity {
+            starts: WallTime(0),
+            ends: WallTime(day * DAY_MS),
+        };
         let periods = last_days.iter().map(period).collect();
-        CertificateFile { setting: "file".to_owned(), usage, periods }.warning(WallTime(today * DAY_MS + 1))
+        CertificateFile {
+            setting: "file".to_owned(),
+            usage,
+            periods,
+        }
+        .warning(WallTime(today * DAY_MS + 1))
     }
 
     #[test]
@@ -168,8 +211,8 @@ mod tests {
             (Usage::StartCas, &[90, 365], 400, Some(true)),
             (Usage::Cluster, &[], 0, None),
         ] {
-            let found =
-                warning(usage, last_days, today).map(|warning| warning.severity == node::Severity::Urgent);
+            let found = warning(usage, last_days, today)
+                .map(|warning| warning.severity == node::Severity::Urgent);
             assert_eq!(found, is_urgent, "{usage:?} {last_days:?} on day {today}");
         }
     }
@@ -177,7 +220,13 @@ mod tests {
     #[test]
     fn a_warning_has_the_setting_the_date_and_the_remedy() {
         let text = |today| warning(Usage::Sip, &[31], today).unwrap().message;
-        assert_eq!(text(30), "file expires on 1970-02-01; renew it, then send SIGHUP");
-        assert_eq!(text(31), "file expired on 1970-02-01; renew it, then send SIGHUP");
+        assert_eq!(
+            text(30),
+            "file expires on 1970-02-01; renew it, then send SIGHUP"
+        );
+        assert_eq!(
+            text(31),
+            "file expired on 1970-02-01; renew it, then send SIGHUP"
+        );
     }
 }

@@ -14,6 +14,14 @@ pub use secret::{cluster_keys, new_secret};
 
 /// A problem with a certificate or secret. None of them stops calls.
 fn problem(is_urgent: bool, message: String) -> Problem {
-    let severity = if is_urgent { Severity::Urgent } else { Severity::Note };
-    Problem { aspect: Aspect::Keys, severity, message }
+    let severity = if is_urgent {
+        Severity::Urgent
+    } else {
+        Severity::Note
+    };
+    Problem {
+        aspect: Aspect::Keys,
+        severity,
+        message,
+    }
 }

@@ -49,7 +49,8 @@ impl Monitor {
     /// Checks once, and then periodically in a task.
     pub async fn start(mut self, node: NodeHandle, web: Option<Arc<dyn Documents>>) {
         self.referenced.push(referenced::watch_sinks(node.clone()));
-        self.referenced.extend(web.map(|web| referenced::watch_stir(node.clone(), web)));
+        self.referenced
+            .extend(web.map(|web| referenced::watch_stir(node.clone(), web)));
         self.check(&node).await;
         tokio::spawn(async move {
             loop {
@@ -72,14 +73,20 @@ impl Monitor {
             let (own, reports) = (secret::fingerprints(keys), node.key_reports());
             let mismatches = secret::mismatches(&own, &reports);
             report.mismatches = mismatches.len();
-            warnings.extend(mismatches.into_iter().chain(secret::secondary_warning(keys)));
+            warnings.extend(
+                mismatches
+                    .into_iter()
+                    .chain(secret::secondary_warning(keys)),
+            );
             // While nodes differ, each would undo the work of another.
             let has_our_secret = |id: NodeId| {
                 let secret = reports.get(&id).and_then(|report| report.secret.as_ref());
                 secret.is_some_and(|secret| secret.primary == own.primary)
             };
             is_due = report.under_secondary > 0
-                && node.cluster().read(|state| state.nodes().all(|(id, _)| has_our_secret(id)));
+                && node
+                    .cluster()
+                    .read(|state| state.nodes().all(|(id, _)| has_our_secret(id)));
             report.secret = Some(own);
         }
         self.log(&warnings, now);
@@ -88,8 +95,16 @@ impl Monitor {
     }
 
     fn check_certificates(&self, now: WallTime) -> (KeyReport, Vec<Problem>) {
-        let mut others = self.sip.as_ref().map(Certificates::in_use).unwrap_or_default();
-        others.extend(self.referenced.iter().flat_map(|latest| latest.borrow().clone()));
+        let mut others = self
+            .sip
+            .as_ref()
+            .map(Certificates::in_use)
+            .unwrap_or_default();
+        others.extend(
+            self.referenced
+                .iter()
+                .flat_map(|latest| latest.borrow().clone()),
+        );
         let mut report = KeyReport::default();
         let mut warnings = Vec::new();
         for file in self.files.iter().chain(&others) {
@@ -102,7 +117,8 @@ impl Monitor {
     /// Logs each warning when it is new, and then daily.
     fn log(&mut self, warnings: &[Problem], now: WallTime) {
         self.logged.retain(|text, at| {
-            now.0.abs_diff(at.0) < REPEAT_MS && warnings.iter().any(|warning| warning.message == *text)
+            now.0.abs_diff(at.0) < REPEAT_MS
+                && warnings.iter().any(|warning| warning.message == *text)
         });
         for warning in warnings {
             if !self.logged.contains_key(&warning.message) {

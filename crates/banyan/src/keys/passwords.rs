@@ -23,7 +23,11 @@ impl Passwords {
     }
 
     /// Adds the present state to a report. Returns a problem if a secret can't be decrypted.
-    pub(super) async fn report(&mut self, node: &NodeHandle, report: &mut KeyReport) -> Option<Problem> {
+    pub(super) async fn report(
+        &mut self,
+        node: &NodeHandle,
+        report: &mut KeyReport,
+    ) -> Option<Problem> {
         self.check_resources(node).await;
         let (_, shared) = node.cluster().read(cluster::State::certificate);
         let mut unreadable = self.check.unreadable.clone();
@@ -47,7 +51,9 @@ impl Passwords {
                         "passwords are encrypted under cluster.secret_file"
                     );
                 }
-                Some(Ok(Err(error))) => tracing::warn!(%error, "passwords stay under the secondary secret"),
+                Some(Ok(Err(error))) => {
+                    tracing::warn!(%error, "passwords stay under the secondary secret")
+                }
                 Some(Err(_)) | None => {}
             }
         }
@@ -65,7 +71,8 @@ impl Passwords {
         }
         // With thousands of gateways this would delay the main thread.
         let node = node.clone();
-        let Ok(check) = tokio::task::spawn_blocking(move || node.check_passwords(&resources)).await else {
+        let Ok(check) = tokio::task::spawn_blocking(move || node.check_passwords(&resources)).await
+        else {
             return;
         };
         if check.unreadable != self.check.unreadable {
@@ -83,7 +90,11 @@ fn warning(unreadable: &[String], has_cluster: bool) -> Option<Problem> {
     if unreadable.len() > NAMES_MAX {
         names += &format!(" and {} more (see the log)", unreadable.len() - NAMES_MAX);
     }
-    let remedy = if has_cluster { "cluster.secondary_secret_file" } else { "secret.key in node.data_dir" };
+    let remedy = if has_cluster {
+        "cluster.secondary_secret_file"
+    } else {
+        "secret.key in node.data_dir"
+    };
     let text = format!(
         "the secrets of {names} can't be decrypted; restore the earlier secret as {remedy}, or apply each gateway and \
          sink again with its password"
@@ -103,11 +114,21 @@ mod tests {
     #[test]
     fn a_warning_names_ten_resources_and_counts_the_rest() {
         let text = |count| {
-            let names: Vec<String> = (1..=count).map(|number| format!("gateway g{number}")).collect();
+            let names: Vec<String> = (1..=count)
+                .map(|number| format!("gateway g{number}"))
+                .collect();
             warning(&names, true).map(|warning| warning.message)
         };
         assert_eq!(text(0), None);
-        assert!(text(10).unwrap().contains("gateway g9, gateway g10 can't be decrypted"));
-        assert!(text(12).unwrap().contains("gateway g10 and 2 more (see the log) can't"));
+        assert!(
+            text(10)
+                .unwrap()
+                .contains("gateway g9, gateway g10 can't be decrypted")
+        );
+        assert!(
+            text(12)
+                .unwrap()
+                .contains("gateway g10 and 2 more (see the log) can't")
+        );
     }
 }

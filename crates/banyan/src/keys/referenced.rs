@@ -48,11 +48,17 @@ pub(super) fn watch_stir(node: NodeHandle, web: Arc<dyn Documents>) -> Latest {
                     }
                     // The last certificate stays: a node need not have the access that verifiers have.
                     Err(error) => {
-                        tracing::warn!(error, "stir.certificate_url can't be fetched to check its expiry")
+                        tracing::warn!(
+                            error,
+                            "stir.certificate_url can't be fetched to check its expiry"
+                        )
                     }
                 }
             }
-            let has_warning = sender.borrow().iter().any(|file| file.warning(node.wall()).is_some());
+            let has_warning = sender
+                .borrow()
+                .iter()
+                .any(|file| file.warning(node.wall()).is_some());
             let interval = if has_warning { READ_AGAIN } else { FETCH_AGAIN };
             if wait(&node, interval, |resources| resources.stir != stir).await {
                 sender.send_replace(Vec::new());
@@ -63,12 +69,23 @@ pub(super) fn watch_stir(node: NodeHandle, web: Arc<dyn Documents>) -> Latest {
 }
 
 async fn fetch(web: &dyn Documents, url: &str) -> Result<Vec<u8>, String> {
-    let page = Page { address: url.to_owned(), patience: FETCH_TIMEOUT, bytes_max: BYTES_MAX, is_ours: true };
-    web.fetch(page).await?.ok_or_else(|| "the page is empty or does not exist".to_owned())
+    let page = Page {
+        address: url.to_owned(),
+        patience: FETCH_TIMEOUT,
+        bytes_max: BYTES_MAX,
+        is_ours: true,
+    };
+    web.fetch(page)
+        .await?
+        .ok_or_else(|| "the page is empty or does not exist".to_owned())
 }
 
 /// Waits for at most `interval`. Returns whether the resources have changed.
-async fn wait(node: &NodeHandle, interval: Duration, has_changed: impl Fn(&Resources) -> bool) -> bool {
+async fn wait(
+    node: &NodeHandle,
+    interval: Duration,
+    has_changed: impl Fn(&Resources) -> bool,
+) -> bool {
     for _ in 0..interval.as_secs() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         if has_changed(&resources(node)) {
@@ -86,10 +103,22 @@ fn resources(node: &NodeHandle) -> Arc<Resources> {
 fn read_sinks(resources: &Resources) -> Vec<CertificateFile> {
     let mut files = Vec::new();
     for (name, sink) in resources.sinks.iter() {
-        let Some(SinkTls { ca, certificate, .. }) = tls_files(sink) else { continue };
-        for (key, usage, path) in [("ca", Usage::SinkCas, ca), ("certificate", Usage::Sink, certificate)] {
+        let Some(SinkTls {
+            ca, certificate, ..
+        }) = tls_files(sink)
+        else {
+            continue;
+        };
+        for (key, usage, path) in [
+            ("ca", Usage::SinkCas, ca),
+            ("certificate", Usage::Sink, certificate),
+        ] {
             if let Some(pem) = path.and_then(|path| fs::read(path).ok()) {
-                files.push(CertificateFile::new(&format!("sink.{name}.{key}"), usage, &pem));
+                files.push(CertificateFile::new(
+                    &format!("sink.{name}.{key}"),
+                    usage,
+                    &pem,
+                ));
             }
         }
     }
@@ -97,7 +126,9 @@ fn read_sinks(resources: &Resources) -> Vec<CertificateFile> {
 }
 
 fn tls_files(sink: &Sink) -> Option<SinkTls> {
-    let Destination::Postgres { connection, .. } = &sink.to else { return sink.tls_files.clone() };
+    let Destination::Postgres { connection, .. } = &sink.to else {
+        return sink.tls_files.clone();
+    };
     let connection = Connection::parse(connection).ok()?;
     (connection.ssl_mode != SslMode::Disable).then_some(connection.files)
 }

@@ -19,12 +19,18 @@ use crate::report::Report;
 
 /// The secrets that a node file names.
 pub fn cluster_keys(file: &NodeFile) -> Result<Option<ClusterKeys>> {
-    let Some(cluster) = &file.cluster else { return Ok(None) };
-    let Some(primary) = &cluster.secret_file else { return Ok(None) };
+    let Some(cluster) = &file.cluster else {
+        return Ok(None);
+    };
+    let Some(primary) = &cluster.secret_file else {
+        return Ok(None);
+    };
     let secondary = cluster.secondary_secret_file.as_ref();
     Ok(Some(ClusterKeys {
         primary: read("cluster.secret_file", primary)?,
-        secondary: secondary.map(|path| read("cluster.secondary_secret_file", path)).transpose()?,
+        secondary: secondary
+            .map(|path| read("cluster.secondary_secret_file", path))
+            .transpose()?,
     }))
 }
 
@@ -33,11 +39,14 @@ pub fn new_secret(current: &Path, new: &Path, report: Report) -> Result {
     let mut random = [0; 32];
     env::Entropy::fill(&SystemEntropy, &mut random);
     let text = read("the secret", current)?.successor(&random);
-    create(new, &text).map_err(|error| Failure::No(format!("cannot create {}: {error}", new.display())))?;
+    create(new, &text)
+        .map_err(|error| Failure::No(format!("cannot create {}: {error}", new.display())))?;
     let fingerprint = read("the secret", new)?.fingerprint();
     let file = new.display().to_string();
     report.print(
-        &format!("{file}: secret {fingerprint}. Copy it to every node, as cluster.secondary_secret_file."),
+        &format!(
+            "{file}: secret {fingerprint}. Copy it to every node, as cluster.secondary_secret_file."
+        ),
         &json!({"file": file, "secret": fingerprint}),
     );
     Ok(())
@@ -63,11 +72,17 @@ pub(super) fn secondary_warning(keys: &ClusterKeys) -> Option<Problem> {
 }
 
 /// A warning for each node whose secret does not fit ours. With certificates of their own, such nodes still link.
-pub(super) fn mismatches(own: &SecretReport, reports: &BTreeMap<NodeId, KeyReport>) -> Vec<Problem> {
+pub(super) fn mismatches(
+    own: &SecretReport,
+    reports: &BTreeMap<NodeId, KeyReport>,
+) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for (node, report) in reports {
-        let Some(other) = &report.secret else { continue };
-        let text = if other.primary != own.primary && own.secondary.as_ref() != Some(&other.primary) {
+        let Some(other) = &report.secret else {
+            continue;
+        };
+        let text = if other.primary != own.primary && own.secondary.as_ref() != Some(&other.primary)
+        {
             format!(
                 "node {node} uses the secret {}, which this node lacks; give all nodes the same secrets",
                 other.primary
@@ -85,9 +100,12 @@ pub(super) fn mismatches(own: &SecretReport, reports: &BTreeMap<NodeId, KeyRepor
 }
 
 fn read(setting: &str, path: &Path) -> Result<ClusterKey> {
-    let failed = |error: &dyn Display| Failure::No(format!("{setting} {}: {error}", path.display()));
+    let failed =
+        |error: &dyn Display| Failure::No(format!("{setting} {}: {error}", path.display()));
     let bytes = fs::read(path).map_err(|error| failed(&error))?;
-    let (mode, owner) = fs::metadata(path).map(|meta| (meta.mode(), meta.uid())).unwrap_or_default();
+    let (mode, owner) = fs::metadata(path)
+        .map(|meta| (meta.mode(), meta.uid()))
+        .unwrap_or_default();
     // A node that is not root reads a file of root's, such as a Kubernetes Secret, through its group.
     if mode & if owner == 0 { 0o037 } else { 0o077 } != 0 {
         tracing::warn!(
@@ -105,7 +123,11 @@ fn read(setting: &str, path: &Path) -> Result<ClusterKey> {
 
 /// Never overwrites a file, which may be the only copy of a secret.
 fn create(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }
@@ -115,22 +137,42 @@ mod tests {
     use super::*;
 
     fn keys(primary: &ClusterKey, secondary: Option<&ClusterKey>) -> ClusterKeys {
-        ClusterKeys { primary: primary.clone(), secondary: secondary.cloned() }
+        ClusterKeys {
+            primary: primary.clone(),
+            secondary: secondary.cloned(),
+        }
     }
 
     fn mismatch(own: &ClusterKeys, other: &ClusterKeys) -> String {
-        let report = KeyReport { secret: Some(fingerprints(other)), ..KeyReport::default() };
+        let report = KeyReport {
+            secret: Some(fingerprints(other)),
+            ..KeyReport::default()
+        };
         let warnings = mismatches(&fingerprints(own), &[(NodeId(2), report)].into());
-        warnings.into_iter().map(|warning| warning.message).collect()
+        warnings
+            .into_iter()
+            .map(|warning| warning.message)
+            .collect()
     }
 
     #[test]
     fn only_a_departure_from_the_procedure_gives_a_warning() {
-        let (old, plain) = (ClusterKey::parse(b"old").unwrap(), ClusterKey::parse(b"plain").unwrap());
+        let (old, plain) = (
+            ClusterKey::parse(b"old").unwrap(),
+            ClusterKey::parse(b"plain").unwrap(),
+        );
         let new = ClusterKey::parse(old.successor(&[1; 32]).as_bytes()).unwrap();
-        let rounds = [keys(&old, None), keys(&old, Some(&new)), keys(&new, Some(&old)), keys(&new, None)];
+        let rounds = [
+            keys(&old, None),
+            keys(&old, Some(&new)),
+            keys(&new, Some(&old)),
+            keys(&new, None),
+        ];
         for pair in rounds.windows(2) {
-            assert_eq!(mismatch(&pair[0], &pair[1]) + &mismatch(&pair[1], &pair[0]), "");
+            assert_eq!(
+                mismatch(&pair[0], &pair[1]) + &mismatch(&pair[1], &pair[0]),
+                ""
+            );
             assert_eq!(secondary_warning(&pair[0]), None);
         }
         assert!(mismatch(&rounds[0], &rounds[2]).contains("which this node lacks"));

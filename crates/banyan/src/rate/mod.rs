@@ -22,7 +22,9 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     let mut differing = Vec::new();
     records::each(client, &asked(args), &mut |record| {
         // The called trunk's view of a call that another trunk pays for.
-        if text_of(&record, "callee_trunk").is_some_and(|callee| text_of(&record, "trunk") == Some(callee)) {
+        if text_of(&record, "callee_trunk")
+            .is_some_and(|callee| text_of(&record, "trunk") == Some(callee))
+        {
             return true;
         }
         let (recorded, now) = (recorded(&record), tariffs.charge(&record));
@@ -99,20 +101,38 @@ impl Totals {
     }
 
     fn lines(&self) -> Vec<String> {
-        let mut lines =
-            vec![format!("{} records, {} of them would cost something else", self.records, self.differing)];
-        let mut currencies: Vec<&String> =
-            self.recorded.amounts.keys().chain(self.now.amounts.keys()).collect();
+        let mut lines = vec![format!(
+            "{} records, {} of them would cost something else",
+            self.records, self.differing
+        )];
+        let mut currencies: Vec<&String> = self
+            .recorded
+            .amounts
+            .keys()
+            .chain(self.now.amounts.keys())
+            .collect();
         currencies.sort();
         currencies.dedup();
         for currency in currencies {
-            let [recorded, now] =
-                [&self.recorded, &self.now].map(|sums| sums.amounts.get(currency).copied().unwrap_or(0));
-            lines.push(format!("{currency}: {} recorded, {} by these tariffs", sum(recorded), sum(now)));
+            let [recorded, now] = [&self.recorded, &self.now]
+                .map(|sums| sums.amounts.get(currency).copied().unwrap_or(0));
+            lines.push(format!(
+                "{currency}: {} recorded, {} by these tariffs",
+                sum(recorded),
+                sum(now)
+            ));
         }
         for (sums, what, origin) in [
-            (&self.newly_priced, "with no recorded price", "by these tariffs"),
-            (&self.unknown, "whose price by these tariffs is unknown", "recorded"),
+            (
+                &self.newly_priced,
+                "with no recorded price",
+                "by these tariffs",
+            ),
+            (
+                &self.unknown,
+                "whose price by these tariffs is unknown",
+                "recorded",
+            ),
         ] {
             if sums.records > 0 {
                 let amounts = sums
@@ -161,9 +181,16 @@ fn asked(args: &RateArgs) -> GetArgs {
 }
 
 fn recorded(record: &Value) -> Charge {
-    match (text_of(record, "amount").and_then(Money::parse), text_of(record, "currency")) {
-        (Some(amount), Some(currency)) if amount.0 > 0 => Charge::Amount(currency.to_owned(), amount),
-        (None, _) if text_of(record, "tariff").is_some() => Charge::Unknown("the tariff had no price for it"),
+    match (
+        text_of(record, "amount").and_then(Money::parse),
+        text_of(record, "currency"),
+    ) {
+        (Some(amount), Some(currency)) if amount.0 > 0 => {
+            Charge::Amount(currency.to_owned(), amount)
+        }
+        (None, _) if text_of(record, "tariff").is_some() => {
+            Charge::Unknown("the tariff had no price for it")
+        }
         _ => Charge::Nothing,
     }
 }
@@ -215,7 +242,8 @@ mod tests {
 
     #[test]
     fn an_unknown_price_is_in_no_comparison_and_currencies_stay_apart() {
-        let amount = |currency: &str, millionths| Charge::Amount(currency.to_owned(), Money(millionths));
+        let amount =
+            |currency: &str, millionths| Charge::Amount(currency.to_owned(), Money(millionths));
         let mut totals = Totals::default();
         totals.add(&amount("EUR", 600_000), &amount("EUR", 700_000));
         totals.add(&amount("USD", 1_000_000), &amount("USD", 1_000_000));
@@ -234,7 +262,12 @@ mod tests {
 
     #[test]
     fn sums_are_written_as_amounts_are() {
-        for (millionths, text) in [(0, "0"), (1_500_000, "1.5"), (12_000_000, "12"), (1, "0.000001")] {
+        for (millionths, text) in [
+            (0, "0"),
+            (1_500_000, "1.5"),
+            (12_000_000, "12"),
+            (1, "0.000001"),
+        ] {
             assert_eq!(sum(millionths), text);
         }
     }

@@ -34,23 +34,47 @@ impl Tariffs {
         let known = client.get("/v1/tariffs?format=toml")?;
         let text = text_of(&known, "toml").unwrap_or_default().to_owned();
         let mut stored = BTreeMap::new();
-        for mut tariff in parse(&[Source { path: "the cluster's tariffs".to_owned(), text }], &stored)? {
+        for mut tariff in parse(
+            &[Source {
+                path: "the cluster's tariffs".to_owned(),
+                text,
+            }],
+            &stored,
+        )? {
             let history = history(client, tariff.name.as_str())?;
-            tariff.imports = Some(Box::new(trunk::Imports { options: None, history }));
+            tariff.imports = Some(Box::new(trunk::Imports {
+                options: None,
+                history,
+            }));
             stored.insert(tariff.name.to_string(), tariff);
         }
-        let sources = args.files.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?;
+        let sources = args
+            .files
+            .iter()
+            .map(|path| read(path))
+            .collect::<Result<Vec<_>>>()?;
         for tariff in parse(&sources, &stored)? {
             stored.insert(tariff.name.to_string(), tariff);
         }
-        if let Some(name) = args.tariff.as_ref().filter(|name| !stored.contains_key(*name)) {
+        if let Some(name) = args
+            .tariff
+            .as_ref()
+            .filter(|name| !stored.contains_key(*name))
+        {
             return Err(Failure::Usage(format!("no tariff is called {name}")));
         }
         let trunks = client.get("/v1/trunks")?;
-        let tariff_of =
-            |trunk: &Value| Some((text_of(trunk, "name")?.to_owned(), text_of(trunk, "tariff")?.to_owned()));
+        let tariff_of = |trunk: &Value| {
+            Some((
+                text_of(trunk, "name")?.to_owned(),
+                text_of(trunk, "tariff")?.to_owned(),
+            ))
+        };
         Ok(Tariffs {
-            by_name: stored.into_iter().map(|(name, tariff)| (name, Versions::of(tariff))).collect(),
+            by_name: stored
+                .into_iter()
+                .map(|(name, tariff)| (name, Versions::of(tariff)))
+                .collect(),
             of_trunks: items(&trunks).filter_map(tariff_of).collect(),
             chosen: args.tariff.clone(),
         })
@@ -59,13 +83,22 @@ impl Tariffs {
     /// The price of a record's call, by the tariff that the record names. One that names none gets that of its trunk.
     pub(super) fn charge(&self, record: &Value) -> Charge {
         let recorded = text_of(record, "tariff");
-        let of_trunk = || self.of_trunks.get(text_of(record, "trunk")?).map(String::as_str);
+        let of_trunk = || {
+            self.of_trunks
+                .get(text_of(record, "trunk")?)
+                .map(String::as_str)
+        };
         let Some(name) = self.chosen.as_deref().or(recorded).or_else(of_trunk) else {
             return Charge::Nothing;
         };
-        let Some(call) = answered_call(record) else { return Charge::Nothing };
+        let Some(call) = answered_call(record) else {
+            return Charge::Nothing;
+        };
         // A transfer or a placed call has no incoming rate.
-        if call.direction == Direction::In && recorded.is_none() && text_of(record, "gateway").is_none() {
+        if call.direction == Direction::In
+            && recorded.is_none()
+            && text_of(record, "gateway").is_none()
+        {
             return Charge::Nothing;
         }
         match self.by_name.get(name) {
@@ -86,10 +119,17 @@ impl Versions {
     }
 
     fn charge(&self, call: Rated<'_>) -> Charge {
-        if self.known_from.is_some_and(|known_from| call.at < known_from) {
+        if self
+            .known_from
+            .is_some_and(|known_from| call.at < known_from)
+        {
             return Charge::Unknown("its rates are no longer kept");
         }
-        match self.timeline.as_ref().map(|timeline| charge(timeline, call)) {
+        match self
+            .timeline
+            .as_ref()
+            .map(|timeline| charge(timeline, call))
+        {
             // A rate without a date that was imported later gives a price to a call that had none.
             None | Some(Charge::Unknown(_)) => charge(&self.present, call),
             Some(known) => known,
@@ -98,7 +138,9 @@ impl Versions {
 }
 
 fn charge(tariff: &Tariff, call: Rated<'_>) -> Charge {
-    let Some(price) = tariff.price(call) else { return Charge::Nothing };
+    let Some(price) = tariff.price(call) else {
+        return Charge::Nothing;
+    };
     match price.amount {
         None => Charge::Unknown("the tariff has no price for it"),
         Some(Money(0)) => Charge::Nothing,
@@ -129,15 +171,21 @@ fn parse(sources: &[Source], stored: &BTreeMap<String, Tariff>) -> Result<Vec<Ta
             return Err(Failure::Said(2));
         }
     };
-    let has_rates =
-        |resource: &Resource| matches!(resource, Resource::Tariff(tariff) if !tariff.rates.is_empty());
+    let has_rates = |resource: &Resource| matches!(resource, Resource::Tariff(tariff) if !tariff.rates.is_empty());
     let had_rates: Vec<bool> = set.resources.iter().map(has_rates).collect();
-    set.keep_omitted(|_, name| stored.get(name).cloned().map(Resource::Tariff), cluster::APPLY_VERSION);
+    set.keep_omitted(
+        |_, name| stored.get(name).cloned().map(Resource::Tariff),
+        cluster::APPLY_VERSION,
+    );
     let mut tariffs = Vec::new();
     for (resource, had_rates) in set.resources.into_iter().zip(had_rates) {
-        let Resource::Tariff(mut tariff) = resource else { continue };
+        let Resource::Tariff(mut tariff) = resource else {
+            continue;
+        };
         if !had_rates && !tariff.rates.is_empty() {
-            tariff.imports = stored.get(tariff.name.as_str()).and_then(|stored| stored.imports.clone());
+            tariff.imports = stored
+                .get(tariff.name.as_str())
+                .and_then(|stored| stored.imports.clone());
         }
         tariffs.push(tariff);
     }
@@ -148,16 +196,18 @@ fn history(client: &Client, tariff: &str) -> Result<RateHistory> {
     let mut history = RateHistory::default();
     let mut next = Some(0);
     while let Some(after) = next {
-        let page =
-            match client.get(&format!("/v1/tariffs/{}/history?after={after}&limit={PAGE}", escape(tariff))) {
-                Ok(page) => page,
-                // A node of release 0.4 lacks the route.
-                Err(Failure::No(why) | Failure::Usage(why)) if after == 0 => {
-                    eprintln!("warning: the former rates of {tariff} are not available: {why}");
-                    break;
-                }
-                Err(other) => return Err(other),
-            };
+        let page = match client.get(&format!(
+            "/v1/tariffs/{}/history?after={after}&limit={PAGE}",
+            escape(tariff)
+        )) {
+            Ok(page) => page,
+            // A node of release 0.4 lacks the route.
+            Err(Failure::No(why) | Failure::Usage(why)) if after == 0 => {
+                eprintln!("warning: the former rates of {tariff} are not available: {why}");
+                break;
+            }
+            Err(other) => return Err(other),
+        };
         for item in items(&page) {
             let rate = rate_of(item)
                 .ok_or_else(|| Failure::No(format!("a former rate of {tariff} can't be read")))?;
@@ -177,7 +227,11 @@ fn rate_of(item: &Value) -> Option<Rate> {
     let price = |key: &str| text_of(item, key).and_then(UnitPrice::parse);
     let time = |key: &str| text_of(item, key).and_then(trunk::parse_time);
     let is_set = |key: &str| item.get(key).and_then(Value::as_bool).unwrap_or(false);
-    let origins = item.get("origins").and_then(Value::as_array).into_iter().flatten();
+    let origins = item
+        .get("origins")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
     Some(Rate {
         prefix: text_of(item, "prefix")?.into(),
         incoming: is_set("incoming"),
@@ -187,17 +241,25 @@ fn rate_of(item: &Value) -> Option<Rate> {
         rare: trunk::Rare::new(trunk::RareRateSettings {
             intrastate: price("intrastate"),
             indeterminate: price("indeterminate"),
-            increments: item.get("increments").and_then(|pair| serde_json::from_value(pair.clone()).ok()),
+            increments: item
+                .get("increments")
+                .and_then(|pair| serde_json::from_value(pair.clone()).ok()),
             effective_from: time("effective_from"),
             effective_until: time("effective_until"),
-            origins: origins.filter_map(Value::as_str).map(str::to_owned).collect(),
+            origins: origins
+                .filter_map(Value::as_str)
+                .map(str::to_owned)
+                .collect(),
         }),
         ..Rate::default()
     })
 }
 
 fn items(page: &Value) -> impl Iterator<Item = &Value> {
-    page.get("items").and_then(Value::as_array).into_iter().flatten()
+    page.get("items")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
 }
 
 /// So many former rates are fetched at a time.

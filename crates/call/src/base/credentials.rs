@@ -10,7 +10,8 @@ use trunk::{Account, Party, Target};
 use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
 use crate::wire::challenge::{
-    ANSWERS_MAX, AccountAt, ChallengedRequest, Used, is_stale, lines, push_counted, topmost, unsupported,
+    ANSWERS_MAX, AccountAt, ChallengedRequest, Used, is_stale, lines, push_counted, topmost,
+    unsupported,
 };
 use crate::wire::passage::header_lines;
 use crate::wire::reject;
@@ -38,10 +39,14 @@ impl Identity {
     /// challenger and the problem.
     pub fn unanswered(&self, callee: Option<&Party>, response: &Message<'_>) -> Answer {
         match callee {
-            Some(Party::Gateway { name }) if let Some(asked) = unsupported(response) => Answer::new(
-                403,
-                format!("account: gateway {name} asks for {asked}, which this node does not support"),
-            ),
+            Some(Party::Gateway { name }) if let Some(asked) = unsupported(response) => {
+                Answer::new(
+                    403,
+                    format!(
+                        "account: gateway {name} asks for {asked}, which this node does not support"
+                    ),
+                )
+            }
             Some(Party::Gateway { name }) => reject::challenged(
                 &format!("gateway {name}"),
                 self.account(&AccountAt::first(name)).is_some(),
@@ -63,15 +68,28 @@ impl Identity {
     pub fn account(&self, at: &AccountAt) -> Option<&Account> {
         let accounts = &self.gateway(&at.gateway)?.accounts;
         let registered = at.registered.as_ref();
-        let led = accounts.iter().find(|account| registered.is_some_and(|user| *user == account.username));
+        let led = accounts
+            .iter()
+            .find(|account| registered.is_some_and(|user| *user == account.username));
         led.or(accounts.first())
     }
 
     /// Answers the target's challenge, where it made one. The same attempt gives the same bytes, at a successor too.
     pub fn push_answer(&self, writer: &mut Writer<'_>, leg: &Outgoing<'_>) {
-        let (Some(challenge), Some(at)) = (leg.challenge, AccountAt::of(leg.target)) else { return };
-        let used = Used { number: leg.cseq(), count: challenge.count() };
-        self.push_credentials(writer, &at, challenge, (b"INVITE", leg.target.uri.as_bytes()), used);
+        let (Some(challenge), Some(at)) = (leg.challenge, AccountAt::of(leg.target)) else {
+            return;
+        };
+        let used = Used {
+            number: leg.cseq(),
+            count: challenge.count(),
+        };
+        self.push_credentials(
+            writer,
+            &at,
+            challenge,
+            (b"INVITE", leg.target.uri.as_bytes()),
+            used,
+        );
     }
 
     /// Writes what a gateway asks for, for one request.
@@ -83,17 +101,36 @@ impl Identity {
         (method, uri): (&[u8], &[u8]),
         used: Used,
     ) {
-        let Some(account) = self.account(at) else { return };
-        let Some(password) = account.password.open(&at.gateway, &account.username, &self.context().seal)
+        let Some(account) = self.account(at) else {
+            return;
+        };
+        let Some(password) =
+            account
+                .password
+                .open(&at.gateway, &account.username, &self.context().seal)
         else {
             return;
         };
 
-        let parts: [&[u8]; 4] =
-            [b"cnonce", &self.seed().to_be_bytes(), challenge.nonce.as_bytes(), &used.number.to_be_bytes()];
+        let parts: [&[u8]; 4] = [
+            b"cnonce",
+            &self.seed().to_be_bytes(),
+            challenge.nonce.as_bytes(),
+            &used.number.to_be_bytes(),
+        ];
         let cnonce = format!("{:032x}", self.secret().digest(&parts));
-        let asked = ChallengedRequest { method, uri, cnonce: &cnonce };
-        push_counted(writer, challenge, (account.digest_name(), &password), &asked, used.count);
+        let asked = ChallengedRequest {
+            method,
+            uri,
+            cnonce: &cnonce,
+        };
+        push_counted(
+            writer,
+            challenge,
+            (account.digest_name(), &password),
+            &asked,
+            used.count,
+        );
     }
 
     /// A request inside a dialog, with credentials where its peer has asked for them before.
@@ -110,9 +147,16 @@ impl Identity {
     fn credentials_of(&self, request: &[u8]) -> Option<Vec<u8>> {
         let view = Message::parse(request, Framing::Datagram).ok()?;
         let (call_id, (cseq, method)) = (view.call_id().ok()?, view.cseq().ok()?);
-        let known = self.vouched.iter().find(|known| *known.call_id == *call_id)?;
+        let known = self
+            .vouched
+            .iter()
+            .find(|known| *known.call_id == *call_id)?;
         let is_ack = method == Method::Ack;
-        if let Some((_, shown)) = known.invite.as_ref().filter(|(invite, _)| is_ack && *invite == cseq) {
+        if let Some((_, shown)) = known
+            .invite
+            .as_ref()
+            .filter(|(invite, _)| is_ack && *invite == cseq)
+        {
             return Some(shown.to_vec());
         }
         let method = if is_ack { Method::Invite } else { method };
@@ -120,17 +164,35 @@ impl Identity {
         if planted("nonce-count-stands") {
             since = cseq;
         }
-        let used = Used { number: cseq, count: known.challenge.count() + cseq.saturating_sub(since) };
+        let used = Used {
+            number: cseq,
+            count: known.challenge.count() + cseq.saturating_sub(since),
+        };
         let mut out = Vec::with_capacity(320);
         let asked = (method.as_bytes(), view.uri()?);
-        self.push_credentials(&mut Writer::lines(&mut out), &known.account, &known.challenge, asked, used);
+        self.push_credentials(
+            &mut Writer::lines(&mut out),
+            &known.account,
+            &known.challenge,
+            asked,
+            used,
+        );
         Some(out)
     }
 
     /// Stores the credentials of an outgoing INVITE, for the later requests in its dialogs.
-    pub fn vouch_for(&mut self, target: &Target, challenge: Option<&Challenged>, invite: &Message<'_>) {
-        let (Some(challenge), Some(account)) = (challenge, AccountAt::of(target)) else { return };
-        let (Ok(call_id), Ok((cseq, _))) = (invite.call_id(), invite.cseq()) else { return };
+    pub fn vouch_for(
+        &mut self,
+        target: &Target,
+        challenge: Option<&Challenged>,
+        invite: &Message<'_>,
+    ) {
+        let (Some(challenge), Some(account)) = (challenge, AccountAt::of(target)) else {
+            return;
+        };
+        let (Ok(call_id), Ok((cseq, _))) = (invite.call_id(), invite.cseq()) else {
+            return;
+        };
         let shown = header_lines(invite, |it| is_proof(it.id));
         let vouched = Vouched {
             call_id: call_id.into(),
@@ -140,7 +202,8 @@ impl Identity {
             invite: Some((cseq, shown.into())),
             asked: (0, 0),
         };
-        self.vouched.retain(|known| known.call_id != vouched.call_id);
+        self.vouched
+            .retain(|known| known.call_id != vouched.call_id);
         self.vouched.push(vouched);
     }
 
@@ -153,19 +216,33 @@ impl Identity {
         account: impl FnOnce(&Identity, &[u8]) -> Option<AccountAt>,
         next_cseq: impl FnOnce() -> Option<u32>,
     ) -> Option<u32> {
-        let ((challenges, by_proxy), call_id) = (lines(response.status()?)?, response.call_id().ok()?);
+        let ((challenges, by_proxy), call_id) =
+            (lines(response.status()?)?, response.call_id().ok()?);
         let known = self.vouched.iter().find(|known| *known.call_id == *call_id);
-        let account = known.map(|known| known.account.clone()).or_else(|| account(self, call_id))?;
+        let account = known
+            .map(|known| known.account.clone())
+            .or_else(|| account(self, call_id))?;
         self.account(&account)?;
-        let challenge = topmost(response, challenges, by_proxy, known.map(|it| it.challenge.realm.as_str()))?;
+        let challenge = topmost(
+            response,
+            challenges,
+            by_proxy,
+            known.map(|it| it.challenge.realm.as_str()),
+        )?;
         // A nonce used for an earlier request may have expired, even without `stale`. But a second challenge to the
         // same request is a refusal, unless the nonce was stale (RFC 7616 §3.3).
-        let before = known.filter(|known| known.asked.0 == exchange).map_or(0, |known| known.asked.1);
+        let before = known
+            .filter(|known| known.asked.0 == exchange)
+            .map_or(0, |known| known.asked.1);
         if before > 0 && !is_stale(response, challenges) || before >= ANSWERS_MAX {
             return None;
         }
         let (since, asked) = (next_cseq()?, (exchange, before + 1));
-        match self.vouched.iter_mut().find(|known| *known.call_id == *call_id) {
+        match self
+            .vouched
+            .iter_mut()
+            .find(|known| *known.call_id == *call_id)
+        {
             Some(known) if known.challenge.nonce == challenge.nonce => known.asked = asked,
             Some(known) => (known.challenge, known.since, known.asked) = (challenge, since, asked),
             None => self.vouched.push(Vouched {
@@ -182,17 +259,31 @@ impl Identity {
 
     /// As `vouch_for`, of an answered call that a predecessor carried.
     pub(super) fn vouch_again(&mut self, record: &CallRecord) {
-        let (Some(challenge), Phase::Answered { confirm, .. }) = (&record.challenge, &record.phase) else {
+        let (Some(challenge), Phase::Answered { confirm, .. }) = (&record.challenge, &record.phase)
+        else {
             return;
         };
-        let Some(tried) = record.attempts.last() else { return };
-        let Party::Gateway { name } = &tried.party else { return };
+        let Some(tried) = record.attempts.last() else {
+            return;
+        };
+        let Party::Gateway { name } = &tried.party else {
+            return;
+        };
         let account = AccountAt::first(name);
         let state = &confirm.egress.dialog;
         let mut shown = Vec::with_capacity(320);
-        let used = Used { number: state.invite_cseq, count: challenge.count() };
+        let used = Used {
+            number: state.invite_cseq,
+            count: challenge.count(),
+        };
         let asked = (&b"INVITE"[..], tried.uri.as_bytes());
-        self.push_credentials(&mut Writer::lines(&mut shown), &account, challenge, asked, used);
+        self.push_credentials(
+            &mut Writer::lines(&mut shown),
+            &account,
+            challenge,
+            asked,
+            used,
+        );
         self.vouched.push(Vouched {
             call_id: state.call_id.as_bytes().into(),
             account,
@@ -210,6 +301,9 @@ pub(crate) fn is_proof(name: Name) -> bool {
 
 /// The offset of the line after the topmost Via. In our own requests that Via is the second line and is not folded.
 fn end_of_via(request: &[u8]) -> Option<usize> {
-    let mut ends = request.windows(2).enumerate().filter(|(_, pair)| *pair == b"\r\n");
+    let mut ends = request
+        .windows(2)
+        .enumerate()
+        .filter(|(_, pair)| *pair == b"\r\n");
     ends.nth(1).map(|(at, _)| at + 2)
 }

@@ -10,29 +10,46 @@ use crate::wire::reject::Answer;
 impl Identity {
     /// A refusal as the party of a side may see it. The provider's own trunks and gateways get the whole reason.
     pub fn disclosed(&self, side: Side, mut answer: Answer) -> Answer {
-        let Some(tenant) = self.party_of(side).and_then(|party| self.owner_of(party)) else { return answer };
+        let Some(tenant) = self.party_of(side).and_then(|party| self.owner_of(party)) else {
+            return answer;
+        };
         if planted("warning-names-callee") {
             return answer;
         }
 
         let is_own = |name: &str| {
-            let Ok(name) = Name::new(name) else { return false };
+            let Ok(name) = Name::new(name) else {
+                return false;
+            };
             name == *tenant
-                || self.trunk(&name).is_some_and(|trunk| trunk.tenant.as_ref() == Some(tenant))
-                || self.gateway(&name).is_some_and(|gateway| gateway.tenant.as_ref() == Some(tenant))
+                || self
+                    .trunk(&name)
+                    .is_some_and(|trunk| trunk.tenant.as_ref() == Some(tenant))
+                || self
+                    .gateway(&name)
+                    .is_some_and(|gateway| gateway.tenant.as_ref() == Some(tenant))
         };
-        let is_shared = self.attempts() > 0 && side == Side::Ingress && self.reaches_another_owner(tenant);
+        let is_shared =
+            self.attempts() > 0 && side == Side::Ingress && self.reaches_another_owner(tenant);
         answer.text =
-            reason::for_tenant(&answer.text, is_shared && !answer.text.is_empty(), is_own).into_owned();
+            reason::for_tenant(&answer.text, is_shared && !answer.text.is_empty(), is_own)
+                .into_owned();
         answer
     }
 
     /// Whether the called number or the called trunk is not this tenant's.
     pub fn reaches_another_owner(&self, tenant: &Name) -> bool {
-        let called =
-            self.resources().number(self.number(Side::Egress)).and_then(|number| number.trunk.as_ref());
-        let mut trunks = called.into_iter().chain(self.party_of(Side::Egress).and_then(Party::trunk));
-        trunks.any(|trunk| self.trunk(trunk).is_none_or(|trunk| trunk.tenant.as_ref() != Some(tenant)))
+        let called = self
+            .resources()
+            .number(self.number(Side::Egress))
+            .and_then(|number| number.trunk.as_ref());
+        let mut trunks = called
+            .into_iter()
+            .chain(self.party_of(Side::Egress).and_then(Party::trunk));
+        trunks.any(|trunk| {
+            self.trunk(trunk)
+                .is_none_or(|trunk| trunk.tenant.as_ref() != Some(tenant))
+        })
     }
 
     /// The tenant of a party.

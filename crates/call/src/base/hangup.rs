@@ -19,7 +19,12 @@ pub(crate) struct Hangup {
 impl Hangup {
     /// A hangup by local policy or by an operator.
     pub fn ours(reason: &'static str) -> Hangup {
-        Hangup { reason: reason.into(), by: HangupBy::System, from: None, at: None }
+        Hangup {
+            reason: reason.into(),
+            by: HangupBy::System,
+            from: None,
+            at: None,
+        }
     }
 
     /// A side ends it, by a BYE or by being gone.
@@ -28,11 +33,19 @@ impl Hangup {
             Side::Ingress => HangupBy::Caller,
             Side::Egress => HangupBy::Callee,
         };
-        Hangup { reason: reason.into(), by, from: Some(side), at: None }
+        Hangup {
+            reason: reason.into(),
+            by,
+            from: Some(side),
+            at: None,
+        }
     }
 
     /// The peer of a side does not respond. It is still sent BYE.
     pub fn silent(side: Side, reason: &'static str) -> Hangup {
-        Hangup { from: None, ..Hangup::of(side, reason) }
+        Hangup {
+            from: None,
+            ..Hangup::of(side, reason)
+        }
     }
 }

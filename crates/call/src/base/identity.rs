@@ -11,7 +11,9 @@ use machine::museum::planted;
 use sip::{Message, Method, Uri};
 use transaction::Times;
 use trunk::settings::{Nat, Refresh, Reinvite, SessionTimer, Settings};
-use trunk::{Caller, Gateway, Hop, Name, Party, PartyResource, Quirk, Resources, Target, Transport, Trunk};
+use trunk::{
+    Caller, Gateway, Hop, Name, Party, PartyResource, Quirk, Resources, Target, Transport, Trunk,
+};
 
 use crate::base::credentials::Vouched;
 use crate::base::sides::Sides;
@@ -68,8 +70,17 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// The identity of a call whose INVITE arrived on `ingress`, before any attempt.
-    pub fn new(context: Arc<Context>, id: CallId, seed: u64, party: Party, ingress: Flow) -> Identity {
-        let added = Sides { ingress: ingress.is_internal().then(Box::default), egress: None };
+    pub fn new(
+        context: Arc<Context>,
+        id: CallId,
+        seed: u64,
+        party: Party,
+        ingress: Flow,
+    ) -> Identity {
+        let added = Sides {
+            ingress: ingress.is_internal().then(Box::default),
+            egress: None,
+        };
         let (callee, is_withheld, attempts, bye_reason, vouched, transfers_before, numbers) =
             Default::default();
         Identity {
@@ -100,12 +111,24 @@ impl Identity {
     /// The identity in a record. Its current attempt counts as begun.
     pub fn restore(context: Arc<Context>, record: &CallRecord) -> Identity {
         let admit = &record.admit;
-        let mut identity = Identity::new(context, record.id, admit.seed, admit.party.clone(), admit.ingress);
+        let mut identity = Identity::new(
+            context,
+            record.id,
+            admit.seed,
+            admit.party.clone(),
+            admit.ingress,
+        );
         identity.note_admission(admit);
         identity.attempts = record.attempt + 1;
-        identity.callee = record.attempts.last().filter(|_| !record.is_in_flow()).map(|it| it.party.clone());
-        identity.is_forwarded_outside =
-            record.attempts.last().is_some_and(|it| it.forwarded.is_some() && it.party.trunk().is_none());
+        identity.callee = record
+            .attempts
+            .last()
+            .filter(|_| !record.is_in_flow())
+            .map(|it| it.party.clone());
+        identity.is_forwarded_outside = record
+            .attempts
+            .last()
+            .is_some_and(|it| it.forwarded.is_some() && it.party.trunk().is_none());
         for side in Side::BOTH {
             if let Some(added) = record.transfers.as_ref().and_then(|it| it.added(side)) {
                 identity.replace_leg(side, added.clone());
@@ -124,8 +147,13 @@ impl Identity {
     pub fn retain_deleted_parties(&mut self) {
         let deleted = self.context.bindings.deleted_parties(self.id.0);
         for side in Side::BOTH {
-            let Some(party) = self.party_of(side) else { continue };
-            let resource = deleted.iter().find(|resource| resource.is_of(party)).cloned();
+            let Some(party) = self.party_of(side) else {
+                continue;
+            };
+            let resource = deleted
+                .iter()
+                .find(|resource| resource.is_of(party))
+                .cloned();
             self.retain(side, resource);
         }
     }
@@ -155,12 +183,16 @@ impl Identity {
         }
         for side in Side::BOTH {
             if self.retained(side).is_none() {
-                let resource =
-                    self.party_of(side).and_then(|party| PartyResource::find(self.resources(), party));
+                let resource = self
+                    .party_of(side)
+                    .and_then(|party| PartyResource::find(self.resources(), party));
                 self.retain(side, resource);
             }
         }
-        self.context = Arc::new(Context { resources, ..Context::clone(&self.context) });
+        self.context = Arc::new(Context {
+            resources,
+            ..Context::clone(&self.context)
+        });
         self.hide_handed_over_trunks();
     }
 
@@ -174,7 +206,10 @@ impl Identity {
         for trunk in &trunks {
             resources.trunks.remove(trunk);
         }
-        self.context = Arc::new(Context { resources: Arc::new(resources), ..Context::clone(&self.context) });
+        self.context = Arc::new(Context {
+            resources: Arc::new(resources),
+            ..Context::clone(&self.context)
+        });
     }
 
     fn retained(&self, side: Side) -> Option<&PartyResource> {
@@ -194,7 +229,9 @@ impl Identity {
 
     /// The settings of a party: those of its leg, if it has one.
     pub fn settings_of(&self, party: &Party) -> Option<&Settings> {
-        let mut retained = Side::BOTH.into_iter().filter_map(|side| self.retained(side));
+        let mut retained = Side::BOTH
+            .into_iter()
+            .filter_map(|side| self.retained(side));
         match retained.find(|resource| resource.is_of(party)) {
             Some(resource) => Some(resource.settings()),
             None => settings(self.resources(), party),
@@ -203,20 +240,28 @@ impl Identity {
 
     /// A trunk, as its leg has it or else as it is now.
     pub fn trunk(&self, name: &Name) -> Option<&Trunk> {
-        let retained = Side::BOTH.into_iter().find_map(|side| match self.retained(side)? {
-            PartyResource::Trunk(trunk) if trunk.name == *name => Some(trunk),
-            _ => None,
-        });
-        retained.or_else(|| self.resources().trunks.get(name)).map(Arc::as_ref)
+        let retained = Side::BOTH
+            .into_iter()
+            .find_map(|side| match self.retained(side)? {
+                PartyResource::Trunk(trunk) if trunk.name == *name => Some(trunk),
+                _ => None,
+            });
+        retained
+            .or_else(|| self.resources().trunks.get(name))
+            .map(Arc::as_ref)
     }
 
     /// A gateway, as its leg has it or else as it is now.
     pub fn gateway(&self, name: &Name) -> Option<&Gateway> {
-        let retained = Side::BOTH.into_iter().find_map(|side| match self.retained(side)? {
-            PartyResource::Gateway(gateway) if gateway.name == *name => Some(gateway),
-            _ => None,
-        });
-        retained.or_else(|| self.resources().gateways.get(name)).map(Arc::as_ref)
+        let retained = Side::BOTH
+            .into_iter()
+            .find_map(|side| match self.retained(side)? {
+                PartyResource::Gateway(gateway) if gateway.name == *name => Some(gateway),
+                _ => None,
+            });
+        retained
+            .or_else(|| self.resources().gateways.get(name))
+            .map(Arc::as_ref)
     }
 
     pub fn secret(&self) -> &Secret {
@@ -230,7 +275,10 @@ impl Identity {
 
     /// The tenant of the calling trunk, or else of the called one.
     pub fn tenant(&self) -> Option<&Name> {
-        let trunk = self.party.trunk().or_else(|| self.callee.as_ref()?.trunk())?;
+        let trunk = self
+            .party
+            .trunk()
+            .or_else(|| self.callee.as_ref()?.trunk())?;
         self.trunk(trunk)?.tenant.as_ref()
     }
 
@@ -249,7 +297,12 @@ impl Identity {
 
     /// The port ranges of the parties that the call was set up between.
     pub fn ranges(&self) -> Ranges {
-        ranges(self.resources(), &self.party, self.callee.as_ref(), self.is_emergency)
+        ranges(
+            self.resources(),
+            &self.party,
+            self.callee.as_ref(),
+            self.is_emergency,
+        )
     }
 
     /// The number of the next attempt.
@@ -266,21 +319,34 @@ impl Identity {
     }
 
     fn note_forwarders(&mut self, target: &Target) {
-        self.recording_forwarders = target.recording_forwarders(self.resources()).cloned().collect();
+        self.recording_forwarders = target
+            .recording_forwarders(self.resources())
+            .cloned()
+            .collect();
     }
 
     /// The trunks that must record the call even if neither leg is theirs: that of the called number, those that forward it, and
     /// the one for which the API has placed it.
     pub fn obliged_to_record(&self) -> impl Iterator<Item = &trunk::Trunk> {
         let resources = self.resources();
-        let called = if self.is_chosen { None } else { resources.number(self.number(Side::Egress)) };
-        let placing = if self.is_placed() { self.party.trunk() } else { None };
+        let called = if self.is_chosen {
+            None
+        } else {
+            resources.number(self.number(Side::Egress))
+        };
+        let placing = if self.is_placed() {
+            self.party.trunk()
+        } else {
+            None
+        };
         let names = called
             .and_then(|number| number.trunk.as_ref())
             .into_iter()
             .chain(placing)
             .chain(&self.recording_forwarders);
-        names.filter_map(|name| self.trunk(name)).filter(|trunk| trunk.recording.is_required())
+        names
+            .filter_map(|name| self.trunk(name))
+            .filter(|trunk| trunk.recording.is_required())
     }
 
     pub const fn is_forwarded_outside(&self) -> bool {
@@ -346,7 +412,12 @@ impl Identity {
     }
 
     /// Runs `work` as if this leg had the side already.
-    pub fn assuming<T>(&mut self, side: Side, added: AddedLeg, work: impl FnOnce(&Identity) -> T) -> T {
+    pub fn assuming<T>(
+        &mut self,
+        side: Side,
+        added: AddedLeg,
+        work: impl FnOnce(&Identity) -> T,
+    ) -> T {
         let before = self.added.of_mut(side).replace(Box::new(added));
         let retained = self.release_retained(side);
         let result = work(self);
@@ -368,11 +439,14 @@ impl Identity {
     /// Keeps what is needed of the admission after the set-up.
     pub fn note_admission(&mut self, admit: &Admit) {
         let caller = Some(&*admit.caller.number).filter(|_| admit.caller.restricted_to.is_none());
-        self.numbers =
-            Sides { ingress: caller.unwrap_or_default().into(), egress: admit.plan.called.as_str().into() };
+        self.numbers = Sides {
+            ingress: caller.unwrap_or_default().into(),
+            egress: admit.plan.called.as_str().into(),
+        };
         self.is_withheld = admit.caller.private;
         self.admitted_tenant.clone_from(&admit.plan.tenant);
-        self.is_chosen = admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
+        self.is_chosen =
+            admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
         (self.is_emergency, self.is_placed) = (admit.emergency, admit.key.is_placed());
         self.day = u16::try_from(admit.started_at.0 / DAY_MS).unwrap_or_default();
         self.note_connected(Side::Ingress, &admit.caller);
@@ -396,18 +470,27 @@ impl Identity {
 
     /// Whether the leg of a side leads to another call of the cluster.
     pub fn is_internal(&self, side: Side) -> bool {
-        self.added.of(side).as_ref().is_some_and(|added| added.party.is_none())
+        self.added
+            .of(side)
+            .as_ref()
+            .is_some_and(|added| added.party.is_none())
     }
 
     /// The flow of an internal leg of this home.
     pub fn internal_flow(&self) -> Option<Flow> {
         let (_, local) = *self.context.addresses.first()?;
-        Some(Flow { transport: Transport::Udp, local, remote: Flow::INTERNAL, connection: 0 })
+        Some(Flow {
+            transport: Transport::Udp,
+            local,
+            remote: Flow::INTERNAL,
+            connection: 0,
+        })
     }
 
     /// Whether the party of a side may transfer the call: it is served REFER, and every node can store a transfer.
     pub fn may_transfer(&self, side: Side) -> bool {
-        self.settings(side).is_some_and(|it| it.access.serves("REFER"))
+        self.settings(side)
+            .is_some_and(|it| it.access.serves("REFER"))
             && self.context.bindings.has_numbered_fields()
     }
 
@@ -430,7 +513,11 @@ impl Identity {
 
     /// The settings whose `media.codecs` limit what a side's peer may offer. An emergency call has no such limit (I-27).
     pub fn codec_filter(&self, side: Side) -> Option<&Settings> {
-        if self.is_emergency { None } else { self.settings(side) }
+        if self.is_emergency {
+            None
+        } else {
+            self.settings(side)
+        }
     }
 
     /// The To tag that the caller sees.
@@ -458,7 +545,11 @@ impl Identity {
                 &[b"invite", &attempt.to_be_bytes(), &epoch],
             );
         }
-        route::branch(&self.context.secret, self.id, &[b"invite", &attempt.to_be_bytes()])
+        route::branch(
+            &self.context.secret,
+            self.id,
+            &[b"invite", &attempt.to_be_bytes()],
+        )
     }
 
     /// Standard timer lengths.
@@ -468,7 +559,10 @@ impl Identity {
 
     /// The dialog settings for the party of a side.
     pub fn dialog_settings(&self, side: Side) -> dialog::Settings {
-        dialog::Settings { t1: self.context.times.t1, session: session_policy(self.settings(side)) }
+        dialog::Settings {
+            t1: self.context.times.t1,
+            session: session_policy(self.settings(side)),
+        }
     }
 
     /// The key that matches a request with its retransmissions.
@@ -488,15 +582,21 @@ impl Identity {
 
     /// Whether the party of a side is served its request; INVITE and BYE always.
     pub fn is_served(&self, side: Side, request: &Message<'_>) -> bool {
-        let Some(method) = request.method() else { return false };
+        let Some(method) = request.method() else {
+            return false;
+        };
         let name = std::str::from_utf8(method.as_bytes()).unwrap_or_default();
         matches!(method, Method::Invite | Method::Bye)
-            || self.settings(side).is_none_or(|settings| settings.access.serves(name))
+            || self
+                .settings(side)
+                .is_none_or(|settings| settings.access.serves(name))
     }
 
     /// Whether both parties serve the method; INVITE and BYE always.
     pub fn serves(&self, request: &Message<'_>) -> bool {
-        let Some(method) = request.method() else { return false };
+        let Some(method) = request.method() else {
+            return false;
+        };
         if matches!(method, Method::Invite | Method::Bye) {
             return true;
         }
@@ -514,20 +614,33 @@ impl Identity {
         }
         let local = self.context.address(flow.transport, flow.remote)?;
         // The connection of a registration is found from any home.
-        let connection = if flow.connection == Flow::CAME { Flow::CAME } else { 0 };
-        Some(Flow { local, connection, ..flow })
+        let connection = if flow.connection == Flow::CAME {
+            Flow::CAME
+        } else {
+            0
+        };
+        Some(Flow {
+            local,
+            connection,
+            ..flow
+        })
     }
 
     /// Whether a flow leaves from an address that a hook is still moving to this machine.
     pub fn awaits_address(&self, flow: Flow) -> bool {
-        self.context.addresses.contains(&(flow.transport, flow.local))
+        self.context
+            .addresses
+            .contains(&(flow.transport, flow.local))
             && !flow.is_internal()
             && self.context.bindings.awaits_address().is_some()
     }
 
     /// The last known flow of a restored leg, without its connection, which belonged to another process.
     pub fn leg_flow(&self, leg: &LegState) -> Flow {
-        Flow { connection: 0, ..self.flow_here(leg.flow).unwrap_or(leg.flow) }
+        Flow {
+            connection: 0,
+            ..self.flow_here(leg.flow).unwrap_or(leg.flow)
+        }
     }
 
     /// Whether a party may be sent a re-INVITE that moves a call (`media.reinvite`).
@@ -537,13 +650,28 @@ impl Identity {
     }
 
     /// The next hop in a side's dialog. `known` carried the peer's last message; `found` is the host of a name.
-    pub fn next_hop(&self, side: Side, dialog: &DialogState, known: Flow, found: Option<Hop>) -> Flow {
-        let Ok(uri) = Uri::parse(dialog.next_hop()) else { return known };
+    pub fn next_hop(
+        &self,
+        side: Side,
+        dialog: &DialogState,
+        known: Flow,
+        found: Option<Hop>,
+    ) -> Flow {
+        let Ok(uri) = Uri::parse(dialog.next_hop()) else {
+            return known;
+        };
         let reuses = known.transport != Transport::Tls
             || known.connection == Flow::CAME
             || self.settings(side).is_none_or(|it| it.tls.reuse_inbound);
         // Without a number, the transport takes a connection that we have opened.
-        let known = if reuses { known } else { Flow { connection: 0, ..known } };
+        let known = if reuses {
+            known
+        } else {
+            Flow {
+                connection: 0,
+                ..known
+            }
+        };
         let next = self.source(side, known).request(&self.context, &uri, found);
         // A tenant's Contact or Record-Route must not lead our requests to another customer.
         let is_foreign = |party: &Party| {
@@ -571,7 +699,11 @@ impl Identity {
     /// Whether to send an INVITE over TCP to avoid UDP fragmentation (RFC 3261 §18.1.1). Never for a target that names
     /// its transport or is a registered Contact.
     pub fn outgrows_udp(&self, target: &Target, flow: Flow, length: usize) -> bool {
-        let Context { resources, bindings, .. } = &*self.context;
+        let Context {
+            resources,
+            bindings,
+            ..
+        } = &*self.context;
         flow.transport == Transport::Udp
             && length > DATAGRAM_MAX
             && target.registered.is_none()
@@ -588,7 +720,9 @@ impl Identity {
 
     /// Whether this home's addresses are outside the region that a side's party allows (`trunk.region`).
     pub fn is_outside_region(&self, side: Side, is_anchored: bool) -> bool {
-        self.party_of(side).and_then(|party| self.context.outside_region(party, is_anchored)).is_some()
+        self.party_of(side)
+            .and_then(|party| self.context.outside_region(party, is_anchored))
+            .is_some()
     }
 
     /// Whether the caller's trunk is served reliable provisional responses (RFC 3262).
@@ -602,7 +736,9 @@ impl Identity {
         let resources = &self.context.resources;
         let wants = |party| {
             Quirk::SlowFax.is_of(party, resources)
-                || self.settings_of(party).is_some_and(|settings| settings.media.t38_9600)
+                || self
+                    .settings_of(party)
+                    .is_some_and(|settings| settings.media.t38_9600)
         };
         self.parties().any(wants)
     }
@@ -611,30 +747,49 @@ impl Identity {
     /// gateway's setting applies only to calls without a trunk.
     pub fn silence(&self) -> Option<Duration> {
         let parties = || self.parties();
-        let of = |party| self.settings_of(party).map(|settings| settings.media.silence);
+        let of = |party| {
+            self.settings_of(party)
+                .map(|settings| settings.media.silence)
+        };
         let has_trunk = parties().any(|party| party.trunk().is_some());
         let counting = parties().filter(|party| !has_trunk || party.trunk().is_some());
-        counting.filter_map(of).filter(|silence| !silence.is_zero()).min()
+        counting
+            .filter_map(of)
+            .filter(|silence| !silence.is_zero())
+            .min()
     }
 
     /// The shorter `media.timeout` of the call's parties.
     pub fn media_timeout(&self) -> Option<Duration> {
         let of = |side| self.settings(side)?.media.timeout;
-        Side::BOTH.into_iter().filter_map(of).filter(|timeout| !timeout.is_zero()).min()
+        Side::BOTH
+            .into_iter()
+            .filter_map(of)
+            .filter(|timeout| !timeout.is_zero())
+            .min()
     }
 
     fn parties(&self) -> impl Iterator<Item = &Party> {
-        Side::BOTH.into_iter().filter_map(|side| self.party_of(side))
+        Side::BOTH
+            .into_iter()
+            .filter_map(|side| self.party_of(side))
     }
 
     pub fn nat(&self, side: Side) -> Nat {
-        let usual = if self.is_internal(side) { Nat::Never } else { Nat::Auto };
-        self.settings(side).map_or(usual, |settings| settings.media.nat)
+        let usual = if self.is_internal(side) {
+            Nat::Never
+        } else {
+            Nat::Auto
+        };
+        self.settings(side)
+            .map_or(usual, |settings| settings.media.nat)
     }
 
     /// Whether the caller's INVITE came to another home.
     pub fn is_stranded(&self, record: &CallRecord) -> bool {
-        let Flow { transport, local, .. } = record.admit.ingress;
+        let Flow {
+            transport, local, ..
+        } = record.admit.ingress;
         if record.admit.ingress.is_internal() {
             return self.context.addresses.iter().all(|(_, at)| *at != local);
         }
@@ -644,7 +799,9 @@ impl Identity {
 
 /// FNV-1a.
 fn digest(text: &str) -> u32 {
-    text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+    text.bytes().fold(0x811c_9dc5, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    })
 }
 
 const DAY_MS: i64 = 86_400_000;
@@ -654,7 +811,9 @@ const DATAGRAM_MAX: usize = 1_300;
 
 /// The session timer policy from a party's settings.
 pub(crate) fn session_policy(settings: Option<&Settings>) -> SessionPolicy {
-    let Some(settings) = settings else { return SessionPolicy::default() };
+    let Some(settings) = settings else {
+        return SessionPolicy::default();
+    };
     let mode = match settings.timers.session {
         SessionTimer::Off => SessionMode::Off,
         SessionTimer::Optional => SessionMode::Optional,
@@ -664,7 +823,11 @@ pub(crate) fn session_policy(settings: Option<&Settings>) -> SessionPolicy {
     let by_update = settings.timers.refresh == Refresh::Update && settings.access.serves("UPDATE");
     SessionPolicy {
         mode,
-        refresh_by: if by_update { RefreshBy::Update } else { RefreshBy::Invite },
+        refresh_by: if by_update {
+            RefreshBy::Update
+        } else {
+            RefreshBy::Invite
+        },
         session_expires_s: settings.timers.session_expires,
         min_se_s: settings.timers.min_se,
     }

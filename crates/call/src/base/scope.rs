@@ -151,7 +151,18 @@ impl DerefMut for Scope {
 impl Scope {
     pub fn new(now: Instant, wall: WallTime, identity: Identity, stage: Stage) -> Scope {
         let (timers, outputs, waiting, events, remains) = Default::default();
-        Scope { now, wall, identity, stage, timers, outputs, waiting, events, remains, drawn: 0 }
+        Scope {
+            now,
+            wall,
+            identity,
+            stage,
+            timers,
+            outputs,
+            waiting,
+            events,
+            remains,
+            drawn: 0,
+        }
     }
 
     /// Sets the time of the input that is handled next.
@@ -176,7 +187,10 @@ impl Scope {
     /// The inputs for planning a further leg of a call with these facts.
     pub fn routing<'a>(&'a self, facts: &'a record::Facts) -> trunk::Routing<'a> {
         let caller = facts.presented.as_deref().unwrap_or_default();
-        trunk::Routing { caller, ..trunk::Routing::new(self.seed(), &*self.context().bindings, self.wall) }
+        trunk::Routing {
+            caller,
+            ..trunk::Routing::new(self.seed(), &*self.context().bindings, self.wall)
+        }
     }
 
     pub const fn stage(&self) -> &Stage {
@@ -185,7 +199,11 @@ impl Scope {
 
     /// Enters a stage, and gives the one before.
     pub fn enter(&mut self, stage: Stage) -> Stage {
-        assert!(stage.rank() >= self.stage.rank(), "{:?} can't be followed by {stage:?}", self.stage);
+        assert!(
+            stage.rank() >= self.stage.rank(),
+            "{:?} can't be followed by {stage:?}",
+            self.stage
+        );
         std::mem::replace(&mut self.stage, stage)
     }
 
@@ -209,12 +227,16 @@ impl Scope {
     }
 
     fn has_confirm_in_flight(&self) -> bool {
-        self.waiting().any(|waiting| matches!(waiting, Waiting::Confirm))
+        self.waiting()
+            .any(|waiting| matches!(waiting, Waiting::Confirm))
     }
 
     /// Whether the call is admitted and has not ended.
     pub const fn is_active(&self) -> bool {
-        matches!(self.stage, Stage::Trying | Stage::Confirming | Stage::Answered)
+        matches!(
+            self.stage,
+            Stage::Trying | Stage::Confirming | Stage::Answered
+        )
     }
 
     /// Whether the call has ended, committed or not.
@@ -271,11 +293,19 @@ impl Scope {
 
     /// Makes sure that `message` is sent before `later`, which is among the pending outputs.
     pub fn send_before(&mut self, flow: Flow, message: &Bytes, later: &Bytes) {
-        let before = self.position_of_send(later).expect("the later message is pending");
+        let before = self
+            .position_of_send(later)
+            .expect("the later message is pending");
         match self.position_of_send(message) {
             Some(position) if position < before => {}
             Some(position) => self.outputs.make_contiguous()[before..=position].rotate_right(1),
-            None => self.outputs.insert(before, Output::Send { flow, bytes: message.clone() }),
+            None => self.outputs.insert(
+                before,
+                Output::Send {
+                    flow,
+                    bytes: message.clone(),
+                },
+            ),
         }
     }
 
@@ -410,7 +440,10 @@ impl Scope {
     /// The caller waits for a commit from here on, if it did not already. When this ends a
     /// callee that answered has stopped repeating its 2xx too (RFC 3261 §13.3.1.4).
     pub fn await_commit(&mut self) {
-        let until = self.timers.get(CallTimer::Uncommitted).unwrap_or(self.now + self.times().give_up());
+        let until = self
+            .timers
+            .get(CallTimer::Uncommitted)
+            .unwrap_or(self.now + self.times().give_up());
         self.timers.clear(CallTimer::Cancelled);
         self.timers.clear(CallTimer::Digits);
         self.timers.set(CallTimer::Uncommitted, until);

@@ -11,7 +11,10 @@ pub(crate) struct Sides<T> {
 
 impl<T> Sides<T> {
     pub fn from_fn(mut make: impl FnMut(Side) -> T) -> Sides<T> {
-        Sides { ingress: make(Side::Ingress), egress: make(Side::Egress) }
+        Sides {
+            ingress: make(Side::Ingress),
+            egress: make(Side::Egress),
+        }
     }
 
     /// That of a side.

@@ -59,28 +59,40 @@ impl ConnectionChecks {
 impl Call {
     /// The peer or the network has closed a connection that this call has used.
     pub(super) fn disconnected(&mut self, lost: Flow) {
-        let sides =
-            Sides { ingress: self.has_lost(Side::Ingress, lost), egress: self.has_lost(Side::Egress, lost) };
+        let sides = Sides {
+            ingress: self.has_lost(Side::Ingress, lost),
+            egress: self.has_lost(Side::Egress, lost),
+        };
         if sides == Sides::default() || !self.cx.is_active() {
             return;
         }
-        self.dialogs.follow_bindings(&mut self.cx, &mut self.media, sides);
+        self.dialogs
+            .follow_bindings(&mut self.cx, &mut self.media, sides);
         let checks = self.connection_checks.get_or_insert_default();
         checks.losses = checks.losses.saturating_add(1);
         // A peer that closes each connection after its response must not be probed without a pause.
-        let delay = if checks.losses > PROMPT_CHECKS_MAX { LATER_CHECKS } else { PEER_REACTION };
+        let delay = if checks.losses > PROMPT_CHECKS_MAX {
+            LATER_CHECKS
+        } else {
+            PEER_REACTION
+        };
         for side in Side::BOTH.into_iter().filter(|side| *sides.of(*side)) {
             if self.dialogs.legs().with_role(Role::of(side)).is_none() {
                 let is_half_closed = side == Side::Ingress;
                 self.check_ringing(
                     side,
-                    if is_half_closed { delay.max(HALF_CLOSED) } else { delay },
+                    if is_half_closed {
+                        delay.max(HALF_CLOSED)
+                    } else {
+                        delay
+                    },
                     is_half_closed,
                 );
             } else if side == Side::Ingress && self.dialogs.awaits_ack() {
                 // The caller must first get a retransmission of the 200.
                 let times = self.cx.times();
-                self.dialogs.check_peer(&self.cx, side, delay.max(times.t2 + times.t1));
+                self.dialogs
+                    .check_peer(&self.cx, side, delay.max(times.t2 + times.t1));
             } else {
                 self.dialogs.check_peer(&self.cx, side, delay);
             }
@@ -113,16 +125,26 @@ impl Call {
 
     /// Whether the peer of a side was on a lost connection, or may have been.
     fn has_lost(&mut self, side: Side, lost: Flow) -> bool {
-        let Some(known) = self.flow_mut(side).copied() else { return false };
+        let Some(known) = self.flow_mut(side).copied() else {
+            return false;
+        };
         known.has_same_ends(lost) && !self.cx.context().bindings.is_open(known.connection)
     }
 
     /// Checks the peers on streams of a ringing call that is restored.
     pub(super) fn check_restored_ringing(&mut self, is_callee_ringing: bool) {
-        if self.invitation.as_ref().is_some_and(|invitation| invitation.flow().is_reliable()) {
+        if self
+            .invitation
+            .as_ref()
+            .is_some_and(|invitation| invitation.flow().is_reliable())
+        {
             self.check_ringing(Side::Ingress, RESET_WITHIN, false);
         }
-        if is_callee_ringing && self.flow_mut(Side::Egress).is_some_and(|flow| flow.is_reliable()) {
+        if is_callee_ringing
+            && self
+                .flow_mut(Side::Egress)
+                .is_some_and(|flow| flow.is_reliable())
+        {
             // The dialer has just sent the INVITE again, perhaps before the callee has noticed the reset.
             self.check_ringing(Side::Egress, RESET_WITHIN, false);
         }
@@ -135,7 +157,11 @@ impl Call {
             attempt: self.cx.attempts(),
             is_half_closed,
         };
-        *self.connection_checks.get_or_insert_default().ringing.of_mut(side) = Some(check);
+        *self
+            .connection_checks
+            .get_or_insert_default()
+            .ringing
+            .of_mut(side) = Some(check);
     }
 
     fn take_ringing_check(&mut self, side: Side) -> Option<RingingCheck> {
@@ -145,12 +171,18 @@ impl Call {
     /// Sends the requests that are due.
     pub(super) fn tend_ringing_checks(&mut self) {
         for side in Side::BOTH {
-            let Some(check) = self.take_ringing_check(side) else { continue };
+            let Some(check) = self.take_ringing_check(side) else {
+                continue;
+            };
             let next = match side {
                 Side::Ingress => self.tend_caller(check),
                 Side::Egress => self.tend_callee(check),
             };
-            *self.connection_checks.get_or_insert_default().ringing.of_mut(side) = next;
+            *self
+                .connection_checks
+                .get_or_insert_default()
+                .ringing
+                .of_mut(side) = next;
         }
     }
 
@@ -167,7 +199,10 @@ impl Call {
             self.dialogs.follow_bindings(
                 &mut self.cx,
                 &mut self.media,
-                Sides { ingress: true, egress: false },
+                Sides {
+                    ingress: true,
+                    egress: false,
+                },
             );
             return None;
         }
@@ -176,37 +211,65 @@ impl Call {
         }
         match check.next {
             Next::Send(at) if self.cx.now() < at => return Some(check),
-            Next::AwaitResponse(number) if self.dialogs.exchanges().is_pending(number) => return Some(check),
+            Next::AwaitResponse(number) if self.dialogs.exchanges().is_pending(number) => {
+                return Some(check);
+            }
             Next::AwaitResponse(_) => return self.caller_probe_failed(check),
             Next::Send(_) | Next::AwaitDialog => {}
         }
         let Some(fork) = self.dialogs.early().len().checked_sub(1) else {
-            return Some(RingingCheck { next: Next::AwaitDialog, ..check });
+            return Some(RingingCheck {
+                next: Next::AwaitDialog,
+                ..check
+            });
         };
         self.follow_ringing_binding(Side::Ingress);
-        let Call { cx, media, dialogs, invitation, .. } = self;
-        let (invitation, dialog) = (invitation.as_mut()?, dialogs.early().get(Side::Ingress, fork)?);
+        let Call {
+            cx,
+            media,
+            dialogs,
+            invitation,
+            ..
+        } = self;
+        let (invitation, dialog) = (
+            invitation.as_mut()?,
+            dialogs.early().get(Side::Ingress, fork)?,
+        );
         // The last 18x may be lost too, and the caller would respond with 481 in a dialog that it does not know.
         if invitation.prack() != Prack::Required {
-            let status = if media.early_session(fork).is_some_and(|session| session.recorded().is_some()) {
+            let status = if media
+                .early_session(fork)
+                .is_some_and(|session| session.recorded().is_some())
+            {
                 183
             } else {
                 180
             };
-            let response =
-                cx.early_response(&invitation.message().view(), invitation.flow(), status, dialog.state());
+            let response = cx.early_response(
+                &invitation.message().view(),
+                invitation.flow(),
+                status,
+                dialog.state(),
+            );
             cx.send(invitation.way_back(cx), response);
         }
         let exchange = dialogs.probe_caller(cx, fork, invitation.flow())?;
         let deadline = check.deadline.or(Some(cx.now() + UNREACHABLE_MAX));
-        Some(RingingCheck { next: Next::AwaitResponse(exchange), deadline, ..check })
+        Some(RingingCheck {
+            next: Next::AwaitResponse(exchange),
+            deadline,
+            ..check
+        })
     }
 
     /// The probe of a ringing caller has timed out or could not be sent. Returns the check, if it goes on.
     fn caller_probe_failed(&mut self, check: RingingCheck) -> Option<RingingCheck> {
         let now = self.cx.now();
         if check.deadline.is_none_or(|deadline| now < deadline) {
-            return Some(RingingCheck { next: Next::Send(now + RECONNECT), ..check });
+            return Some(RingingCheck {
+                next: Next::Send(now + RECONNECT),
+                ..check
+            });
         }
         // The emergency service may still want to know of the call.
         if !self.cx.is_emergency() {
@@ -218,9 +281,13 @@ impl Call {
     fn tend_callee(&mut self, check: RingingCheck) -> Option<RingingCheck> {
         let (now, dialer) = (self.cx.now(), self.dialer.as_ref()?);
         // The transport sends an INVITE again that has no response at all.
-        let rings =
-            dialer.open_attempt().is_some() && dialer.has_response() && check.attempt == self.cx.attempts();
-        let is_cancelled = self.invitation.as_ref().is_some_and(|invitation| invitation.is_cancelled());
+        let rings = dialer.open_attempt().is_some()
+            && dialer.has_response()
+            && check.attempt == self.cx.attempts();
+        let is_cancelled = self
+            .invitation
+            .as_ref()
+            .is_some_and(|invitation| invitation.is_cancelled());
         if !rings || is_cancelled || !dialer.is_calling(&self.cx) {
             return None;
         }
@@ -229,7 +296,8 @@ impl Call {
         }
         self.follow_ringing_binding(Side::Egress);
         let invite = self.dialer.as_ref()?.invite()?;
-        self.cx.send(invite.flow(), invite.message().bytes().clone());
+        self.cx
+            .send(invite.flow(), invite.message().bytes().clone());
         // A callee that has not noticed the loss yet sends its response into the old connection.
         let deadline = check.deadline.unwrap_or(now + UNREACHABLE_MAX);
         (now < deadline).then_some(RingingCheck {
@@ -241,19 +309,37 @@ impl Call {
 
     /// Moves the flow of a ringing peer to the connection of its registration. Returns whether it has one.
     fn follow_ringing_binding(&mut self, side: Side) -> bool {
-        let Some(flow) = self.flow_mut(side).copied() else { return false };
-        let invite = match side {
-            Side::Ingress => self.invitation.as_ref().map(|invitation| invitation.message().view()),
-            Side::Egress => self.dialer.as_ref().and_then(|dialer| Some(dialer.invite()?.message().view())),
+        let Some(flow) = self.flow_mut(side).copied() else {
+            return false;
         };
-        let Some(contact) = invite.as_ref().and_then(|invite| contact_of(side, invite)) else { return false };
-        let Some((_, remote)) = KnownPeer { side, flow, binding: None, contact }.binding(&self.cx, true)
-        else {
+        let invite = match side {
+            Side::Ingress => self
+                .invitation
+                .as_ref()
+                .map(|invitation| invitation.message().view()),
+            Side::Egress => self
+                .dialer
+                .as_ref()
+                .and_then(|dialer| Some(dialer.invite()?.message().view())),
+        };
+        let Some(contact) = invite.as_ref().and_then(|invite| contact_of(side, invite)) else {
+            return false;
+        };
+        let Some((_, remote)) = KnownPeer {
+            side,
+            flow,
+            binding: None,
+            contact,
+        }
+        .binding(&self.cx, true) else {
             return false;
         };
         if !self.cx.context().bindings.is_open(flow.connection) {
-            *self.flow_mut(side).expect("the side has a flow") =
-                Flow { remote, connection: Flow::CAME, ..flow };
+            *self.flow_mut(side).expect("the side has a flow") = Flow {
+                remote,
+                connection: Flow::CAME,
+                ..flow
+            };
         }
         true
     }
@@ -261,14 +347,26 @@ impl Call {
     /// The callee has responded to its INVITE. That counts only after the check's own copy of it.
     pub(super) fn callee_responded(&mut self) {
         if let Some(checks) = &mut self.connection_checks {
-            checks.ringing.egress.take_if(|check| check.deadline.is_some());
+            checks
+                .ringing
+                .egress
+                .take_if(|check| check.deadline.is_some());
         }
     }
 
     /// Takes the response to the request of an exchange. Returns whether that is the probe of a ringing caller.
     pub(super) fn caller_responded(&mut self, index: usize, status: u16) -> bool {
-        let check = self.connection_checks.as_ref().and_then(|checks| checks.ringing.ingress);
-        let Some(RingingCheck { next: Next::AwaitResponse(number), .. }) = check else { return false };
+        let check = self
+            .connection_checks
+            .as_ref()
+            .and_then(|checks| checks.ringing.ingress);
+        let Some(RingingCheck {
+            next: Next::AwaitResponse(number),
+            ..
+        }) = check
+        else {
+            return false;
+        };
         if self.dialogs.exchanges().find(number) != Some(index) {
             return false;
         }
@@ -286,10 +384,15 @@ impl Call {
         let now = self.cx.now();
         let mut callee_waits = false;
         for side in Side::BOTH {
-            if !self.flow_mut(side).is_some_and(|known| known.has_same_ends(flow)) {
+            if !self
+                .flow_mut(side)
+                .is_some_and(|known| known.has_same_ends(flow))
+            {
                 continue;
             }
-            let Some(check) = self.take_ringing_check(side) else { continue };
+            let Some(check) = self.take_ringing_check(side) else {
+                continue;
+            };
             let has_time = check.deadline.is_none_or(|deadline| now < deadline);
             let next = match (side, check.next) {
                 (Side::Ingress, Next::AwaitResponse(_)) => match self.caller_probe_failed(check) {
@@ -303,15 +406,21 @@ impl Call {
                 }
                 (Side::Egress, _) => continue,
             };
-            *self.connection_checks.get_or_insert_default().ringing.of_mut(side) =
-                Some(RingingCheck { next, ..check });
+            *self
+                .connection_checks
+                .get_or_insert_default()
+                .ringing
+                .of_mut(side) = Some(RingingCheck { next, ..check });
         }
         callee_waits
     }
 
     fn caller_is_gone(&mut self) {
         if self.cx.is_trying()
-            && self.invitation.as_ref().is_some_and(|invitation| !invitation.is_cancelled())
+            && self
+                .invitation
+                .as_ref()
+                .is_some_and(|invitation| !invitation.is_cancelled())
         {
             self.cx.note(CdrEvent::CallerGone);
             self.withdraw();

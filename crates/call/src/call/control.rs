@@ -14,13 +14,35 @@ use crate::wire::{placing, route};
 impl Call {
     /// The services, if the call has any.
     pub(super) fn serving(&mut self) -> Option<Serving<'_>> {
-        let Call { cx, media, dialogs, services, .. } = self;
-        Some(Serving { state: services.as_mut()?, cx, media, dialogs })
+        let Call {
+            cx,
+            media,
+            dialogs,
+            services,
+            ..
+        } = self;
+        Some(Serving {
+            state: services.as_mut()?,
+            cx,
+            media,
+            dialogs,
+        })
     }
 
     fn begin_services(&mut self) -> Serving<'_> {
-        let Call { cx, media, dialogs, services, .. } = self;
-        Serving { state: services.get_or_insert_with(|| Services::new(cx, media)), cx, media, dialogs }
+        let Call {
+            cx,
+            media,
+            dialogs,
+            services,
+            ..
+        } = self;
+        Serving {
+            state: services.get_or_insert_with(|| Services::new(cx, media)),
+            cx,
+            media,
+            dialogs,
+        }
     }
 
     /// Starts the recordings that the parties' settings ask for. The trunk of a flow counts as a party. The leg of a transfer is
@@ -31,26 +53,42 @@ impl Call {
             self.begin_services().start(&party);
         }
         if self.services.is_some()
-            && let Some(invite) = self.invitation.as_ref().map(|invitation| invitation.message().clone())
+            && let Some(invite) = self
+                .invitation
+                .as_ref()
+                .map(|invitation| invitation.message().clone())
         {
             self.begin_services().note_ids(&invite.view());
         }
     }
 
     fn recorded_parties(&self) -> Vec<Party> {
-        let owner =
-            self.application.as_ref().map(|it| Party::Trunk { name: it.owner().clone(), account: None });
-        let parties = Side::BOTH.into_iter().filter_map(|side| self.cx.party_of(side).cloned());
-        let obliged =
-            self.cx.obliged_to_record().map(|trunk| Party::Trunk { name: trunk.name.clone(), account: None });
-        parties.chain(owner).chain(obliged).filter(|party| services::records(&self.cx, party)).collect()
+        let owner = self.application.as_ref().map(|it| Party::Trunk {
+            name: it.owner().clone(),
+            account: None,
+        });
+        let parties = Side::BOTH
+            .into_iter()
+            .filter_map(|side| self.cx.party_of(side).cloned());
+        let obliged = self.cx.obliged_to_record().map(|trunk| Party::Trunk {
+            name: trunk.name.clone(),
+            account: None,
+        });
+        parties
+            .chain(owner)
+            .chain(obliged)
+            .filter(|party| services::records(&self.cx, party))
+            .collect()
     }
 
     /// The call to a transfer's target follows the pause of the transferred call, until it gets an order itself.
     ///
     /// This runs after the commits that make the call visible to the API. So a pause is either seen here, or ordered by the API.
     pub(super) fn inherit_first_pause(&mut self) {
-        if self.services.as_ref().is_none_or(|services| services.record().orders.is_empty())
+        if self
+            .services
+            .as_ref()
+            .is_none_or(|services| services.record().orders.is_empty())
             && self.follow_pauses(Side::Ingress)
         {
             self.begin_services().prepare();
@@ -60,7 +98,10 @@ impl Call {
     /// Two calls that an attended transfer joins are paused if either is. The call to the target of another transfer has its
     /// pause from this one, and would undo a resume that is on its way.
     pub(super) fn inherit_pause_of_new_leg(&mut self) {
-        if let Some(side) = self.transfers.as_ref().and_then(|transfers| transfers.joined())
+        if let Some(side) = self
+            .transfers
+            .as_ref()
+            .and_then(|transfers| transfers.joined())
             && self.follow_pauses(side)
         {
             // The relay gets the formats with the new leg, after its commit.
@@ -82,21 +123,31 @@ impl Call {
         if !self.cx.is_internal(side) || !self.media.holds_ports() {
             return Vec::new();
         }
-        let Some((linked, _)) =
-            self.dialogs.dialog(side).and_then(|it| route::call_of_tag(it.state().remote_tag.as_bytes()))
+        let Some((linked, _)) = self
+            .dialogs
+            .dialog(side)
+            .and_then(|it| route::call_of_tag(it.state().remote_tag.as_bytes()))
         else {
             return Vec::new();
         };
-        let mut tenants: Vec<_> = record.iter().flat_map(|it| it.tenants()).map(Some).collect();
+        let mut tenants: Vec<_> = record
+            .iter()
+            .flat_map(|it| it.tenants())
+            .map(Some)
+            .collect();
         tenants.extend(
-            self.recorded_parties().iter().filter_map(|it| services::tenant_of(&self.cx, it)).map(Some),
+            self.recorded_parties()
+                .iter()
+                .filter_map(|it| services::tenant_of(&self.cx, it))
+                .map(Some),
         );
         if tenants.is_empty() {
             tenants.push(self.cx.tenant().cloned());
         }
         let paused = self.cx.context().bindings.paused_tenants(linked.0);
         tenants.retain(|tenant| {
-            paused.contains(tenant) && !record.is_some_and(|record| record.is_paused_for(tenant.as_ref()))
+            paused.contains(tenant)
+                && !record.is_some_and(|record| record.is_paused_for(tenant.as_ref()))
         });
         tenants.sort();
         tenants.dedup();
@@ -113,7 +164,8 @@ impl Call {
 
     /// Decides an order of the API. One that comes in the moment of an answer is left to its repetition.
     pub(super) fn control(&mut self, order: &Control) {
-        let is_answered = self.dialogs.legs().with_role(Role::Caller).is_some() && self.cx.is_active();
+        let is_answered =
+            self.dialogs.legs().with_role(Role::Caller).is_some() && self.cx.is_active();
         if !is_answered
             || self.cx.is_confirming()
             || self.invitation.is_some()
@@ -122,12 +174,14 @@ impl Call {
             return;
         }
         let result = match &order.action {
-            Action::Transfer(transfer) => {
-                self.transferring().order(transfer, None, order.tenant.is_some()).map_err(|it| it.text)
-            }
-            Action::TransferFor(party, transfer) => {
-                self.transferring().order(transfer, Some(party), order.tenant.is_some()).map_err(|it| it.text)
-            }
+            Action::Transfer(transfer) => self
+                .transferring()
+                .order(transfer, None, order.tenant.is_some())
+                .map_err(|it| it.text),
+            Action::TransferFor(party, transfer) => self
+                .transferring()
+                .order(transfer, Some(party), order.tenant.is_some())
+                .map_err(|it| it.text),
             Action::Connect(spec) => {
                 let connected = match self.runner() {
                     Some(mut runner) => runner.connect(order.id, spec, order.tenant.is_some()),
@@ -143,10 +197,13 @@ impl Call {
             }
             _ => {
                 let is_in_menu = self.application.as_ref().is_some_and(|it| !it.has_bot());
-                self.begin_services().carry_out(order, is_in_menu).map_err(str::to_owned)
+                self.begin_services()
+                    .carry_out(order, is_in_menu)
+                    .map_err(str::to_owned)
             }
         };
-        self.begin_services().decide(order.id, order.tenant.as_ref(), order.action.word(), result);
+        self.begin_services()
+            .decide(order.id, order.tenant.as_ref(), order.action.word(), result);
     }
 
     /// The first target of a placed call has answered. Its empty leg is transferred to the second one, and acknowledges the 200.
@@ -167,8 +224,14 @@ impl Call {
             .local_tag
             .clone();
         let mut writer = Writer::request(&mut ack, Method::Ack, view.uri()?);
-        writer.copy(&view, Name::Via).copy(&view, Name::From).copy(&view, Name::CallId).cseq(1, Method::Ack);
-        writer.header(Name::To, &[view.get(Name::To)?, b";tag=", tag.as_bytes()]).end();
+        writer
+            .copy(&view, Name::Via)
+            .copy(&view, Name::From)
+            .copy(&view, Name::CallId)
+            .cseq(1, Method::Ack);
+        writer
+            .header(Name::To, &[view.get(Name::To)?, b";tag=", tag.as_bytes()])
+            .end();
         self.dialogs.stop_awaiting_ack();
         let (spec, is_restricted) = placing::second_target(&view)?;
         let hangup = self.transferring().connect_placed(&spec, is_restricted);

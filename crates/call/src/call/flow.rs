@@ -13,7 +13,15 @@ use crate::setup::dialer::Dialer;
 
 impl Call {
     pub(super) fn runner(&mut self) -> Option<Runner<'_>> {
-        let Call { cx, media, dialogs, dialer, invitation, application, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            dialer,
+            invitation,
+            application,
+            ..
+        } = self;
         Some(Runner {
             app: application.as_mut()?,
             cx,
@@ -38,8 +46,14 @@ impl Call {
                 if self.cx.is_answered() {
                     self.open_dialer();
                 }
-                let hunt = self.application.as_ref().and_then(|application| application.hunt());
-                let dialer = self.dialer.as_mut().expect("an unanswered call has its dialer");
+                let hunt = self
+                    .application
+                    .as_ref()
+                    .and_then(|application| application.hunt());
+                let dialer = self
+                    .dialer
+                    .as_mut()
+                    .expect("an unanswered call has its dialer");
                 dialer.set_rules(ring, hunt);
                 dialer.propose(&mut self.cx, *attempt);
             }
@@ -48,7 +62,13 @@ impl Call {
 
     /// Starts the IVR flow or the voice bot that is the granted target.
     pub(super) fn begin_application(&mut self) {
-        let Call { cx, dialogs, application, dialer, .. } = self;
+        let Call {
+            cx,
+            dialogs,
+            application,
+            dialer,
+            ..
+        } = self;
         let dialer = dialer.as_mut().expect("the dialer has reached this target");
         // No channel limit bounds such callers. A bot that a flow calls has passed this check with its flow.
         if let Some(target) = dialer.target()
@@ -72,7 +92,12 @@ impl Call {
     pub(super) fn continue_flow(&mut self) {
         self.cx.timers().clear(CallTimer::Uncommitted);
         self.leave_attempt();
-        let admit = self.dialer.as_ref().expect("it stays until this commit").admit().clone();
+        let admit = self
+            .dialer
+            .as_ref()
+            .expect("it stays until this commit")
+            .admit()
+            .clone();
         self.close_dialer();
         self.run(|runner| runner.go_on(admit));
     }
@@ -80,12 +105,22 @@ impl Call {
     /// Makes a dialer for a caller that the application has answered.
     pub(super) fn open_dialer(&mut self) {
         assert!(self.dialer.is_none(), "one dialer runs at a time");
-        let application =
-            self.application.as_ref().expect("only an application dials for an answered caller");
-        let caller = self.dialogs.legs().get(Side::Ingress).expect("the caller is answered");
+        let application = self
+            .application
+            .as_ref()
+            .expect("only an application dials for an answered caller");
+        let caller = self
+            .dialogs
+            .legs()
+            .get(Side::Ingress)
+            .expect("the caller is answered");
         let invite = OwnedMessage::parse(application.admit().invite.clone(), Framing::Datagram)
             .expect("a call in a flow keeps the INVITE that was admitted");
-        self.dialer = Some(Dialer::new(application.admit().clone(), invite, caller.flow()));
+        self.dialer = Some(Dialer::new(
+            application.admit().clone(),
+            invite,
+            caller.flow(),
+        ));
         self.media.open_offers(application.earlier_offer());
     }
 
@@ -103,7 +138,10 @@ impl Call {
 
     /// A playback has finished.
     pub(super) fn played(&mut self, number: u32, was_found: bool) {
-        let is_in_menu = self.application.as_ref().is_some_and(|application| !application.has_bot());
+        let is_in_menu = self
+            .application
+            .as_ref()
+            .is_some_and(|application| !application.has_bot());
         if let Some(mut serving) = self.serving() {
             serving.played(number, was_found, is_in_menu);
         }

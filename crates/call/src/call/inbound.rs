@@ -35,15 +35,19 @@ impl Call {
         let Some(message) = other else { return };
         let may_be_of_transfer = self.transfers.is_some()
             || (message.view().is_request() && message.view().find(VOUCHER).is_some());
-        let other =
-            if may_be_of_transfer { self.transferring().receive(message, flow) } else { Some(message) };
+        let other = if may_be_of_transfer {
+            self.transferring().receive(message, flow)
+        } else {
+            Some(message)
+        };
         let Some(message) = other else { return };
         let view = message.view();
         match view.method() {
             None => self.receive_response(message, flow),
-            Some(Method::Invite) if view.to_tag().ok().flatten().is_none() => {
-                self.invitation.iter_mut().for_each(|it| it.repeat(&mut self.cx))
-            }
+            Some(Method::Invite) if view.to_tag().ok().flatten().is_none() => self
+                .invitation
+                .iter_mut()
+                .for_each(|it| it.repeat(&mut self.cx)),
             Some(Method::Cancel) => {
                 self.flush_deferred();
                 self.receive_cancel(Incoming {
@@ -62,8 +66,14 @@ impl Call {
     /// leaves the session as it is (RFC 3261 §14.1); without a response its sender would end the call.
     pub(super) fn receive_cut_off(&mut self, message: OwnedMessage, flow: Flow) {
         let view = message.view();
-        let side = view.to_tag().ok().flatten().and_then(route::call_of_tag).map(|(_, side)| side);
-        let changes = matches!(view.method(), Some(Method::Invite | Method::Update)) && self.cx.is_answered();
+        let side = view
+            .to_tag()
+            .ok()
+            .flatten()
+            .and_then(route::call_of_tag)
+            .map(|(_, side)| side);
+        let changes =
+            matches!(view.method(), Some(Method::Invite | Method::Update)) && self.cx.is_answered();
         if !side.is_some_and(|side| changes && self.may_ask(side, flow)) {
             return self
                 .media
@@ -101,12 +111,22 @@ impl Call {
 
     fn receive_response(&mut self, message: OwnedMessage, flow: Flow) {
         let view = message.view();
-        let (Ok(via), Some(status), Ok((cseq, method))) = (view.top_via(), view.status(), view.cseq()) else {
+        let (Ok(via), Some(status), Ok((cseq, method))) =
+            (view.top_via(), view.status(), view.cseq())
+        else {
             return;
         };
-        let of = Response { branch: via.branch.unwrap_or_default(), status, method };
+        let of = Response {
+            branch: via.branch.unwrap_or_default(),
+            status,
+            method,
+        };
         let is_ok = method == Method::Invite && status / 100 == 2;
-        let mut is_the_callees = is_ok && self.dialogs.dialog(Side::Egress).is_some_and(|it| it.owns(&view));
+        let mut is_the_callees = is_ok
+            && self
+                .dialogs
+                .dialog(Side::Egress)
+                .is_some_and(|it| it.owns(&view));
         match is_the_callees && flow.connection != 0 {
             true if planted("bye-into-the-old-connection") => {}
             true => self.follow_connection(Side::Egress, flow),
@@ -115,9 +135,18 @@ impl Call {
         if planted("fork-left-up") {
             is_the_callees = self.dialogs.dialog(Side::Egress).is_some();
         }
-        let Call { cx, media, dialogs, dialer, abandoned, .. } = self;
-        if let Some(invite) =
-            dialer.as_mut().and_then(|it| it.invite_mut()).filter(|it| it.has_branch(of.branch))
+        let Call {
+            cx,
+            media,
+            dialogs,
+            dialer,
+            abandoned,
+            ..
+        } = self;
+        if let Some(invite) = dialer
+            .as_mut()
+            .and_then(|it| it.invite_mut())
+            .filter(|it| it.has_branch(of.branch))
         {
             if invite.receive(cx.now(), &of) {
                 // After a takeover, the new DNS lookup may have returned a host other than the one that has the INVITE.
@@ -150,9 +179,18 @@ impl Call {
         flow: Flow,
         is_the_callees: bool,
     ) {
-        let Call { cx, media, dialogs, dialer, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            dialer,
+            ..
+        } = self;
         // A successor that still looks up its target has no INVITE for this response. The callee retransmits it.
-        let resumed = dialer.as_ref().filter(|it| it.invite().is_none()).and_then(|it| it.open_attempt());
+        let resumed = dialer
+            .as_ref()
+            .filter(|it| it.invite().is_none())
+            .and_then(|it| it.open_attempt());
         if resumed.is_some_and(|number| cx.attempt_branch(number) == branch) {
             return;
         }
@@ -166,7 +204,8 @@ impl Call {
             dialogs.acknowledge_again(cx, media, cseq, flow);
         } else if let Some(leg) = dialogs.legs().owner_of(ok) {
             leg.send_ack(cx, leg.flow(), cseq, &[]);
-        } else if !cx.awaits_confirm() && (0..cx.attempts()).any(|number| cx.attempt_branch(number) == branch)
+        } else if !cx.awaits_confirm()
+            && (0..cx.attempts()).any(|number| cx.attempt_branch(number) == branch)
         {
             dialogs.dismiss(cx, media, None, ok, flow);
         }
@@ -177,7 +216,14 @@ impl Call {
         if self.caller_responded(index, status) {
             return;
         }
-        let Call { cx, media, dialogs, dialer, abandoned, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            dialer,
+            abandoned,
+            ..
+        } = self;
         if dialogs.is_early(index) && dialogs.exchanges().request(index).is_some() {
             return self.in_early_dialog(index, |it| it.offer_answered(index, status, message));
         }
@@ -187,7 +233,9 @@ impl Call {
                 Party::Trunk { .. } => None,
             };
             let dialled = dialer.as_ref().and_then(|it| it.account(identity, call_id));
-            dialled.or_else(of_leg).or_else(|| abandoned.account(identity, call_id))
+            dialled
+                .or_else(of_leg)
+                .or_else(|| abandoned.account(identity, call_id))
         };
         if let Some(hangup) = dialogs.answered(cx, media, index, message, account) {
             self.hang_up(hangup);
@@ -196,7 +244,9 @@ impl Call {
 
     /// Takes a step for an exchange in an early dialog. If that answers a PRACK, the messages held for it follow.
     fn in_early_dialog(&mut self, index: usize, step: impl FnOnce(&mut Ringing<'_>)) {
-        let Some(mut ringing) = self.ringing() else { return };
+        let Some(mut ringing) = self.ringing() else {
+            return;
+        };
         step(&mut ringing);
         if let Some((ok, flow)) = ringing.release(index) {
             self.answered(ok, flow);
@@ -208,14 +258,16 @@ impl Call {
         match self.dialogs.recorded(&mut self.cx, &mut self.media, number) {
             None => {}
             Some(Recorded::Acknowledged) => self.end_setup(),
-            Some(Recorded::Early(index, answer)) => {
-                self.in_early_dialog(index, |it| answer.iter().for_each(|sdp| it.answer_prack(index, sdp)))
-            }
+            Some(Recorded::Early(index, answer)) => self.in_early_dialog(index, |it| {
+                answer.iter().for_each(|sdp| it.answer_prack(index, sdp))
+            }),
         }
     }
 
     pub(super) fn unreachable(&mut self, flow: Flow) {
-        self.services.iter_mut().for_each(|it| it.unreachable(self.cx.now(), flow));
+        self.services
+            .iter_mut()
+            .for_each(|it| it.unreachable(self.cx.now(), flow));
         let callee_waits = self.ringing_peer_unreachable(flow);
         if !callee_waits
             && let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())
@@ -232,9 +284,16 @@ impl Call {
     /// Handles an in-dialog request other than ACK and CANCEL.
     fn receive_request(&mut self, message: OwnedMessage, flow: Flow) {
         let view = message.view();
-        let side = view.to_tag().ok().flatten().and_then(route::call_of_tag).map(|(_, side)| side);
+        let side = view
+            .to_tag()
+            .ok()
+            .flatten()
+            .and_then(route::call_of_tag)
+            .map(|(_, side)| side);
         // An unknown source gets no response, even if it has the right tags.
-        let Some(side) = side.filter(|side| self.may_ask(*side, flow)) else { return };
+        let Some(side) = side.filter(|side| self.may_ask(*side, flow)) else {
+            return;
+        };
         self.follow_connection(side, flow);
         let is_bye = view.method() == Some(Method::Bye);
         let key = self.cx.transaction_key(&view);
@@ -245,7 +304,16 @@ impl Call {
             self.flush_deferred();
         }
         self.deferred
-            .keep(&self.cx, Incoming { message, flow, side, key }, &self.dialogs)
+            .keep(
+                &self.cx,
+                Incoming {
+                    message,
+                    flow,
+                    side,
+                    key,
+                },
+                &self.dialogs,
+            )
             .into_iter()
             .for_each(|it| self.serve(it));
     }
@@ -274,12 +342,18 @@ impl Call {
 
     fn serve_early(&mut self, request: Incoming) {
         let (view, side) = (request.message.view(), request.side);
-        let (reason, has_sdp, is_refer) =
-            (reason_lines(&view), description(&view).is_some(), view.method() == Some(Method::Refer));
+        let (reason, has_sdp, is_refer) = (
+            reason_lines(&view),
+            description(&view).is_some(),
+            view.method() == Some(Method::Refer),
+        );
         let is_dialling = self.is_dialling();
         let info = (view.method() == Some(Method::Info)).then(|| request.message.clone());
-        let Call { cx, media, dialogs, .. } = self;
-        let Some((index, fork, received, meaning)) = dialogs.receive_early(cx, media, request) else {
+        let Call {
+            cx, media, dialogs, ..
+        } = self;
+        let Some((index, fork, received, meaning)) = dialogs.receive_early(cx, media, request)
+        else {
             return;
         };
         match received {
@@ -288,18 +362,26 @@ impl Call {
                 self.withdraw();
             }
             // The only fork answered, no copy of its 2xx came through, and it gave up (RFC 3261 §13.3.1.4).
-            Received::Bye if is_dialling && dialogs.early().len() == 1 => self.attempt_failed(408, None),
+            Received::Bye if is_dialling && dialogs.early().len() == 1 => {
+                self.attempt_failed(408, None)
+            }
             // RFC 5589 §4: a call is transferred once it is established.
             _ if is_refer => dialogs.answer(cx, index, 603),
-            Received::Prack => self.in_early_dialog(index, |it| it.receive_prack(index, fork, meaning)),
-            Received::Update { .. } if has_sdp => self.in_early_dialog(index, |it| it.offer(index, fork)),
+            Received::Prack => {
+                self.in_early_dialog(index, |it| it.receive_prack(index, fork, meaning))
+            }
+            Received::Update { .. } if has_sdp => {
+                self.in_early_dialog(index, |it| it.offer(index, fork))
+            }
             Received::Other if let Some(info) = info => {
                 dialogs.answer(cx, index, 200);
                 if let Some(mut ringing) = self.ringing() {
                     ringing.receive_digit(side, fork, &info.view());
                 }
             }
-            Received::Bye | Received::Other | Received::Update { .. } => dialogs.answer(cx, index, 200),
+            Received::Bye | Received::Other | Received::Update { .. } => {
+                dialogs.answer(cx, index, 200)
+            }
             // A re-INVITE can't come before the response to the first.
             _ => dialogs.answer(cx, index, 491),
         }
@@ -322,20 +404,29 @@ impl Call {
 
     /// Whether a request may come along this flow: from the leg's own peer, or from another address of its party.
     fn may_ask(&mut self, side: Side, flow: Flow) -> bool {
-        self.flow_mut(side).is_some_and(|known| known.remote.ip() == flow.remote.ip())
+        self.flow_mut(side)
+            .is_some_and(|known| known.remote.ip() == flow.remote.ip())
             || self
                 .dialogs
                 .legs()
                 .with_role(Role::of(side))
                 .is_some_and(|leg| leg.names(&self.cx, flow.remote.ip()))
             || self.cx.party_of(side).is_some_and(|it| {
-                self.cx.resources().admits(it, flow.remote, flow.transport, flow.local.port())
+                self.cx
+                    .resources()
+                    .admits(it, flow.remote, flow.transport, flow.local.port())
             })
     }
 
     /// An ACK: of our 200, of a refusal, or of the response to a re-INVITE.
     pub(super) fn receive_ack(&mut self, ack: &OwnedMessage) {
-        let Call { cx, media, dialogs, invitation, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            invitation,
+            ..
+        } = self;
         let Some(invitation) = invitation.as_mut().filter(|it| it.is_named_by(&ack.view())) else {
             dialogs.receive_ack(cx, media, ack);
             return;
@@ -354,7 +445,11 @@ impl Call {
         let is_wanted = is_owed || (!answer.is_empty() && media.theirs(Side::Ingress).is_empty());
         // The caller may have answered in a PRACK.
         let answer = is_wanted.then(|| {
-            if answer.is_empty() { media.theirs(Side::Ingress) } else { Bytes::copy_from_slice(&answer) }
+            if answer.is_empty() {
+                media.theirs(Side::Ingress)
+            } else {
+                Bytes::copy_from_slice(&answer)
+            }
         });
         if let Some(answer) = &answer {
             media.received(Side::Ingress, answer);
@@ -364,13 +459,17 @@ impl Call {
             }
         }
         if let Some(answer) = answer.clone().filter(|_| is_owed) {
-            return cx.propose(Change::Acked(Some(answer.clone())), Waiting::DelayedAck(answer));
+            return cx.propose(
+                Change::Acked(Some(answer.clone())),
+                Waiting::DelayedAck(answer),
+            );
         }
         if cx.is_answered() {
             cx.lazy(Change::Acked(answer));
         }
         self.end_setup();
-        self.dialogs.send_queued(&mut self.cx, &mut self.media, Side::Ingress);
+        self.dialogs
+            .send_queued(&mut self.cx, &mut self.media, Side::Ingress);
     }
 
     /// The caller's answer to the callee's offer is committed: the callee gets it in its ACK.
@@ -389,9 +488,13 @@ impl Call {
     /// RFC 3261 §13.3.1.4: a caller that never acknowledges is sent BYE.
     pub(super) fn never_acknowledged(&mut self) {
         self.dialogs.stop_awaiting_ack();
-        self.hang_up(self.dialogs.backdated(Hangup::ours("no ACK"), Side::Ingress));
+        self.hang_up(
+            self.dialogs
+                .backdated(Hangup::ours("no ACK"), Side::Ingress),
+        );
         self.end_setup();
-        self.dialogs.send_queued(&mut self.cx, &mut self.media, Side::Ingress);
+        self.dialogs
+            .send_queued(&mut self.cx, &mut self.media, Side::Ingress);
     }
 
     /// Relays a BYE to the far leg at once, and answers it when the end is committed.
@@ -418,11 +521,19 @@ impl Call {
 
     /// The caller gives up, or the sender of a re-INVITE does.
     fn receive_cancel(&mut self, cancel: Incoming) {
-        let Call { cx, dialogs, invitation, .. } = self;
+        let Call {
+            cx,
+            dialogs,
+            invitation,
+            ..
+        } = self;
         if dialogs.is_repeated(cx, cancel.key) {
             return;
         }
-        let Some(invitation) = invitation.as_mut().filter(|it| it.is_named_by(&cancel.message.view())) else {
+        let Some(invitation) = invitation
+            .as_mut()
+            .filter(|it| it.is_named_by(&cancel.message.view()))
+        else {
             return dialogs.cancel_exchange(cx, cancel);
         };
         let reason = reason_lines(&cancel.message.view());

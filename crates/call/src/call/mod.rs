@@ -14,7 +14,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
-use record::{CallCommand, CallId, CdrEvent, Change, End, HangupBy, LegQuality, Outcome, Refuse, Side};
+use record::{
+    CallCommand, CallId, CdrEvent, Change, End, HangupBy, LegQuality, Outcome, Refuse, Side,
+};
 use sip::Method;
 use trunk::Resources;
 
@@ -81,19 +83,41 @@ impl Call {
     ) -> Call {
         let screened = admission::screen(&context, wall, &arrival, ports);
         let lookup = Lookup::of(&arrival);
-        let Arrival { invite, flow, party, seed, proof, secures, .. } = arrival;
-        let cx = Scope::new(now, wall, Identity::new(context, id, seed, party, flow), Stage::Admitting);
+        let Arrival {
+            invite,
+            flow,
+            party,
+            seed,
+            proof,
+            secures,
+            ..
+        } = arrival;
+        let cx = Scope::new(
+            now,
+            wall,
+            Identity::new(context, id, seed, party, flow),
+            Stage::Admitting,
+        );
         let (used, challenge) = proof.map(|proof| (proof.used, proof.again)).unzip();
-        let mut invitation =
-            Box::new(Invitation::new(&cx, invite.clone(), flow, challenge.unwrap_or_default()));
+        let mut invitation = Box::new(Invitation::new(
+            &cx,
+            invite.clone(),
+            flow,
+            challenge.unwrap_or_default(),
+        ));
         let mut call = Call::empty(cx, Media::default());
-        let Call { cx, media, dialer, .. } = &mut call;
+        let Call {
+            cx, media, dialer, ..
+        } = &mut call;
         match screened {
             Screened::Admit(admit) => {
                 *media = Media::new(cx, &admit, described(&invite), secures);
                 media.note_record_aware(Side::Ingress, &invite.view());
                 cx.note_admission(&admit);
-                if cx.source(Side::Ingress, flow).names_a_hidden_address(&invite.view()) {
+                if cx
+                    .source(Side::Ingress, flow)
+                    .names_a_hidden_address(&invite.view())
+                {
                     cx.note(CdrEvent::PrivateAddressFromCaller);
                 }
                 *dialer = Some(Dialer::new(admit.clone(), invite, flow).after(lookup));
@@ -103,10 +127,24 @@ impl Call {
                 }
             }
             Screened::Refuse(refused) => {
-                let Refused { key, tenant, facts, answer } = *refused;
-                let (party, status, reason) = (cx.caller().clone(), answer.status, answer.text.clone());
-                let refuse =
-                    Refuse { key, party, tenant, facts, status, reason, started_at: wall, proof: used };
+                let Refused {
+                    key,
+                    tenant,
+                    facts,
+                    answer,
+                } = *refused;
+                let (party, status, reason) =
+                    (cx.caller().clone(), answer.status, answer.text.clone());
+                let refuse = Refuse {
+                    key,
+                    party,
+                    tenant,
+                    facts,
+                    status,
+                    reason,
+                    started_at: wall,
+                    proof: used,
+                };
                 invitation.decide(Verdict::Ours(answer));
                 cx.command(CallCommand::Refuse(Box::new(refuse)), Waiting::Refuse);
             }
@@ -144,7 +182,10 @@ impl Call {
             Some(Input::Control(_)) => true,
             Some(Input::Received { message, .. }) => {
                 self.transfers.is_some()
-                    || matches!(message.view().method(), Some(Method::Refer | Method::Invite))
+                    || matches!(
+                        message.view().method(),
+                        Some(Method::Refer | Method::Invite)
+                    )
             }
             _ => false,
         };
@@ -162,7 +203,8 @@ impl Call {
         if matches!(self.cx.stage(), Stage::Gone) {
             return false;
         }
-        self.dialogs.follow_bindings(&mut self.cx, &mut self.media, Sides::default());
+        self.dialogs
+            .follow_bindings(&mut self.cx, &mut self.media, Sides::default());
         self.follow_caller();
         true
     }
@@ -172,11 +214,14 @@ impl Call {
         if !self.begin(now, wall) {
             return;
         }
-        let Call { cx, media, dialogs, .. } = self;
+        let Call {
+            cx, media, dialogs, ..
+        } = self;
         match input {
-            Input::Received { message, flow } => {
-                media.hold(cx, message, flow).into_iter().for_each(|it| self.receive(it, flow))
-            }
+            Input::Received { message, flow } => media
+                .hold(cx, message, flow)
+                .into_iter()
+                .for_each(|it| self.receive(it, flow)),
             Input::Ports(more) => self.ports_drawn(more),
             Input::Borrowed(side, ports) => dialogs.borrowed(cx, media, side, ports),
             Input::Found(findings) => self.found(*findings),
@@ -187,7 +232,9 @@ impl Call {
             Input::Located(hops) => self.dial(|dialer, cx, media| dialer.located(cx, media, hops)),
             Input::PeerLocated(name, hops) => {
                 dialogs.peer_located(cx, &name, &hops);
-                self.services.iter_mut().for_each(|it| it.located(&name, &hops));
+                self.services
+                    .iter_mut()
+                    .for_each(|it| it.located(&name, &hops));
             }
             Input::Hangup(reason) => self.hang_up(Hangup::ours(reason)),
             Input::Latched(side, stream, address) => media.latched(cx, side, stream, address),
@@ -195,15 +242,19 @@ impl Call {
                 .counted(cx, media, Sides { ingress, egress })
                 .into_iter()
                 .for_each(|it| self.hang_up(it)),
-            Input::LastPacket(at) => media.last_packet(cx, at).into_iter().for_each(|it| self.hang_up(it)),
+            Input::LastPacket(at) => media
+                .last_packet(cx, at)
+                .into_iter()
+                .for_each(|it| self.hang_up(it)),
             Input::CutOff if cx.has_ended() && dialogs.legs().is_bridged() => {
                 dialogs.accept_all(cx, &Kind::Bye)
             }
             Input::CutOff => {}
             Input::ReceivedCutOff { message, flow } => self.receive_cut_off(message, flow),
-            Input::HungUp(side, at) if cx.is_answered() => {
-                self.hang_up(Hangup { at: Some(at), ..Hangup::of(side, crate::dialogs::BYE) })
-            }
+            Input::HungUp(side, at) if cx.is_answered() => self.hang_up(Hangup {
+                at: Some(at),
+                ..Hangup::of(side, crate::dialogs::BYE)
+            }),
             Input::HungUp(..) => {}
             Input::Silent(side) => {
                 cx.note(CdrEvent::OneWayAudio);
@@ -231,7 +282,9 @@ impl Call {
             }
             Input::Turn => self.run(|it| it.turn()),
             Input::Attachment(number, event) => {
-                self.serving().into_iter().for_each(|mut it| it.attachment_event(number, event));
+                self.serving()
+                    .into_iter()
+                    .for_each(|mut it| it.attachment_event(number, event));
                 self.run(|it| it.bot_event(number, event));
             }
         }
@@ -250,7 +303,11 @@ impl Call {
 
     /// Ends the call if it has reached `delivery.max_duration`, and fires no other timer. Returns whether it did.
     pub fn end_if_too_long(&mut self, now: Instant, wall: WallTime) -> bool {
-        let is_due = self.cx.timers().get(CallTimer::MaxDuration).is_some_and(|at| at <= now);
+        let is_due = self
+            .cx
+            .timers()
+            .get(CallTimer::MaxDuration)
+            .is_some_and(|at| at <= now);
         if is_due && self.begin(now, wall) {
             self.cx.timers().clear(CallTimer::MaxDuration);
             self.hang_up(Hangup::ours("delivery.max_duration"));
@@ -271,8 +328,10 @@ impl Call {
         }
         self.dialogs.reconnect(&mut self.cx);
         self.dialogs.liveness_timeout(&mut self.cx);
-        if let Some(dialled) =
-            self.dialer.as_mut().and_then(|dialer| dialer.handle_timeout(&mut self.cx, &mut self.media))
+        if let Some(dialled) = self
+            .dialer
+            .as_mut()
+            .and_then(|dialer| dialer.handle_timeout(&mut self.cx, &mut self.media))
         {
             self.go_on(Some(dialled), None);
         }
@@ -310,7 +369,8 @@ impl Call {
 
     /// The next thing to do.
     pub fn poll_output(&mut self) -> Option<Output> {
-        self.cx.poll_output(|| self.invitation.is_none() && self.dialogs.exchanges().len() == 0)
+        self.cx
+            .poll_output(|| self.invitation.is_none() && self.dialogs.exchanges().len() == 0)
     }
 
     /// The next deadline for `handle_timeout`.
@@ -318,28 +378,44 @@ impl Call {
         let deadlines = [
             self.cx.next_timer(),
             self.deferred.poll_timeout(),
-            self.transfers.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
+            self.transfers
+                .as_ref()
+                .and_then(|it| it.poll_timeout(&self.cx)),
             self.invitation.as_ref().and_then(|it| it.poll_timeout()),
-            self.dialer.as_ref().and_then(|dialer| dialer.poll_timeout(&self.cx)),
+            self.dialer
+                .as_ref()
+                .and_then(|dialer| dialer.poll_timeout(&self.cx)),
             self.dialogs.poll_timeout(),
             self.abandoned.poll_timeout(),
-            self.connection_checks.as_ref().and_then(|checks| checks.poll_timeout()),
-            self.services.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
-            self.application.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
+            self.connection_checks
+                .as_ref()
+                .and_then(|checks| checks.poll_timeout()),
+            self.services
+                .as_ref()
+                .and_then(|it| it.poll_timeout(&self.cx)),
+            self.application
+                .as_ref()
+                .and_then(|it| it.poll_timeout(&self.cx)),
         ];
-        deadlines.into_iter().flatten().min().filter(|_| !matches!(self.cx.stage(), Stage::Gone))
+        deadlines
+            .into_iter()
+            .flatten()
+            .min()
+            .filter(|_| !matches!(self.cx.stage(), Stage::Gone))
     }
 
     /// Whether the call is ending or over while an abandoned INVITE has no final response. That INVITE is in no record,
     /// so only this machine can cancel it when it starts ringing, or acknowledge its response.
     pub fn has_open_end(&self) -> bool {
         let current = self.dialer.as_ref().and_then(|it| it.invite());
-        self.cx.has_ended() && (self.abandoned.is_open() || current.is_some_and(|it| !it.client().is_final()))
+        self.cx.has_ended()
+            && (self.abandoned.is_open() || current.is_some_and(|it| !it.client().is_final()))
     }
 
     /// Whether the call is a plain answered one without an open transaction: it sends nothing before its next input or deadline.
     pub fn is_idle(&self) -> bool {
-        let is_plain = self.application.is_none() && self.transfers.is_none() && self.services.is_none();
+        let is_plain =
+            self.application.is_none() && self.transfers.is_none() && self.services.is_none();
         self.cx.is_answered() && self.invitation.is_none() && is_plain && self.dialogs.is_idle()
     }
 
@@ -357,7 +433,9 @@ impl Call {
     }
 
     fn applied(&mut self, outcome: Outcome) {
-        let Some(waiting) = self.cx.applied() else { return };
+        let Some(waiting) = self.cx.applied() else {
+            return;
+        };
         if outcome == Outcome::Stale && !self.cx.is_over() {
             // Another node owns the home or the call now. Send nothing more (I-7).
             return self.vanish();
@@ -375,14 +453,19 @@ impl Call {
                 }
             }
             // The CANCEL, or the BYE that meant one, gets its 200.
-            Waiting::Cancel => {
-                [Kind::Cancel, Kind::Bye].iter().for_each(|it| self.dialogs.accept_all(&mut self.cx, it))
-            }
+            Waiting::Cancel => [Kind::Cancel, Kind::Bye]
+                .iter()
+                .for_each(|it| self.dialogs.accept_all(&mut self.cx, it)),
             Waiting::Confirm => self.confirmed(),
             Waiting::DelayedAck(sdp) => self.answer_recorded(&sdp),
             Waiting::Exchange(number) => self.exchange_recorded(number),
-            Waiting::Reinvite(number) => pending_invite::recorded(&mut self.dialogs, &mut self.cx, number),
-            Waiting::Advance(side, to) => self.dialogs.advanced(&mut self.cx, &mut self.media, side, to),
+            Waiting::Reinvite(number) => {
+                pending_invite::recorded(&mut self.dialogs, &mut self.cx, number)
+            }
+            Waiting::Advance(side, to) => {
+                self.dialogs
+                    .advanced(&mut self.cx, &mut self.media, side, to)
+            }
             Waiting::Ports => self.receive_held(),
             Waiting::Mark(mark) => self.media.mark_recorded(&mut self.cx, mark),
             Waiting::Described(again) => self.repeat_ok(*again),
@@ -391,18 +474,40 @@ impl Call {
                 self.run(|runner| runner.queue_is_full())
             }
             Waiting::Ivr | Waiting::Queue => {}
-            Waiting::Transfer(invite) => self.transferring().applied(invite, outcome == Outcome::Replayed),
+            Waiting::Transfer(invite) => self
+                .transferring()
+                .applied(invite, outcome == Outcome::Replayed),
             Waiting::End => self.ended(),
         }
     }
 
     fn ringing(&mut self) -> Option<Ringing<'_>> {
-        let Call { cx, media, dialogs, dialer, invitation, .. } = self;
-        Some(Ringing { cx, media, dialogs, dialer: dialer.as_mut()?, invitation: invitation.as_deref_mut() })
+        let Call {
+            cx,
+            media,
+            dialogs,
+            dialer,
+            invitation,
+            ..
+        } = self;
+        Some(Ringing {
+            cx,
+            media,
+            dialogs,
+            dialer: dialer.as_mut()?,
+            invitation: invitation.as_deref_mut(),
+        })
     }
 
     fn transferring(&mut self) -> Transferring<'_> {
-        let Call { cx, media, dialogs, transfers, application, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            transfers,
+            application,
+            ..
+        } = self;
         Transferring {
             state: transfers.get_or_insert_default(),
             cx,
@@ -420,7 +525,12 @@ impl Call {
         self.tend_waiting_join();
         // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
         self.inherit_pause_of_new_leg();
-        while let Some(hangup) = self.transfers.is_some().then(|| self.transferring().tend()).flatten() {
+        while let Some(hangup) = self
+            .transfers
+            .is_some()
+            .then(|| self.transferring().tend())
+            .flatten()
+        {
             self.hang_up(hangup);
         }
         self.inherit_pause_of_new_leg();
@@ -450,8 +560,14 @@ impl Call {
         if self.cx.is_over() && self.invitation.as_ref().is_some_and(|it| it.is_refused()) {
             self.end_setup();
         }
-        let of_transfers = self.transfers.iter().flat_map(|transfers| transfers.requests());
-        request_order::repeat_earlier(&mut self.cx, self.dialogs.exchanges().requests().chain(of_transfers));
+        let of_transfers = self
+            .transfers
+            .iter()
+            .flat_map(|transfers| transfers.requests());
+        request_order::repeat_earlier(
+            &mut self.cx,
+            self.dialogs.exchanges().requests().chain(of_transfers),
+        );
         let has_requests = self.dialogs.settle(&mut self.cx) | self.abandoned.settle();
         let is_busy = || {
             self.invitation.is_some()
@@ -477,14 +593,22 @@ impl Call {
         self.cx.forsake();
         self.services = None;
         self.connection_checks = None;
-        (self.invitation, self.dialer, self.dialogs, self.abandoned, self.deferred, self.transfers) =
-            Default::default();
+        (
+            self.invitation,
+            self.dialer,
+            self.dialogs,
+            self.abandoned,
+            self.deferred,
+            self.transfers,
+        ) = Default::default();
     }
 
     /// Ends the call on a local decision or a received BYE. Ends already decided are sent at once.
     fn hang_up(&mut self, hangup: Hangup) {
         if self.transfers.is_some()
-            && hangup.from.is_some_and(|side| self.transferring().transferor_leaves(side))
+            && hangup
+                .from
+                .is_some_and(|side| self.transferring().transferor_leaves(side))
         {
             return;
         }
@@ -520,9 +644,19 @@ impl Call {
 
     /// Releases the media, and proposes the end once the relay has given its statistics.
     fn end(&mut self, status: u16, reason: String, by: HangupBy, at: Option<WallTime>) {
-        let (at, events) = (at.map_or(self.cx.wall(), |at| at.min(self.cx.wall())), Vec::new());
-        let end =
-            Box::new(End { status, reason, by, at, ingress_quality: None, egress_quality: None, events });
+        let (at, events) = (
+            at.map_or(self.cx.wall(), |at| at.min(self.cx.wall())),
+            Vec::new(),
+        );
+        let end = Box::new(End {
+            status,
+            reason,
+            by,
+            at,
+            ingress_quality: None,
+            egress_quality: None,
+            events,
+        });
         if self.media.release(&mut self.cx) {
             self.cx.set_timer(CallTimer::Unmeasured, MEASURED_WITHIN);
             self.cx.enter(Stage::Measuring(end));
@@ -551,7 +685,8 @@ impl Call {
     fn ended(&mut self) {
         self.cx.enter(Stage::Over);
         self.cx.timers().clear(CallTimer::Uncommitted);
-        self.cx.report(Event::Ended(self.final_status().unwrap_or(200)));
+        self.cx
+            .report(Event::Ended(self.final_status().unwrap_or(200)));
         self.leave_attempt();
         self.send_verdict();
         // An unacknowledged 200 is still retransmitted to the caller; the BYE follows.

@@ -44,9 +44,14 @@ impl Call {
         let mut cx = Scope::new(now, wall, Identity::restore(context, record), Stage::Trying);
         cx.restore_events(&record.events);
         let invite = OwnedMessage::parse(record.admit.invite.clone(), Framing::Datagram).ok();
-        let invitation =
-            invite.as_ref().map(|it| Box::new(Invitation::restore(&cx, it.clone(), record.admit.ingress)));
-        let media = Media::restore(&cx, record, invite.as_ref().map(described).unwrap_or_default());
+        let invitation = invite
+            .as_ref()
+            .map(|it| Box::new(Invitation::restore(&cx, it.clone(), record.admit.ingress)));
+        let media = Media::restore(
+            &cx,
+            record,
+            invite.as_ref().map(described).unwrap_or_default(),
+        );
         let mut call = Call::empty(cx, media);
         if let (Some(invite), None) = (&invite, &record.transfers) {
             call.media.note_record_aware(Side::Ingress, &invite.view());
@@ -55,8 +60,11 @@ impl Call {
         match &record.phase {
             Phase::Ringing { early, cancelled } => {
                 let caller = invite.zip(invitation.as_ref().map(|it| it.flow()));
-                call.dialer = caller.map(|(invite, flow)| Dialer::new(record.admit.clone(), invite, flow));
-                call.dialer.iter_mut().for_each(|dialer| dialer.restore(record));
+                call.dialer =
+                    caller.map(|(invite, flow)| Dialer::new(record.admit.clone(), invite, flow));
+                call.dialer
+                    .iter_mut()
+                    .for_each(|dialer| dialer.restore(record));
                 call.invitation = invitation;
                 if call.cx.is_stranded(record) {
                     call.media.find_ports(&call.cx, record, ports);
@@ -83,8 +91,10 @@ impl Call {
                     (*acked, time.since(record.moments.answered)),
                     has_other_ports,
                 );
-                call.services =
-                    record.services.as_ref().map(|it| Services::restore(&call.cx, &call.media, it, time));
+                call.services = record
+                    .services
+                    .as_ref()
+                    .map(|it| Services::restore(&call.cx, &call.media, it, time));
                 call.serving().into_iter().for_each(|mut it| it.resume());
                 if let Some(order) = record.order {
                     call.restore_order(order);
@@ -92,7 +102,10 @@ impl Call {
                 call.restore_answered_application(time, record, *acked);
             }
         }
-        record.transfers.iter().for_each(|transfers| call.transferring().restore(transfers));
+        record
+            .transfers
+            .iter()
+            .for_each(|transfers| call.transferring().restore(transfers));
         if matches!(record.phase, Phase::Answered { .. }) && call.cx.is_active() {
             call.start_recordings();
             if let Some(mut serving) = call.serving() {
@@ -110,8 +123,14 @@ impl Call {
         early: &[Progress],
         cancelled: bool,
     ) {
-        self.application = Application::restore(&self.cx, record, time).filter(|_| !cancelled).map(Box::new);
-        if self.application.as_ref().is_some_and(|it| !it.is_connecting()) {
+        self.application = Application::restore(&self.cx, record, time)
+            .filter(|_| !cancelled)
+            .map(Box::new);
+        if self
+            .application
+            .as_ref()
+            .is_some_and(|it| !it.is_connecting())
+        {
             self.check_restored_ringing(false);
             return self.run(|it| it.receive(IvrEvent::Begun));
         }
@@ -120,7 +139,10 @@ impl Call {
         }
         self.resume_attempt(
             record,
-            early.iter().rfind(|it| it.attempt == record.attempt).map(|it| &it.dialog),
+            early
+                .iter()
+                .rfind(|it| it.attempt == record.attempt)
+                .map(|it| &it.dialog),
         );
         if let Some(mut it) = self.ringing() {
             it.restore(record, early);
@@ -129,7 +151,11 @@ impl Call {
             self.give_up();
             self.conclude_cancelled();
         }
-        self.check_restored_ringing(early.iter().any(|progress| progress.attempt == record.attempt));
+        self.check_restored_ringing(
+            early
+                .iter()
+                .any(|progress| progress.attempt == record.attempt),
+        );
     }
 
     /// Begins the current attempt of a record again, under its own number. `rings` is an early dialog of it.
@@ -144,26 +170,50 @@ impl Call {
         (acked, lasted): (bool, Duration),
         has_other_ports: bool,
     ) {
-        let Call { cx, media, dialogs, invitation, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            invitation,
+            ..
+        } = self;
         cx.enter(Stage::Answered);
         cx.limit_duration(record.admit.plan.max_duration, lasted);
-        let (strays, has_expired) =
-            (dialogs.find_strays(cx, media), !acked && lasted >= cx.times().give_up());
+        let (strays, has_expired) = (
+            dialogs.find_strays(cx, media),
+            !acked && lasted >= cx.times().give_up(),
+        );
         invitation.take_if(|_| has_expired);
         if planted("answer-not-repeated") {
             *invitation = None;
         }
         let again = invitation.as_ref().map(|it| {
             dialogs.hold_ack();
-            dialogs.dialog_mut(Side::Ingress).into_iter().for_each(Dialog::await_ack);
-            let bytes = it.own_ok(cx, confirm.status, &confirm.ingress.dialog, &media.ours(Side::Ingress));
-            Box::new(OkAgain { bytes, lasted, at: cx.now() })
+            dialogs
+                .dialog_mut(Side::Ingress)
+                .into_iter()
+                .for_each(Dialog::await_ack);
+            let bytes = it.own_ok(
+                cx,
+                confirm.status,
+                &confirm.ingress.dialog,
+                &media.ours(Side::Ingress),
+            );
+            Box::new(OkAgain {
+                bytes,
+                lasted,
+                at: cx.now(),
+            })
         });
         if acked && confirm.delayed_offer && confirm.egress.local_sdp.is_empty() {
             media.restore_answer(cx, &confirm.ingress.remote_sdp);
         }
         dialogs.relay_answered(cx, media);
-        if let Some(caller) = dialogs.legs().get(Side::Ingress).filter(|_| has_other_ports) {
+        if let Some(caller) = dialogs
+            .legs()
+            .get(Side::Ingress)
+            .filter(|_| has_other_ports)
+        {
             media.propose_ports(cx, caller.flow().local, Waiting::Lazy);
         }
         let mut commits_first = media.is_anchored() && strays != Sides::default();
@@ -171,24 +221,52 @@ impl Call {
             commits_first = false;
         }
         if commits_first {
-            dialogs.propose_descriptions(cx, media, again.map_or(Waiting::Lazy, Waiting::Described));
+            dialogs.propose_descriptions(
+                cx,
+                media,
+                again.map_or(Waiting::Lazy, Waiting::Described),
+            );
         } else if let Some(again) = again {
             self.repeat_ok(*again);
         }
-        let Call { cx, media, dialogs, .. } = self;
+        let Call {
+            cx, media, dialogs, ..
+        } = self;
         // Commit a new CSeq block above the previous owner's before using any number.
-        Side::BOTH.into_iter().for_each(|side| dialogs.keep_numbers(cx, side));
+        Side::BOTH
+            .into_iter()
+            .for_each(|side| dialogs.keep_numbers(cx, side));
         if has_expired {
             // RFC 3261 §13.3.1.4: a caller that never acknowledged is sent BYE.
             return self.hang_up(Hangup::ours("no ACK"));
         }
-        let unattended = cx.context().bindings.former_holder_seen_at().map(|at| cx.now().since(at));
+        let unattended = cx
+            .context()
+            .bindings
+            .former_holder_seen_at()
+            .map(|at| cx.now().since(at));
         let known = lasted.saturating_sub(unattended.unwrap_or_default());
-        let last_alive = confirm.answered_at.0.saturating_add(i64::try_from(known.as_millis()).unwrap_or(0));
+        let last_alive = confirm
+            .answered_at
+            .0
+            .saturating_add(i64::try_from(known.as_millis()).unwrap_or(0));
         dialogs.check_liveness(cx, WallTime(last_alive), strays);
-        dialogs.follow_bindings(cx, media, Sides { ingress: true, egress: true });
+        dialogs.follow_bindings(
+            cx,
+            media,
+            Sides {
+                ingress: true,
+                egress: true,
+            },
+        );
         if let Some(pending) = &record.reinvite {
-            pending_invite::resume(dialogs, cx, media, pending, &confirm.leg(pending.side).local_sdp);
+            pending_invite::resume(
+                dialogs,
+                cx,
+                media,
+                pending,
+                &confirm.leg(pending.side).local_sdp,
+            );
         }
         if let Some(wait) = cx.context().bindings.awaits_address() {
             cx.set_timer(CallTimer::Fallback, wait);
@@ -202,11 +280,19 @@ impl Call {
     }
 
     /// Restores the application that has answered the caller, and the INVITE that it had sent to a target.
-    fn restore_answered_application(&mut self, time: ClusterTime, record: &CallRecord, acked: bool) {
-        self.application =
-            Application::restore(&self.cx, record, time).filter(|_| record.is_in_flow()).map(Box::new);
+    fn restore_answered_application(
+        &mut self,
+        time: ClusterTime,
+        record: &CallRecord,
+        acked: bool,
+    ) {
+        self.application = Application::restore(&self.cx, record, time)
+            .filter(|_| record.is_in_flow())
+            .map(Box::new);
         // The caller's ACK comes first.
-        let Some(mut runner) = self.runner().filter(|_| acked) else { return };
+        let Some(mut runner) = self.runner().filter(|_| acked) else {
+            return;
+        };
         if runner.dialogs.is_rehoming() {
             runner.begin_step_again(record);
         } else if !runner.app.is_connecting() {
@@ -218,7 +304,10 @@ impl Call {
             runner.play_while_ringing();
             self.open_dialer();
             let dialer = self.dialer.as_mut().expect("it was just made");
-            self.application.as_ref().expect("it is dialling").configure(dialer);
+            self.application
+                .as_ref()
+                .expect("it is dialling")
+                .configure(dialer);
             dialer.restore(record);
             self.resume_attempt(record, None);
             self.keep_ringing(time, record);
@@ -236,7 +325,15 @@ impl Call {
     /// The callee's responses go to the lost address. So the old INVITE is cancelled, and the next target rings, or the
     /// caller gets 503. The caller's INVITE is answered from this home: a response needs only its Via (RFC 3261 §18.2.2).
     fn restore_stranded(&mut self, record: &CallRecord, cancelled: bool) {
-        let Call { cx, media, dialogs, invitation: Some(invitation), dialer: Some(dialer), .. } = self else {
+        let Call {
+            cx,
+            media,
+            dialogs,
+            invitation: Some(invitation),
+            dialer: Some(dialer),
+            ..
+        } = self
+        else {
             return;
         };
         if planted("rehomed-before-the-attempt") {
@@ -246,7 +343,10 @@ impl Call {
         if cancelled {
             return self.conclude_as_cancelled();
         }
-        let Some(next) = record.attempts.last().and_then(|it| dialer.next_target(cx, it.target, 503, false))
+        let Some(next) = record
+            .attempts
+            .last()
+            .and_then(|it| dialer.next_target(cx, it.target, 503, false))
         else {
             return self.conclude(
                 Verdict::Ours(Answer::new(503, "the node of this call is lost")),
@@ -255,13 +355,25 @@ impl Call {
         };
         // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
         media.propose_ports(cx, invitation.flow().local, Waiting::Lazy);
-        dialer.propose(cx, Attempt::plain(cx.attempts(), next, AttemptEnd { status: 503, at: cx.wall() }));
+        dialer.propose(
+            cx,
+            Attempt::plain(
+                cx.attempts(),
+                next,
+                AttemptEnd {
+                    status: 503,
+                    at: cx.wall(),
+                },
+            ),
+        );
     }
 
     /// The caller's 200 is repeated for what is left of 64·T1. In a call that ends meanwhile too: its caller gets no BYE
     /// before its ACK (RFC 3261 §15).
     pub(super) fn repeat_ok(&mut self, again: OkAgain) {
-        let Some(invitation) = &mut self.invitation else { return };
+        let Some(invitation) = &mut self.invitation else {
+            return;
+        };
         self.dialogs.await_ack();
         if invitation.resume_ok(&mut self.cx, again) {
             self.never_acknowledged();
@@ -274,6 +386,11 @@ fn has_no_attempt_since_step(record: &CallRecord) -> bool {
     if planted("refused-step-restarts-flow") {
         return false;
     }
-    record.target().is_some_and(|target| target.flow().is_some())
-        && record.ivr.as_ref().is_some_and(|ivr| ivr.since > record.moments.attempt)
+    record
+        .target()
+        .is_some_and(|target| target.flow().is_some())
+        && record
+            .ivr
+            .as_ref()
+            .is_some_and(|ivr| ivr.since > record.moments.attempt)
 }

@@ -22,7 +22,9 @@ use crate::wire::reject::Answer;
 impl Call {
     /// Whether targets are being called, for the caller's INVITE or for a flow.
     pub(super) fn is_dialling(&self) -> bool {
-        self.dialer.as_ref().is_some_and(|dialer| dialer.is_calling(&self.cx))
+        self.dialer
+            .as_ref()
+            .is_some_and(|dialer| dialer.is_calling(&self.cx))
     }
 
     fn is_cancelled(&self) -> bool {
@@ -30,12 +32,22 @@ impl Call {
     }
 
     pub(super) fn send_verdict(&mut self) {
-        self.invitation.iter_mut().for_each(|it| it.send_verdict(&mut self.cx));
+        self.invitation
+            .iter_mut()
+            .for_each(|it| it.send_verdict(&mut self.cx));
     }
 
     /// Handles the outcome of `Admit`.
     pub(super) fn admitted(&mut self, outcome: Outcome) {
-        let Call { cx, invitation: Some(invitation), dialer: Some(dialer), .. } = self else { return };
+        let Call {
+            cx,
+            invitation: Some(invitation),
+            dialer: Some(dialer),
+            ..
+        } = self
+        else {
+            return;
+        };
         let answer = match outcome {
             Outcome::Target(target) => return self.begin_calling(target),
             Outcome::Limited(limited) => {
@@ -55,7 +67,14 @@ impl Call {
     }
 
     fn begin_calling(&mut self, target: u16) {
-        let Call { cx, invitation: Some(invitation), .. } = self else { return };
+        let Call {
+            cx,
+            invitation: Some(invitation),
+            ..
+        } = self
+        else {
+            return;
+        };
         cx.timers().clear(CallTimer::Uncommitted);
         cx.report(Event::Admitted);
         cx.enter(Stage::Trying);
@@ -70,8 +89,13 @@ impl Call {
         match self.postponed.take() {
             // The CANCEL overtook the commit: no INVITE goes out at all (RFC 3261 §9.2).
             _ if invitation.is_cancelled() => self.conclude_as_cancelled(),
-            Some(hangup) => self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by),
-            _ if self.dialer.as_mut().is_some_and(|it| it.look_up(cx, |it| it.admitted(target))) => {}
+            Some(hangup) => {
+                self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by)
+            }
+            _ if self
+                .dialer
+                .as_mut()
+                .is_some_and(|it| it.look_up(cx, |it| it.admitted(target))) => {}
             _ => self.start_attempt(target),
         }
     }
@@ -93,13 +117,24 @@ impl Call {
 
     /// Sends the refusal of a call that was not admitted: this one, or the one that `Refuse` has committed.
     pub(super) fn refused(&mut self, answer: Option<Answer>) {
-        let Call { cx, media, invitation: Some(invitation), .. } = self else { return };
+        let Call {
+            cx,
+            media,
+            invitation: Some(invitation),
+            ..
+        } = self
+        else {
+            return;
+        };
         cx.timers().clear(CallTimer::Uncommitted);
         cx.enter(Stage::Over);
         media.release(cx);
         match answer {
             Some(answer) => invitation.decide(Verdict::Ours(answer)),
-            None => invitation.verdict().into_iter().for_each(|it| cx.report(Event::Refused(it.status()))),
+            None => invitation
+                .verdict()
+                .into_iter()
+                .for_each(|it| cx.report(Event::Refused(it.status()))),
         }
         invitation.send_verdict(cx);
     }
@@ -109,20 +144,32 @@ impl Call {
     }
 
     /// Takes a step with the dialer, and acts on its result.
-    pub(super) fn dial(&mut self, step: impl FnOnce(&mut Dialer, &mut Scope, &mut Media) -> Option<Dialled>) {
-        let dialled = self.dialer.as_mut().and_then(|dialer| step(dialer, &mut self.cx, &mut self.media));
+    pub(super) fn dial(
+        &mut self,
+        step: impl FnOnce(&mut Dialer, &mut Scope, &mut Media) -> Option<Dialled>,
+    ) {
+        let dialled = self
+            .dialer
+            .as_mut()
+            .and_then(|dialer| step(dialer, &mut self.cx, &mut self.media));
         self.go_on(dialled, None);
     }
 
     /// Acts on a result of the dialer, and on those that follow. `response` was just passed to its transaction.
-    pub(super) fn go_on(&mut self, mut first: Option<Dialled>, mut response: Option<(OwnedMessage, Flow)>) {
-        while let Some(dialled) =
-            first.take().or_else(|| self.dialer.as_mut()?.poll(&mut self.cx, &mut self.media))
+    pub(super) fn go_on(
+        &mut self,
+        mut first: Option<Dialled>,
+        mut response: Option<(OwnedMessage, Flow)>,
+    ) {
+        while let Some(dialled) = first
+            .take()
+            .or_else(|| self.dialer.as_mut()?.poll(&mut self.cx, &mut self.media))
         {
             match dialled {
-                Dialled::Response(status) => {
-                    response.take().into_iter().for_each(|(it, flow)| self.attempt_answered(status, it, flow))
-                }
+                Dialled::Response(status) => response
+                    .take()
+                    .into_iter()
+                    .for_each(|(it, flow)| self.attempt_answered(status, it, flow)),
                 Dialled::Failed(status) => self.attempt_failed(status, None),
                 Dialled::Refuse(answer) => self.conclude(Verdict::Ours(answer), HangupBy::System),
                 Dialled::Flow => self.begin_application(),
@@ -131,8 +178,14 @@ impl Call {
     }
 
     fn attempt_answered(&mut self, status: u16, message: OwnedMessage, flow: Flow) {
-        let host = trunk::Hop { transport: flow.transport, address: flow.remote };
-        if self.dialer.as_ref().is_some_and(|dialer| dialer.is_at_contact())
+        let host = trunk::Hop {
+            transport: flow.transport,
+            address: flow.remote,
+        };
+        if self
+            .dialer
+            .as_ref()
+            .is_some_and(|dialer| dialer.is_at_contact())
             && self.cx.context().bindings.is_silent(host)
         {
             self.cx.report(Event::ContactResponded(host));
@@ -140,8 +193,13 @@ impl Call {
         match status {
             100 => {}
             101..200 => {
-                if self.ringing().is_some_and(|mut it| it.progress(status, &with_tag(message), flow)) {
-                    self.application.iter_mut().for_each(|it| it.stop_playback(&mut self.cx));
+                if self
+                    .ringing()
+                    .is_some_and(|mut it| it.progress(status, &with_tag(message), flow))
+                {
+                    self.application
+                        .iter_mut()
+                        .for_each(|it| it.stop_playback(&mut self.cx));
                 }
             }
             200..300 => self.answered(message, flow),
@@ -157,7 +215,17 @@ impl Call {
     /// Handles a failed attempt. Without a response, `status` is the equivalent status (RFC 3261 §8.1.3.1).
     pub(super) fn attempt_failed(&mut self, status: u16, response: Option<Box<OwnedMessage>>) {
         let is_cancelled = self.is_cancelled();
-        let Call { cx, media, dialogs, application, dialer: Some(dialer), .. } = self else { return };
+        let Call {
+            cx,
+            media,
+            dialogs,
+            application,
+            dialer: Some(dialer),
+            ..
+        } = self
+        else {
+            return;
+        };
         if !dialer.fail(cx, response.clone()) {
             return;
         }
@@ -167,34 +235,57 @@ impl Call {
             _ => None,
         };
         if let (Some(failure), Some(invite)) = (failure, dialer.invite())
-            && cx.party_of(Side::Egress).is_some_and(|party| party.trunk().is_none())
+            && cx
+                .party_of(Side::Egress)
+                .is_some_and(|party| party.trunk().is_none())
         {
             cx.report(Event::HostFailed(invite.flow().remote, failure));
         }
         if let (Some(HostFailure::Silent), Some(invite)) = (failure, dialer.invite())
             && dialer.is_at_contact()
         {
-            let host = trunk::Hop { transport: invite.flow().transport, address: invite.flow().remote };
+            let host = trunk::Hop {
+                transport: invite.flow().transport,
+                address: invite.flow().remote,
+            };
             // A probe goes to the address, for which the host may have no certificate.
             let is_probed = host.transport != trunk::Transport::Tls
-                && cx.settings(Side::Egress).is_some_and(|settings| !settings.probe.interval.is_zero());
+                && cx
+                    .settings(Side::Egress)
+                    .is_some_and(|settings| !settings.probe.interval.is_zero());
             cx.report(Event::ContactSilent { host, is_probed });
         }
         if is_cancelled {
             return self.conclude_as_cancelled();
         }
-        match dialer.try_next(cx, media, (status, response), dialogs.early().len() > 0, application.is_some())
-        {
+        match dialer.try_next(
+            cx,
+            media,
+            (status, response),
+            dialogs.early().len() > 0,
+            application.is_some(),
+        ) {
             Some(verdict) => {
-                application.iter_mut().for_each(|it| it.attempt_ended(AttemptEnd { status, at: cx.wall() }));
+                application.iter_mut().for_each(|it| {
+                    it.attempt_ended(AttemptEnd {
+                        status,
+                        at: cx.wall(),
+                    })
+                });
                 self.conclude(verdict, HangupBy::Callee);
             }
             None if planted("invite-before-attempt") => {
-                let proposed = cx
-                    .waiting()
-                    .find_map(|it| if let Waiting::Attempt(target) = it { Some(*target) } else { None });
+                let proposed = cx.waiting().find_map(|it| {
+                    if let Waiting::Attempt(target) = it {
+                        Some(*target)
+                    } else {
+                        None
+                    }
+                });
                 self.leave_attempt();
-                proposed.into_iter().for_each(|target| self.start_attempt(target));
+                proposed
+                    .into_iter()
+                    .for_each(|target| self.start_attempt(target));
             }
             None => {}
         }
@@ -206,25 +297,45 @@ impl Call {
             return;
         }
         if let Some(application) = &mut self.application {
-            let limit = if let Outcome::Limited(limited) = &outcome { Some(limited.kind) } else { None };
+            let limit = if let Outcome::Limited(limited) = &outcome {
+                Some(limited.kind)
+            } else {
+                None
+            };
             application.attempt_decided(&mut self.cx, limit);
         }
         let was_redirected = self.dialer.as_ref().is_some_and(|it| it.was_redirected());
         self.leave_attempt();
         self.dialogs.answer_left_callee(&mut self.cx);
         // The end may have been decided meanwhile.
-        let Some(dialer) = self.dialer.as_mut().filter(|dialer| dialer.is_calling(&self.cx)) else { return };
+        let Some(dialer) = self
+            .dialer
+            .as_mut()
+            .filter(|dialer| dialer.is_calling(&self.cx))
+        else {
+            return;
+        };
         self.cx.timers().clear(CallTimer::Uncommitted);
         match outcome {
             Outcome::Target(target) => {
                 dialer.granted();
-                if self.is_cancelled() { self.conclude_as_cancelled() } else { self.start_attempt(target) }
+                if self.is_cancelled() {
+                    self.conclude_as_cancelled()
+                } else {
+                    self.start_attempt(target)
+                }
             }
             // The call already holds its own slots, so the full trunk is the one that would forward it.
             Outcome::Limited(limited) if was_redirected && !limited.egress => {
                 self.cx.note(CdrEvent::RedirectUnauthorized);
                 let recorded = Some(dialer.limited(&self.cx, &limited).text);
-                self.conclude(Verdict::Ours(Answer { recorded, ..reject::unreached(302) }), HangupBy::Callee);
+                self.conclude(
+                    Verdict::Ours(Answer {
+                        recorded,
+                        ..reject::unreached(302)
+                    }),
+                    HangupBy::Callee,
+                );
             }
             Outcome::Limited(limited) => {
                 let answer = dialer.limited(&self.cx, &limited);
@@ -237,7 +348,17 @@ impl Call {
     /// Acknowledges the response that ended the current attempt, or cancels it.
     pub(super) fn leave_attempt(&mut self) {
         let is_last = self.is_cancelled();
-        let Call { cx, media, dialogs, abandoned, dialer: Some(dialer), .. } = self else { return };
+        let Call {
+            cx,
+            media,
+            dialogs,
+            abandoned,
+            dialer: Some(dialer),
+            ..
+        } = self
+        else {
+            return;
+        };
         if let Some(invite) = dialer.abandon(cx, media, dialogs, is_last) {
             abandoned.push(cx, invite);
         }
@@ -246,13 +367,21 @@ impl Call {
     /// Proposes the end of an unanswered call; `verdict` is sent to the caller after the commit. If the application is
     /// dialling, it goes on instead.
     pub(super) fn conclude(&mut self, verdict: Verdict, by: HangupBy) {
-        let is_step = self.application.as_ref().is_some_and(|application| application.is_connecting());
+        let is_step = self
+            .application
+            .as_ref()
+            .is_some_and(|application| application.is_connecting());
         if is_step && self.is_dialling() && !self.is_cancelled() {
-            self.dialer.as_mut().expect("it is dialling").fail(&self.cx, None);
+            self.dialer
+                .as_mut()
+                .expect("it is dialling")
+                .fail(&self.cx, None);
             return self.runner().expect("it has an application").unconnected();
         }
         // The end is decided already, or the failure of a flow's step is being committed.
-        let Some(invitation) = &mut self.invitation else { return };
+        let Some(invitation) = &mut self.invitation else {
+            return;
+        };
         if self.cx.has_ended() {
             return;
         }
@@ -284,7 +413,8 @@ impl Call {
     /// The caller withdrew its INVITE: cancels the attempt, and the caller gets 487.
     pub(super) fn withdraw(&mut self) {
         self.give_up();
-        self.cx.propose(Change::Cancel(self.cx.wall()), Waiting::Cancel);
+        self.cx
+            .propose(Change::Cancel(self.cx.wall()), Waiting::Cancel);
         self.conclude_cancelled();
     }
 
@@ -294,7 +424,9 @@ impl Call {
     pub(super) fn conclude_cancelled(&mut self) {
         match self.dialer.as_ref().is_some_and(|it| it.has_response()) {
             _ if !self.cx.is_trying() => {}
-            true => self.cx.set_timer(CallTimer::Cancelled, self.cx.times().t1 / 2),
+            true => self
+                .cx
+                .set_timer(CallTimer::Cancelled, self.cx.times().t1 / 2),
             false => self.conclude_as_cancelled(),
         }
     }
@@ -303,7 +435,15 @@ impl Call {
     /// turn comes when it repeats its own.
     pub(super) fn answered(&mut self, ok: OwnedMessage, flow: Flow) {
         let is_cancelled = self.is_cancelled();
-        let Call { cx, dialogs, dialer: Some(dialer), .. } = self else { return };
+        let Call {
+            cx,
+            dialogs,
+            dialer: Some(dialer),
+            ..
+        } = self
+        else {
+            return;
+        };
         let (answer, by) = match dialer.open_attempt() {
             // Too late: it was given up for another target, or the call is over. ACK and BYE follow the commit.
             attempt if attempt.is_none() || cx.has_ended() => {
@@ -329,22 +469,43 @@ impl Call {
     fn connect(&mut self, ok: &Message<'_>, flow: Flow) -> Result<(), &'static str> {
         const NO_DIALOG: &str = "the callee's answer opens no dialog";
         let caller = self.flow_mut(Side::Ingress).copied().ok_or(NO_DIALOG)?;
-        let Call { cx, media, dialogs, invitation, dialer, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            invitation,
+            dialer,
+            ..
+        } = self;
         let dialer = dialer.as_mut().expect("its attempt is answered");
-        let early = dialer.take_early(cx, media, dialogs.early_mut(), ok).ok_or(NO_DIALOG)?;
+        let early = dialer
+            .take_early(cx, media, dialogs.early_mut(), ok)
+            .ok_or(NO_DIALOG)?;
         if early.answered != Answered::Success {
             return Ok(());
         }
         let is_outdated = media.is_offer_outdated();
-        let is_told = dialogs.early().get(Side::Ingress, early.index).is_some_and(Dialog::has_exchanged);
-        let agreed =
-            media.agree(cx, &early, ok, is_told).ok_or("the callee's session description is unusable")?;
-        let legs =
-            dialer.answered(cx, dialogs.early_mut(), (early.index, flow), caller, !agreed.body.is_empty());
+        let is_told = dialogs
+            .early()
+            .get(Side::Ingress, early.index)
+            .is_some_and(Dialog::has_exchanged);
+        let agreed = media
+            .agree(cx, &early, ok, is_told)
+            .ok_or("the callee's session description is unusable")?;
+        let legs = dialer.answered(
+            cx,
+            dialogs.early_mut(),
+            (early.index, flow),
+            caller,
+            !agreed.body.is_empty(),
+        );
         let (caller, callee) = legs.ok_or(NO_DIALOG)?;
         if let Some(invitation) = invitation {
             let (state, mut extra) = (caller.dialog().state(), Vec::with_capacity(64));
-            state.session.iter().for_each(|session| session.write_answer(&mut extra, state.peer.timer));
+            state
+                .session
+                .iter()
+                .for_each(|session| session.write_answer(&mut extra, state.peer.timer));
             invitation.prepare_ok(invitation.relayed(cx, ok, state, &extra, &agreed.body));
         }
         dialogs.connect(cx, caller, Some(callee), agreed.delayed);
@@ -371,21 +532,34 @@ impl Call {
 
     /// Proposes the answer of a callee or of the application, whose end of the bridge is in place.
     pub(super) fn propose_confirm(&mut self, attempt: u16, status: u16) {
-        self.dialer.as_mut().expect("an answer ends the dialling").finish();
+        self.dialer
+            .as_mut()
+            .expect("an answer ends the dialling")
+            .finish();
         if self.cx.is_trying() {
             self.cx.enter(Stage::Confirming);
         }
-        self.dialogs.propose_confirm(&mut self.cx, &self.media, attempt, status);
+        self.dialogs
+            .propose_confirm(&mut self.cx, &self.media, attempt, status);
     }
 
     fn send_ok(&mut self) {
-        self.invitation.iter_mut().for_each(|it| it.send_ok(&mut self.cx));
+        self.invitation
+            .iter_mut()
+            .for_each(|it| it.send_ok(&mut self.cx));
         self.dialogs.await_ack();
     }
 
     /// The answer is committed: the callee gets its ACK, the caller its 200.
     pub(super) fn confirmed(&mut self) {
-        let Call { cx, media, dialogs, application, dialer, .. } = self;
+        let Call {
+            cx,
+            media,
+            dialogs,
+            application,
+            dialer,
+            ..
+        } = self;
         // If the commit was overdue, the caller has a failure response and the `End` follows.
         if cx.has_ended() {
             return;
@@ -398,9 +572,9 @@ impl Call {
         if lasted.is_none() {
             cx.report(Event::Answered);
         }
-        dialer
-            .iter()
-            .for_each(|it| cx.limit_duration(it.admit().plan.max_duration, lasted.unwrap_or_default()));
+        dialer.iter().for_each(|it| {
+            cx.limit_duration(it.admit().plan.max_duration, lasted.unwrap_or_default())
+        });
         dialogs.relay_answered(cx, media);
         dialogs.hold_ack();
         if !dialogs.owes_ack() {
@@ -410,7 +584,12 @@ impl Call {
         match &mut self.invitation {
             None => self.end_setup(), // The caller has acknowledged the answer of the application.
             // The caller's BYE overtook the commit: its INVITE gets 487 instead of an answer (RFC 3261 §15.1.2).
-            Some(invitation) if self.dialogs.dialog(Side::Ingress).is_some_and(Dialog::is_ended) => {
+            Some(invitation)
+                if self
+                    .dialogs
+                    .dialog(Side::Ingress)
+                    .is_some_and(Dialog::is_ended) =>
+            {
                 invitation.decide(Verdict::Ours(reject::cancelled()));
             }
             Some(_) => self.send_ok(),
@@ -423,8 +602,11 @@ impl Call {
 
     /// Acknowledges the callee's 2xx. Its retransmissions, and those of other forks, are known by the leg from here on.
     pub(super) fn acknowledge_callee(&mut self, answer: &Bytes) {
-        self.dialogs.acknowledge_answer(&mut self.cx, &mut self.media, answer);
-        self.dialer.iter_mut().for_each(|it| it.end_attempt(&mut self.dialogs));
+        self.dialogs
+            .acknowledge_answer(&mut self.cx, &mut self.media, answer);
+        self.dialer
+            .iter_mut()
+            .for_each(|it| it.end_attempt(&mut self.dialogs));
     }
 
     /// Fires the timers of what goes on until the call is answered and acknowledged.
@@ -433,18 +615,31 @@ impl Call {
         if let Some(it) = invite {
             it.handle_timeout(&mut self.cx);
         }
-        if self.invitation.as_mut().is_some_and(|it| it.handle_timeout(&mut self.cx)) {
+        if self
+            .invitation
+            .as_mut()
+            .is_some_and(|it| it.handle_timeout(&mut self.cx))
+        {
             self.never_acknowledged();
         }
         let way_back = self.invitation.as_ref().map(|it| it.way_back(&self.cx));
         if way_back.is_some_and(|flow| self.dialogs.early_mut().pump(&mut self.cx, flow)) {
             // RFC 3262 §3: a caller that never sends PRACK gets 5xx.
             self.give_up();
-            self.conclude(Verdict::Ours(Answer::new(504, "no PRACK")), HangupBy::System);
+            self.conclude(
+                Verdict::Ours(Answer::new(504, "no PRACK")),
+                HangupBy::System,
+            );
         }
         self.go_on(None, None);
-        let expires = self.invitation.as_mut().is_some_and(|it| it.expires(self.cx.now()));
-        if expires && matches!(self.cx.stage(), Stage::Admitting | Stage::Trying) && self.dialer.is_some() {
+        let expires = self
+            .invitation
+            .as_mut()
+            .is_some_and(|it| it.expires(self.cx.now()));
+        if expires
+            && matches!(self.cx.stage(), Stage::Admitting | Stage::Trying)
+            && self.dialer.is_some()
+        {
             self.withdraw();
         }
     }
@@ -456,8 +651,11 @@ impl Call {
     /// Retry-After. Proposals are never withdrawn: an `End` follows them, and applying them later does not change any
     /// response already sent.
     pub(super) fn commit_overdue(&mut self) {
-        let has_left =
-            self.is_cancelled() || self.dialogs.dialog(Side::Ingress).is_some_and(Dialog::is_ended);
+        let has_left = self.is_cancelled()
+            || self
+                .dialogs
+                .dialog(Side::Ingress)
+                .is_some_and(Dialog::is_ended);
         let (answer, by) = if has_left {
             (reject::cancelled(), HangupBy::Caller)
         } else {
@@ -470,16 +668,21 @@ impl Call {
             }
             // A flow was dialling for the answered caller, who gets BYE.
             (Stage::Answered, _) => {
-                let hangup =
-                    self.postponed.take().map_or_else(|| Hangup::ours("no quorum"), |hangup| *hangup);
+                let hangup = self
+                    .postponed
+                    .take()
+                    .map_or_else(|| Hangup::ours("no quorum"), |hangup| *hangup);
                 self.end_answered(hangup);
             }
             (Stage::Trying | Stage::Confirming, Some(_)) => {
                 self.application = None;
                 if self.cx.is_confirming() {
                     // The callee's 2xx is known by the leg from here on. Its ACK waits for the commit (RFC 3261 §15).
-                    self.dialer.iter_mut().for_each(|it| it.end_attempt(&mut self.dialogs));
-                    self.dialogs.send_bye(&mut self.cx, Side::Egress, "no quorum".into());
+                    self.dialer
+                        .iter_mut()
+                        .for_each(|it| it.end_attempt(&mut self.dialogs));
+                    self.dialogs
+                        .send_bye(&mut self.cx, Side::Egress, "no quorum".into());
                 }
                 self.conclude(Verdict::Ours(answer), by);
             }

@@ -52,7 +52,10 @@ pub(crate) struct Abandoned {
 
 impl Abandoned {
     pub fn restore(record: &CallRecord, resources: &trunk::Resources) -> Abandoned {
-        Abandoned { invites: Vec::new(), left: Left::of(record, resources) }
+        Abandoned {
+            invites: Vec::new(),
+            left: Left::of(record, resources),
+        }
     }
 
     pub fn push(&mut self, cx: &mut Scope, mut invite: AbandonedInvite) {
@@ -67,12 +70,16 @@ impl Abandoned {
 
     /// Removes terminated transactions. Gives whether the others keep the call alive.
     pub fn settle(&mut self) -> bool {
-        self.invites.retain(|it| !it.invite.client().is_terminated());
+        self.invites
+            .retain(|it| !it.invite.client().is_terminated());
         self.is_open() || self.invites.iter().any(|it| it.is_answered)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.invites.iter().filter_map(|it| it.invite.poll_timeout()).min()
+        self.invites
+            .iter()
+            .filter_map(|it| it.invite.poll_timeout())
+            .min()
     }
 
     pub fn handle_timeout(&mut self, cx: &mut Scope) {
@@ -91,7 +98,10 @@ impl Abandoned {
         of: &Response<'_>,
         flow: Flow,
     ) -> Option<Option<(&OwnedMessage, Flow)>> {
-        let abandoned = self.invites.iter_mut().find(|it| it.invite.has_branch(of.branch))?;
+        let abandoned = self
+            .invites
+            .iter_mut()
+            .find(|it| it.invite.has_branch(of.branch))?;
         if !abandoned.invite.receive(cx.now(), of) || !abandoned.pump(cx) {
             return Some(None);
         }
@@ -104,28 +114,49 @@ impl Abandoned {
         // The connection that carried the response is open; the INVITE's may be closed.
         Some(Some((
             abandoned.invite.message(),
-            if flow.is_reliable() { flow } else { abandoned.invite.flow() },
+            if flow.is_reliable() {
+                flow
+            } else {
+                abandoned.invite.flow()
+            },
         )))
     }
 
     /// Acknowledges a failure response to an attempt that a previous owner ended without sending the ACK. The callee
     /// retransmits the response until it receives one (RFC 3261 §17.1.1.3, §17.2.1).
-    pub fn refused_again(&self, cx: &mut Scope, refusal: &Message<'_>, branch: &[u8], cseq: u32, flow: Flow) {
+    pub fn refused_again(
+        &self,
+        cx: &mut Scope,
+        refusal: &Message<'_>,
+        branch: &[u8],
+        cseq: u32,
+        flow: Flow,
+    ) {
         if planted("redirect-ack-forgotten") {
             return;
         }
-        let left = (0..).zip(&self.left).find(|(number, _)| cx.attempt_branch(*number) == branch);
-        let Some((_, Left { uri, routes, .. })) = left else { return };
+        let left = (0..)
+            .zip(&self.left)
+            .find(|(number, _)| cx.attempt_branch(*number) == branch);
+        let Some((_, Left { uri, routes, .. })) = left else {
+            return;
+        };
         let flow = cx.flow_here(flow).unwrap_or(flow);
         let mut out = Vec::with_capacity(320);
         let mut writer = Writer::request(&mut out, Method::Ack, uri.as_bytes());
         writer
-            .header(Name::Via, &[&cx.via_value(record::Side::Egress, &flow, branch)])
+            .header(
+                Name::Via,
+                &[&cx.via_value(record::Side::Egress, &flow, branch)],
+            )
             .number(Name::MaxForwards, 70);
         for route in routes {
             writer.header(Name::Route, &[route.as_bytes()]);
         }
-        writer.copy(refusal, Name::From).copy(refusal, Name::To).copy(refusal, Name::CallId);
+        writer
+            .copy(refusal, Name::From)
+            .copy(refusal, Name::To)
+            .copy(refusal, Name::CallId);
         writer.cseq(cseq, Method::Ack).end();
         let ack = Bytes::from(out);
         cx.remain(refusal, flow, ack.clone());
@@ -134,11 +165,26 @@ impl Abandoned {
 
     /// The account that we use at a callee whose 2xx came too late.
     pub fn account(&self, identity: &Identity, call_id: &[u8]) -> Option<AccountAt> {
-        let is_its =
-            |it: &&AbandonedInvite| it.invite.message().view().call_id().is_ok_and(|own| own == call_id);
-        let abandoned = self.invites.iter().find(is_its).map(|it| it.account.clone());
-        let left = || (0..).zip(&self.left).find(|(number, _)| identity.egress_call_id(*number) == *call_id);
-        abandoned.or_else(|| Some(left()?.1.account.clone())).flatten()
+        let is_its = |it: &&AbandonedInvite| {
+            it.invite
+                .message()
+                .view()
+                .call_id()
+                .is_ok_and(|own| own == call_id)
+        };
+        let abandoned = self
+            .invites
+            .iter()
+            .find(is_its)
+            .map(|it| it.account.clone());
+        let left = || {
+            (0..)
+                .zip(&self.left)
+                .find(|(number, _)| identity.egress_call_id(*number) == *call_id)
+        };
+        abandoned
+            .or_else(|| Some(left()?.1.account.clone()))
+            .flatten()
     }
 }
 
@@ -155,17 +201,26 @@ impl Left {
     /// name moves on to the next target and has no transaction for it.
     fn of(record: &CallRecord, resources: &trunk::Resources) -> Box<[Left]> {
         let answered = usize::from(matches!(record.phase, Phase::Answered { .. }));
-        let left = record.attempts.iter().take(record.attempts.len().saturating_sub(answered)).map(|tried| {
-            let target = record.admit.plan.targets.get(usize::from(tried.target));
-            let routes =
-                target.map(|it| routes(settings(resources, &it.party), it).into_owned()).unwrap_or_default();
-            let account = match (&tried.party, target) {
-                (_, Some(target)) => AccountAt::of(target),
-                (Party::Gateway { name }, None) => Some(AccountAt::first(name)),
-                (Party::Trunk { .. }, None) => None,
-            };
-            Left { uri: tried.uri.clone(), routes, account }
-        });
+        let left = record
+            .attempts
+            .iter()
+            .take(record.attempts.len().saturating_sub(answered))
+            .map(|tried| {
+                let target = record.admit.plan.targets.get(usize::from(tried.target));
+                let routes = target
+                    .map(|it| routes(settings(resources, &it.party), it).into_owned())
+                    .unwrap_or_default();
+                let account = match (&tried.party, target) {
+                    (_, Some(target)) => AccountAt::of(target),
+                    (Party::Gateway { name }, None) => Some(AccountAt::first(name)),
+                    (Party::Trunk { .. }, None) => None,
+                };
+                Left {
+                    uri: tried.uri.clone(),
+                    routes,
+                    account,
+                }
+            });
         left.collect()
     }
 }

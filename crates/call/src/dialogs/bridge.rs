@@ -12,7 +12,9 @@ use transaction::{ClientInput, Output as Tx, ServerInput};
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
-use crate::dialogs::exchange::{Asked, Client, Exchange, Fired, Incoming, Kind, Reply, Response, Sent, Step};
+use crate::dialogs::exchange::{
+    Asked, Client, Exchange, Fired, Incoming, Kind, Reply, Response, Sent, Step,
+};
 use crate::dialogs::invite::start_cancel;
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
@@ -47,17 +49,32 @@ pub(crate) enum Recorded {
 
 impl Dialogs {
     /// Gives a new request to the dialog of its leg, and serves it.
-    pub fn serve(&mut self, cx: &mut Scope, media: &mut Media, request: Incoming) -> Option<Served> {
-        let (message, side, flow, draw) = (request.message.clone(), request.side, request.flow, cx.draw());
+    pub fn serve(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        request: Incoming,
+    ) -> Option<Served> {
+        let (message, side, flow, draw) = (
+            request.message.clone(),
+            request.side,
+            request.flow,
+            cx.draw(),
+        );
         let view = message.view();
-        let received = self.dialog_mut(side)?.receive_request(&view, description(&view).is_some(), draw);
+        let received =
+            self.dialog_mut(side)?
+                .receive_request(&view, description(&view).is_some(), draw);
         if received.is_ok() {
             self.follow_request(cx, media, side, flow);
             if let Some(liveness) = &mut self.liveness {
                 liveness.received(cx, side);
             }
         }
-        let (method, index) = (view.method()?, self.exchanges.open(cx.times(), request, received.is_err()));
+        let (method, index) = (
+            view.method()?,
+            self.exchanges.open(cx.times(), request, received.is_err()),
+        );
         match received {
             Err(reject @ Reject::OutOfOrder { .. }) if method == Method::Bye => {
                 self.reject(cx, index, &reject);
@@ -65,13 +82,19 @@ impl Dialogs {
                 return Some(Served::LateBye);
             }
             // PRACK is not allowed for this party, whether or not it matches an 18x.
-            _ if method == Method::Prack && !cx.is_served(side, &view) => self.answer(cx, index, 405),
+            _ if method == Method::Prack && !cx.is_served(side, &view) => {
+                self.answer(cx, index, 405)
+            }
             Err(reject) => self.reject(cx, index, &reject),
-            Ok(Received::Bye) => return Some(Served::Bye(index, cx.bridged_lines(&view, side.other()))),
+            Ok(Received::Bye) => {
+                return Some(Served::Bye(index, cx.bridged_lines(&view, side.other())));
+            }
             Ok(Received::Prack) => self.answer(cx, index, 200),
             Ok(_) if cx.has_ended() => self.reject(cx, index, &Reject::NoSuchDialog),
             // It has waited for the commit of the answer for too long.
-            Ok(_) if !cx.is_answered() => self.reject(cx, index, &Reject::OfferPending { retry_after_s: 1 }),
+            Ok(_) if !cx.is_answered() => {
+                self.reject(cx, index, &Reject::OfferPending { retry_after_s: 1 })
+            }
             Ok(_) if matches!(method, Method::Options | Method::Cancel | Method::Ack) => {
                 self.answer(cx, index, 200)
             }
@@ -79,7 +102,9 @@ impl Dialogs {
                 cx.relay(press);
                 self.answer(cx, index, 200);
             }
-            Ok(_) if method == Method::Refer && cx.may_transfer(side) => return Some(Served::Refer(index)),
+            Ok(_) if method == Method::Refer && cx.may_transfer(side) => {
+                return Some(Served::Refer(index));
+            }
             // The settings of a target that rings do not concern the caller's dialog with the application.
             Ok(_)
                 if self.legs.has_application()
@@ -88,8 +113,12 @@ impl Dialogs {
             {
                 self.answer(cx, index, 405)
             }
-            Ok(_) if !self.legs.has_application() && !cx.serves(&view) => self.answer(cx, index, 405),
-            Ok(Received::Invite { .. } | Received::Update { .. }) if self.is_refresh(media, side, &view) => {
+            Ok(_) if !self.legs.has_application() && !cx.serves(&view) => {
+                self.answer(cx, index, 405)
+            }
+            Ok(Received::Invite { .. } | Received::Update { .. })
+                if self.is_refresh(media, side, &view) =>
+            {
                 self.refresh_locally(cx, media, index);
                 let lines = connected::note(cx, &view, side);
                 self.send_identity(cx, media, side.other(), lines);
@@ -105,19 +134,36 @@ impl Dialogs {
 
     /// Whether a re-INVITE or UPDATE changes nothing: a session refresh, answered here (RFC 4028 §7.4, §9).
     pub(super) fn is_refresh(&self, media: &Media, side: Side, request: &Message<'_>) -> bool {
-        let Some(known) = media.described(side).map(|it| &it.theirs) else { return false };
-        let Some(body) = description(request) else { return request.method() == Some(Method::Update) };
-        let is_internal = self.legs.get(side).is_some_and(|leg| leg.flow.is_internal());
+        let Some(known) = media.described(side).map(|it| &it.theirs) else {
+            return false;
+        };
+        let Some(body) = description(request) else {
+            return request.method() == Some(Method::Update);
+        };
+        let is_internal = self
+            .legs
+            .get(side)
+            .is_some_and(|leg| leg.flow.is_internal());
         known == body
             || (is_internal && media.is_anchored() && only_moves(known, body))
-            || Session::parse(known).is_ok_and(|old| Session::parse(body).is_ok_and(|new| new.repeats(&old)))
+            || Session::parse(known)
+                .is_ok_and(|old| Session::parse(body).is_ok_and(|new| new.repeats(&old)))
     }
 
     /// Commits a session refresh, or a change that the application has accepted. The 2xx follows with our current SDP.
     pub fn refresh_locally(&mut self, cx: &mut Scope, media: &mut Media, index: usize) {
-        let Some(Exchange { kind, asked: Some(asked), .. }) = self.exchanges.get_mut(index) else { return };
+        let Some(Exchange {
+            kind,
+            asked: Some(asked),
+            ..
+        }) = self.exchanges.get_mut(index)
+        else {
+            return;
+        };
         let (side, offer) = (asked.side, described(&asked.request));
-        let Some(leg) = self.legs.get_mut(side) else { return };
+        let Some(leg) = self.legs.get_mut(side) else {
+            return;
+        };
         let has_sdp = *kind == Kind::Invite || !offer.is_empty();
         if leg.flow.is_internal() {
             media.received(side, &offer);
@@ -125,18 +171,29 @@ impl Dialogs {
         }
         asked.decided = true;
         leg.dialog.responded(cx.now(), kind.method(), 200, has_sdp);
-        let waiting =
-            self.await_step(index, Step::Refreshed, if has_sdp { media.ours(side) } else { Bytes::new() });
+        let waiting = self.await_step(
+            index,
+            Step::Refreshed,
+            if has_sdp {
+                media.ours(side)
+            } else {
+                Bytes::new()
+            },
+        );
         self.propose_update(cx, media, side, false, waiting);
     }
 
     /// Sends the request of an exchange on to the far leg.
     pub fn send_on(&mut self, cx: &mut Scope, media: &mut Media, index: usize) {
-        let Some(exchange) = self.exchanges.get(index).filter(|it| it.is_unanswered()) else { return };
+        let Some(exchange) = self.exchanges.get(index).filter(|it| it.is_unanswered()) else {
+            return;
+        };
         let Some(asked) = &exchange.asked else { return };
         let (number, far, request) = (exchange.number, asked.side.other(), asked.request.clone());
         let (view, offer) = (request.view(), described(&request));
-        let Some((method, dialog)) = view.method().zip(self.dialog(far)) else { return };
+        let Some((method, dialog)) = view.method().zip(self.dialog(far)) else {
+            return;
+        };
         if dialog.may_send(method, !offer.is_empty()).is_err() {
             // The far side has an exchange of its own in progress: glare (RFC 3261 §14.2).
             return self.answer(cx, index, 491);
@@ -145,7 +202,9 @@ impl Dialogs {
             return;
         }
         let body = match method {
-            Method::Invite if offer.is_empty() && media.needs_offer(cx, far) => media.renewed_offer(cx, far),
+            Method::Invite if offer.is_empty() && media.needs_offer(cx, far) => {
+                media.renewed_offer(cx, far)
+            }
             Method::Invite | Method::Update => media.describe(cx, far, &offer, Said::Offer),
             _ => Ok(request.bytes().slice_ref(view.body())),
         };
@@ -159,7 +218,13 @@ impl Dialogs {
     }
 
     /// Writes and sends the request of an exchange on a leg; again with other numbers after a 422.
-    fn forward(&mut self, cx: &mut Scope, index: usize, (side, asked): (Side, &Message<'_>), body: &[u8]) {
+    fn forward(
+        &mut self,
+        cx: &mut Scope,
+        index: usize,
+        (side, asked): (Side, &Message<'_>),
+        body: &[u8],
+    ) {
         let Some(method) = asked.method() else { return };
         let extra = match method {
             Method::Refer => self.refer_lines(cx, index),
@@ -170,21 +235,35 @@ impl Dialogs {
             Ok(extra) => extra,
             Err(answer) => return self.refuse(cx, index, &answer),
         };
-        let content_type =
-            asked.get(Name::ContentType).filter(|_| !matches!(method, Method::Invite | Method::Update));
-        let body = sdp_body(body)
-            .map(|it| dialog::Body { content_type: content_type.unwrap_or(it.content_type), ..it });
-        let sent =
-            match self.passed_cseq(side.other(), asked).filter(|_| self.exchanges.sent(index).is_none()) {
-                // The previous owner may have sent this REFER, so a new CSeq could transfer the call twice.
-                Some(cseq) if self.is_overtaken(side, cseq) => None,
-                Some(cseq) => self
-                    .legs
-                    .get(side)
-                    .map(|leg| leg.start_request(cx, &Request { method, cseq, extra: &extra, body })),
-                None => self.start_request(cx, side, method, extra, body),
-            };
-        let Some(sent) = sent else { return self.answer(cx, index, 500) };
+        let content_type = asked
+            .get(Name::ContentType)
+            .filter(|_| !matches!(method, Method::Invite | Method::Update));
+        let body = sdp_body(body).map(|it| dialog::Body {
+            content_type: content_type.unwrap_or(it.content_type),
+            ..it
+        });
+        let sent = match self
+            .passed_cseq(side.other(), asked)
+            .filter(|_| self.exchanges.sent(index).is_none())
+        {
+            // The previous owner may have sent this REFER, so a new CSeq could transfer the call twice.
+            Some(cseq) if self.is_overtaken(side, cseq) => None,
+            Some(cseq) => self.legs.get(side).map(|leg| {
+                leg.start_request(
+                    cx,
+                    &Request {
+                        method,
+                        cseq,
+                        extra: &extra,
+                        body,
+                    },
+                )
+            }),
+            None => self.start_request(cx, side, method, extra, body),
+        };
+        let Some(sent) = sent else {
+            return self.answer(cx, index, 500);
+        };
         self.exchanges.send(cx, index, sent);
         self.keep_numbers(cx, side);
     }
@@ -208,15 +287,20 @@ impl Dialogs {
             return None;
         }
         let (view, draw, exchange) = (message.view(), cx.draw(), self.exchanges.get_mut(index)?);
-        let (status, sent, has_sdp) = (view.status()?, exchange.sent.as_mut()?, description(&view).is_some());
+        let (status, sent, has_sdp) = (
+            view.status()?,
+            exchange.sent.as_mut()?,
+            description(&view).is_some(),
+        );
         let (side, kind) = (sent.side, exchange.kind.clone());
         if let Some(liveness) = &mut self.liveness {
             liveness.answered(cx, side, status);
         }
-        let answered = self
-            .legs
-            .get_mut(side)
-            .and_then(|it| it.dialog.receive_response(cx.now(), &view, has_sdp, draw).ok());
+        let answered = self.legs.get_mut(side).and_then(|it| {
+            it.dialog
+                .receive_response(cx.now(), &view, has_sdp, draw)
+                .ok()
+        });
         if status < 200 {
             if matches!(answered, Some(Answered::Provisional { reliable: Some(order) }) if order != ReliableOrder::Early)
             {
@@ -231,8 +315,8 @@ impl Dialogs {
             return None;
         }
         // A PRACK that was passed on had an offer.
-        let is_session =
-            matches!(kind, Kind::Invite | Kind::Update) || (kind == Kind::Prack && exchange.asked.is_some());
+        let is_session = matches!(kind, Kind::Invite | Kind::Update)
+            || (kind == Kind::Prack && exchange.asked.is_some());
         if kind == Kind::Invite && status >= 300 {
             sent.acknowledge_refusal(cx.now(), &view);
         }
@@ -258,7 +342,8 @@ impl Dialogs {
                 self.pass_back(cx, index, &view);
                 return Some(self.backdated(Hangup::of(side, "the dialog is gone"), side));
             }
-            Some(Answered::Refused) if is_session && self.refused_to_move(cx, index, side, &view) => {}
+            Some(Answered::Refused)
+                if is_session && self.refused_to_move(cx, index, side, &view) => {}
             _ if is_session && status >= 300 => self.offer_refused(cx, media, index, side, &view),
             _ => self.pass_back(cx, index, &view),
         }
@@ -288,31 +373,67 @@ impl Dialogs {
 
     /// Relays the far side's response to the requester, without changing the session.
     pub fn pass_back(&mut self, cx: &mut Scope, index: usize, response: &Message<'_>) {
-        let Some((side, ..)) = self.exchanges.request(index) else { return };
+        let Some((side, ..)) = self.exchanges.request(index) else {
+            return;
+        };
         let far = response.status().unwrap_or(500);
         let status = reject::relayed(far);
-        let reason: &[u8] = if far == status { response.reason_phrase() } else { b"" };
+        let reason: &[u8] = if far == status {
+            response.reason_phrase()
+        } else {
+            b""
+        };
         let extra = match far {
             401 | 407 => cx.unanswered_lines(side.other(), response),
             _ if far == status => cx.bridged_lines(response, side),
             _ => Vec::new(),
         };
         // Drop SDP from a response that does not change the session.
-        let body = if description(response).is_some() { &[] } else { response.body() };
+        let body = if description(response).is_some() {
+            &[]
+        } else {
+            response.body()
+        };
         let content_type = response.get(Name::ContentType).unwrap_or_default();
-        self.respond(cx, index, &Reply { status, reason, extra: &extra, body, content_type });
+        self.respond(
+            cx,
+            index,
+            &Reply {
+                status,
+                reason,
+                extra: &extra,
+                body,
+                content_type,
+            },
+        );
     }
 
     /// Handles a 2xx that changes the session: commits it before the ACK and the relayed 2xx are sent.
-    fn accepted(&mut self, cx: &mut Scope, media: &mut Media, index: usize, message: &OwnedMessage) {
-        let Some(Exchange { kind, asked, sent: Some(sent), answer: early, .. }) =
-            self.exchanges.get_mut(index)
+    fn accepted(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        index: usize,
+        message: &OwnedMessage,
+    ) {
+        let Some(Exchange {
+            kind,
+            asked,
+            sent: Some(sent),
+            answer: early,
+            ..
+        }) = self.exchanges.get_mut(index)
         else {
             return;
         };
-        let (far, near, offered) =
-            (sent.side, sent.side.other(), asked.as_ref().map(|it| described(&it.request)));
-        let said = Some(described(message)).filter(|said| !said.is_empty()).unwrap_or_else(|| early.clone());
+        let (far, near, offered) = (
+            sent.side,
+            sent.side.other(),
+            asked.as_ref().map(|it| described(&it.request)),
+        );
+        let said = Some(described(message))
+            .filter(|said| !said.is_empty())
+            .unwrap_or_else(|| early.clone());
         let theirs = media.fit(&sent.body, said).unwrap_or_default();
         // A peer that accepts an offer without SDP keeps its previous SDP.
         let said = if theirs.is_empty() && !sent.body.is_empty() {
@@ -324,19 +445,27 @@ impl Dialogs {
             Some(offer) if !offer.is_empty() && theirs.is_empty() => {
                 media.assumed_answer(cx, near, offer, &said)
             }
-            Some(offer) if !offer.is_empty() => media.describe(cx, near, &said, Said::Answer(offer)),
+            Some(offer) if !offer.is_empty() => {
+                media.describe(cx, near, &said, Said::Answer(offer))
+            }
             Some(_) if *kind == Kind::Invite => media.describe(cx, near, &said, Said::Offer),
             _ => Ok(Bytes::new()),
         };
-        let (answer, Some(far_leg)) = (answer.unwrap_or_default(), self.legs.get_mut(far)) else { return };
+        let (answer, Some(far_leg)) = (answer.unwrap_or_default(), self.legs.get_mut(far)) else {
+            return;
+        };
         media.received(far, &theirs);
         media.sent(far, sent.body.clone());
         // Our request named our address, and the peer took it.
         far_leg.known_at = far_leg.flow.local;
-        if let (Some(asked), Some(offered), Some(near_leg)) = (asked, &offered, self.legs.get_mut(near)) {
+        if let (Some(asked), Some(offered), Some(near_leg)) =
+            (asked, &offered, self.legs.get_mut(near))
+        {
             media.received(near, offered);
             media.sent(near, answer.clone());
-            near_leg.dialog.responded(cx.now(), kind.method(), 200, !answer.is_empty());
+            near_leg
+                .dialog
+                .responded(cx.now(), kind.method(), 200, !answer.is_empty());
             asked.decided = true;
         }
         let waiting = self.await_step(index, Step::Accepted(Box::new(message.clone())), answer);
@@ -348,9 +477,14 @@ impl Dialogs {
         let (index, awaited_ack) = (self.exchanges.find(number)?, self.awaits_ack());
         let is_early = self.is_early(index);
         let exchange = self.exchanges.get_mut(index)?;
-        let (near, sent) = (exchange.asked.as_ref().map(|it| it.side), exchange.sent.as_ref());
-        let (far, is_delayed) =
-            (sent.map(|it| it.side), near.is_some() && sent.is_some_and(|it| it.body.is_empty()));
+        let (near, sent) = (
+            exchange.asked.as_ref().map(|it| it.side),
+            exchange.sent.as_ref(),
+        );
+        let (far, is_delayed) = (
+            sent.map(|it| it.side),
+            near.is_some() && sent.is_some_and(|it| it.body.is_empty()),
+        );
         match std::mem::replace(&mut exchange.step, Step::Open) {
             Step::Open => {}
             Step::Refreshed => {
@@ -393,7 +527,14 @@ impl Dialogs {
 
     /// Sends the requester of a committed exchange its 2xx, with the status and headers of the far side's if there is one.
     pub(super) fn respond_ok(&mut self, cx: &mut Scope, index: usize, far: Option<&Message<'_>>) {
-        let Some(Exchange { asked: Some(asked), answer, .. }) = self.exchanges.get(index) else { return };
+        let Some(Exchange {
+            asked: Some(asked),
+            answer,
+            ..
+        }) = self.exchanges.get(index)
+        else {
+            return;
+        };
         let (body, mut extra) = (answer.clone(), Vec::new());
         if let Some(dialog) = self.dialog(asked.side) {
             dialog.write_session_answer(&mut extra);
@@ -401,12 +542,19 @@ impl Dialogs {
         if let Some(far) = far {
             extra.extend(cx.bridged_lines(far, asked.side));
         }
-        let (status, reason) =
-            far.map_or((200, &b""[..]), |it| (it.status().unwrap_or(200), it.reason_phrase()));
+        let (status, reason) = far.map_or((200, &b""[..]), |it| {
+            (it.status().unwrap_or(200), it.reason_phrase())
+        });
         self.respond(
             cx,
             index,
-            &Reply { status, reason, extra: &extra, body: &body, content_type: b"application/sdp" },
+            &Reply {
+                status,
+                reason,
+                extra: &extra,
+                body: &body,
+                content_type: b"application/sdp",
+            },
         );
     }
 
@@ -418,43 +566,83 @@ impl Dialogs {
         index: usize,
         answer: &Bytes,
     ) {
-        let sent = self.exchanges.get_mut(index).and_then(|it| it.sent.as_mut());
-        let Some(sent) = sent.filter(|sent| sent.succeeded && sent.ack.is_none()) else { return };
-        let Some(leg) = self.legs.get_mut(sent.side) else { return };
+        let sent = self
+            .exchanges
+            .get_mut(index)
+            .and_then(|it| it.sent.as_mut());
+        let Some(sent) = sent.filter(|sent| sent.succeeded && sent.ack.is_none()) else {
+            return;
+        };
+        let Some(leg) = self.legs.get_mut(sent.side) else {
+            return;
+        };
         let offer = media.theirs(sent.side);
-        let body = media.describe(cx, sent.side, answer, Said::Answer(&offer)).unwrap_or_default();
-        leg.dialog.sent_request(Method::Ack, sent.cseq, !body.is_empty());
+        let body = media
+            .describe(cx, sent.side, answer, Said::Answer(&offer))
+            .unwrap_or_default();
+        leg.dialog
+            .sent_request(Method::Ack, sent.cseq, !body.is_empty());
         sent.ack = Some(leg.send_ack(cx, sent.flow, sent.cseq, &body));
         media.sent(sent.side, body);
     }
 
     /// Takes the ACK of a response to a re-INVITE. An answer in it is committed, and then goes into the far side's ACK.
-    pub fn receive_ack(&mut self, cx: &mut Scope, media: &mut Media, message: &OwnedMessage) -> Option<()> {
+    pub fn receive_ack(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        message: &OwnedMessage,
+    ) -> Option<()> {
         let (ack, answer) = (message.view(), described(message));
         let ((_, side), (cseq, _)) = (route::call_of_tag(ack.to_tag().ok()??)?, ack.cseq().ok()?);
         let is_its = |it: &Asked| {
-            it.side == side && it.request.view().cseq().is_ok_and(|it| it == (cseq, Method::Invite))
+            it.side == side
+                && it
+                    .request
+                    .view()
+                    .cseq()
+                    .is_ok_and(|it| it == (cseq, Method::Invite))
         };
-        let (index, draw) =
-            (self.exchanges.iter().position(|it| it.asked.as_deref().is_some_and(is_its))?, cx.draw());
+        let (index, draw) = (
+            self.exchanges
+                .iter()
+                .position(|it| it.asked.as_deref().is_some_and(is_its))?,
+            cx.draw(),
+        );
         if let Some(leg) = self.legs.get_mut(side) {
             // The dialog rejects a stray ACK without changing state.
             let _ = leg.dialog.receive_request(&ack, !answer.is_empty(), draw);
         }
-        let Exchange { asked: Some(asked), sent, step, .. } = self.exchanges.get_mut(index)? else {
+        let Exchange {
+            asked: Some(asked),
+            sent,
+            step,
+            ..
+        } = self.exchanges.get_mut(index)?
+        else {
             return None;
         };
         let is_owed = match sent {
             Some(sent) if sent.body.is_empty() => sent.ack.is_none(),
             // The application has made the offer, or the far side has answered one of ours.
-            _ => described(&asked.request).is_empty() && !answer.is_empty() && media.theirs(side) != answer,
+            _ => {
+                described(&asked.request).is_empty()
+                    && !answer.is_empty()
+                    && media.theirs(side) != answer
+            }
         };
         asked.server.handle(cx.now(), ServerInput::Ack);
-        asked.ok.iter_mut().for_each(|ok| ok.handle(cx.now(), ServerInput::Ack));
+        asked
+            .ok
+            .iter_mut()
+            .for_each(|ok| ok.handle(cx.now(), ServerInput::Ack));
         if is_owed && asked.ok.is_some() && !matches!(step, Step::Answering(_)) && cx.is_active() {
             media.received(side, &answer);
-            let waiting =
-                self.await_step(index, Step::Answering(Bytes::copy_from_slice(&answer)), Bytes::new());
+            let waiting = self.await_step(
+                index,
+                Step::Answering(Bytes::copy_from_slice(&answer)),
+                Bytes::new(),
+            );
             self.propose_update(cx, media, side, false, waiting);
         }
         self.exchanges.pump(cx);
@@ -465,26 +653,45 @@ impl Dialogs {
     pub fn cancel_exchange(&mut self, cx: &mut Scope, cancel: Incoming) {
         let view = cancel.message.view();
         let branch = view.top_via().ok().and_then(|via| via.branch);
-        let is_its = |it: &Asked| it.request.view().top_via().is_ok_and(|via| via.branch == branch);
+        let is_its = |it: &Asked| {
+            it.request
+                .view()
+                .top_via()
+                .is_ok_and(|via| via.branch == branch)
+        };
         let index = self
             .exchanges
             .iter()
             .position(|it| it.kind == Kind::Invite && it.asked.as_deref().is_some_and(is_its));
-        let Some(Exchange { asked: Some(asked), sent, .. }) = index.and_then(|it| self.exchanges.get_mut(it))
+        let Some(Exchange {
+            asked: Some(asked),
+            sent,
+            ..
+        }) = index.and_then(|it| self.exchanges.get_mut(it))
         else {
             return cx.refuse(&cancel.message, cancel.flow, &Answer::new(481, ""));
         };
-        if let Some(Sent { client: Client::Invite(client), flow, bytes, .. }) = sent {
+        if let Some(Sent {
+            client: Client::Invite(client),
+            flow,
+            bytes,
+            ..
+        }) = sent
+        {
             client.handle(cx.now(), ClientInput::Cancel);
             while let Some(output) = client.poll_output() {
-                if let (Tx::SendCancel, Ok(invite)) = (output, Message::parse(bytes, sip::Framing::Datagram))
+                if let (Tx::SendCancel, Ok(invite)) =
+                    (output, Message::parse(bytes, sip::Framing::Datagram))
                 {
                     // Sent once; the far side's final response bounds the wait (RFC 3261 §9.1).
                     start_cancel(cx, *flow, &invite, &reason_lines(&view));
                 }
             }
         }
-        let cancel = Incoming { side: asked.side, ..cancel };
+        let cancel = Incoming {
+            side: asked.side,
+            ..cancel
+        };
         let index = self.open_cancel(cx, cancel);
         self.answer(cx, index, 200);
     }
@@ -503,13 +710,17 @@ impl Dialogs {
     /// Handles a failure to send along a flow.
     pub fn unreachable(&mut self, cx: &mut Scope, flow: Flow) -> Option<Hangup> {
         self.await_connection(cx, flow);
-        for sent in
-            self.exchanges.all_sent().filter(|sent| sent.fails_with(cx, flow) && sent.again_at.is_none())
+        for sent in self
+            .exchanges
+            .all_sent()
+            .filter(|sent| sent.fails_with(cx, flow) && sent.again_at.is_none())
         {
             sent.client.handle(cx.now(), ClientInput::TransportError);
         }
         let mut fired = self.exchanges.pump(cx);
-        fired.silent.retain(|number| !self.rehome_again(cx, *number));
+        fired
+            .silent
+            .retain(|number| !self.rehome_again(cx, *number));
         self.failed(cx, fired)
     }
 
@@ -518,10 +729,18 @@ impl Dialogs {
         let mut hangup = None;
         for number in fired.silent {
             let index = self.exchanges.find(number);
-            let Some(index) = index.filter(|index| !self.fallback_fails(cx, None, *index, None)) else {
+            let Some(index) = index.filter(|index| !self.fallback_fails(cx, None, *index, None))
+            else {
                 continue;
             };
-            let Some(Exchange { kind, sent: Some(sent), .. }) = self.exchanges.get(index) else { continue };
+            let Some(Exchange {
+                kind,
+                sent: Some(sent),
+                ..
+            }) = self.exchanges.get(index)
+            else {
+                continue;
+            };
             let (side, is_session) = (sent.side, matches!(kind, Kind::Invite | Kind::Update));
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.dialog.request_failed(cx.now(), kind.method(), 408);
@@ -532,7 +751,9 @@ impl Dialogs {
                 *at != side || !matches!(queued, Queued::Digit(..) | Queued::EarlyDigit(..))
             });
             if is_session {
-                hangup.get_or_insert(self.backdated(Hangup::silent(side, "no answer to a request"), side));
+                hangup.get_or_insert(
+                    self.backdated(Hangup::silent(side, "no answer to a request"), side),
+                );
             }
         }
         hangup.or_else(|| fired.unacknowledged.then(|| Hangup::ours("no ACK")))
@@ -541,5 +762,6 @@ impl Dialogs {
 
 /// Whether a request is a digit by INFO from a party whose `media.dtmf` asks for that.
 fn is_own_digit(identity: &Identity, side: Side, request: &Message<'_>) -> bool {
-    digits::mode(identity, side) == Some(trunk::settings::Dtmf::Info) && digits::digit_in(request).is_some()
+    digits::mode(identity, side) == Some(trunk::settings::Dtmf::Info)
+        && digits::digit_in(request).is_some()
 }

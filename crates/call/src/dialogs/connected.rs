@@ -15,18 +15,30 @@ use crate::wire::user::named;
 
 /// Writes the identity that a message of the other side asserts, as far as the party of `to` may see it.
 pub(crate) fn push_lines(identity: &Identity, out: &mut Vec<u8>, message: &Message<'_>, to: Side) {
-    let Some(party) = asserted(identity, message, to.other()) else { return };
+    let Some(party) = asserted(identity, message, to.other()) else {
+        return;
+    };
     let (usual, is_internal) = (Settings::default(), identity.is_internal(to));
-    let Some(settings) = identity.settings(to).or(is_internal.then_some(&usual)) else { return };
+    let Some(settings) = identity.settings(to).or(is_internal.then_some(&usual)) else {
+        return;
+    };
     let outbound = &settings.outbound;
-    if !outbound.connected_identity || outbound.pai_user.as_deref().is_some_and(|it| it != "{caller}") {
+    if !outbound.connected_identity
+        || outbound
+            .pai_user
+            .as_deref()
+            .is_some_and(|it| it != "{caller}")
+    {
         return;
     }
     let is_carrier = matches!(identity.party_of(to), Some(Party::Gateway { .. }));
     let who = settings.identity.present(&party, is_carrier || is_internal);
     // As in an INVITE: a carrier gets no name here, and a trunk gets a carrier's only if it takes that.
-    let from_trunk = identity.party_of(to.other()).is_some_and(|it| it.trunk().is_some());
-    let is_named = !is_carrier && (from_trunk || settings.identity.display_name == DisplayName::Pass);
+    let from_trunk = identity
+        .party_of(to.other())
+        .is_some_and(|it| it.trunk().is_some());
+    let is_named =
+        !is_carrier && (from_trunk || settings.identity.display_name == DisplayName::Pass);
     let display = who.from_display.as_deref().filter(|_| is_named);
     let addresses = Addresses::to(Some(settings), &identity.context().domain);
     if let Some(number) = &who.pai {
@@ -34,8 +46,16 @@ pub(crate) fn push_lines(identity: &Identity, out: &mut Vec<u8>, message: &Messa
         addresses.push_line(out, "P-Asserted-Identity", (display, &user, ""), &[]);
     }
     if let Some(number) = &who.rpid {
-        let role = if message.is_request() { ";party=calling" } else { ";party=called" };
-        let parameters = [role, ";screen=yes;privacy=", if who.privacy_id { "full" } else { "off" }];
+        let role = if message.is_request() {
+            ";party=calling"
+        } else {
+            ";party=called"
+        };
+        let parameters = [
+            role,
+            ";screen=yes;privacy=",
+            if who.privacy_id { "full" } else { "off" },
+        ];
         let user = outbound.number(NumberIn::Asserted, number);
         addresses.push_line(out, "Remote-Party-ID", (display, &user, ""), &parameters);
     }
@@ -49,7 +69,8 @@ pub(crate) fn note(identity: &mut Identity, message: &Message<'_>, from: Side) -
     let ruled = header_rules::received(identity.settings(from), message);
     let ruled = ruled.as_ref().map(OwnedMessage::view);
     let (message, mut lines) = (ruled.as_ref().unwrap_or(message), Vec::new());
-    if asserted(identity, message, from).is_some_and(|party| identity.note_connected(from, &party)) {
+    if asserted(identity, message, from).is_some_and(|party| identity.note_connected(from, &party))
+    {
         push_lines(identity, &mut lines, message, from.other());
     }
     lines
@@ -57,38 +78,66 @@ pub(crate) fn note(identity: &mut Identity, message: &Message<'_>, from: Side) -
 
 /// The identity in an INVITE or UPDATE of a side, or in its 18x or 2xx to one, if that side may assert it.
 fn asserted(identity: &Identity, message: &Message<'_>, from: Side) -> Option<Caller> {
-    message.get(Name::PAssertedIdentity).or_else(|| message.get(Name::RemotePartyId))?;
+    message
+        .get(Name::PAssertedIdentity)
+        .or_else(|| message.get(Name::RemotePartyId))?;
     let is_session = matches!(message.cseq().ok()?.1, Method::Invite | Method::Update);
     // The caller does not learn the outside number to which its call was forwarded, and the carrier of that leg keeps
     // the caller ID that it was given.
-    if !is_session || message.status().is_some_and(|it| it >= 300) || identity.is_forwarded_outside() {
+    if !is_session
+        || message.status().is_some_and(|it| it >= 300)
+        || identity.is_forwarded_outside()
+    {
         return None;
     }
     let usual = trunk::settings::Identity::default();
-    let policy =
-        identity.settings(from).map(|it| &it.identity).or(identity.is_internal(from).then_some(&usual))?;
-    let (source, address) =
-        policy.accept.iter().find_map(|header| Some((*header, address(message, *header)?)))?;
+    let policy = identity
+        .settings(from)
+        .map(|it| &it.identity)
+        .or(identity.is_internal(from).then_some(&usual))?;
+    let (source, address) = policy
+        .accept
+        .iter()
+        .find_map(|header| Some((*header, address(message, *header)?)))?;
     let number = policy.number(&named(&address)).into_owned();
-    let own = identity.resources().number(&number).map(|it| it.as_called(&number).to_string());
+    let own = identity
+        .resources()
+        .number(&number)
+        .map(|it| it.as_called(&number).to_string());
     let number = Some(own.unwrap_or(number)).filter(|it| !it.is_empty())?;
-    let trunk = identity.party_of(from).and_then(|it| identity.trunk(it.trunk()?));
+    let trunk = identity
+        .party_of(from)
+        .and_then(|it| identity.trunk(it.trunk()?));
     if trunk.is_some_and(|trunk| !may_assert(identity, trunk, &number, from.other())) {
         return None;
     }
     let display = match policy.display_name {
-        DisplayName::Pass => {
-            String::from_utf8(address.display_text().into_owned()).ok().filter(|it| !it.is_empty())
-        }
+        DisplayName::Pass => String::from_utf8(address.display_text().into_owned())
+            .ok()
+            .filter(|it| !it.is_empty()),
         DisplayName::Cnam => identity.resources().stored_name(&number).map(str::to_owned),
         DisplayName::None => None,
     };
-    let hides =
-        |it: NameAddr<'_>| it.params.get(b"privacy").is_some_and(|it| !it.eq_ignore_ascii_case(b"off"));
+    let hides = |it: NameAddr<'_>| {
+        it.params
+            .get(b"privacy")
+            .is_some_and(|it| !it.eq_ignore_ascii_case(b"off"))
+    };
     let private = asks(message, &["id", "user", "header"])
-        || message.address(Name::RemotePartyId).ok().flatten().is_some_and(hides)
+        || message
+            .address(Name::RemotePartyId)
+            .ok()
+            .flatten()
+            .is_some_and(hides)
         || (from == Side::Ingress && identity.is_withheld());
-    Some(Caller { number, display, asserted: String::new(), source, private, restricted_to: None })
+    Some(Caller {
+        number,
+        display,
+        asserted: String::new(),
+        source,
+        private,
+        restricted_to: None,
+    })
 }
 
 /// The address in a field. Of a SIP and a tel URI (RFC 3325 §9.1), the one with a number.
@@ -99,7 +148,9 @@ fn address<'a>(message: &Message<'a>, header: IdentityHeader) -> Option<NameAddr
         IdentityHeader::From => return None,
     };
     let all = || message.addresses(name).filter_map(Result::ok).take(2);
-    all().find(|it| trunk::is_number(&named(it))).or_else(|| all().next())
+    all()
+        .find(|it| trunk::is_number(&named(it)))
+        .or_else(|| all().next())
 }
 
 /// Whether a trunk may present a number to the party of a side: as for a caller ID.

@@ -28,8 +28,12 @@ impl Deferred {
             return None;
         }
         let is_behind = self.0.iter().any(|(known, _)| known.side == request.side);
-        let may_wait = !matches!(request.message.view().method(), Some(Method::Bye | Method::Prack));
-        if may_wait && self.0.len() < WAITING_MAX && (is_behind || is_early(cx, &request, dialogs)) {
+        let may_wait = !matches!(
+            request.message.view().method(),
+            Some(Method::Bye | Method::Prack)
+        );
+        if may_wait && self.0.len() < WAITING_MAX && (is_behind || is_early(cx, &request, dialogs))
+        {
             self.0.push_back((request, cx.now() + WAIT_MAX));
             return None;
         }

@@ -28,11 +28,15 @@ impl Dialogs {
             self.early.caller_offers(fork);
         }
         let dialog = fork.and_then(|fork| self.early.get_mut(side, fork));
-        let meaning = dialog.as_ref().map_or(Meaning::Repeated, |dialog| dialog.meaning(&view));
-        let received = match dialog
-            .map_or(Err(Reject::NoSuchDialog), |it| it.receive_request(&view, has_sdp, draw))
-        {
-            Err(Reject::NoSuchProvisional) if is_inherited && !has_sdp && self.early.is_overtaken(&view) => {
+        let meaning = dialog
+            .as_ref()
+            .map_or(Meaning::Repeated, |dialog| dialog.meaning(&view));
+        let received = match dialog.map_or(Err(Reject::NoSuchDialog), |it| {
+            it.receive_request(&view, has_sdp, draw)
+        }) {
+            Err(Reject::NoSuchProvisional)
+                if is_inherited && !has_sdp && self.early.is_overtaken(&view) =>
+            {
                 Ok(Received::Other)
             }
             received => received,
@@ -50,8 +54,13 @@ impl Dialogs {
     /// Whether the callee's 18x holds an unanswered offer. An offer in its UPDATE is answered in the 200 to the UPDATE.
     pub fn wants_answer_by_prack(&self, media: &Media, fork: usize) -> bool {
         media.invited().is_empty()
-            && !media.early_session(fork).is_some_and(|session| session.renewed)
-            && self.early.get(Side::Egress, fork).is_some_and(Dialog::owes_answer)
+            && !media
+                .early_session(fork)
+                .is_some_and(|session| session.renewed)
+            && self
+                .early
+                .get(Side::Egress, fork)
+                .is_some_and(Dialog::owes_answer)
     }
 
     /// Whether a PRACK to the callee is in progress, or the answer for it is being committed.
@@ -62,9 +71,12 @@ impl Dialogs {
 
     /// The early dialog of an exchange that is a PRACK with a final response.
     pub fn answered_prack(&self, index: usize) -> Option<usize> {
-        let exchange =
-            self.exchanges.get(index).filter(|it| it.kind == Kind::Prack && !it.is_unanswered())?;
-        self.early.find(Side::Ingress, &exchange.asked.as_ref()?.request.view())
+        let exchange = self
+            .exchanges
+            .get(index)
+            .filter(|it| it.kind == Kind::Prack && !it.is_unanswered())?;
+        self.early
+            .find(Side::Ingress, &exchange.asked.as_ref()?.request.view())
     }
 
     /// A new owner may have no CSeq yet; then there is no request.
@@ -86,36 +98,57 @@ impl Dialogs {
         if side == Side::Egress {
             self.spent = self.spent.max(cseq);
         }
-        let request = Request { method, cseq, extra: &extra, body };
+        let request = Request {
+            method,
+            cseq,
+            extra: &extra,
+            body,
+        };
         Some(cx.start_request(
             cx.now(),
             (side, true),
-            (dialog.state(), cx.next_hop(side, dialog.state(), flow, None)),
+            (
+                dialog.state(),
+                cx.next_hop(side, dialog.state(), flow, None),
+            ),
             &request,
         ))
     }
 
     /// Sends PRACK for the callee's last 18x, with the answer to what that offers.
     pub fn send_prack(&mut self, cx: &mut Scope, fork: usize, flow: Flow, answer: &[u8]) {
-        if let Some(sent) = self.start_early(cx, (Side::Egress, fork, flow), Method::Prack, sdp_body(answer))
-        {
+        if let Some(sent) = self.start_early(
+            cx,
+            (Side::Egress, fork, flow),
+            Method::Prack,
+            sdp_body(answer),
+        ) {
             self.exchanges.open_own(cx, Kind::Prack, sent);
         }
     }
 
     /// Sends a digit by INFO to a side of an early dialog, after the response to the previous digit.
-    pub fn send_early_digit(&mut self, cx: &mut Scope, to: (Side, usize, Flow), digit: char, ms: u16) {
+    pub fn send_early_digit(
+        &mut self,
+        cx: &mut Scope,
+        to: (Side, usize, Flow),
+        digit: char,
+        ms: u16,
+    ) {
         let (side, fork, flow) = to;
         if self.legs.get(side).is_some() {
             return self.send_digit(cx, side, digit, ms);
         }
         if self.is_sending(side, Method::Info) {
             if self.queued.len() < EARLY_DIGITS_MAX {
-                self.queued.push((side, Queued::EarlyDigit(Box::new((fork, flow)), digit, ms)));
+                self.queued
+                    .push((side, Queued::EarlyDigit(Box::new((fork, flow)), digit, ms)));
             }
             return;
         }
-        let Some(numbers) = self.early.get(side, fork).map(|dialog| dialog.state().cseq) else { return };
+        let Some(numbers) = self.early.get(side, fork).map(|dialog| dialog.state().cseq) else {
+            return;
+        };
         if side == Side::Egress && numbers.left() < 2 * NUMBERS_KEPT {
             Dialogs::reserve_numbers(cx, side, numbers.reserved_to());
         }
@@ -123,7 +156,10 @@ impl Dialogs {
             return;
         }
         let text = digits::written(digit, ms);
-        let body = dialog::Body { content_type: digits::RELAYED, bytes: text.as_bytes() };
+        let body = dialog::Body {
+            content_type: digits::RELAYED,
+            bytes: text.as_bytes(),
+        };
         if let Some(sent) = self.start_early(cx, to, Method::Info, Some(body)) {
             self.exchanges.open_own(cx, Kind::of(Method::Info), sent);
         }
@@ -133,11 +169,20 @@ impl Dialogs {
     pub fn probe_caller(&mut self, cx: &mut Scope, fork: usize, flow: Flow) -> Option<u32> {
         let sent = self.start_early(cx, (Side::Ingress, fork, flow), Method::Options, None)?;
         self.exchanges.open_own(cx, Kind::of(Method::Options), sent);
-        self.exchanges.iter().next_back().map(|exchange| exchange.number)
+        self.exchanges
+            .iter()
+            .next_back()
+            .map(|exchange| exchange.number)
     }
 
     /// Passes the offer of an exchange on in an UPDATE, to a side of an early dialog along a flow.
-    pub fn send_update(&mut self, cx: &mut Scope, index: usize, to: (Side, usize, Flow), offer: &[u8]) {
+    pub fn send_update(
+        &mut self,
+        cx: &mut Scope,
+        index: usize,
+        to: (Side, usize, Flow),
+        offer: &[u8],
+    ) {
         if let Some(sent) = self.start_early(cx, to, Method::Update, sdp_body(offer)) {
             self.exchanges.send(cx, index, sent);
         }
@@ -150,10 +195,12 @@ impl Dialogs {
 
     /// Notes the step that an exchange takes after a commit, and the SDP for its 2xx. Gives what waits for that commit.
     pub fn await_step(&mut self, index: usize, step: Step, answer: Bytes) -> Waiting {
-        self.exchanges.get_mut(index).map_or(Waiting::Lazy, |exchange| {
-            (exchange.step, exchange.answer) = (step, answer);
-            Waiting::Exchange(exchange.number)
-        })
+        self.exchanges
+            .get_mut(index)
+            .map_or(Waiting::Lazy, |exchange| {
+                (exchange.step, exchange.answer) = (step, answer);
+                Waiting::Exchange(exchange.number)
+            })
     }
 }
 

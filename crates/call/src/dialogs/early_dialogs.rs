@@ -22,7 +22,10 @@ impl EarlyDialogs {
     /// Restored dialogs: each callee's, and the caller's side of it.
     pub fn restore(pairs: Vec<(Dialog, Dialog)>) -> EarlyDialogs {
         let (forks, mirrors) = pairs.into_iter().unzip();
-        EarlyDialogs { forks: Forks::restore(forks), mirrors }
+        EarlyDialogs {
+            forks: Forks::restore(forks),
+            mirrors,
+        }
     }
 
     /// The number of callees that have responded with a tag.
@@ -38,13 +41,29 @@ impl EarlyDialogs {
         response: &Message<'_>,
         mirror: impl FnOnce() -> Option<Dialog>,
     ) -> Option<Early> {
-        let (has_sdp, settings) = (description(response).is_some(), cx.dialog_settings(Side::Egress));
-        let dialog::Forked { index, fresh, answered, meaning, .. } =
-            self.forks.receive(cx.now(), sent, response, has_sdp, settings).ok()?;
+        let (has_sdp, settings) = (
+            description(response).is_some(),
+            cx.dialog_settings(Side::Egress),
+        );
+        let dialog::Forked {
+            index,
+            fresh,
+            answered,
+            meaning,
+            ..
+        } = self
+            .forks
+            .receive(cx.now(), sent, response, has_sdp, settings)
+            .ok()?;
         if fresh {
             self.mirrors.push(mirror()?);
         }
-        Some(Early { index, fresh, answered, meaning })
+        Some(Early {
+            index,
+            fresh,
+            answered,
+            meaning,
+        })
     }
 
     /// Takes out the dialog that has answered: the caller's side, then the callee's.
@@ -72,18 +91,28 @@ impl EarlyDialogs {
 
     /// Which of them a message of this side's is in.
     pub fn find(&self, side: Side, message: &Message<'_>) -> Option<usize> {
-        (0..self.mirrors.len())
-            .find(|index| self.get(side, *index).is_some_and(|dialog| dialog.owns(message)))
+        (0..self.mirrors.len()).find(|index| {
+            self.get(side, *index)
+                .is_some_and(|dialog| dialog.owns(message))
+        })
     }
 
     /// One of them, as a side has it.
     pub fn get(&self, side: Side, index: usize) -> Option<&Dialog> {
-        if side == Side::Ingress { self.mirrors.get(index) } else { self.forks.get(index) }
+        if side == Side::Ingress {
+            self.mirrors.get(index)
+        } else {
+            self.forks.get(index)
+        }
     }
 
     /// One of them, as a side has it, to be changed.
     pub fn get_mut(&mut self, side: Side, index: usize) -> Option<&mut Dialog> {
-        if side == Side::Ingress { self.mirrors.get_mut(index) } else { self.forks.get_mut(index) }
+        if side == Side::Ingress {
+            self.mirrors.get_mut(index)
+        } else {
+            self.forks.get_mut(index)
+        }
     }
 
     /// The caller sends a new offer after a takeover: marks its INVITE's offer as answered, if the callee answered it.
@@ -97,20 +126,30 @@ impl EarlyDialogs {
     /// Whether the caller's PRACK is for an 18x before the last. A record has the last number alone, so that a successor
     /// can't know which of them waits for its PRACK (RFC 3262 §3).
     pub(super) fn is_overtaken(&self, prack: &Message<'_>) -> bool {
-        let caller = self.mirrors.iter().find(|dialog| dialog.owns(prack)).map(Dialog::state);
-        caller.zip(prack.rack().ok().flatten()).is_some_and(|(state, rack)| {
-            (rack.cseq, rack.method) == (state.invite_cseq, Method::Invite)
-                && rack.rseq < state.provisional.sent
-        })
+        let caller = self
+            .mirrors
+            .iter()
+            .find(|dialog| dialog.owns(prack))
+            .map(Dialog::state);
+        caller
+            .zip(prack.rack().ok().flatten())
+            .is_some_and(|(state, rack)| {
+                (rack.cseq, rack.method) == (state.invite_cseq, Method::Invite)
+                    && rack.rseq < state.provisional.sent
+            })
     }
 
     /// RFC 3262 §3: no 2xx before the PRACK of a reliable 18x that carried SDP.
     pub fn may_answer(&self, response: &Message<'_>) -> bool {
         let tag = response.to_tag().ok().flatten().unwrap_or_default();
         let is_its = |index: &usize| {
-            self.forks.get(*index).is_some_and(|fork| fork.state().remote_tag.as_bytes() == tag)
+            self.forks
+                .get(*index)
+                .is_some_and(|fork| fork.state().remote_tag.as_bytes() == tag)
         };
         let known = (0..self.mirrors.len()).find(is_its);
-        known.and_then(|index| self.mirrors.get(index)).is_none_or(Dialog::may_answer)
+        known
+            .and_then(|index| self.mirrors.get(index))
+            .is_none_or(Dialog::may_answer)
     }
 }

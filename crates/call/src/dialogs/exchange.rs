@@ -7,8 +7,8 @@ use machine::{Instant, Machine};
 use record::{Flow, Side};
 use sip::{Framing, Message, Method, OwnedMessage, response_to};
 use transaction::{
-    Answer2xx, ClientInput, InviteClient, InviteServer, NonInviteClient, NonInviteServer, Output as Tx,
-    ServerInput, Times,
+    Answer2xx, ClientInput, InviteClient, InviteServer, NonInviteClient, NonInviteServer,
+    Output as Tx, ServerInput, Times,
 };
 
 use crate::base::identity::Identity;
@@ -50,7 +50,10 @@ pub(crate) struct Reply<'a> {
 impl Reply<'_> {
     /// A status and nothing else.
     pub fn of(status: u16) -> Reply<'static> {
-        Reply { status, ..Reply::default() }
+        Reply {
+            status,
+            ..Reply::default()
+        }
     }
 }
 
@@ -198,10 +201,18 @@ impl Sent {
         body: Bytes,
     ) -> Sent {
         let client = match method {
-            Method::Invite => {
-                Client::Invite(InviteClient::start(now, times, flow.is_reliable(), bytes.clone()))
-            }
-            _ => Client::Other(NonInviteClient::start(now, times, flow.is_reliable(), bytes.clone())),
+            Method::Invite => Client::Invite(InviteClient::start(
+                now,
+                times,
+                flow.is_reliable(),
+                bytes.clone(),
+            )),
+            _ => Client::Other(NonInviteClient::start(
+                now,
+                times,
+                flow.is_reliable(),
+                bytes.clone(),
+            )),
         };
         Sent {
             side,
@@ -231,13 +242,15 @@ impl Sent {
     /// Whether a failure to send along a flow concerns it. Not if it took another connection, which is open.
     pub(super) fn fails_with(&self, identity: &Identity, flow: Flow) -> bool {
         let own = self.flow.connection;
-        self.goes_along(flow) && (own == flow.connection || !identity.context().bindings.is_open(own))
+        self.goes_along(flow)
+            && (own == flow.connection || !identity.context().bindings.is_open(own))
     }
 
     /// A re-INVITE was refused: its ACK, now and for each repetition.
     pub fn acknowledge_refusal(&mut self, now: Instant, refusal: &Message<'_>) {
         if let Ok(invite) = Message::parse(&self.bytes, Framing::Datagram) {
-            self.client.handle(now, ClientInput::Acknowledge(refusal_ack(&invite, refusal)));
+            self.client
+                .handle(now, ClientInput::Acknowledge(refusal_ack(&invite, refusal)));
         }
     }
 }
@@ -325,20 +338,34 @@ impl Exchange {
         let asked = self.asked.as_ref();
         let server = asked.and_then(|asked| asked.server.poll_timeout());
         let ok = asked.and_then(|asked| asked.ok.as_ref()?.poll_timeout());
-        let client = self.sent.as_ref().and_then(|sent| sent.client.poll_timeout());
+        let client = self
+            .sent
+            .as_ref()
+            .and_then(|sent| sent.client.poll_timeout());
         let again = self.sent.as_ref().and_then(|sent| sent.again_at);
-        let retry = self.inherited.as_ref().and_then(|inherited| inherited.retry_at);
-        [server, ok, client, again, retry].into_iter().flatten().min()
+        let retry = self
+            .inherited
+            .as_ref()
+            .and_then(|inherited| inherited.retry_at);
+        [server, ok, client, again, retry]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Whether our 2xx to a re-INVITE is being retransmitted.
     pub fn awaits_ack(&self) -> bool {
-        self.asked.as_ref().and_then(|asked| asked.ok.as_ref()).is_some_and(|ok| !ok.is_terminated())
+        self.asked
+            .as_ref()
+            .and_then(|asked| asked.ok.as_ref())
+            .is_some_and(|ok| !ok.is_terminated())
     }
 
     /// Whether the requester still waits for a final response.
     pub fn is_unanswered(&self) -> bool {
-        self.asked.as_ref().is_some_and(|asked| asked.last.is_none())
+        self.asked
+            .as_ref()
+            .is_some_and(|asked| asked.last.is_none())
     }
 }
 
@@ -380,12 +407,16 @@ impl Exchanges {
 
     /// The index of the exchange with this number.
     pub fn find(&self, number: u32) -> Option<usize> {
-        self.all.iter().position(|exchange| exchange.number == number)
+        self.all
+            .iter()
+            .position(|exchange| exchange.number == number)
     }
 
     /// Whether the request of the exchange with this number still waits for its final response.
     pub fn is_pending(&self, number: u32) -> bool {
-        let sent = self.find(number).and_then(|index| self.all.get(index)?.sent.as_ref());
+        let sent = self
+            .find(number)
+            .and_then(|index| self.all.get(index)?.sent.as_ref());
         sent.is_some_and(|sent| !sent.client.is_final() && !sent.client.is_terminated())
     }
 
@@ -402,37 +433,76 @@ impl Exchanges {
     fn push(&mut self, kind: Kind, asked: Option<Box<Asked>>, sent: Option<Sent>) {
         self.opened += 1;
         let (number, step, answer) = (self.opened, Step::Open, Bytes::new());
-        self.all.push(Exchange { number, kind, asked, sent, step, answer, inherited: None });
+        self.all.push(Exchange {
+            number,
+            kind,
+            asked,
+            sent,
+            step,
+            answer,
+            inherited: None,
+        });
     }
 
     /// Sends 100 to a re-INVITE, to stop retransmissions while the far side's response is pending.
     pub(super) fn respond_trying(&mut self, now: Instant, index: usize) {
-        let Some(asked) = self.all.get_mut(index).and_then(|e| e.asked.as_mut()) else { return };
+        let Some(asked) = self.all.get_mut(index).and_then(|e| e.asked.as_mut()) else {
+            return;
+        };
         let mut out = Vec::with_capacity(256);
-        response_to(&mut out, &asked.request.view(), 100, b"", None, asked.flow.remote).end();
-        asked.server.handle(now, ServerInput::Respond { status: 100, message: out.into() });
+        response_to(
+            &mut out,
+            &asked.request.view(),
+            100,
+            b"",
+            None,
+            asked.flow.remote,
+        )
+        .end();
+        asked.server.handle(
+            now,
+            ServerInput::Respond {
+                status: 100,
+                message: out.into(),
+            },
+        );
     }
 
     pub(super) fn all_sent(&mut self) -> impl Iterator<Item = &mut Sent> {
-        self.all.iter_mut().filter_map(|exchange| exchange.sent.as_mut())
+        self.all
+            .iter_mut()
+            .filter_map(|exchange| exchange.sent.as_mut())
     }
 
     /// The requests that the exchanges have sent.
     pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
-        self.all.iter().filter_map(|exchange| exchange.sent.as_ref())
+        self.all
+            .iter()
+            .filter_map(|exchange| exchange.sent.as_ref())
     }
 
     /// The side and the request of the exchange at `index`, and its number.
     pub fn request(&self, index: usize) -> Option<(Side, &OwnedMessage, u32)> {
         let exchange = self.all.get(index)?;
-        exchange.asked.as_ref().map(|asked| (asked.side, &asked.request, exchange.number))
+        exchange
+            .asked
+            .as_ref()
+            .map(|asked| (asked.side, &asked.request, exchange.number))
     }
 
     /// Opens a server transaction for a request. `is_refused`: its dialog has rejected it, and would mistake the response
     /// for that to another open request, such as the first INVITE (RFC 3261 §14.2).
     pub(super) fn open(&mut self, times: Times, request: Incoming, is_refused: bool) -> usize {
-        let Incoming { message: request, flow, side, key } = request;
-        let kind = request.view().method().map_or_else(|| Kind::Other(Box::default()), Kind::of);
+        let Incoming {
+            message: request,
+            flow,
+            side,
+            key,
+        } = request;
+        let kind = request
+            .view()
+            .method()
+            .map_or_else(|| Kind::Other(Box::default()), Kind::of);
         let server = match kind {
             Kind::Invite => Server::Invite(InviteServer::new(times, flow.is_reliable())),
             _ => Server::Other(NonInviteServer::new(times, flow.is_reliable())),
@@ -460,8 +530,14 @@ impl Exchanges {
 
     /// Sends the request of the exchange at `index`, for the first time or in the place of another.
     pub(super) fn send(&mut self, cx: &mut Scope, index: usize, sent: Sent) {
-        let Some(exchange) = self.all.get_mut(index) else { return };
-        if let Some(former) = exchange.sent.replace(sent).filter(|_| exchange.kind == Kind::Invite) {
+        let Some(exchange) = self.all.get_mut(index) else {
+            return;
+        };
+        if let Some(former) = exchange
+            .sent
+            .replace(sent)
+            .filter(|_| exchange.kind == Kind::Invite)
+        {
             // Its refusal may come again for want of an ACK.
             self.push(Kind::Invite, None, Some(former));
         }
@@ -470,8 +546,13 @@ impl Exchanges {
 
     /// Whether a request is a retransmission; if so, resends the last response.
     pub(super) fn repeat(&mut self, cx: &mut Scope, key: u64) -> bool {
-        let mut known = self.all.iter_mut().filter_map(|exchange| exchange.asked.as_mut());
-        let Some(asked) = known.find(|asked| asked.key == key) else { return false };
+        let mut known = self
+            .all
+            .iter_mut()
+            .filter_map(|exchange| exchange.asked.as_mut());
+        let Some(asked) = known.find(|asked| asked.key == key) else {
+            return false;
+        };
         asked.server.handle(cx.now(), ServerInput::Retransmission);
         self.pump(cx);
         true
@@ -479,11 +560,21 @@ impl Exchanges {
 
     /// Writes the final response to a request. Gives whether it had none yet.
     pub(super) fn respond(&mut self, cx: &Scope, index: usize, reply: &Reply<'_>) -> bool {
-        let Some(exchange) = self.all.get_mut(index) else { return false };
-        let Some(asked) = exchange.asked.as_mut().filter(|asked| asked.last.is_none()) else { return false };
+        let Some(exchange) = self.all.get_mut(index) else {
+            return false;
+        };
+        let Some(asked) = exchange.asked.as_mut().filter(|asked| asked.last.is_none()) else {
+            return false;
+        };
         let bytes = cx.write_reply(&exchange.kind, asked, reply);
         asked.last = Some((reply.status, bytes.clone()));
-        asked.server.handle(cx.now(), ServerInput::Respond { status: reply.status, message: bytes.clone() });
+        asked.server.handle(
+            cx.now(),
+            ServerInput::Respond {
+                status: reply.status,
+                message: bytes.clone(),
+            },
+        );
         if exchange.kind == Kind::Invite && (200..300).contains(&reply.status) {
             asked.ok = Some(repeat_until_ack(cx, bytes));
         }
@@ -492,15 +583,24 @@ impl Exchanges {
 
     /// Handles a response to one of these requests; `None` if it matches none. Returns the exchange if the response is
     /// new.
-    pub(super) fn receive_response(&mut self, cx: &mut Scope, of: &Response<'_>) -> Option<Option<usize>> {
-        let index =
-            self.all.iter().position(|it| it.sent.as_ref().is_some_and(|sent| sent.branch == of.branch))?;
+    pub(super) fn receive_response(
+        &mut self,
+        cx: &mut Scope,
+        of: &Response<'_>,
+    ) -> Option<Option<usize>> {
+        let index = self.all.iter().position(|it| {
+            it.sent
+                .as_ref()
+                .is_some_and(|sent| sent.branch == of.branch)
+        })?;
         let exchange = self.all.get_mut(index)?;
         let sent = exchange.sent.as_mut()?;
         match (of.method == Method::Cancel, exchange.kind == Kind::Cancel) {
             (true, false) => return Some(None), // To the CANCEL of a re-INVITE, which is sent once.
-            (false, true) => return None,       // To the INVITE of a predecessor that this CANCEL is for.
-            _ => sent.client.handle(cx.now(), ClientInput::Response { status: of.status }),
+            (false, true) => return None, // To the INVITE of a predecessor that this CANCEL is for.
+            _ => sent
+                .client
+                .handle(cx.now(), ClientInput::Response { status: of.status }),
         }
         let mut news = None;
         while let Some(output) = sent.client.poll_output() {
@@ -517,9 +617,15 @@ impl Exchanges {
         for exchange in &mut self.all {
             if let Some(asked) = exchange.asked.as_mut() {
                 asked.server.handle_timeout(cx.now());
-                asked.ok.iter_mut().for_each(|ok| ok.handle_timeout(cx.now()));
+                asked
+                    .ok
+                    .iter_mut()
+                    .for_each(|ok| ok.handle_timeout(cx.now()));
             }
-            exchange.sent.iter_mut().for_each(|sent| sent.client.handle_timeout(cx.now()));
+            exchange
+                .sent
+                .iter_mut()
+                .for_each(|sent| sent.client.handle_timeout(cx.now()));
         }
         self.pump(cx)
     }
@@ -530,7 +636,11 @@ impl Exchanges {
         if planted("bye-into-the-old-connection") {
             return;
         }
-        let byes = self.all.iter_mut().filter(|it| it.kind == Kind::Bye).filter_map(|it| it.sent.as_mut());
+        let byes = self
+            .all
+            .iter_mut()
+            .filter(|it| it.kind == Kind::Bye)
+            .filter_map(|it| it.sent.as_mut());
         for sent in byes.filter(|it| it.is_open_at(Side::Egress) && it.goes_along(flow)) {
             if std::mem::replace(&mut sent.flow.connection, flow.connection) != flow.connection {
                 cx.send(sent.flow, sent.bytes.clone());
@@ -542,26 +652,42 @@ impl Exchanges {
     pub(super) fn pump(&mut self, cx: &mut Scope) -> Fired {
         let mut fired = Fired::default();
         for exchange in &mut self.all {
-            if let Some(Asked { side, request, flow, server, ok, .. }) = exchange.asked.as_deref_mut() {
+            if let Some(Asked {
+                side,
+                request,
+                flow,
+                server,
+                ok,
+                ..
+            }) = exchange.asked.as_deref_mut()
+            {
                 while let Some(output) = server.poll_output() {
                     if let Tx::Send(bytes) = output {
                         cx.send(cx.way_back(*side, &request.view(), *flow), bytes);
                     }
                 }
-                let has_timed_out = ok.as_mut().is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
+                let has_timed_out = ok
+                    .as_mut()
+                    .is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
                 if has_timed_out && exchange.inherited.is_some() {
                     fired.inherited = request.view().cseq().ok().map(|(cseq, _)| (*side, cseq));
                 } else if has_timed_out {
                     fired.unacknowledged = true;
                 }
             }
-            let Some(sent) = exchange.sent.as_mut() else { continue };
+            let Some(sent) = exchange.sent.as_mut() else {
+                continue;
+            };
             while let Some(output) = sent.client.poll_output() {
                 match output {
-                    Tx::Send(bytes) if planted("reinvite-repeated-after-bye") => cx.send(sent.flow, bytes),
+                    Tx::Send(bytes) if planted("reinvite-repeated-after-bye") => {
+                        cx.send(sent.flow, bytes)
+                    }
                     // After BYE, a peer answers a retransmitted re-INVITE with 481 at best.
                     Tx::Send(bytes)
-                        if cx.has_ended() && exchange.kind == Kind::Invite && bytes == sent.bytes => {}
+                        if cx.has_ended()
+                            && exchange.kind == Kind::Invite
+                            && bytes == sent.bytes => {}
                     Tx::Send(bytes) => cx.send(sent.flow, bytes),
                     Tx::TimedOut(_) | Tx::TransportFailed => fired.silent.push(exchange.number),
                     _ => {} // Responses are delivered where they come.
@@ -573,24 +699,42 @@ impl Exchanges {
 
     /// Removes terminated exchanges. Gives whether a request still has no final response.
     pub(super) fn settle(&mut self) -> bool {
-        let is_serving =
-            |it: &Asked| !it.server.is_terminated() || it.ok.as_ref().is_some_and(|ok| !ok.is_terminated());
+        let is_serving = |it: &Asked| {
+            !it.server.is_terminated() || it.ok.as_ref().is_some_and(|ok| !ok.is_terminated())
+        };
         self.all.retain(|it| {
             it.asked.as_deref().is_some_and(is_serving)
-                || it.sent.as_ref().is_some_and(|it| !it.client.is_terminated())
+                || it
+                    .sent
+                    .as_ref()
+                    .is_some_and(|it| !it.client.is_terminated())
         });
-        self.all
-            .iter()
-            .any(|it| it.is_unanswered() || it.sent.as_ref().is_some_and(|it| !it.client.is_final()))
+        self.all.iter().any(|it| {
+            it.is_unanswered() || it.sent.as_ref().is_some_and(|it| !it.client.is_final())
+        })
     }
 
     /// At the end of the call, gives the responses to cache for retransmitted requests.
     pub fn remains(&self, identity: &Identity) -> Vec<Remains> {
-        let remains = |Asked { side, request, key, flow, last, .. }: &Asked| {
+        let remains = |Asked {
+                           side,
+                           request,
+                           key,
+                           flow,
+                           last,
+                           ..
+                       }: &Asked| {
             let flow = identity.way_back(*side, &request.view(), *flow);
-            Some(Remains { key: *key, flow, bytes: last.as_ref()?.1.clone() })
+            Some(Remains {
+                key: *key,
+                flow,
+                bytes: last.as_ref()?.1.clone(),
+            })
         };
-        self.all.iter().filter_map(|it| remains(it.asked.as_ref()?)).collect()
+        self.all
+            .iter()
+            .filter_map(|it| remains(it.asked.as_ref()?))
+            .collect()
     }
 
     /// Drops the transactions of a side. The request that an exchange has sent to the other side goes on as the call's own.

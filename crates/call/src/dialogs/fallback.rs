@@ -25,11 +25,18 @@ impl Dialogs {
     pub fn offer_fallbacks(&mut self, cx: &mut Scope, media: &mut Media) {
         let mut is_busy = false;
         for side in Side::BOTH {
-            if media.fallback_trial(side).is_some_and(|until| until <= cx.now()) {
+            if media
+                .fallback_trial(side)
+                .is_some_and(|until| until <= cx.now())
+            {
                 self.end_trial(cx, media, side);
             }
 
-            let Some(leg) = self.legs.get_mut(side).filter(|it| it.fallback == Fallback::Untried) else {
+            let Some(leg) = self
+                .legs
+                .get_mut(side)
+                .filter(|it| it.fallback == Fallback::Untried)
+            else {
                 continue;
             };
             let (home, own) = (leg.flow, cx.context().fallback.as_ref());
@@ -42,7 +49,11 @@ impl Dialogs {
                 && cx.may_reinvite(side)
                 && leg.binding.is_none()
                 && !leg.is_behind_nat(cx, home);
-            let Some(flow) = local.filter(|_| may).map(|local| Flow { local, connection: 0, ..home }) else {
+            let Some(flow) = local.filter(|_| may).map(|local| Flow {
+                local,
+                connection: 0,
+                ..home
+            }) else {
                 leg.fallback = Fallback::Settled;
                 continue;
             };
@@ -59,8 +70,14 @@ impl Dialogs {
                 self.offer_fallback(cx, media, side, flow);
             }
         }
-        let trial = Side::BOTH.into_iter().filter_map(|side| media.fallback_trial(side)).min();
-        if let Some(wait) = is_busy.then_some(AGAIN).or(trial.map(|until| until.since(cx.now()))) {
+        let trial = Side::BOTH
+            .into_iter()
+            .filter_map(|side| media.fallback_trial(side))
+            .min();
+        if let Some(wait) = is_busy
+            .then_some(AGAIN)
+            .or(trial.map(|until| until.since(cx.now())))
+        {
             cx.set_timer(CallTimer::Fallback, wait);
         }
     }
@@ -73,10 +90,18 @@ impl Dialogs {
         }
     }
 
-    fn offer_fallback(&mut self, cx: &mut Scope, media: &mut Media, side: Side, flow: Flow) -> Option<()> {
+    fn offer_fallback(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        side: Side,
+        flow: Flow,
+    ) -> Option<()> {
         let leg = self.legs.get_mut(side)?;
         leg.fallback = Fallback::Settled;
-        let offer = media.fallback_offer(cx, side, flow).filter(|offer| !offer.is_empty())?;
+        let offer = media
+            .fallback_offer(cx, side, flow)
+            .filter(|offer| !offer.is_empty())?;
         let home = std::mem::replace(&mut leg.flow, flow);
         let sent = self.start_request(cx, side, Method::Invite, Vec::new(), sdp_body(&offer));
         let leg = self.legs.get_mut(side)?;
@@ -90,7 +115,13 @@ impl Dialogs {
     }
 
     /// Takes the ports that a side has got at the node's own address, if any were free.
-    pub fn borrowed(&mut self, cx: &mut Scope, media: &mut Media, side: Side, ports: Option<Vec<u16>>) {
+    pub fn borrowed(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        side: Side,
+        ports: Option<Vec<u16>>,
+    ) {
         match (ports, self.legs.get_mut(side)) {
             (Some(ports), _) => media.borrowed(side, ports),
             (None, Some(leg)) => leg.fallback = Fallback::Settled,
@@ -108,18 +139,33 @@ impl Dialogs {
         index: usize,
         response: Option<&Message<'_>>,
     ) -> bool {
-        let Some(Exchange { kind: Kind::Invite, asked: None, sent: Some(sent), .. }) =
-            self.exchanges.get_mut(index)
+        let Some(Exchange {
+            kind: Kind::Invite,
+            asked: None,
+            sent: Some(sent),
+            ..
+        }) = self.exchanges.get_mut(index)
         else {
             return false;
         };
         let status = response.and_then(Message::status).unwrap_or(408);
-        let leg = self.legs.get_mut(sent.side).filter(|it| it.fallback == Fallback::Offered && status >= 200);
+        let leg = self
+            .legs
+            .get_mut(sent.side)
+            .filter(|it| it.fallback == Fallback::Offered && status >= 200);
         let Some(leg) = leg else { return false };
-        leg.fallback = if status == 491 { Fallback::Untried } else { Fallback::Settled };
+        leg.fallback = if status == 491 {
+            Fallback::Untried
+        } else {
+            Fallback::Settled
+        };
         let side = sent.side;
         if let Some(media) = media.as_deref_mut().filter(|_| status < 300) {
-            leg.flow = Flow { local: sent.flow.local, connection: 0, ..leg.flow };
+            leg.flow = Flow {
+                local: sent.flow.local,
+                connection: 0,
+                ..leg.flow
+            };
             media.use_fallback(side, true, None);
             // The peer sends to the new ports already, so the relay does not wait for the commit.
             self.relay_answered(cx, media);

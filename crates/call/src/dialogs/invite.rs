@@ -27,7 +27,13 @@ impl ClientInvite {
         message: OwnedMessage,
         client: InviteClient,
     ) -> ClientInvite {
-        ClientInvite { flow, branch, message, client, cancel: None }
+        ClientInvite {
+            flow,
+            branch,
+            message,
+            client,
+            cancel: None,
+        }
     }
 
     pub const fn flow(&self) -> Flow {
@@ -56,7 +62,9 @@ impl ClientInvite {
 
     /// Takes a response with this branch. Gives whether it is to the INVITE, and not to its CANCEL.
     pub fn receive(&mut self, now: Instant, response: &Response<'_>) -> bool {
-        let input = ClientInput::Response { status: response.status };
+        let input = ClientInput::Response {
+            status: response.status,
+        };
         match (response.method, &mut self.cancel) {
             (Method::Cancel, Some(cancel)) => cancel.handle(now, input),
             (Method::Cancel, None) => {}
@@ -68,7 +76,8 @@ impl ClientInvite {
     /// Acknowledges a failure response, and its retransmissions along `flow` when the call is gone.
     pub fn acknowledge(&mut self, cx: &mut Scope, response: &Message<'_>, flow: Flow) {
         let ack = refusal_ack(&self.message.view(), response);
-        self.client.handle(cx.now(), ClientInput::Acknowledge(ack.clone()));
+        self.client
+            .handle(cx.now(), ClientInput::Acknowledge(ack.clone()));
         cx.remain(response, flow, ack);
     }
 
@@ -125,8 +134,12 @@ pub(super) fn start_cancel(
     invite: &Message<'_>,
     reason: &[u8],
 ) -> NonInviteClient {
-    let mut cancel =
-        NonInviteClient::start(cx.now(), cx.times(), flow.is_reliable(), write_cancel(invite, reason));
+    let mut cancel = NonInviteClient::start(
+        cx.now(),
+        cx.times(),
+        flow.is_reliable(),
+        write_cancel(invite, reason),
+    );
     send_pending(cx, &mut cancel, flow);
     cancel
 }

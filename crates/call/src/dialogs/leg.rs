@@ -103,10 +103,19 @@ impl Leg {
 
     /// A leg that was committed `passed` ago.
     pub fn restore(cx: &Scope, side: Side, state: &LegState, passed: Duration) -> Leg {
-        let left =
-            state.session_left_ms.map(|left| Duration::from_millis(left.into()).saturating_sub(passed));
-        let dialog = Dialog::restore(cx.now(), state.dialog.clone(), cx.dialog_settings(side), left);
-        Leg { known_at: state.flow.local, ..Leg::new(side, dialog, cx.leg_flow(state)) }
+        let left = state
+            .session_left_ms
+            .map(|left| Duration::from_millis(left.into()).saturating_sub(passed));
+        let dialog = Dialog::restore(
+            cx.now(),
+            state.dialog.clone(),
+            cx.dialog_settings(side),
+            left,
+        );
+        Leg {
+            known_at: state.flow.local,
+            ..Leg::new(side, dialog, cx.leg_flow(state))
+        }
     }
 
     /// The side whose party's settings apply.
@@ -144,7 +153,10 @@ impl Leg {
         let left = self.dialog.session_ends().map(|at| at.since(now));
         LegState {
             dialog: self.dialog.state().clone(),
-            flow: Flow { local: self.known_at, ..self.flow },
+            flow: Flow {
+                local: self.known_at,
+                ..self.flow
+            },
             local_sdp: media.ours.clone(),
             remote_sdp: media.theirs.clone(),
             latched: media.latched,
@@ -154,7 +166,11 @@ impl Leg {
 
     /// The host of the name in the peer's Route or Contact, once DNS has answered.
     fn found(&self) -> Option<Hop> {
-        self.aim.hop.as_deref().copied().filter(|_| self.aim.said.as_ref() == Some(aim(self.dialog.state())))
+        self.aim
+            .hop
+            .as_deref()
+            .copied()
+            .filter(|_| self.aim.said.as_ref() == Some(aim(self.dialog.state())))
     }
 
     /// The next hop of a request, if the peer's last message came along `known`.
@@ -167,15 +183,21 @@ impl Leg {
 
     /// Whether the peer can be reached only at the source of its messages, which come along `flow`.
     pub(super) fn is_behind_nat(&self, identity: &Identity, flow: Flow) -> bool {
-        let Ok(uri) = Uri::parse(self.dialog.state().next_hop()) else { return false };
-        let said = uri.socket_address(0).or_else(|| Some(self.found()?.address));
+        let Ok(uri) = Uri::parse(self.dialog.state().next_hop()) else {
+            return false;
+        };
+        let said = uri
+            .socket_address(0)
+            .or_else(|| Some(self.found()?.address));
         said.is_none_or(|said| identity.source(self.side(), flow).is_behind_nat(said.ip()))
     }
 
     /// Whether the peer's Route or Contact names an address, so that it may send requests from there.
     pub fn names(&self, identity: &Identity, address: IpAddr) -> bool {
         let target = Uri::parse(self.dialog.state().remote_target.as_bytes()).ok();
-        target.and_then(|uri| uri.socket_address(0)).is_some_and(|target| target.ip() == address)
+        target
+            .and_then(|uri| uri.socket_address(0))
+            .is_some_and(|target| target.ip() == address)
             || self.next_hop(identity, self.flow).remote.ip() == address
     }
 
@@ -187,28 +209,45 @@ impl Leg {
         }
         let uri = Uri::parse(dialog.next_hop()).ok();
         if let Some(wanted) = uri.and_then(|uri| cx.source(self.side(), self.flow).wanted(&uri)) {
-            cx.output(Output::LocatePeer { name: name.clone(), wanted, draw: cx.seed() });
+            cx.output(Output::LocatePeer {
+                name: name.clone(),
+                wanted,
+                draw: cx.seed(),
+            });
         }
-        self.aim = Aim { said: Some(name.clone()), hop: None };
+        self.aim = Aim {
+            said: Some(name.clone()),
+            hop: None,
+        };
     }
 
     /// DNS has answered.
     pub(super) fn located(&mut self, identity: &Identity, name: &Arc<str>, hops: &[Hop]) {
         if self.aim.said.as_ref() == Some(name) {
-            self.aim.hop =
-                identity.source(self.side(), self.flow).choose(identity.context(), hops).map(Box::new);
+            self.aim.hop = identity
+                .source(self.side(), self.flow)
+                .choose(identity.context(), hops)
+                .map(Box::new);
         }
     }
 
     /// Fixes the next hop of a leg whose peer need not be the present party of its side.
     pub(super) fn detach(&mut self, identity: &Identity) {
-        (self.flow, self.role) = (self.next_hop(identity, self.flow), Role::Replaced(self.side()));
+        (self.flow, self.role) = (
+            self.next_hop(identity, self.flow),
+            Role::Replaced(self.side()),
+        );
     }
 
     /// Writes a request and starts its transaction.
     pub fn start_request(&self, cx: &Scope, request: &Request<'_>) -> Sent {
         let side = (self.side(), !matches!(self.role, Role::Replaced(_)));
-        cx.start_request(cx.now(), side, (self.dialog.state(), self.next_hop(cx, self.flow)), request)
+        cx.start_request(
+            cx.now(),
+            side,
+            (self.dialog.state(), self.next_hop(cx, self.flow)),
+            request,
+        )
     }
 
     /// Sends the ACK of the 2xx to the INVITE with this number, and gives it. `known` is as in `next_hop`.
@@ -240,8 +279,12 @@ impl Legs {
     /// Adds a leg outside the bridge.
     pub fn add(&mut self, leg: Leg) -> LegId {
         self.added += 1;
-        self.list.reserve_exact(if self.list.is_empty() { 2 } else { 1 });
-        self.list.push(Leg { id: LegId(self.added), ..leg });
+        self.list
+            .reserve_exact(if self.list.is_empty() { 2 } else { 1 });
+        self.list.push(Leg {
+            id: LegId(self.added),
+            ..leg
+        });
         LegId(self.added)
     }
 
@@ -251,7 +294,10 @@ impl Legs {
 
     /// Bridges the caller's leg to another end.
     pub fn bridge(&mut self, egress: End) {
-        self.bridge = self.with_role(Role::Caller).map(|leg| Sides { ingress: End::Leg(leg.id), egress });
+        self.bridge = self.with_role(Role::Caller).map(|leg| Sides {
+            ingress: End::Leg(leg.id),
+            egress,
+        });
     }
 
     pub const fn is_bridged(&self) -> bool {
@@ -259,7 +305,8 @@ impl Legs {
     }
 
     pub fn has_application(&self) -> bool {
-        self.bridge.is_some_and(|bridge| bridge.egress == End::Application)
+        self.bridge
+            .is_some_and(|bridge| bridge.egress == End::Application)
     }
 
     pub fn by_id(&self, id: LegId) -> Option<&Leg> {
@@ -285,7 +332,9 @@ impl Legs {
     }
 
     fn id_at(&self, side: Side) -> Option<LegId> {
-        let End::Leg(id) = *self.bridge?.of(side) else { return None };
+        let End::Leg(id) = *self.bridge?.of(side) else {
+            return None;
+        };
         Some(id)
     }
 
@@ -315,6 +364,9 @@ impl Legs {
 
     /// Adds a restored leg that was replaced before the takeover.
     pub fn add_replaced(&mut self, leg: Leg) -> LegId {
-        self.add(Leg { role: Role::Replaced(leg.side()), ..leg })
+        self.add(Leg {
+            role: Role::Replaced(leg.side()),
+            ..leg
+        })
     }
 }

@@ -64,10 +64,15 @@ impl Liveness {
     /// Whether both peers may still talk through the former holder, beyond a split of the link. Then the call keeps its
     /// channels and credit, and that node reports its end.
     fn may_go_on_elsewhere(&self, cx: &Scope) -> bool {
-        let Some((restored, limit)) = self.restored.zip(cx.context().bindings.kept_elsewhere_for()) else {
+        let Some((restored, limit)) = self
+            .restored
+            .zip(cx.context().bindings.kept_elsewhere_for())
+        else {
             return false;
         };
-        self.is_unknown(Side::Ingress) && self.is_unknown(Side::Egress) && cx.now() < restored + limit
+        self.is_unknown(Side::Ingress)
+            && self.is_unknown(Side::Egress)
+            && cx.now() < restored + limit
     }
 
     /// Leaves time for a whole probe after the next look.
@@ -80,7 +85,9 @@ impl Liveness {
     }
 
     pub fn poll_timeout(&self) -> Instant {
-        let probes = Side::BOTH.into_iter().filter_map(|side| self.checks.of(side).as_ref()?.probe_at);
+        let probes = Side::BOTH
+            .into_iter()
+            .filter_map(|side| self.checks.of(side).as_ref()?.probe_at);
         probes.fold(self.next_look, Instant::min)
     }
 }
@@ -88,7 +95,13 @@ impl Liveness {
 impl Check {
     fn new(cx: &Scope, last_alive: WallTime, probe_at: Option<Instant>) -> Check {
         let deadline = cx.now() + LOOK + cx.times().give_up();
-        Check { began: cx.now(), last_alive, is_unknown: true, probe_at, deadline }
+        Check {
+            began: cx.now(),
+            last_alive,
+            is_unknown: true,
+            probe_at,
+            deadline,
+        }
     }
 
     /// Takes the time of the peer's last packet. `is_expected`: it would send media while it is in the call.
@@ -114,15 +127,21 @@ impl Dialogs {
             return;
         }
         let on_stream = Sides::from_fn(|side| {
-            self.legs.get(side).is_some_and(|leg| leg.flow.is_reliable()) && !told.of(side)
+            self.legs
+                .get(side)
+                .is_some_and(|leg| leg.flow.is_reliable())
+                && !told.of(side)
         });
         // The first probe may arrive before the peer has noticed the end of its old connection.
         let checks = Sides::from_fn(|side| {
             let probe_at = on_stream.of(side).then(|| cx.now() + RESET_WITHIN);
             Some(Check::new(cx, last_alive, probe_at))
         });
-        self.liveness =
-            Some(Box::new(Liveness { checks, restored: Some(cx.now()), next_look: cx.now() + LOOK }));
+        self.liveness = Some(Box::new(Liveness {
+            checks,
+            restored: Some(cx.now()),
+            next_look: cx.now() + LOOK,
+        }));
         for side in Side::BOTH.into_iter().filter(|side| *on_stream.of(*side)) {
             self.queued.push((side, Queued::Presence));
         }
@@ -130,8 +149,13 @@ impl Dialogs {
 
     /// Probes the peer of a side after `delay`. Its connection is lost, or was while the call rang.
     pub fn check_peer(&mut self, cx: &Scope, side: Side, delay: Duration) {
-        let new =
-            || Box::new(Liveness { checks: Sides::default(), restored: None, next_look: cx.now() + LOOK });
+        let new = || {
+            Box::new(Liveness {
+                checks: Sides::default(),
+                restored: None,
+                next_look: cx.now() + LOOK,
+            })
+        };
         let probe_at = cx.now() + delay;
         match self.liveness.get_or_insert_with(new).checks.of_mut(side) {
             Some(check) if check.is_unknown => {
@@ -150,14 +174,19 @@ impl Dialogs {
 
     /// Asks for the times of the peers' last packets when a look or a probe is due.
     pub fn liveness_timeout(&mut self, cx: &mut Scope) {
-        let Some(liveness) = self.liveness.as_mut().filter(|liveness| liveness.poll_timeout() <= cx.now())
+        let Some(liveness) = self
+            .liveness
+            .as_mut()
+            .filter(|liveness| liveness.poll_timeout() <= cx.now())
         else {
             return;
         };
         liveness.next_look = cx.now() + LOOK;
         let mut due = Vec::new();
         for side in Side::BOTH {
-            let Some(check) = liveness.checks.of_mut(side) else { continue };
+            let Some(check) = liveness.checks.of_mut(side) else {
+                continue;
+            };
             if check.probe_at.is_none_or(|at| at > cx.now()) {
                 continue;
             }
@@ -187,12 +216,15 @@ impl Dialogs {
     ) -> Option<Hangup> {
         for side in Side::BOTH {
             let liveness = self.liveness.as_mut()?;
-            let Some(check) = liveness.checks.of_mut(side) else { continue };
+            let Some(check) = liveness.checks.of_mut(side) else {
+                continue;
+            };
             if let Some(at) = *last_packet.of(side) {
                 check.note_packet(cx, at, media.is_expected_from(side));
             }
             let check = *check;
-            if !check.is_unknown || check.probe_at.is_some() || cx.now() < check.began + MEDIA_WAIT {
+            if !check.is_unknown || check.probe_at.is_some() || cx.now() < check.began + MEDIA_WAIT
+            {
                 continue;
             }
             match self.legs.get(side).filter(|leg| !leg.dialog.is_ended()) {
@@ -213,24 +245,35 @@ impl Dialogs {
                 }
                 // A peer on a stream that need not send media may just not have connected again.
                 Some(leg) if !leg.flow.is_reliable() || media.is_expected_from(side) => {
-                    return Some(
-                        self.backdated(Hangup::silent(side, "no media and no answer to a probe"), side),
-                    );
+                    return Some(self.backdated(
+                        Hangup::silent(side, "no media and no answer to a probe"),
+                        side,
+                    ));
                 }
                 _ => liveness.received(cx, side),
             }
         }
-        let is_settled =
-            |check: &Option<Check>| check.is_none_or(|check| !check.is_unknown && check.probe_at.is_none());
-        self.liveness
-            .take_if(|liveness| is_settled(&liveness.checks.ingress) && is_settled(&liveness.checks.egress));
+        let is_settled = |check: &Option<Check>| {
+            check.is_none_or(|check| !check.is_unknown && check.probe_at.is_none())
+        };
+        self.liveness.take_if(|liveness| {
+            is_settled(&liveness.checks.ingress) && is_settled(&liveness.checks.egress)
+        });
         None
     }
 
     /// A peer has left without a BYE that was received. If it was in doubt, the call ended at its last sign of life.
     pub fn backdated(&self, hangup: Hangup, side: Side) -> Hangup {
-        let check = self.liveness.as_ref().and_then(|liveness| *liveness.checks.of(side));
-        Hangup { at: check.filter(|check| check.is_unknown).map(|check| check.last_alive), ..hangup }
+        let check = self
+            .liveness
+            .as_ref()
+            .and_then(|liveness| *liveness.checks.of(side));
+        Hangup {
+            at: check
+                .filter(|check| check.is_unknown)
+                .map(|check| check.last_alive),
+            ..hangup
+        }
     }
 }
 

@@ -25,7 +25,15 @@ impl Identity {
     /// A provisional response to the caller that opens no dialog.
     pub fn provisional(&self, invite: &Message<'_>, flow: Flow, status: u16) -> Bytes {
         let mut out = Vec::with_capacity(512);
-        response_to(&mut out, invite, self.rung(status, b"", false).0, b"", None, flow.remote).end();
+        response_to(
+            &mut out,
+            invite,
+            self.rung(status, b"", false).0,
+            b"",
+            None,
+            flow.remote,
+        )
+        .end();
         out.into()
     }
 
@@ -35,15 +43,24 @@ impl Identity {
         match verdict {
             Verdict::Ours(answer) => {
                 let answer = self.disclosed(Side::Ingress, answer.clone());
-                self.with_rules(Side::Ingress, self.answer(invite, flow, &answer, Some(&tag)).into()).into()
+                self.with_rules(
+                    Side::Ingress,
+                    self.answer(invite, flow, &answer, Some(&tag)).into(),
+                )
+                .into()
             }
             Verdict::Theirs(response) => {
                 let response = response.view();
                 let status = verdict.status();
                 let unchanged = response.status() == Some(status);
-                let reason: &[u8] = if unchanged { response.reason_phrase() } else { b"" };
+                let reason: &[u8] = if unchanged {
+                    response.reason_phrase()
+                } else {
+                    b""
+                };
                 let mut out = Vec::with_capacity(512);
-                let mut writer = response_to(&mut out, invite, status, reason, Some(&tag), flow.remote);
+                let mut writer =
+                    response_to(&mut out, invite, status, reason, Some(&tag), flow.remote);
                 self.push_bridged(writer.buffer(), &response, Side::Ingress);
                 finish(&mut writer, &response, &[], true);
                 self.with_rules(Side::Ingress, out).into()
@@ -57,7 +74,13 @@ impl Identity {
         self.answer(request, flow, answer, Some(&tag))
     }
 
-    pub fn answer(&self, request: &Message<'_>, flow: Flow, answer: &Answer, tag: Option<&[u8]>) -> Bytes {
+    pub fn answer(
+        &self,
+        request: &Message<'_>,
+        flow: Flow,
+        answer: &Answer,
+        tag: Option<&[u8]>,
+    ) -> Bytes {
         let mut out = Vec::with_capacity(512);
         let mut writer = response_to(&mut out, request, answer.status, b"", tag, flow.remote);
         self.push_warning(&mut writer, answer);
@@ -86,7 +109,10 @@ impl Identity {
             let mut code = Vec::new();
             push_number(&mut code, u32::from(answer.warning));
             let text = quoted(&answer.text);
-            writer.header(Name::Warning, &[&code, b" ", self.context().domain.as_bytes(), b" ", &text]);
+            writer.header(
+                Name::Warning,
+                &[&code, b" ", self.context().domain.as_bytes(), b" ", &text],
+            );
         }
     }
 
@@ -105,7 +131,12 @@ impl Identity {
         let (status, reason) = self.rung(status, response.reason_phrase(), !body.is_empty());
         let mut writer = response_to(&mut out, request, status, reason, Some(tag), flow.remote);
         writer.copy(request, Name::RecordRoute);
-        self.push_contact(writer.buffer(), Side::Ingress, &flow, request.uri().is_some_and(is_sips));
+        self.push_contact(
+            writer.buffer(),
+            Side::Ingress,
+            &flow,
+            request.uri().is_some_and(is_sips),
+        );
         self.push_abilities(writer.buffer(), Side::Ingress);
         writer.buffer().extend_from_slice(extra);
         self.push_bridged(writer.buffer(), response, Side::Ingress);
@@ -123,12 +154,26 @@ impl Identity {
         body: &[u8],
     ) -> Bytes {
         let mut out = Vec::with_capacity(1024);
-        let mut writer =
-            response_to(&mut out, invite, status, b"", Some(dialog.local_tag.as_bytes()), source.remote);
+        let mut writer = response_to(
+            &mut out,
+            invite,
+            status,
+            b"",
+            Some(dialog.local_tag.as_bytes()),
+            source.remote,
+        );
         writer.copy(invite, Name::RecordRoute);
-        self.push_contact(writer.buffer(), side, &contact, invite.uri().is_some_and(is_sips));
+        self.push_contact(
+            writer.buffer(),
+            side,
+            &contact,
+            invite.uri().is_some_and(is_sips),
+        );
         self.push_abilities(writer.buffer(), side);
-        dialog.session.iter().for_each(|session| session.write_answer(writer.buffer(), dialog.peer.timer));
+        dialog
+            .session
+            .iter()
+            .for_each(|session| session.write_answer(writer.buffer(), dialog.peer.timer));
         match body {
             [] => writer.end(),
             body => writer.body(b"application/sdp", body),
@@ -145,10 +190,21 @@ impl Identity {
         dialog: &DialogState,
     ) -> Bytes {
         let mut out = Vec::with_capacity(512);
-        let mut writer =
-            response_to(&mut out, invite, status, b"", Some(dialog.local_tag.as_bytes()), flow.remote);
+        let mut writer = response_to(
+            &mut out,
+            invite,
+            status,
+            b"",
+            Some(dialog.local_tag.as_bytes()),
+            flow.remote,
+        );
         writer.copy(invite, Name::RecordRoute);
-        self.push_contact(writer.buffer(), Side::Ingress, &flow, invite.uri().is_some_and(is_sips));
+        self.push_contact(
+            writer.buffer(),
+            Side::Ingress,
+            &flow,
+            invite.uri().is_some_and(is_sips),
+        );
         self.push_abilities(writer.buffer(), Side::Ingress);
         writer.end();
         self.with_rules(Side::Ingress, out).into()
@@ -158,7 +214,9 @@ impl Identity {
     fn rung<'r>(&self, status: u16, reason: &'r [u8], has_description: bool) -> (u16, &'r [u8]) {
         let is_silent = status == 183 && !has_description;
         if is_silent
-            && self.party_of(Side::Ingress).is_some_and(|it| Quirk::RingBy180.is_of(it, self.resources()))
+            && self
+                .party_of(Side::Ingress)
+                .is_some_and(|it| Quirk::RingBy180.is_of(it, self.resources()))
         {
             return (180, b"");
         }
@@ -238,7 +296,11 @@ impl Identity {
     /// The header filter for relaying a message to the leg of a side.
     pub fn passage(&self, message: &Message<'_>, to: Side) -> Passage<'_> {
         // A number withheld in the INVITE stays withheld in all later requests.
-        Passage::of(self.passing(to), message, to == Side::Egress && self.is_withheld())
+        Passage::of(
+            self.passing(to),
+            message,
+            to == Side::Egress && self.is_withheld(),
+        )
     }
 
     /// The settings of the party of the other side, then of this one, and whether this one is a carrier.
@@ -255,11 +317,21 @@ impl Identity {
 
     /// As `push_abilities`, without one of the extensions.
     pub fn push_abilities_but(&self, out: &mut Vec<u8>, side: Side, without: &str) {
-        let (other, Some(own), _) = self.passing(side) else { return };
-        let methods =
-            own.access.methods.iter().map(String::as_str).filter(|it| is_served_in_call(it, own, other));
+        let (other, Some(own), _) = self.passing(side) else {
+            return;
+        };
+        let methods = own
+            .access
+            .methods
+            .iter()
+            .map(String::as_str)
+            .filter(|it| is_served_in_call(it, own, other));
         push_list(out, b"Allow: ", methods);
-        let extensions = own.access.extensions.iter().filter(|it| !it.eq_ignore_ascii_case(without));
+        let extensions = own
+            .access
+            .extensions
+            .iter()
+            .filter(|it| !it.eq_ignore_ascii_case(without));
         push_list(out, b"Supported: ", extensions.map(String::as_str));
     }
 
@@ -276,12 +348,24 @@ impl Identity {
         // Requests inside a dialog have their tag; a CANCEL outside one gets any (RFC 3261 §9.2).
         let tag = (*kind == Kind::Cancel).then(|| self.ingress_tag(&[b"plain"]));
         let tag = tag.as_ref().map(|tag| &tag[..]);
-        let mut writer = response_to(&mut out, &view, reply.status, reply.reason, tag, asked.flow.remote);
+        let mut writer = response_to(
+            &mut out,
+            &view,
+            reply.status,
+            reply.reason,
+            tag,
+            asked.flow.remote,
+        );
         let targets = matches!(kind, Kind::Invite | Kind::Update);
         if targets && reply.status < 300 {
             // A request sent to another home's address gets our Contact, so that later requests come here.
             let flow = self.flow_here(asked.flow).unwrap_or(asked.flow);
-            self.push_contact(writer.buffer(), asked.side, &flow, view.uri().is_some_and(is_sips));
+            self.push_contact(
+                writer.buffer(),
+                asked.side,
+                &flow,
+                view.uri().is_some_and(is_sips),
+            );
         }
         if let Some(own) = self.settings(asked.side).filter(|_| reply.status == 405) {
             // RFC 3261 §20.5: every method that is served, REGISTER too.
@@ -321,12 +405,24 @@ impl Identity {
 
     /// A message to a side, after the header rules of its party.
     fn with_rules(&self, to: Side, message: Vec<u8>) -> Vec<u8> {
-        let trunk = || [to, to.other()].into_iter().find_map(|side| self.party_of(side)?.trunk());
-        let tenant = || self.resources().tenants.get(self.resources().trunks.get(trunk()?)?.tenant.as_ref()?);
+        let trunk = || {
+            [to, to.other()]
+                .into_iter()
+                .find_map(|side| self.party_of(side)?.trunk())
+        };
+        let tenant = || {
+            self.resources()
+                .tenants
+                .get(self.resources().trunks.get(trunk()?)?.tenant.as_ref()?)
+        };
         let hides_caller = || to == Side::Egress && self.is_withheld() && !self.passing(to).2;
         header_rules::sent(self.settings(to), message, &|key| match key {
             "call.id" => Some(self.id().to_string()),
-            "leg.id" => Some(format!("{}-{}", self.id(), self.attempts().saturating_sub(1))),
+            "leg.id" => Some(format!(
+                "{}-{}",
+                self.id(),
+                self.attempts().saturating_sub(1)
+            )),
             "call.from" if hides_caller() => Some("anonymous".to_owned()),
             "call.from" => Some(self.number(Side::Ingress).to_owned()),
             "call.to" => Some(self.number(Side::Egress).to_owned()),
@@ -346,11 +442,22 @@ impl Identity {
         (state, flow): (&DialogState, Flow),
         request: &Request<'_>,
     ) -> Sent {
-        let Request { method, cseq, extra, body } = *request;
+        let Request {
+            method,
+            cseq,
+            extra,
+            body,
+        } = *request;
         let name: &[u8] = if side == Side::Ingress { b"i" } else { b"e" };
         // The Call-ID distinguishes attempts whose callees chose the same tag.
         let (dialog, number) = (state.call_id.as_bytes(), cseq.to_be_bytes());
-        let parts = [method.as_bytes(), name, dialog, state.remote_tag.as_bytes(), &number];
+        let parts = [
+            method.as_bytes(),
+            name,
+            dialog,
+            state.remote_tag.as_bytes(),
+            &number,
+        ];
         let branch = route::branch(self.secret(), self.id(), &parts);
         let via = self.via_value(side, &flow, &branch);
         let targets = matches!(method, Method::Invite | Method::Update);
@@ -360,22 +467,59 @@ impl Identity {
         let length = 384 + extra.len() + body.map_or(0, |body| body.bytes.len());
         let mut out = Vec::with_capacity(length);
         let contact = contact.as_deref();
-        state.write_request(&mut out, &InDialog { method, cseq, via: &via, contact, extra, body });
-        let out = if is_current { self.with_rules(side, out) } else { out };
+        state.write_request(
+            &mut out,
+            &InDialog {
+                method,
+                cseq,
+                via: &via,
+                contact,
+                extra,
+                body,
+            },
+        );
+        let out = if is_current {
+            self.with_rules(side, out)
+        } else {
+            out
+        };
         let bytes = Bytes::from(self.with_credentials(out));
-        let body = body.map(|body| Bytes::copy_from_slice(body.bytes)).unwrap_or_default();
-        Sent::start(now, self.times(), (side, flow), (method, cseq, branch), bytes, body)
+        let body = body
+            .map(|body| Bytes::copy_from_slice(body.bytes))
+            .unwrap_or_default();
+        Sent::start(
+            now,
+            self.times(),
+            (side, flow),
+            (method, cseq, branch),
+            bytes,
+            body,
+        )
     }
 
     /// Writes the ACK of a 2xx, to be sent along `flow`.
-    pub fn write_ack(&self, side: Side, state: &DialogState, flow: Flow, cseq: u32, body: &[u8]) -> Bytes {
+    pub fn write_ack(
+        &self,
+        side: Side,
+        state: &DialogState,
+        flow: Flow,
+        cseq: u32,
+        body: &[u8],
+    ) -> Bytes {
         let (dialog, number) = (state.call_id.as_bytes(), cseq.to_be_bytes());
         let parts: [&[u8]; 4] = [b"ack", dialog, state.remote_tag.as_bytes(), &number];
         let branch = route::branch(self.secret(), self.id(), &parts);
         let via = self.via_value(side, &flow, &branch);
         let mut out = Vec::with_capacity(512);
         let body = sdp_body(body);
-        let request = InDialog { method: Method::Ack, cseq, via: &via, contact: None, extra: b"", body };
+        let request = InDialog {
+            method: Method::Ack,
+            cseq,
+            via: &via,
+            contact: None,
+            extra: b"",
+            body,
+        };
         state.write_request(&mut out, &request);
         Bytes::from(self.with_credentials(out))
     }
@@ -384,7 +528,10 @@ impl Identity {
 /// The To URI for a target. A redirect changes the Request-URI but not To (RFC 3261 §8.1.3.4); a forwarded call is a
 /// new call.
 pub(crate) fn whom(target: &Target) -> &str {
-    let redirected = target.redirected.as_ref().filter(|redirected| !redirected.reauthorized);
+    let redirected = target
+        .redirected
+        .as_ref()
+        .filter(|redirected| !redirected.reauthorized);
     redirected.map_or(&target.uri, |redirected| &redirected.server)
 }
 
@@ -402,7 +549,8 @@ pub(crate) fn session_request(
 
 /// Whether a URI is a SIPS URI (RFC 3261 §19.1).
 pub(crate) fn is_sips(uri: &[u8]) -> bool {
-    uri.get(..5).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"sips:"))
+    uri.get(..5)
+        .is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"sips:"))
 }
 
 impl Outgoing<'_> {
@@ -447,7 +595,10 @@ pub(crate) struct Request<'a> {
 
 /// A session description as a body; none if it is empty.
 pub(crate) fn sdp_body(bytes: &[u8]) -> Option<dialog::Body<'_>> {
-    (!bytes.is_empty()).then_some(dialog::Body { content_type: b"application/sdp", bytes })
+    (!bytes.is_empty()).then_some(dialog::Body {
+        content_type: b"application/sdp",
+        bytes,
+    })
 }
 
 /// The Reason lines of a BYE: why the call ended is the far side's business too (RFC 3326).
@@ -462,12 +613,21 @@ pub(crate) fn why_refused(response: &Message<'_>) -> String {
         let text = value.splitn(3, |byte| *byte == b'"').nth(1)?;
         Some(String::from_utf8_lossy(text).into_owned())
     };
-    let headers = response.all(Name::Warning).chain(response.all(Name::Reason));
+    let headers = response
+        .all(Name::Warning)
+        .chain(response.all(Name::Reason));
     let mut why = String::from_utf8_lossy(response.reason_phrase()).into_owned();
     for text in headers.filter_map(quoted) {
         // Many peers repeat the same text.
-        if !why.to_ascii_lowercase().contains(&text.to_ascii_lowercase()) {
-            why = if why.is_empty() { text } else { format!("{why}: {text}") };
+        if !why
+            .to_ascii_lowercase()
+            .contains(&text.to_ascii_lowercase())
+        {
+            why = if why.is_empty() {
+                text
+            } else {
+                format!("{why}: {text}")
+            };
         }
     }
     why.chars().take(WHY_MAX).collect()
@@ -480,7 +640,11 @@ const WHY_MAX: usize = 200;
 fn is_served_in_call(method: &str, own: &Settings, other: Option<&Settings>) -> bool {
     match method {
         "REGISTER" => false,
-        "REFER" | "NOTIFY" if own.transfer.mode != TransferMode::Pass && own.access.serves("REFER") => true,
+        "REFER" | "NOTIFY"
+            if own.transfer.mode != TransferMode::Pass && own.access.serves("REFER") =>
+        {
+            true
+        }
         "INVITE" | "ACK" | "CANCEL" | "BYE" | "OPTIONS" | "PRACK" => true,
         _ => other.is_none_or(|other| other.access.serves(method)),
     }
@@ -552,11 +716,26 @@ mod tests {
             why_refused(&Message::parse(text.as_bytes(), Framing::Datagram).expect("a response"))
         };
         let circuit = "Reason: Q.850;cause=34;text=\"No circuit available\"\r\n";
-        assert_eq!(why("503 Service Unavailable", circuit), "Service Unavailable: No circuit available");
+        assert_eq!(
+            why("503 Service Unavailable", circuit),
+            "Service Unavailable: No circuit available"
+        );
         let codec = "Warning: 305 carrier \"Incompatible media format\"\r\n";
-        assert_eq!(why("488 Not Acceptable Here", codec), "Not Acceptable Here: Incompatible media format");
-        assert_eq!(why("486 Busy Here", "Reason: Q.850;cause=17;text=\"busy here\"\r\n"), "Busy Here");
-        assert_eq!(why("486 Busy Here", "Reason: Q.850;cause=17\r\n"), "Busy Here");
+        assert_eq!(
+            why("488 Not Acceptable Here", codec),
+            "Not Acceptable Here: Incompatible media format"
+        );
+        assert_eq!(
+            why(
+                "486 Busy Here",
+                "Reason: Q.850;cause=17;text=\"busy here\"\r\n"
+            ),
+            "Busy Here"
+        );
+        assert_eq!(
+            why("486 Busy Here", "Reason: Q.850;cause=17\r\n"),
+            "Busy Here"
+        );
         assert_eq!(why("503 ", circuit), "No circuit available");
         assert_eq!(why(&format!("500 {}", "x".repeat(900)), "").len(), 200);
     }

@@ -89,16 +89,39 @@ pub(crate) struct Dialogs {
 
 impl Dialogs {
     /// The legs of an answered call, from its record.
-    pub fn restore(cx: &mut Scope, time: ClusterTime, record: &CallRecord, confirm: &Confirm) -> Dialogs {
-        let mut caller =
-            Leg::restore(cx, Side::Ingress, &confirm.ingress, time.since(record.moments.ingress));
+    pub fn restore(
+        cx: &mut Scope,
+        time: ClusterTime,
+        record: &CallRecord,
+        confirm: &Confirm,
+    ) -> Dialogs {
+        let mut caller = Leg::restore(
+            cx,
+            Side::Ingress,
+            &confirm.ingress,
+            time.since(record.moments.ingress),
+        );
         if planted("bridge-lost") {
             caller.dialog.end();
         }
-        let callee = || Leg::restore(cx, Side::Egress, &confirm.egress, time.since(record.moments.egress));
+        let callee = || {
+            Leg::restore(
+                cx,
+                Side::Egress,
+                &confirm.egress,
+                time.since(record.moments.egress),
+            )
+        };
         let callee = (!record.is_in_flow()).then(callee);
-        let passed_refers = record.transfers.as_ref().map(|it| it.passed.clone()).unwrap_or_default();
-        let mut dialogs = Dialogs { passed_refers, ..Dialogs::default() };
+        let passed_refers = record
+            .transfers
+            .as_ref()
+            .map(|it| it.passed.clone())
+            .unwrap_or_default();
+        let mut dialogs = Dialogs {
+            passed_refers,
+            ..Dialogs::default()
+        };
         dialogs.connect(cx, caller, callee, confirm.delayed_offer);
         dialogs
     }
@@ -112,13 +135,20 @@ impl Dialogs {
     /// `is_delayed`: the callee has made the offer.
     pub fn connect(&mut self, cx: &mut Scope, caller: Leg, callee: Option<Leg>, is_delayed: bool) {
         if self.legs.is_bridged() {
-            assert!(self.legs.has_application(), "only the application gives its place to a callee");
+            assert!(
+                self.legs.has_application(),
+                "only the application gives its place to a callee"
+            );
         } else {
             self.legs.add(caller);
         }
         let end = callee.map_or(End::Application, |mut callee| {
             cx.note_callee_dialog(callee.dialog.state());
-            callee.ack = if is_delayed { Ack::WithAnswer } else { Ack::Done };
+            callee.ack = if is_delayed {
+                Ack::WithAnswer
+            } else {
+                Ack::Done
+            };
             End::Leg(self.legs.add(callee))
         });
         self.legs.bridge(end);
@@ -136,8 +166,9 @@ impl Dialogs {
     pub fn clear_early(&mut self) {
         // Digits for a target that has not answered must not reach the next one.
         let legs = &self.legs;
-        self.queued
-            .retain(|(side, queued)| !matches!(queued, Queued::EarlyDigit(..)) || legs.get(*side).is_some());
+        self.queued.retain(|(side, queued)| {
+            !matches!(queued, Queued::EarlyDigit(..)) || legs.get(*side).is_some()
+        });
         self.early = EarlyDialogs::default();
     }
 
@@ -164,10 +195,17 @@ impl Dialogs {
 
     /// Whether an exchange is in an early dialog: on a side that has no leg yet.
     pub fn is_early(&self, index: usize) -> bool {
-        let Some(exchange) = self.exchanges.get(index) else { return false };
-        let sides =
-            [exchange.asked.as_ref().map(|asked| asked.side), exchange.sent.as_ref().map(|sent| sent.side)];
-        sides.into_iter().flatten().any(|side| self.legs.get(side).is_none())
+        let Some(exchange) = self.exchanges.get(index) else {
+            return false;
+        };
+        let sides = [
+            exchange.asked.as_ref().map(|asked| asked.side),
+            exchange.sent.as_ref().map(|sent| sent.side),
+        ];
+        sides
+            .into_iter()
+            .flatten()
+            .any(|side| self.legs.get(side).is_none())
     }
 
     fn has_ack(&self, side: Side, ack: Ack) -> bool {
@@ -175,7 +213,11 @@ impl Dialogs {
     }
 
     fn change_ack(&mut self, side: Side, from: Ack, to: Ack) {
-        self.legs.get_mut(side).into_iter().filter(|leg| leg.ack == from).for_each(|leg| leg.ack = to);
+        self.legs
+            .get_mut(side)
+            .into_iter()
+            .filter(|leg| leg.ack == from)
+            .for_each(|leg| leg.ack = to);
     }
 
     /// Whether the caller's 200 is being retransmitted.
@@ -218,11 +260,18 @@ impl Dialogs {
     pub fn acknowledge_answer(&mut self, cx: &mut Scope, media: &mut Media, answer: &Bytes) {
         self.change_ack(Side::Egress, Ack::Owed, Ack::WithAnswer);
         let (offer, is_delayed) = (media.theirs(Side::Egress), self.is_delayed());
-        let Some(callee) = self.dialog_mut(Side::Egress) else { return };
+        let Some(callee) = self.dialog_mut(Side::Egress) else {
+            return;
+        };
         let body = match answer.is_empty() && is_delayed {
             // The caller has left without one.
-            true => media.refuse_all(cx, &offer).map(Bytes::from).unwrap_or_default(),
-            false => media.describe(cx, Side::Egress, answer, Said::Answer(&offer)).unwrap_or_default(),
+            true => media
+                .refuse_all(cx, &offer)
+                .map(Bytes::from)
+                .unwrap_or_default(),
+            false => media
+                .describe(cx, Side::Egress, answer, Said::Answer(&offer))
+                .unwrap_or_default(),
         };
         let cseq = callee.state().invite_cseq;
         callee.sent_request(Method::Ack, cseq, !body.is_empty());
@@ -232,14 +281,21 @@ impl Dialogs {
 
     /// Sends the ACK of the callee's 2xx to the INVITE or re-INVITE of this number.
     fn repeat_ack(&self, cx: &mut Scope, media: &Media, cseq: u32) {
-        let callee = self.legs.get(Side::Egress).filter(|leg| leg.ack != Ack::Owed && !cx.awaits_confirm());
+        let callee = self
+            .legs
+            .get(Side::Egress)
+            .filter(|leg| leg.ack != Ack::Owed && !cx.awaits_confirm());
         let Some(callee) = callee else { return };
         let has_answer = callee.ack == Ack::WithAnswer && cseq == callee.dialog.state().invite_cseq;
         callee.send_ack(
             cx,
             callee.flow,
             cseq,
-            &if has_answer { media.ours(Side::Egress) } else { Bytes::new() },
+            &if has_answer {
+                media.ours(Side::Egress)
+            } else {
+                Bytes::new()
+            },
         );
     }
 
@@ -262,9 +318,20 @@ impl Dialogs {
     }
 
     /// Proposes the state of a side's leg, and with `both` that of the far leg too.
-    fn propose_update(&self, cx: &mut Scope, media: &Media, side: Side, both: bool, waiting: Waiting) {
-        let Some(leg) = self.leg_state(cx, media, side) else { return };
-        let far = both.then(|| self.leg_state(cx, media, side.other())).flatten();
+    fn propose_update(
+        &self,
+        cx: &mut Scope,
+        media: &Media,
+        side: Side,
+        both: bool,
+        waiting: Waiting,
+    ) {
+        let Some(leg) = self.leg_state(cx, media, side) else {
+            return;
+        };
+        let far = both
+            .then(|| self.leg_state(cx, media, side.other()))
+            .flatten();
         cx.propose(Change::Update(Box::new(Update { side, leg, far })), waiting);
     }
 
@@ -280,20 +347,36 @@ impl Dialogs {
         };
         let ingress = state(Side::Ingress).expect("the caller is bridged");
         let far = media.described(Side::Egress).expect("the answer is agreed");
-        let application = || ingress.of_application(&cx.egress_call_id(attempt), &far.ours, &far.theirs);
-        let (egress, delayed_offer) = (state(Side::Egress).unwrap_or_else(application), self.is_delayed());
-        let confirm = Confirm { attempt, status, ingress, egress, delayed_offer, answered_at: cx.wall() };
+        let application =
+            || ingress.of_application(&cx.egress_call_id(attempt), &far.ours, &far.theirs);
+        let (egress, delayed_offer) = (
+            state(Side::Egress).unwrap_or_else(application),
+            self.is_delayed(),
+        );
+        let confirm = Confirm {
+            attempt,
+            status,
+            ingress,
+            egress,
+            delayed_offer,
+            answered_at: cx.wall(),
+        };
         cx.await_commit();
         cx.propose(Change::Confirm(Box::new(confirm)), Waiting::Confirm);
     }
 
     /// The next deadline of a dialog or transaction.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let dialogs = self.early.mirrors.iter().chain(self.legs.iter().map(Leg::dialog));
+        let dialogs = self
+            .early
+            .mirrors
+            .iter()
+            .chain(self.legs.iter().map(Leg::dialog));
         let own = dialogs
             .filter_map(Dialog::poll_timeout)
             .chain(self.liveness.as_ref().map(|it| it.poll_timeout()));
-        own.chain(self.exchanges.iter().filter_map(Exchange::poll_timeout)).min()
+        own.chain(self.exchanges.iter().filter_map(Exchange::poll_timeout))
+            .min()
     }
 
     /// Fires the timers of a side's dialog. Gives a hangup if its session has expired.
@@ -342,7 +425,10 @@ impl Dialogs {
         if let Some(leg) = self.legs.with_role_mut(Role::of(side)) {
             leg.dialog.reserve_cseq(reserved_to);
         } else if side == Side::Egress {
-            self.early.forks.iter_mut().for_each(|fork| fork.reserve_cseq(reserved_to));
+            self.early
+                .forks
+                .iter_mut()
+                .for_each(|fork| fork.reserve_cseq(reserved_to));
         }
         self.send_queued(cx, media, side);
     }

@@ -29,16 +29,31 @@ pub(super) const CONNECTION_WAIT_MAX: Duration = Duration::from_secs(64);
 impl Dialogs {
     /// The flow of the leg with a side's role, to be changed.
     pub fn flow_mut(&mut self, side: Side) -> Option<&mut Flow> {
-        self.legs.with_role_mut(Role::of(side)).map(|leg| &mut leg.flow)
+        self.legs
+            .with_role_mut(Role::of(side))
+            .map(|leg| &mut leg.flow)
     }
 
     /// The dialog of a side has accepted a request that came along `flow`.
-    pub(super) fn follow_request(&mut self, cx: &mut Scope, media: &mut Media, side: Side, flow: Flow) {
-        let Some(leg) = self.legs.get_mut(side).filter(|leg| leg.flow.remote != flow.remote) else { return };
+    pub(super) fn follow_request(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        side: Side,
+        flow: Flow,
+    ) {
+        let Some(leg) = self
+            .legs
+            .get_mut(side)
+            .filter(|leg| leg.flow.remote != flow.remote)
+        else {
+            return;
+        };
         if planted("moved-peer-not-followed") {
             return;
         }
-        if (flow.transport, flow.local) == (leg.flow.transport, leg.flow.local) && leg.is_behind_nat(cx, flow)
+        if (flow.transport, flow.local) == (leg.flow.transport, leg.flow.local)
+            && leg.is_behind_nat(cx, flow)
         {
             leg.binding = None;
             self.move_to(cx, media, side, flow);
@@ -47,23 +62,36 @@ impl Dialogs {
 
     /// A leg that is where its account is registered follows that registration. `disconnected`: the sides whose
     /// connection has just been lost.
-    pub fn follow_bindings(&mut self, cx: &mut Scope, media: &mut Media, disconnected: Sides<bool>) {
+    pub fn follow_bindings(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        disconnected: Sides<bool>,
+    ) {
         for side in Side::BOTH {
-            let Some(leg) = self.legs.get_mut(side) else { return };
-            let is_lost =
-                leg.flow.is_reliable() && (*disconnected.of(side) || leg.flow.connection == Flow::CAME);
+            let Some(leg) = self.legs.get_mut(side) else {
+                return;
+            };
+            let is_lost = leg.flow.is_reliable()
+                && (*disconnected.of(side) || leg.flow.connection == Flow::CAME);
             let peer = KnownPeer {
                 side,
                 flow: leg.flow,
                 binding: leg.binding,
                 contact: &leg.dialog.state().remote_target,
             };
-            let Some((id, remote)) = peer.binding(cx, is_lost) else { continue };
+            let Some((id, remote)) = peer.binding(cx, is_lost) else {
+                continue;
+            };
             leg.binding = Some(id);
             if is_lost || remote != leg.flow.remote {
                 let flow = Flow {
                     remote,
-                    connection: if leg.flow.is_reliable() { Flow::CAME } else { 0 },
+                    connection: if leg.flow.is_reliable() {
+                        Flow::CAME
+                    } else {
+                        0
+                    },
                     ..leg.flow
                 };
                 self.move_to(cx, media, side, flow);
@@ -74,13 +102,18 @@ impl Dialogs {
     /// The peer of a side has sent a request along `flow`. If its registration names a lost connection, its other calls
     /// need this one.
     pub fn report_reconnection(&self, cx: &mut Scope, side: Side, flow: Flow) {
-        let Some(leg) = self.legs.with_role(Role::of(side)) else { return };
+        let Some(leg) = self.legs.with_role(Role::of(side)) else {
+            return;
+        };
         if leg.binding.is_some()
             && flow.is_reliable()
             && leg.flow.has_same_ends(flow)
             && leg.flow.remote != flow.remote
         {
-            cx.report(Event::Reconnected { from: leg.flow.remote, to: flow });
+            cx.report(Event::Reconnected {
+                from: leg.flow.remote,
+                to: flow,
+            });
         }
     }
 
@@ -88,7 +121,10 @@ impl Dialogs {
     /// their transactions last.
     pub(super) fn await_connection(&mut self, cx: &mut Scope, flow: Flow) {
         for sent in self.exchanges.all_sent() {
-            let is_registered = self.legs.get(sent.side).is_some_and(|leg| leg.binding.is_some());
+            let is_registered = self
+                .legs
+                .get(sent.side)
+                .is_some_and(|leg| leg.binding.is_some());
             if is_registered && sent.fails_with(cx, flow) && !sent.client.is_final() {
                 if sent.waits_since.is_none() {
                     try_contact(cx, sent);
@@ -96,7 +132,8 @@ impl Dialogs {
                 sent.again_at.get_or_insert(cx.now() + RECONNECT);
                 let since = *sent.waits_since.get_or_insert(cx.now());
                 if sent.bytes.starts_with(b"BYE ") && cx.now().since(since) < CONNECTION_WAIT_MAX {
-                    let mut client = NonInviteClient::start(cx.now(), cx.times(), true, sent.bytes.clone());
+                    let mut client =
+                        NonInviteClient::start(cx.now(), cx.times(), true, sent.bytes.clone());
                     let _sent_by_reconnect = client.poll_output();
                     sent.client = Client::Other(client);
                 }
@@ -106,7 +143,11 @@ impl Dialogs {
 
     /// Sends again what waits for a connection, in the order of CSeq.
     pub fn reconnect(&mut self, cx: &mut Scope) {
-        let mut waiting: Vec<_> = self.exchanges.all_sent().filter(|sent| sent.again_at.is_some()).collect();
+        let mut waiting: Vec<_> = self
+            .exchanges
+            .all_sent()
+            .filter(|sent| sent.again_at.is_some())
+            .collect();
         waiting.sort_by_key(|sent| sent.cseq);
         for sent in waiting {
             if sent.again_at.take_if(|at| *at <= cx.now()).is_some() && !sent.client.is_final() {
@@ -117,8 +158,13 @@ impl Dialogs {
     }
 
     fn move_to(&mut self, cx: &mut Scope, media: &mut Media, side: Side, flow: Flow) {
-        let before = self.legs.get_mut(side).map(|leg| std::mem::replace(&mut leg.flow, flow).remote);
-        let Some(before) = before.filter(|before| *before != flow.remote) else { return };
+        let before = self
+            .legs
+            .get_mut(side)
+            .map(|leg| std::mem::replace(&mut leg.flow, flow).remote);
+        let Some(before) = before.filter(|before| *before != flow.remote) else {
+            return;
+        };
         // Requests that are still being retransmitted move to the new flow too.
         self.exchanges
             .all_sent()
@@ -136,13 +182,22 @@ impl Dialogs {
 /// Sends a request to the Contact of a peer that has registered over TLS without NAT. A PBX listens there and has a
 /// certificate; a telephone may have neither, so this is tried once.
 fn try_contact(cx: &mut Scope, sent: &Sent) {
-    let Ok(message) = Message::parse(&sent.bytes, Framing::Stream) else { return };
+    let Ok(message) = Message::parse(&sent.bytes, Framing::Stream) else {
+        return;
+    };
     let remote = cx.source(sent.side, sent.flow).dialled(&message);
     if sent.flow.transport == Transport::Tls
         && remote.ip() == sent.flow.remote.ip()
         && remote != sent.flow.remote
     {
-        cx.send(Flow { remote, connection: 0, ..sent.flow }, sent.bytes.clone());
+        cx.send(
+            Flow {
+                remote,
+                connection: 0,
+                ..sent.flow
+            },
+            sent.bytes.clone(),
+        );
     }
 }
 
@@ -159,15 +214,21 @@ impl KnownPeer<'_> {
     /// The id and the source address of its binding, if it is reachable only there. `is_lost`: its connection is gone, and
     /// it may have registered over another.
     pub fn binding(&self, identity: &Identity, is_lost: bool) -> Option<(u32, SocketAddr)> {
-        let Party::Trunk { name, account: Some(account) } = identity.party_of(self.side)? else {
+        let Party::Trunk {
+            name,
+            account: Some(account),
+        } = identity.party_of(self.side)?
+        else {
             return None;
         };
         let all = identity.context().bindings.all_of(name, *account);
         let usable = || {
-            let usable =
-                all.iter().filter(|(_, found)| found.is_source && found.transport == self.flow.transport);
-            usable
-                .filter_map(|(id, found)| Some((*id, SocketAddr::new(found.host.ip()?, found.port?), found)))
+            let usable = all
+                .iter()
+                .filter(|(_, found)| found.is_source && found.transport == self.flow.transport);
+            usable.filter_map(|(id, found)| {
+                Some((*id, SocketAddr::new(found.host.ip()?, found.port?), found))
+            })
         };
         let mut similar =
             usable().filter(|(_, remote, found)| is_lost && self.is_same_device(found, *remote));
@@ -180,9 +241,10 @@ impl KnownPeer<'_> {
 
     /// Whether a registration is this peer's. Several devices may use one account.
     fn is_same_device(&self, binding: &Registered, remote: SocketAddr) -> bool {
-        let (Ok(registered), Ok(contact)) =
-            (Uri::parse(binding.uri.as_bytes()), Uri::parse(self.contact.as_bytes()))
-        else {
+        let (Ok(registered), Ok(contact)) = (
+            Uri::parse(binding.uri.as_bytes()),
+            Uri::parse(self.contact.as_bytes()),
+        ) else {
             return false;
         };
         registered.host == contact.host

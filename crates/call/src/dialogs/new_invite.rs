@@ -30,21 +30,43 @@ pub(crate) fn write(
     leg: &Outgoing<'_>,
     offer: &[u8],
 ) -> Bytes {
-    let (resources, Target { party, forwarded, .. }) = (identity.resources(), leg.target);
+    let (
+        resources,
+        Target {
+            party, forwarded, ..
+        },
+    ) = (identity.resources(), leg.target);
     let ruled = header_rules::received(identity.settings(Side::Ingress), invite);
     let ruled = ruled.as_ref().map(OwnedMessage::view);
     let (invite, callee) = (ruled.as_ref().unwrap_or(invite), settings(resources, party));
     // Carriers are inside the trust domain (RFC 3325 §7); customers are not.
     let is_carrier = matches!(party, Party::Gateway { .. });
-    let own = resources.replaced_caller(&admit.plan.called, party, forwarded.as_deref(), &admit.caller);
+    let own = resources.replaced_caller(
+        &admit.plan.called,
+        party,
+        forwarded.as_deref(),
+        &admit.caller,
+    );
     let own = own.or_else(|| caller_outside(identity, &admit.caller, leg));
     let caller = own.as_ref().unwrap_or(&admit.caller);
     let shown = callee.map(|settings| (settings, Shown::to(settings, admit, caller, is_carrier)));
     let category =
         callee.map(|it| number_parameters::category(resources, &admit.party, invite, &it.outbound));
-    let (addresses, category) =
-        (Addresses::to(callee, &identity.context().domain), category.unwrap_or_default());
-    let new = NewInvite { identity, admit, invite, leg, callee, is_carrier, caller, addresses, category };
+    let (addresses, category) = (
+        Addresses::to(callee, &identity.context().domain),
+        category.unwrap_or_default(),
+    );
+    let new = NewInvite {
+        identity,
+        admit,
+        invite,
+        leg,
+        callee,
+        is_carrier,
+        caller,
+        addresses,
+        category,
+    };
     let shown = shown.as_ref().map(|(settings, shown)| (*settings, shown));
 
     let mut out = Vec::with_capacity(invite.length() + 640);
@@ -69,8 +91,15 @@ pub(crate) fn write(
     if let Some(request) = session_request(callee, leg.session_expires) {
         request.write(writer.buffer(), None);
     }
-    new.push_passed(&mut writer, signature::of(identity, admit, invite, leg, own.as_ref()), &to);
-    for (name, value) in callee.iter().flat_map(|it| it.headers.additions(&|key| new.placeholder(key))) {
+    new.push_passed(
+        &mut writer,
+        signature::of(identity, admit, invite, leg, own.as_ref()),
+        &to,
+    );
+    for (name, value) in callee
+        .iter()
+        .flat_map(|it| it.headers.additions(&|key| new.placeholder(key)))
+    {
         writer.named(name.as_bytes(), &[value.as_bytes()]);
     }
     finish(&mut writer, invite, offer, true);
@@ -79,14 +108,25 @@ pub(crate) fn write(
 
 /// The replacement of a foreign caller ID, if the tenant has named an address that is not its own alone.
 fn caller_outside(identity: &Identity, caller: &Caller, leg: &Outgoing<'_>) -> Option<Caller> {
-    let trunk = identity.resources().trunks.get(caller.restricted_to.as_ref()?)?;
+    let trunk = identity
+        .resources()
+        .trunks
+        .get(caller.restricted_to.as_ref()?)?;
     if leg.target.restricted.is_none()
-        || identity.context().ownership(&leg.target.party).is_exclusive(leg.flow.remote)
+        || identity
+            .context()
+            .ownership(&leg.target.party)
+            .is_exclusive(leg.flow.remote)
     {
         return None;
     }
     let number = identity.resources().default_caller_id(trunk).into_owned();
-    Some(Caller { number, display: None, restricted_to: None, ..caller.clone() })
+    Some(Caller {
+        number,
+        display: None,
+        restricted_to: None,
+        ..caller.clone()
+    })
 }
 
 /// The inputs of one INVITE.
@@ -108,10 +148,16 @@ impl<'a> NewInvite<'a> {
     fn to(&self) -> Cow<'a, str> {
         let target = self.leg.target;
         if !target.is_account() {
-            return self.callee.map_or(whom(target).into(), |it| it.outbound.to_uri(whom(target)));
+            return self
+                .callee
+                .map_or(whom(target).into(), |it| it.outbound.to_uri(whom(target)));
         }
         let (user, domain) = (target.user(), &self.identity.context().domain);
-        let phone = if self.addresses.user_phone && trunk::is_number(user) { ";user=phone" } else { "" };
+        let phone = if self.addresses.user_phone && trunk::is_number(user) {
+            ";user=phone"
+        } else {
+            ""
+        };
         format!("sip:{user}@{domain}{phone}").into()
     }
 
@@ -128,7 +174,11 @@ impl<'a> NewInvite<'a> {
             Some(fixed) => fixed.into(),
         };
         let has_category = !self.category.is_empty() && trunk::is_number(&user);
-        Some(if has_category { format!("{user}{}", self.category).into() } else { user })
+        Some(if has_category {
+            format!("{user}{}", self.category).into()
+        } else {
+            user
+        })
     }
 
     /// The user name of the account that this call uses.
@@ -144,23 +194,42 @@ impl<'a> NewInvite<'a> {
     }
 
     /// The user of From; `None` if it is anonymous.
-    fn user_in_from<'u>(&'u self, settings: &'u Settings, shown: &'u Shown) -> Option<Cow<'u, str>> {
+    fn user_in_from<'u>(
+        &'u self,
+        settings: &'u Settings,
+        shown: &'u Shown,
+    ) -> Option<Cow<'u, str>> {
         let number = Some(shown.who.from_user.as_str()).filter(|_| !shown.who.anonymous);
-        self.user(settings.outbound.from_user.as_deref(), NumberIn::From, number)
+        self.user(
+            settings.outbound.from_user.as_deref(),
+            NumberIn::From,
+            number,
+        )
     }
 
     /// The form of an address with this user. Parameters of a number need `user=phone` (RFC 3261 §19.1.6).
     fn addresses(&self) -> Addresses<'a> {
-        Addresses { user_phone: self.addresses.user_phone || !self.category.is_empty(), ..self.addresses }
+        Addresses {
+            user_phone: self.addresses.user_phone || !self.category.is_empty(),
+            ..self.addresses
+        }
     }
 
     fn push_from(&self, out: &mut Vec<u8>, shown: Option<(&Settings, &Shown)>) {
         out.extend_from_slice(b"From: ");
-        match shown.and_then(|(settings, shown)| Some((shown, self.user_in_from(settings, shown)?))) {
+        match shown.and_then(|(settings, shown)| Some((shown, self.user_in_from(settings, shown)?)))
+        {
             Some((shown, user)) => {
-                self.addresses().push(out, shown.who.from_display.as_deref(), &user, &shown.parameters);
+                self.addresses().push(
+                    out,
+                    shown.who.from_display.as_deref(),
+                    &user,
+                    &shown.parameters,
+                );
             }
-            None => ["<", ANONYMOUS, ">"].iter().for_each(|it| out.extend_from_slice(it.as_bytes())),
+            None => ["<", ANONYMOUS, ">"]
+                .iter()
+                .for_each(|it| out.extend_from_slice(it.as_bytes())),
         }
         out.extend_from_slice(b";tag=");
         out.extend_from_slice(&self.identity.egress_tag(self.leg.first));
@@ -176,15 +245,26 @@ impl<'a> NewInvite<'a> {
             &self.leg.flow,
             is_sips(self.leg.target.uri.as_bytes()),
         );
-        let Some((settings, shown)) = shown else { return };
-        let Some(group) = settings.outbound.trunk_group(TrunkGroupIn::Contact) else { return };
-        let from = self.user_in_from(settings, shown).unwrap_or("anonymous".into());
+        let Some((settings, shown)) = shown else {
+            return;
+        };
+        let Some(group) = settings.outbound.trunk_group(TrunkGroupIn::Contact) else {
+            return;
+        };
+        let from = self
+            .user_in_from(settings, shown)
+            .unwrap_or("anonymous".into());
         let mut user = Vec::new();
         push_user(&mut user, from.split(';').next().unwrap_or_default());
         user.extend_from_slice(group.as_bytes());
         user.push(b'@');
         // The first colon ends the field's name, the second the scheme.
-        let colon = out.iter().enumerate().skip(start).filter(|(_, byte)| **byte == b':').nth(1);
+        let colon = out
+            .iter()
+            .enumerate()
+            .skip(start)
+            .filter(|(_, byte)| **byte == b':')
+            .nth(1);
         if let Some(at) = colon.map(|(at, _)| at + 1) {
             out.splice(at..at, user);
         }
@@ -193,21 +273,37 @@ impl<'a> NewInvite<'a> {
     fn push_identity(&self, out: &mut Vec<u8>, settings: &Settings, shown: &Shown) {
         let (who, outbound, addresses) = (&shown.who, &settings.outbound, self.addresses());
         let asserted = |header, number| {
-            let setting = settings.identity.send.contains(&header).then_some(outbound.pai_user.as_deref())?;
+            let setting = settings
+                .identity
+                .send
+                .contains(&header)
+                .then_some(outbound.pai_user.as_deref())?;
             self.user(setting, NumberIn::Asserted, number)
         };
         if let Some(user) = asserted(trunk::settings::IdentityHeader::Pai, who.pai.as_deref()) {
             let display = who.from_display.as_deref().filter(|_| shown.named);
-            addresses.push_line(out, "P-Asserted-Identity", (display, &user, &shown.parameters), &[]);
+            addresses.push_line(
+                out,
+                "P-Asserted-Identity",
+                (display, &user, &shown.parameters),
+                &[],
+            );
         }
         if let Some(user) = asserted(trunk::settings::IdentityHeader::Rpid, who.rpid.as_deref()) {
-            let parameters =
-                [";party=calling;screen=yes;privacy=", if who.privacy_id { "full" } else { "off" }];
-            addresses.push_line(out, "Remote-Party-ID", (None, &user, &shown.parameters), &parameters);
+            let parameters = [
+                ";party=calling;screen=yes;privacy=",
+                if who.privacy_id { "full" } else { "off" },
+            ];
+            addresses.push_line(
+                out,
+                "Remote-Party-ID",
+                (None, &user, &shown.parameters),
+                &parameters,
+            );
         }
         let preferred = outbound.ppi_user.as_deref().and_then(|setting| {
-            let number =
-                Some(self.caller.number.as_str()).filter(|it| !it.is_empty() && !self.hides_caller());
+            let number = Some(self.caller.number.as_str())
+                .filter(|it| !it.is_empty() && !self.hides_caller());
             self.user(Some(setting), NumberIn::Asserted, number)
         });
         if let Some(user) = preferred {
@@ -216,7 +312,11 @@ impl<'a> NewInvite<'a> {
         if who.privacy_id {
             // With `critical`, a server that cannot provide privacy must reject the call (RFC 3323 §4.2).
             let critical = asks(self.invite, &["critical"]);
-            out.extend_from_slice(if critical { b"Privacy: id;critical\r\n" } else { b"Privacy: id\r\n" });
+            out.extend_from_slice(if critical {
+                b"Privacy: id;critical\r\n"
+            } else {
+                b"Privacy: id\r\n"
+            });
         }
     }
 
@@ -229,15 +329,24 @@ impl<'a> NewInvite<'a> {
         let (admit, invite, target) = (self.admit, self.invite, self.leg.target);
         let passage = self.identity.passage(invite, Side::Egress);
         let history = self.callee.and_then(|callee| {
-            let sender = Sender::new(self.identity.resources(), self.identity.party_of(Side::Ingress));
+            let sender = Sender::new(
+                self.identity.resources(),
+                self.identity.party_of(Side::Ingress),
+            );
             let own = target.forwards.as_deref().unwrap_or_default();
             History::of(invite, (sender, callee), own, (self.is_carrier, &passage))
         });
-        let wanted = target.redirected.as_ref().map_or(&[][..], |redirected| &redirected.headers);
+        let wanted = target
+            .redirected
+            .as_ref()
+            .map_or(&[][..], |redirected| &redirected.headers);
         let looked_up = target.headers.as_deref().unwrap_or_default();
         let is_wanted = |header: &Header<'_>| {
             let name = std::str::from_utf8(header.name).unwrap_or_default();
-            wanted.iter().chain(looked_up).any(|(wanted, _)| is_same_header(wanted, name))
+            wanted
+                .iter()
+                .chain(looked_up)
+                .any(|(wanted, _)| is_same_header(wanted, name))
         };
         let is_written = |header: &Header<'_>| {
             signature.replaces(header)
@@ -257,7 +366,11 @@ impl<'a> NewInvite<'a> {
         if let Some(replaces) = invite.find(b"Replaces").filter(|_| is_own) {
             writer.named(b"Replaces", &[replaces]);
         }
-        for (name, value) in wanted.iter().chain(looked_up).filter(|(name, _)| may_hear(self.callee, name)) {
+        for (name, value) in wanted
+            .iter()
+            .chain(looked_up)
+            .filter(|(name, _)| may_hear(self.callee, name))
+        {
             writer.named(name.as_bytes(), &[value.as_bytes()]);
         }
         if let Some(history) = &history {
@@ -275,9 +388,13 @@ impl<'a> NewInvite<'a> {
             "call.from" => Some(self.caller.number.clone()),
             "call.to" => Some(plan.called.clone()),
             // The called trunk, or the calling trunk if the callee is a carrier.
-            "trunk.name" => {
-                self.leg.target.party.trunk().or(identity.caller().trunk()).map(ToString::to_string)
-            }
+            "trunk.name" => self
+                .leg
+                .target
+                .party
+                .trunk()
+                .or(identity.caller().trunk())
+                .map(ToString::to_string),
             "tenant.name" => Some(tenant()?.name.to_string()),
             "tenant.account_sid" => tenant()?.account_sid.clone(),
             _ => None,

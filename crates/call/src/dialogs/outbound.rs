@@ -26,9 +26,15 @@ impl Outbound {
 
     /// Gives whether the response is to this request.
     pub fn receive(&mut self, now: Instant, response: &Message<'_>) -> bool {
-        let is_own = response.top_via().is_ok_and(|via| via.branch == Some(&self.sent.branch[..]));
-        let Some(status) = response.status().filter(|_| is_own) else { return false };
-        self.sent.client.handle(now, ClientInput::Response { status });
+        let is_own = response
+            .top_via()
+            .is_ok_and(|via| via.branch == Some(&self.sent.branch[..]));
+        let Some(status) = response.status().filter(|_| is_own) else {
+            return false;
+        };
+        self.sent
+            .client
+            .handle(now, ClientInput::Response { status });
         self.status = self.status.or((status >= 200).then_some(status));
         true
     }

@@ -22,17 +22,27 @@ pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut Scope, index: usize) {
         return dialogs.exchanges.respond_trying(cx.now(), index);
     }
     let exchange = dialogs.exchanges.get(index).expect("it is being passed on");
-    let asked = exchange.asked.as_ref().expect("only a received request is passed on");
-    let pending =
-        PendingInvite { side: asked.side, flow: asked.flow, request: asked.request.bytes().clone() };
+    let asked = exchange
+        .asked
+        .as_ref()
+        .expect("only a received request is passed on");
+    let pending = PendingInvite {
+        side: asked.side,
+        flow: asked.flow,
+        request: asked.request.bytes().clone(),
+    };
     dialogs.pending_invite = Some(exchange.number);
-    cx.propose(Change::Reinvite(Some(Box::new(pending))), Waiting::Reinvite(exchange.number));
+    cx.propose(
+        Change::Reinvite(Some(Box::new(pending))),
+        Waiting::Reinvite(exchange.number),
+    );
 }
 
 /// The re-INVITE of the exchange with this number is committed.
 pub(crate) fn recorded(dialogs: &mut Dialogs, cx: &mut Scope, number: u32) {
     let mut exchanges = dialogs.exchanges.iter();
-    if let Some(index) = exchanges.position(|exchange| exchange.number == number && exchange.is_unanswered())
+    if let Some(index) =
+        exchanges.position(|exchange| exchange.number == number && exchange.is_unanswered())
     {
         dialogs.exchanges.respond_trying(cx.now(), index);
         dialogs.exchanges.pump(cx);
@@ -41,8 +51,13 @@ pub(crate) fn recorded(dialogs: &mut Dialogs, cx: &mut Scope, number: u32) {
 
 /// Removes the re-INVITE from the record once it is complete.
 pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut Scope) {
-    let Some(number) = dialogs.pending_invite else { return };
-    let exchange = dialogs.exchanges.iter().find(|exchange| exchange.number == number);
+    let Some(number) = dialogs.pending_invite else {
+        return;
+    };
+    let exchange = dialogs
+        .exchanges
+        .iter()
+        .find(|exchange| exchange.number == number);
     if exchange.is_some_and(|exchange| exchange.is_unanswered() || exchange.awaits_ack()) {
         return;
     }
@@ -63,31 +78,50 @@ pub(crate) fn resume(
     if planted("reinvite-forgotten") {
         return;
     }
-    let Some(request) = restore(dialogs, cx, pending) else { return cx.lazy(Change::Reinvite(None)) };
+    let Some(request) = restore(dialogs, cx, pending) else {
+        return cx.lazy(Change::Reinvite(None));
+    };
     let view = request.message.view();
     // It was passed on because it had a new offer, or none. If the record has that offer now, the other leg has accepted it.
     let needs_other_leg = !dialogs.is_refresh(media, pending.side, &view);
     let index = dialogs.exchanges.len();
     if needs_other_leg {
         let left_over = dialogs.serve(cx, media, request);
-        assert!(left_over.is_none(), "a re-INVITE between two legs needs no other part of the call");
+        assert!(
+            left_over.is_none(),
+            "a re-INVITE between two legs needs no other part of the call"
+        );
     } else {
         dialogs.exchanges.open(cx.times(), request, true);
     }
-    let exchange = dialogs.exchanges.get_mut(index).expect("it was just opened");
+    let exchange = dialogs
+        .exchanges
+        .get_mut(index)
+        .expect("it was just opened");
     exchange.inherited = Some(Box::default());
     dialogs.pending_invite = Some(exchange.number);
     if !needs_other_leg {
         exchange.answer = local_sdp.clone();
-        dialogs.dialog_mut(pending.side).expect("it owns the request").repeat_session_answer();
+        dialogs
+            .dialog_mut(pending.side)
+            .expect("it owns the request")
+            .repeat_session_answer();
         dialogs.respond_ok(cx, index, None);
     }
 }
 
 /// A peer that still has the previous owner's INVITE refuses another (RFC 3261 §14.2). Returns whether the re-INVITE of an
 /// exchange is sent again for that reason.
-pub(super) fn schedule_retry(dialogs: &mut Dialogs, cx: &Scope, index: usize, refusal: &Message<'_>) -> bool {
-    let Some(inherited) = dialogs.exchanges.get_mut(index).and_then(|exchange| exchange.inherited.as_mut())
+pub(super) fn schedule_retry(
+    dialogs: &mut Dialogs,
+    cx: &Scope,
+    index: usize,
+    refusal: &Message<'_>,
+) -> bool {
+    let Some(inherited) = dialogs
+        .exchanges
+        .get_mut(index)
+        .and_then(|exchange| exchange.inherited.as_mut())
     else {
         return false;
     };
@@ -102,7 +136,10 @@ pub(super) fn schedule_retry(dialogs: &mut Dialogs, cx: &Scope, index: usize, re
 /// Sends a retry that is due.
 pub(crate) fn handle_timeout(dialogs: &mut Dialogs, cx: &mut Scope, media: &mut Media) {
     for index in 0..dialogs.exchanges.len() {
-        let inherited = dialogs.exchanges.get_mut(index).and_then(|exchange| exchange.inherited.as_mut());
+        let inherited = dialogs
+            .exchanges
+            .get_mut(index)
+            .and_then(|exchange| exchange.inherited.as_mut());
         let due = inherited.and_then(|inherited| inherited.retry_at.take_if(|at| *at <= cx.now()));
         if due.is_some() && cx.is_answered() {
             dialogs.send_on(cx, media, index);
@@ -119,9 +156,16 @@ pub(crate) fn answer_late_offer(
     ok: &Message<'_>,
     cseq: u32,
 ) -> bool {
-    let inherited = dialogs.exchanges.iter().find(|exchange| exchange.inherited.is_some());
-    let Some(asked) = inherited.and_then(|exchange| exchange.asked.as_ref()) else { return false };
-    let Some(far) = dialogs.legs.get(asked.side.other()) else { return false };
+    let inherited = dialogs
+        .exchanges
+        .iter()
+        .find(|exchange| exchange.inherited.is_some());
+    let Some(asked) = inherited.and_then(|exchange| exchange.asked.as_ref()) else {
+        return false;
+    };
+    let Some(far) = dialogs.legs.get(asked.side.other()) else {
+        return false;
+    };
     if description(&asked.request.view()).is_some() || !far.dialog.owns(ok) {
         return false;
     }
@@ -134,12 +178,24 @@ fn restore(dialogs: &Dialogs, cx: &Scope, pending: &PendingInvite) -> Option<Inc
     let message = OwnedMessage::parse(pending.request.clone(), Framing::Datagram).ok()?;
     let leg = dialogs.legs.get(pending.side)?;
     let view = message.view();
-    if view.method() != Some(Method::Invite) || !leg.dialog.owns(&view) || dialogs.legs.has_application() {
+    if view.method() != Some(Method::Invite)
+        || !leg.dialog.owns(&view)
+        || dialogs.legs.has_application()
+    {
         return None;
     }
     // The connection has closed with the previous owner.
-    let flow = if pending.flow.is_reliable() { leg.flow } else { cx.flow_here(pending.flow)? };
-    Some(Incoming { key: cx.transaction_key(&message.view()), message, flow, side: pending.side })
+    let flow = if pending.flow.is_reliable() {
+        leg.flow
+    } else {
+        cx.flow_here(pending.flow)?
+    };
+    Some(Incoming {
+        key: cx.transaction_key(&message.view()),
+        message,
+        flow,
+        side: pending.side,
+    })
 }
 
 /// The pause before the first retry, by which each further one grows.

@@ -27,14 +27,23 @@ fn refer_lines(
     (target, translated): (&str, Option<&[u8]>),
 ) -> Result<Vec<u8>, Answer> {
     if let Some(refer_to) = translated {
-        return Ok(with_other_lines([b"Refer-To: ", refer_to, b"\r\n"].concat(), identity, refer, to));
+        return Ok(with_other_lines(
+            [b"Refer-To: ", refer_to, b"\r\n"].concat(),
+            identity,
+            refer,
+            to,
+        ));
     }
     let resources = identity.resources();
-    let carrier =
-        identity.settings(to).filter(|_| matches!(identity.party_of(to), Some(Party::Gateway { .. })));
+    let carrier = identity
+        .settings(to)
+        .filter(|_| matches!(identity.party_of(to), Some(Party::Gateway { .. })));
     let Some(name) = identity.party_of(to.other()).and_then(Party::trunk) else {
         return match carrier {
-            Some(_) => Err(Answer::new(403, "destinations: no trunk pays for this transfer")),
+            Some(_) => Err(Answer::new(
+                403,
+                "destinations: no trunk pays for this transfer",
+            )),
             None => Ok(identity.bridged_lines(refer, to)),
         };
     };
@@ -43,12 +52,18 @@ fn refer_lines(
         .get(name)
         .ok_or_else(|| Answer::new(403, format!("transfer: {name} has been deleted")))?;
     let address = refer_to(refer)?;
-    let called = resources.gate().transferred(trunk, &named(&address)).map_err(|why| reject::policy(&why))?;
+    let called = resources
+        .gate()
+        .transferred(trunk, &named(&address))
+        .map_err(|why| reject::policy(&why))?;
     let (Some(carrier), Ok(contact)) = (carrier, Uri::parse(target.as_bytes())) else {
         return Ok(identity.bridged_lines(refer, to));
     };
-    let Some(number) = trunk::DialPlan::new(resources, trunk).sent(&called, &carrier.identity) else {
-        return Err(reject::policy(&trunk::Reject::NoNumber { written: called.number }));
+    let Some(number) = trunk::DialPlan::new(resources, trunk).sent(&called, &carrier.identity)
+    else {
+        return Err(reject::policy(&trunk::Reject::NoNumber {
+            written: called.number,
+        }));
     };
     let user = trunk::escaped(&number);
     let mut out = [b"Refer-To: <sip:", user.as_bytes(), b"@", contact.host].concat();
@@ -63,15 +78,25 @@ fn refer_lines(
 }
 
 /// A Refer-To line, followed by the REFER's other lines that pass.
-fn with_other_lines(mut out: Vec<u8>, identity: &Identity, refer: &Message<'_>, to: Side) -> Vec<u8> {
+fn with_other_lines(
+    mut out: Vec<u8>,
+    identity: &Identity,
+    refer: &Message<'_>,
+    to: Side,
+) -> Vec<u8> {
     let passage = identity.passage(refer, to);
-    out.extend(header_lines(refer, |header| !is_refer_to(header) && passage.lets(header)));
+    out.extend(header_lines(refer, |header| {
+        !is_refer_to(header) && passage.lets(header)
+    }));
     out
 }
 
 /// The Refer-To of a REFER (RFC 3515 §2.4.2).
 pub(crate) fn refer_to<'a>(refer: &Message<'a>) -> Result<NameAddr<'a>, Answer> {
-    let mut all = refer.headers().filter(is_refer_to).map(|header| NameAddr::parse(header.value));
+    let mut all = refer
+        .headers()
+        .filter(is_refer_to)
+        .map(|header| NameAddr::parse(header.value));
     match (all.next(), all.next()) {
         (Some(Some(address)), None) => Ok(address),
         _ => Err(Answer::new(400, "a REFER has exactly one Refer-To")),
@@ -88,14 +113,26 @@ const PASSED_MAX: usize = 8;
 impl Dialogs {
     /// The header lines of an exchange's REFER as the far peer gets them.
     pub fn refer_lines(&self, identity: &Identity, index: usize) -> Result<Vec<u8>, Answer> {
-        let Some(asked) = self.exchanges.asked(index) else { return Ok(Vec::new()) };
-        let target = self.dialog(asked.side.other()).map_or("", |it| &it.state().remote_target);
-        refer_lines(identity, &asked.request.view(), asked.side.other(), (target, asked.refer_to.as_deref()))
+        let Some(asked) = self.exchanges.asked(index) else {
+            return Ok(Vec::new());
+        };
+        let target = self
+            .dialog(asked.side.other())
+            .map_or("", |it| &it.state().remote_target);
+        refer_lines(
+            identity,
+            &asked.request.view(),
+            asked.side.other(),
+            (target, asked.refer_to.as_deref()),
+        )
     }
 
     /// Stores the Refer-To that an exchange's REFER has on the far leg.
     pub fn translate_refer(&mut self, index: usize, refer_to: Bytes) {
-        if let Some(Exchange { asked: Some(asked), .. }) = self.exchanges.get_mut(index) {
+        if let Some(Exchange {
+            asked: Some(asked), ..
+        }) = self.exchanges.get_mut(index)
+        {
             asked.refer_to = Some(refer_to);
         }
     }
@@ -121,46 +158,77 @@ impl Dialogs {
 
     /// Whether a request with this CSeq would be out of order on a side's leg.
     pub fn is_overtaken(&self, side: Side, cseq: u32) -> bool {
-        self.dialog(side).is_some_and(|dialog| dialog.is_overtaken(cseq))
+        self.dialog(side)
+            .is_some_and(|dialog| dialog.is_overtaken(cseq))
     }
 
     /// Remembers the CSeq of a REFER that was sent again with credentials. Gives whether there is a new one.
     pub fn note_resent_refers(&mut self) -> bool {
-        let open = self.exchanges.iter().filter(|it| it.kind.method() == Method::Refer && it.is_unanswered());
+        let open = self
+            .exchanges
+            .iter()
+            .filter(|it| it.kind.method() == Method::Refer && it.is_unanswered());
         let passed = open.filter_map(|it| {
             let (asked, sent) = (it.asked.as_ref()?, it.sent.as_ref()?.cseq);
-            Some(PassedRefer { from: asked.side, received: asked.request.view().cseq().ok()?.0, sent })
+            Some(PassedRefer {
+                from: asked.side,
+                received: asked.request.view().cseq().ok()?.0,
+                sent,
+            })
         });
-        let new: Vec<_> = passed.filter(|it| !self.passed_refers.contains(it)).collect();
+        let new: Vec<_> = passed
+            .filter(|it| !self.passed_refers.contains(it))
+            .collect();
         new.iter().for_each(|passed| self.note_passed(*passed));
         !new.is_empty()
     }
 
     /// The header lines of a NOTIFY or SUBSCRIBE for the peer of `to`. The `id` of a REFER's subscription is that REFER's CSeq,
     /// which differs between the legs (RFC 3515 §2.4.6).
-    pub(super) fn event_lines(&self, identity: &Identity, request: &Message<'_>, to: Side) -> Vec<u8> {
+    pub(super) fn event_lines(
+        &self,
+        identity: &Identity,
+        request: &Message<'_>,
+        to: Side,
+    ) -> Vec<u8> {
         let is_event = |header: &Header<'_>| {
             header.name.eq_ignore_ascii_case(b"Event") || header.name.eq_ignore_ascii_case(b"o")
         };
         let translated = |header: &Header<'_>| {
-            let mut parts = std::str::from_utf8(header.value).ok()?.split(';').map(str::trim);
-            parts.next().filter(|package| is_event(header) && package.eq_ignore_ascii_case("refer"))?;
+            let mut parts = std::str::from_utf8(header.value)
+                .ok()?
+                .split(';')
+                .map(str::trim);
+            parts
+                .next()
+                .filter(|package| is_event(header) && package.eq_ignore_ascii_case("refer"))?;
             let id: u32 = parts.find_map(|part| {
-                part.strip_prefix("id")?.trim_start().strip_prefix('=')?.trim().parse().ok()
+                part.strip_prefix("id")?
+                    .trim_start()
+                    .strip_prefix('=')?
+                    .trim()
+                    .parse()
+                    .ok()
             })?;
-            let other =
-                self.passed_refers.iter().find_map(|passed| match (request.method(), passed.from == to) {
+            let other = self.passed_refers.iter().find_map(|passed| {
+                match (request.method(), passed.from == to) {
                     (Some(Method::Notify), true) => (passed.sent == id).then_some(passed.received),
-                    (Some(Method::Subscribe), false) => (passed.received == id).then_some(passed.sent),
+                    (Some(Method::Subscribe), false) => {
+                        (passed.received == id).then_some(passed.sent)
+                    }
                     _ => None,
-                });
+                }
+            });
             Some(format!("Event: refer;id={}", other?).into_bytes())
         };
         let passage = identity.passage(request, to);
         let lines = request.headers().filter(|header| passage.lets(header));
         lines
             .flat_map(|header| {
-                [translated(&header).unwrap_or_else(|| header.line.to_vec()), b"\r\n".to_vec()]
+                [
+                    translated(&header).unwrap_or_else(|| header.line.to_vec()),
+                    b"\r\n".to_vec(),
+                ]
             })
             .flatten()
             .collect()
@@ -168,7 +236,13 @@ impl Dialogs {
 
     /// The CSeq that is committed for passing on this REFER of a side.
     pub fn passed_cseq(&self, from: Side, refer: &Message<'_>) -> Option<u32> {
-        let (received, _) = refer.cseq().ok().filter(|(_, method)| *method == Method::Refer)?;
-        self.passed_refers.iter().find(|it| (it.from, it.received) == (from, received)).map(|it| it.sent)
+        let (received, _) = refer
+            .cseq()
+            .ok()
+            .filter(|(_, method)| *method == Method::Refer)?;
+        self.passed_refers
+            .iter()
+            .find(|it| (it.from, it.received) == (from, received))
+            .map(|it| it.sent)
     }
 }

@@ -70,10 +70,17 @@ impl Dialogs {
         fresh: bool,
     ) -> Option<Hangup> {
         for side in Side::BOTH.into_iter().filter(|side| *strays.of(*side)) {
-            let (flow, state) = self.legs.get(side).map(|leg| (leg.flow, leg.dialog.state()))?;
+            let (flow, state) = self
+                .legs
+                .get(side)
+                .map(|leg| (leg.flow, leg.dialog.state()))?;
             let (role, cseq) = (state.role, state.invite_cseq);
-            self.rehoming
-                .get_or_insert_with(|| Box::new(Rehoming { cause: Cause::Move, until: Sides::default() }));
+            self.rehoming.get_or_insert_with(|| {
+                Box::new(Rehoming {
+                    cause: Cause::Move,
+                    until: Sides::default(),
+                })
+            });
             if cx.flow_here(flow).is_none() {
                 return Some(Hangup::ours("no address of the new home reaches the peer"));
             }
@@ -108,17 +115,22 @@ impl Dialogs {
     }
 
     fn ask_until(&mut self, side: Side, until: Option<Instant>) {
-        self.rehoming.iter_mut().for_each(|it| *it.until.of_mut(side) = until);
+        self.rehoming
+            .iter_mut()
+            .for_each(|it| *it.until.of_mut(side) = until);
     }
 
     /// Sends a peer the re-INVITE with the new address, as soon as that is allowed.
     pub(super) fn rehome(&mut self, cx: &mut Scope, media: &Media, side: Side) {
-        let Some((until, leg)) = self.asked_until(side).zip(self.legs.get(side)) else { return };
+        let Some((until, leg)) = self.asked_until(side).zip(self.legs.get(side)) else {
+            return;
+        };
         if cx.is_confirming() {
             // The answer of a flow's target is being committed.
             return self.rehome_later(cx, side, ADDRESS_WAIT);
         }
-        if !cx.is_answered() || (leg.flow.is_internal() && cx.timers().get(CallTimer::Rehome(side)).is_some())
+        if !cx.is_answered()
+            || (leg.flow.is_internal() && cx.timers().get(CallTimer::Rehome(side)).is_some())
         {
             return;
         }
@@ -128,7 +140,11 @@ impl Dialogs {
         }
         let sdp = media.ours(side);
         // Never without an offer: the peer's would be another session. Without media an UPDATE does.
-        let method = if sdp.is_empty() { Method::Update } else { Method::Invite };
+        let method = if sdp.is_empty() {
+            Method::Update
+        } else {
+            Method::Invite
+        };
         let is_hopeless = cx.now() >= until || (sdp.is_empty() && !leg.dialog.state().peer.update);
         match leg.dialog.may_send(method, !sdp.is_empty()) {
             Ok(()) if is_hopeless => {
@@ -155,7 +171,8 @@ impl Dialogs {
 
     pub(super) fn stop_renegotiating(&mut self, side: Side) {
         self.ask_until(side, None);
-        self.rehoming.take_if(|rehoming| rehoming.until == Sides::default());
+        self.rehoming
+            .take_if(|rehoming| rehoming.until == Sides::default());
     }
 
     fn rehome_later(&mut self, cx: &mut Scope, side: Side, wait: Duration) {
@@ -167,10 +184,13 @@ impl Dialogs {
 
     /// Retries the re-INVITE when its timer fires.
     pub fn rehome_due(&mut self, cx: &mut Scope, media: &Media, side: Side) {
-        self.queued.retain(|(at, queued)| *at != side || !matches!(queued, Queued::Rehome));
+        self.queued
+            .retain(|(at, queued)| *at != side || !matches!(queued, Queued::Rehome));
         if side == Side::Ingress && self.awaits_ack() && !self.owes_ack() {
             // The caller's ACK may keep going to the lost home. A re-INVITE confirms the dialog just as well.
-            self.dialog_mut(side).into_iter().for_each(Dialog::ack_timed_out);
+            self.dialog_mut(side)
+                .into_iter()
+                .for_each(Dialog::ack_timed_out);
         }
         self.rehome(cx, media, side);
     }
@@ -197,11 +217,17 @@ impl Dialogs {
         side: Side,
         refusal: &Message<'_>,
     ) -> bool {
-        let Some(until) = self.asked_until(side).filter(|_| self.exchanges.asked(index).is_none()) else {
+        let Some(until) = self
+            .asked_until(side)
+            .filter(|_| self.exchanges.asked(index).is_none())
+        else {
             return false;
         };
-        let wait =
-            refusal.retry_after().ok().flatten().map_or(RETRY, |seconds| Duration::from_secs(seconds.into()));
+        let wait = refusal
+            .retry_after()
+            .ok()
+            .flatten()
+            .map_or(RETRY, |seconds| Duration::from_secs(seconds.into()));
         if is_passing(refusal.status().unwrap_or(500)) && cx.now() + wait < until {
             self.rehome_later(cx, side, wait);
         } else {
@@ -214,15 +240,24 @@ impl Dialogs {
     /// No connection accepted this request. A rehoming re-INVITE is retried, since the peer may soon listen again.
     /// Returns whether a retry is scheduled.
     pub(super) fn rehome_again(&mut self, cx: &mut Scope, number: u32) -> bool {
-        let exchange = self.exchanges.find(number).and_then(|index| self.exchanges.get(index));
+        let exchange = self
+            .exchanges
+            .find(number)
+            .and_then(|index| self.exchanges.get(index));
         let Some(Exchange {
-            kind: kind @ (Kind::Invite | Kind::Update), asked: None, sent: Some(sent), ..
+            kind: kind @ (Kind::Invite | Kind::Update),
+            asked: None,
+            sent: Some(sent),
+            ..
         }) = exchange
         else {
             return false;
         };
         let side = sent.side;
-        if self.asked_until(side).is_none_or(|until| cx.now() + RETRY >= until) {
+        if self
+            .asked_until(side)
+            .is_none_or(|until| cx.now() + RETRY >= until)
+        {
             return false;
         }
         if let Some(leg) = self.legs.get_mut(side) {
@@ -238,7 +273,11 @@ impl Dialogs {
             leg.has_refused_offer = true;
         }
         self.ask_until(side, None);
-        let Some(rehoming) = self.rehoming.as_mut().filter(|it| it.cause != Cause::Transfer) else {
+        let Some(rehoming) = self
+            .rehoming
+            .as_mut()
+            .filter(|it| it.cause != Cause::Transfer)
+        else {
             return cx.note(CdrEvent::TransferNotRenegotiated);
         };
         rehoming.cause = Cause::FailedMove;
@@ -247,7 +286,10 @@ impl Dialogs {
     }
 
     fn finish_rehoming(&mut self, cx: &mut Scope) {
-        if self.rehoming.take_if(|it| it.until == Sides::default()).is_some_and(|it| it.cause == Cause::Move)
+        if self
+            .rehoming
+            .take_if(|it| it.until == Sides::default())
+            .is_some_and(|it| it.cause == Cause::Move)
         {
             cx.note(CdrEvent::Rehomed);
             cx.report(Event::Rehomed);

@@ -20,10 +20,17 @@ pub(crate) fn repeat_earlier<'a>(cx: &mut Scope, requests: impl Iterator<Item = 
         if cx.position_of_send(&later.bytes).is_none() {
             continue;
         }
-        let mut earlier: Vec<&Sent> = open.clone().filter(|sent| must_precede(cx, sent, later)).collect();
+        let mut earlier: Vec<&Sent> = open
+            .clone()
+            .filter(|sent| must_precede(cx, sent, later))
+            .collect();
         earlier.sort_by_key(|sent| sent.cseq);
         for sent in earlier.into_iter().take(COPIES_MAX) {
-            let flow = if sent.flow.is_reliable() { later.flow } else { sent.flow };
+            let flow = if sent.flow.is_reliable() {
+                later.flow
+            } else {
+                sent.flow
+            };
             cx.send_before(flow, &sent.bytes, &later.bytes);
         }
     }
@@ -43,7 +50,10 @@ fn must_precede(cx: &Scope, sent: &Sent, later: &Sent) -> bool {
 /// The Call-ID and the remote tag of a request. A side has several dialogs after a fork or a transfer.
 fn dialog_of(sent: &Sent) -> Option<(&[u8], &[u8])> {
     let request = Message::parse(&sent.bytes, Framing::Datagram).ok()?;
-    Some((request.call_id().unwrap_or_default(), request.to_tag().ok()?.unwrap_or_default()))
+    Some((
+        request.call_id().unwrap_or_default(),
+        request.to_tag().ok()?.unwrap_or_default(),
+    ))
 }
 
 /// The most copies before one request. It bounds what a flood of requests to a silent peer can add.

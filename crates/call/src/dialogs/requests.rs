@@ -40,7 +40,15 @@ impl Dialogs {
             cx.push_abilities(&mut extra, side);
             leg.dialog.write_session_request(&mut extra);
         }
-        Some(leg.start_request(cx, &Request { method, cseq, extra: &extra, body }))
+        Some(leg.start_request(
+            cx,
+            &Request {
+                method,
+                cseq,
+                extra: &extra,
+                body,
+            },
+        ))
     }
 
     /// Sends a request in an exchange of its own.
@@ -64,7 +72,9 @@ impl Dialogs {
         side: Side,
         request: impl FnOnce() -> Queued,
     ) -> bool {
-        let has_none = self.dialog(side).is_some_and(|dialog| dialog.state().cseq.left() == 0);
+        let has_none = self
+            .dialog(side)
+            .is_some_and(|dialog| dialog.state().cseq.left() == 0);
         let must_wait = has_none || self.held_for_refer == Some(side);
         if must_wait {
             self.queued.push((side, request()));
@@ -75,8 +85,10 @@ impl Dialogs {
 
     /// Reserves the next block of CSeqs before the last one runs out.
     pub fn keep_numbers(&self, cx: &mut Scope, side: Side) {
-        if let Some(numbers) =
-            self.dialog(side).map(|it| it.state().cseq).filter(|it| it.left() < NUMBERS_LEFT_MIN)
+        if let Some(numbers) = self
+            .dialog(side)
+            .map(|it| it.state().cseq)
+            .filter(|it| it.left() < NUMBERS_LEFT_MIN)
         {
             Dialogs::reserve_numbers(cx, side, numbers.reserved_to());
         }
@@ -86,7 +98,10 @@ impl Dialogs {
     pub fn reserve_numbers(cx: &mut Scope, side: Side, last: u32) {
         if cx.reserving(side).is_none() {
             let reserved_to = last.saturating_add(dialog::CSEQ_BLOCK);
-            cx.propose(Change::Advance(side, reserved_to), Waiting::Advance(side, reserved_to));
+            cx.propose(
+                Change::Advance(side, reserved_to),
+                Waiting::Advance(side, reserved_to),
+            );
         }
     }
 
@@ -100,7 +115,9 @@ impl Dialogs {
                 Queued::Rehome => self.rehome(cx, media, side),
                 Queued::Presence => self.ask_presence(cx, side),
                 Queued::Digit(digit, ms) => self.send_digit(cx, side, digit, ms),
-                Queued::EarlyDigit(to, digit, ms) => self.send_early_digit(cx, (side, to.0, to.1), digit, ms),
+                Queued::EarlyDigit(to, digit, ms) => {
+                    self.send_early_digit(cx, (side, to.0, to.1), digit, ms)
+                }
                 Queued::SendOn(number) => {
                     if let Some(index) = self.exchanges.find(number) {
                         self.send_on(cx, media, index);
@@ -119,16 +136,24 @@ impl Dialogs {
     pub fn hang_up(&mut self, cx: &mut Scope, hangup: &Hangup) {
         (self.rehoming, self.liveness) = (None, None);
         self.queued.retain(|(_, it)| {
-            !matches!(it, Queued::Rehome | Queued::Presence | Queued::Digit(..) | Queued::EarlyDigit(..))
+            !matches!(
+                it,
+                Queued::Rehome | Queued::Presence | Queued::Digit(..) | Queued::EarlyDigit(..)
+            )
         });
-        for side in Side::BOTH.into_iter().filter(|side| hangup.from != Some(*side)) {
+        for side in Side::BOTH
+            .into_iter()
+            .filter(|side| hangup.from != Some(*side))
+        {
             self.send_bye(cx, side, hangup.reason.clone());
         }
     }
 
     /// Sends BYE on a leg that has not ended, as soon as that is allowed.
     pub fn send_bye(&mut self, cx: &mut Scope, side: Side, reason: Cow<'static, str>) {
-        let Some(leg) = self.legs.get_mut(side).filter(|leg| !leg.dialog.is_ended()) else { return };
+        let Some(leg) = self.legs.get_mut(side).filter(|leg| !leg.dialog.is_ended()) else {
+            return;
+        };
         if leg.ack == Ack::Awaited {
             return self.queued.push((side, Queued::Bye(reason)));
         }
@@ -142,7 +167,12 @@ impl Dialogs {
         }
         let extra = match &*reason {
             BYE => cx.set_bye_reason(Vec::new()),
-            reason => [&b"Reason: SIP;cause=200;text="[..], &quoted(reason), b"\r\n"].concat(),
+            reason => [
+                &b"Reason: SIP;cause=200;text="[..],
+                &quoted(reason),
+                b"\r\n",
+            ]
+            .concat(),
         };
         self.send_own(cx, side, Method::Bye, extra, None);
         self.drop_queued(side);
@@ -150,10 +180,16 @@ impl Dialogs {
 
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
     pub(super) fn ask_presence(&mut self, cx: &mut Scope, side: Side) {
-        let is_reachable = self.legs.get(side).is_some_and(|leg| !cx.awaits_address(leg.flow));
-        let is_queued =
-            self.queued.iter().any(|(at, queued)| *at == side && matches!(queued, Queued::Presence));
-        if !cx.is_answered() || !is_reachable || is_queued || self.is_sending(side, Method::Options) {
+        let is_reachable = self
+            .legs
+            .get(side)
+            .is_some_and(|leg| !cx.awaits_address(leg.flow));
+        let is_queued = self
+            .queued
+            .iter()
+            .any(|(at, queued)| *at == side && matches!(queued, Queued::Presence));
+        if !cx.is_answered() || !is_reachable || is_queued || self.is_sending(side, Method::Options)
+        {
             return;
         }
         if !self.queue_if_blocked(cx, side, || Queued::Presence) {
@@ -164,7 +200,10 @@ impl Dialogs {
 
     /// Whether a request of our own to a side has no final response.
     pub(super) fn is_sending(&self, side: Side, method: Method<'_>) -> bool {
-        let mut own = self.exchanges.iter().filter(|it| it.asked.is_none() && it.kind.method() == method);
+        let mut own = self
+            .exchanges
+            .iter()
+            .filter(|it| it.asked.is_none() && it.kind.method() == method);
         own.any(|it| it.sent.as_ref().is_some_and(|sent| sent.is_open_at(side)))
     }
 
@@ -177,7 +216,10 @@ impl Dialogs {
             self.queued.push((side, Queued::Digit(digit, ms)));
         } else {
             let text = digits::written(digit, ms);
-            let body = dialog::Body { content_type: digits::RELAYED, bytes: text.as_bytes() };
+            let body = dialog::Body {
+                content_type: digits::RELAYED,
+                bytes: text.as_bytes(),
+            };
             self.send_own(cx, side, Method::Info, Vec::new(), Some(body));
         }
         self.keep_numbers(cx, side);
@@ -189,7 +231,9 @@ impl Dialogs {
             RefreshBy::Update => (Method::Update, Bytes::new()),
             RefreshBy::Invite => (Method::Invite, media.ours(side)),
         };
-        let may = self.dialog(side).is_some_and(|it| it.may_send(method, !sdp.is_empty()).is_ok());
+        let may = self
+            .dialog(side)
+            .is_some_and(|it| it.may_send(method, !sdp.is_empty()).is_ok());
         if may && !self.queue_if_blocked(cx, side, || Queued::Refresh(by)) {
             self.send_session(cx, side, method, &sdp);
         }
@@ -197,28 +241,49 @@ impl Dialogs {
 
     /// Tells a side who is connected, after a refresh that was answered here: by UPDATE, else by a re-INVITE that changes
     /// nothing. It is left out while another exchange is in progress.
-    pub(super) fn send_identity(&mut self, cx: &mut Scope, media: &Media, side: Side, lines: Vec<u8>) {
-        let Some(dialog) = self.dialog(side).filter(|_| !lines.is_empty()) else { return };
+    pub(super) fn send_identity(
+        &mut self,
+        cx: &mut Scope,
+        media: &Media,
+        side: Side,
+        lines: Vec<u8>,
+    ) {
+        let Some(dialog) = self.dialog(side).filter(|_| !lines.is_empty()) else {
+            return;
+        };
         let by_update = dialog.state().peer.update && cx.party_serves(side, Method::Update);
-        let (method, sdp) =
-            if by_update { (Method::Update, Bytes::new()) } else { (Method::Invite, media.ours(side)) };
+        let (method, sdp) = if by_update {
+            (Method::Update, Bytes::new())
+        } else {
+            (Method::Invite, media.ours(side))
+        };
         let is_allowed = by_update || (cx.may_reinvite(side) && !sdp.is_empty());
-        if is_allowed && dialog.state().cseq.left() > 0 && dialog.may_send(method, !by_update).is_ok() {
+        if is_allowed
+            && dialog.state().cseq.left() > 0
+            && dialog.may_send(method, !by_update).is_ok()
+        {
             self.send_own(cx, side, method, lines, sdp_body(&sdp));
             self.keep_numbers(cx, side);
         }
     }
 
     /// Sends a re-INVITE or UPDATE of our own.
-    pub(super) fn send_session(&mut self, cx: &mut Scope, side: Side, method: Method<'_>, sdp: &[u8]) {
+    pub(super) fn send_session(
+        &mut self,
+        cx: &mut Scope,
+        side: Side,
+        method: Method<'_>,
+        sdp: &[u8],
+    ) {
         self.send_own(cx, side, method, Vec::new(), sdp_body(sdp));
         self.keep_numbers(cx, side);
     }
 
     /// Requests the SDP of a callee that has answered without any SDP known to this node.
     pub fn ask_for_description(&mut self, cx: &mut Scope, media: &Media) {
-        let is_unknown =
-            media.described(Side::Egress).is_some_and(|it| it.theirs.is_empty() && !it.ours.is_empty());
+        let is_unknown = media
+            .described(Side::Egress)
+            .is_some_and(|it| it.theirs.is_empty() && !it.ours.is_empty());
         if is_unknown && media.holds_ports() && cx.may_reinvite(Side::Egress) {
             self.refresh(cx, media, Side::Egress, RefreshBy::Invite);
         }
@@ -233,14 +298,30 @@ impl Dialogs {
         response: &Message<'_>,
         account: impl FnOnce(&Identity, Side, bool, &[u8]) -> Option<AccountAt>,
     ) -> Option<()> {
-        let exchange = self.exchanges.get(index).filter(|exchange| exchange.kind != Kind::Cancel)?;
+        let exchange = self
+            .exchanges
+            .get(index)
+            .filter(|exchange| exchange.kind != Kind::Cancel)?;
         let (number, sent) = (exchange.number, exchange.sent.as_ref()?);
         let (side, is_bridged) = (sent.side, self.legs.get(sent.side).is_some());
-        let leg = self.legs.get_mut(side).map(Leg::dialog_mut).filter(|dialog| dialog.owns(response));
+        let leg = self
+            .legs
+            .get_mut(side)
+            .map(Leg::dialog_mut)
+            .filter(|dialog| dialog.owns(response));
         let is_of_leg = leg.is_some();
-        let mut dialog = leg.or_else(|| self.early.forks.iter_mut().find(|dialog| dialog.owns(response)));
+        let mut dialog = leg.or_else(|| {
+            self.early
+                .forks
+                .iter_mut()
+                .find(|dialog| dialog.owns(response))
+        });
         // A dialog that was ended as it began has no request but its BYE.
-        let next_cseq = || dialog.as_mut().map_or(Some(sent.cseq + 1), |dialog| dialog.take_cseq().ok());
+        let next_cseq = || {
+            dialog
+                .as_mut()
+                .map_or(Some(sent.cseq + 1), |dialog| dialog.take_cseq().ok())
+        };
         let cseq = cx.take_challenge(
             number,
             response,
@@ -255,17 +336,27 @@ impl Dialogs {
         if side == Side::Egress && !is_bridged {
             self.spent = self.spent.max(cseq);
         }
-        let (call_id, to) =
-            (request.call_id().unwrap_or_default(), request.get(Name::To).unwrap_or_default());
+        let (call_id, to) = (
+            request.call_id().unwrap_or_default(),
+            request.get(Name::To).unwrap_or_default(),
+        );
         let branch = route::branch(
             cx.secret(),
             cx.id(),
-            &[b"proven", method.as_bytes(), call_id, to, &cseq.to_be_bytes()],
+            &[
+                b"proven",
+                method.as_bytes(),
+                call_id,
+                to,
+                &cseq.to_be_bytes(),
+            ],
         );
         let mut out = Vec::with_capacity(request.length() + 320);
         let mut writer = Writer::request(&mut out, method, request.uri().unwrap_or_default());
         writer.header(Name::Via, &[&cx.via_value(side, &sent.flow, &branch)]);
-        writer.copy_where(&request, |it| !is_proof(it.id) && !matches!(it.id, Name::Via | Name::CSeq));
+        writer.copy_where(&request, |it| {
+            !is_proof(it.id) && !matches!(it.id, Name::Via | Name::CSeq)
+        });
         writer.cseq(cseq, method).body_only(request.body());
         let bytes = cx.with_credentials(out).into();
         let again = Sent::start(

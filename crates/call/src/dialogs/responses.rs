@@ -28,16 +28,32 @@ impl Dialogs {
         if !self.exchanges.respond(cx, index, reply) {
             return;
         }
-        if let Some(Exchange { kind, asked: Some(asked), .. }) = self.exchanges.get(index)
+        if let Some(Exchange {
+            kind,
+            asked: Some(asked),
+            ..
+        }) = self.exchanges.get(index)
             && !asked.decided
         {
             let (side, request) = (asked.side, asked.request.view());
             if let Some(leg) = self.legs.get_mut(side) {
-                leg.dialog.responded(cx.now(), kind.method(), reply.status, !reply.body.is_empty());
-            } else if let Some(dialog) =
-                self.early.find(side, &request).and_then(|it| self.early.get_mut(side, it))
+                leg.dialog.responded(
+                    cx.now(),
+                    kind.method(),
+                    reply.status,
+                    !reply.body.is_empty(),
+                );
+            } else if let Some(dialog) = self
+                .early
+                .find(side, &request)
+                .and_then(|it| self.early.get_mut(side, it))
             {
-                dialog.responded(cx.now(), kind.method(), reply.status, description(&request).is_some());
+                dialog.responded(
+                    cx.now(),
+                    kind.method(),
+                    reply.status,
+                    description(&request).is_some(),
+                );
             }
         }
         self.exchanges.pump(cx);
@@ -51,8 +67,10 @@ impl Dialogs {
     /// Answers each open request for whose kind and side `status` gives one.
     fn answer_all(&mut self, cx: &mut Scope, status: impl Fn(&Kind, Side) -> Option<u16>) {
         for index in 0..self.exchanges.len() {
-            if let Some(status) =
-                self.exchanges.get(index).and_then(|it| status(&it.kind, it.asked.as_ref()?.side))
+            if let Some(status) = self
+                .exchanges
+                .get(index)
+                .and_then(|it| status(&it.kind, it.asked.as_ref()?.side))
             {
                 self.answer(cx, index, status);
             }
@@ -66,7 +84,9 @@ impl Dialogs {
 
     /// The next attempt is committed: a callee that left the last one by a BYE gets its 200.
     pub fn answer_left_callee(&mut self, cx: &mut Scope) {
-        self.answer_all(cx, |kind, side| (*kind == Kind::Bye && side == Side::Egress).then_some(200));
+        self.answer_all(cx, |kind, side| {
+            (*kind == Kind::Bye && side == Side::Egress).then_some(200)
+        });
     }
 
     /// The end is committed. Accepted re-INVITEs are acknowledged, CANCEL and BYE get 200, and other requests 487 (RFC
@@ -82,7 +102,14 @@ impl Dialogs {
     /// The leg of a side is about to be replaced. Its pending requests get 487, and those that were passed on to it 491.
     pub fn detach(&mut self, cx: &mut Scope, side: Side) {
         for index in 0..self.exchanges.len() {
-            let Some(Exchange { asked: Some(asked), step, .. }) = self.exchanges.get(index) else { continue };
+            let Some(Exchange {
+                asked: Some(asked),
+                step,
+                ..
+            }) = self.exchanges.get(index)
+            else {
+                continue;
+            };
             if asked.side == side {
                 self.answer(cx, index, 487);
             } else if !matches!(step, Step::Refreshed) {
@@ -99,7 +126,14 @@ impl Dialogs {
     pub fn refuse(&mut self, cx: &mut Scope, index: usize, answer: &Answer) {
         let mut extra = Vec::new();
         cx.push_warning(&mut Writer::lines(&mut extra), answer);
-        self.respond(cx, index, &Reply { extra: &extra, ..Reply::of(answer.status) });
+        self.respond(
+            cx,
+            index,
+            &Reply {
+                extra: &extra,
+                ..Reply::of(answer.status)
+            },
+        );
     }
 
     /// Sends the response that a dialog has chosen.
@@ -112,6 +146,13 @@ impl Dialogs {
         if let Reject::IntervalTooSmall { min_se_s } = reject {
             writer.number(Name::MinSe, *min_se_s);
         }
-        self.respond(cx, index, &Reply { extra: &extra, ..Reply::of(reject.status()) });
+        self.respond(
+            cx,
+            index,
+            &Reply {
+                extra: &extra,
+                ..Reply::of(reject.status())
+            },
+        );
     }
 }

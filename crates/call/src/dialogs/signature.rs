@@ -41,8 +41,13 @@ impl Signature {
     pub fn replaces(&self, header: &Header<'_>) -> bool {
         match self.replaced {
             Replaced::Nothing => false,
-            Replaced::Signature => matches!(header.id, Name::Identity | Name::IdentityInfo | Name::Date),
-            Replaced::Level => header.name.trim_ascii().eq_ignore_ascii_case(ATTESTATION_INFO.as_bytes()),
+            Replaced::Signature => {
+                matches!(header.id, Name::Identity | Name::IdentityInfo | Name::Date)
+            }
+            Replaced::Level => header
+                .name
+                .trim_ascii()
+                .eq_ignore_ascii_case(ATTESTATION_INFO.as_bytes()),
         }
     }
 }
@@ -64,14 +69,22 @@ pub(crate) fn of(
 
 /// Beside our `verstat`, a PBX gets no level but the one that belongs to it.
 fn for_pbx(resources: &Resources, admit: &Admit, target: &Target) -> Option<Signature> {
-    let details = admit.facts.details.as_ref().filter(|it| it.verstat.is_some())?;
+    let details = admit
+        .facts
+        .details
+        .as_ref()
+        .filter(|it| it.verstat.is_some())?;
     let callee = settings(resources, &target.party)?;
-    let is_shown =
-        callee.identity.stir.verify && !admit.caller.private && may_hear(Some(callee), ATTESTATION_INFO);
+    let is_shown = callee.identity.stir.verify
+        && !admit.caller.private
+        && may_hear(Some(callee), ATTESTATION_INFO);
     let lines = verstat::level(details)
         .filter(|_| is_shown)
         .map(|it| format!("{ATTESTATION_INFO}: {}\r\n", it.word()));
-    Some(Signature { lines: lines.unwrap_or_default(), replaced: Replaced::Level })
+    Some(Signature {
+        lines: lines.unwrap_or_default(),
+        replaced: Replaced::Level,
+    })
 }
 
 fn for_carrier(
@@ -84,21 +97,56 @@ fn for_carrier(
     let (signer, resources) = (signer(context)?, &*context.resources);
     let caller = own.unwrap_or(&admit.caller);
     let attestation = attestation(resources, &admit.party, &leg.target.party, caller)?;
-    let call =
-        Unsigned { context, from: &admit.party, invite, plan: &admit.plan, caller, at: admit.started_at };
-    let (orig, dest, iat) = (&*caller.number, call.dest(leg.target)?, leg.at.0.div_euclid(1_000));
-    match if own.is_some() { Action::Sign } else { call.action(leg.target) } {
+    let call = Unsigned {
+        context,
+        from: &admit.party,
+        invite,
+        plan: &admit.plan,
+        caller,
+        at: admit.started_at,
+    };
+    let (orig, dest, iat) = (
+        &*caller.number,
+        call.dest(leg.target)?,
+        leg.at.0.div_euclid(1_000),
+    );
+    match if own.is_some() {
+        Action::Sign
+    } else {
+        call.action(leg.target)
+    } {
         Action::Keep => None,
         Action::Divert(div) => {
-            let value = signer.divert(&Diversion { orig, div: &div, dest, iat })?;
-            Some(Signature { lines: format!("Identity: {value}\r\n"), replaced: Replaced::Nothing })
+            let value = signer.divert(&Diversion {
+                orig,
+                div: &div,
+                dest,
+                iat,
+            })?;
+            Some(Signature {
+                lines: format!("Identity: {value}\r\n"),
+                replaced: Replaced::Nothing,
+            })
         }
         Action::Sign => {
-            let attestation = if own.is_some() { Attestation::A } else { attestation };
+            let attestation = if own.is_some() {
+                Attestation::A
+            } else {
+                attestation
+            };
             let origid = &origin(&context.secret, &admit.party);
-            let value = signer.sign(&Claims { attestation, orig, dest, iat, origid })?;
+            let value = signer.sign(&Claims {
+                attestation,
+                orig,
+                dest,
+                iat,
+                origid,
+            })?;
             let lines = format!("Date: {}\r\nIdentity: {value}\r\n", date(leg.at));
-            Some(Signature { lines, replaced: Replaced::Signature })
+            Some(Signature {
+                lines,
+                replaced: Replaced::Signature,
+            })
         }
     }
 }
@@ -116,13 +164,28 @@ pub(crate) fn planned(
     let mut targets = plan.targets.iter();
     let (target, level) =
         targets.find_map(|it| Some((it, attestation(resources, from, &it.party, caller)?)))?;
-    matches!(Unsigned { context, from, invite, plan, caller, at }.action(target), Action::Sign)
-        .then_some(level)
+    matches!(
+        Unsigned {
+            context,
+            from,
+            invite,
+            plan,
+            caller,
+            at
+        }
+        .action(target),
+        Action::Sign
+    )
+    .then_some(level)
 }
 
 /// Most clusters have no key, and need not ask for it.
 fn signer(context: &Context) -> Option<Arc<Signer>> {
-    context.resources.stir.as_ref().and_then(|_| context.signing.signer())
+    context
+        .resources
+        .stir
+        .as_ref()
+        .and_then(|_| context.signing.signer())
 }
 
 /// A call as it arrived, before we sign it.
@@ -158,7 +221,10 @@ impl<'a> Unsigned<'a> {
             // Until every node runs this version, a forwarded leg has its number in the URI alone.
             None => str::from_utf8(Uri::parse(target.uri.as_bytes()).ok()?.user?).ok()?,
         };
-        number.split(';').next().filter(|number| number.contains(|it: char| it.is_ascii_digit()))
+        number
+            .split(';')
+            .next()
+            .filter(|number| number.contains(|it: char| it.is_ascii_digit()))
     }
 
     /// A signature passes unchanged (47 CFR 64.6302), but not a customer's that can't verify for this call.
@@ -169,12 +235,18 @@ impl<'a> Unsigned<'a> {
         }
         let is_customer = self.from.trunk().is_some();
         if !passes(&target.party) {
-            return if is_customer { Action::Sign } else { Action::Keep };
+            return if is_customer {
+                Action::Sign
+            } else {
+                Action::Keep
+            };
         }
         let values = self.invite.all(Name::Identity).take(TOKENS_MAX);
         let tokens = values.filter_map(|value| Token::read(str::from_utf8(value).ok()?).ok()?);
         // Carriers expect an attestation level, which a customer's plain token lacks.
-        let tokens: Vec<Token> = tokens.filter(|it| !is_customer || it.kind() != Kind::Plain).collect();
+        let tokens: Vec<Token> = tokens
+            .filter(|it| !is_customer || it.kind() != Kind::Plain)
+            .collect();
         let (orig, dest) = (&self.caller.number, self.dest(target).unwrap_or_default());
         if passport::chain(&tokens, orig, |it| is_same_number(it, dest), self.at).is_ok() {
             return Action::Keep;
@@ -194,11 +266,20 @@ impl<'a> Unsigned<'a> {
     /// Whether we can attest that a number has forwarded this call: it is ours, and belongs to the customer that was
     /// called or that calls.
     fn may_forward(&self, number: &str) -> bool {
-        let owner = |number: &str| self.context.resources.number(&international(number)?)?.trunk.as_ref();
-        let Some(trunk) = owner(number).and_then(|name| self.context.resources.trunks.get(name)) else {
+        let owner = |number: &str| {
+            self.context
+                .resources
+                .number(&international(number)?)?
+                .trunk
+                .as_ref()
+        };
+        let Some(trunk) = owner(number).and_then(|name| self.context.resources.trunks.get(name))
+        else {
             return false;
         };
-        let mut parties = owner(&self.plan.called).into_iter().chain(self.from.trunk());
+        let mut parties = owner(&self.plan.called)
+            .into_iter()
+            .chain(self.from.trunk());
         parties.any(|party| self.context.resources.is_same_customer(trunk, party))
     }
 }
@@ -214,7 +295,8 @@ pub(crate) fn attestation(
     to: &Party,
     caller: &Caller,
 ) -> Option<Attestation> {
-    let signs = |party| settings(resources, party).is_some_and(|it| it.identity.stir.sign != StirSign::Off);
+    let signs =
+        |party| settings(resources, party).is_some_and(|it| it.identity.stir.sign != StirSign::Off);
     if !matches!(to, Party::Gateway { .. })
         || !signs(from)
         || !signs(to)
@@ -225,9 +307,15 @@ pub(crate) fn attestation(
     Some(match from {
         Party::Gateway { .. } => Attestation::C,
         Party::Trunk { name, .. } => {
-            let is_own =
-                resources.trunks.get(name).is_some_and(|trunk| resources.is_own(trunk, &caller.number));
-            if is_own { Attestation::A } else { Attestation::B }
+            let is_own = resources
+                .trunks
+                .get(name)
+                .is_some_and(|trunk| resources.is_own(trunk, &caller.number));
+            if is_own {
+                Attestation::A
+            } else {
+                Attestation::B
+            }
         }
     })
 }
@@ -235,7 +323,11 @@ pub(crate) fn attestation(
 /// The `origid` for traceback: a version 8 UUID (RFC 9562 §5.8). It is the same for all calls of a trunk or gateway,
 /// and opaque to third parties.
 fn origin(secret: &Secret, party: &Party) -> String {
-    let kind: &[u8] = if party.trunk().is_some() { b"origid of a trunk" } else { b"origid of a gateway" };
+    let kind: &[u8] = if party.trunk().is_some() {
+        b"origid of a trunk"
+    } else {
+        b"origid of a gateway"
+    };
     let digest = secret.digest(&[kind, party.name().as_bytes()]);
     let id = digest & !(0xF << 76 | 0x3 << 62) | 0x8 << 76 | 0x2 << 62;
     let hex = format!("{id:032x}");
@@ -252,13 +344,19 @@ fn origin(secret: &Secret, party: &Party) -> String {
 /// A time as SIP writes it (RFC 3261 §20.17).
 fn date(at: WallTime) -> String {
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    const MONTHS: [&str; 12] = [
+        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+    ];
     // 1970 began on a Thursday.
-    let weekday = DAYS.get(at.0.div_euclid(86_400_000).rem_euclid(7) as usize).unwrap_or(&"");
+    let weekday = DAYS
+        .get(at.0.div_euclid(86_400_000).rem_euclid(7) as usize)
+        .unwrap_or(&"");
     let text = at.to_rfc3339();
     let part = |from: usize, to: usize| text.get(from..to).unwrap_or_default();
-    let month = part(5, 7).parse::<usize>().ok().and_then(|month| MONTHS.get(month.checked_sub(1)?));
+    let month = part(5, 7)
+        .parse::<usize>()
+        .ok()
+        .and_then(|month| MONTHS.get(month.checked_sub(1)?));
     let (year, month, day, time) = (part(0, 4), month.unwrap_or(&""), part(8, 10), part(11, 19));
     format!("{weekday}, {day} {month} {year} {time} GMT")
 }
@@ -273,7 +371,10 @@ mod tests {
     /// RFC 8224 §5.1: the Date of its example and the `iat` that belongs to it.
     #[test]
     fn a_date_is_that_of_its_rfc() {
-        assert_eq!(date(WallTime(1_443_208_345_000)), "Fri, 25 Sep 2015 19:12:25 GMT");
+        assert_eq!(
+            date(WallTime(1_443_208_345_000)),
+            "Fri, 25 Sep 2015 19:12:25 GMT"
+        );
         assert_eq!(date(WallTime(0)), "Thu, 01 Jan 1970 00:00:00 GMT");
     }
 
@@ -281,10 +382,19 @@ mod tests {
     fn an_origin_is_a_uuid_that_tells_trunks_apart_and_names_none() {
         let of = |key: u8, name: &str| {
             let name = trunk::Name::new(name).unwrap();
-            origin(&Secret::new([key; 16]), &Party::Trunk { name, account: None })
+            origin(
+                &Secret::new([key; 16]),
+                &Party::Trunk {
+                    name,
+                    account: None,
+                },
+            )
         };
         let one = of(1, "a");
-        let shape: String = one.chars().map(|it| if it == '-' { it } else { 'x' }).collect();
+        let shape: String = one
+            .chars()
+            .map(|it| if it == '-' { it } else { 'x' })
+            .collect();
         assert_eq!(shape, "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx");
         assert_eq!(one.as_bytes()[14], b'8');
         assert!(b"89ab".contains(&one.as_bytes()[19]));
@@ -319,19 +429,44 @@ mod tests {
                 private: false,
                 restricted_to: None,
             };
-            attestation(&resources, from, &Party::Gateway { name: name("g") }, &caller)
+            attestation(
+                &resources,
+                from,
+                &Party::Gateway { name: name("g") },
+                &caller,
+            )
         };
-        let (trunk, gateway) =
-            (Party::Trunk { name: name("t"), account: None }, Party::Gateway { name: name("g") });
+        let (trunk, gateway) = (
+            Party::Trunk {
+                name: name("t"),
+                account: None,
+            },
+            Party::Gateway { name: name("g") },
+        );
         let as_it_is = |_: &mut Trunk, _: &mut Gateway| {};
-        assert_eq!(attested(&trunk, "+31201234567", as_it_is), Some(Attestation::A));
-        assert_eq!(attested(&trunk, "31201234567", as_it_is), Some(Attestation::A));
-        assert_eq!(attested(&trunk, "+31201234568", as_it_is), Some(Attestation::B));
-        assert_eq!(attested(&gateway, "+31201234567", as_it_is), Some(Attestation::C));
+        assert_eq!(
+            attested(&trunk, "+31201234567", as_it_is),
+            Some(Attestation::A)
+        );
+        assert_eq!(
+            attested(&trunk, "31201234567", as_it_is),
+            Some(Attestation::A)
+        );
+        assert_eq!(
+            attested(&trunk, "+31201234568", as_it_is),
+            Some(Attestation::B)
+        );
+        assert_eq!(
+            attested(&gateway, "+31201234567", as_it_is),
+            Some(Attestation::C)
+        );
         assert_eq!(attested(&trunk, "reception", as_it_is), None);
-        let off = |trunk: &mut Trunk, _: &mut Gateway| trunk.settings.identity.stir.sign = StirSign::Off;
+        let off =
+            |trunk: &mut Trunk, _: &mut Gateway| trunk.settings.identity.stir.sign = StirSign::Off;
         assert_eq!(attested(&trunk, "+31201234567", off), None);
-        let off = |_: &mut Trunk, gateway: &mut Gateway| gateway.settings.identity.stir.sign = StirSign::Off;
+        let off = |_: &mut Trunk, gateway: &mut Gateway| {
+            gateway.settings.identity.stir.sign = StirSign::Off
+        };
         assert_eq!(attested(&trunk, "+31201234567", off), None);
     }
 }

@@ -13,7 +13,9 @@ use bytes::Bytes;
 use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use record::{Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Change, IvrState, LimitedBy, Phase, Side};
+use record::{
+    Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Change, IvrState, LimitedBy, Phase, Side,
+};
 use sip::Method;
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
@@ -71,7 +73,13 @@ impl Application {
     /// A bot is a part of the step that has called it.
     pub fn begin(cx: &Scope, dialer: &Dialer, before: Option<&Application>) -> Option<Application> {
         let (target, owner) = (dialer.target()?, dialer.target()?.party.name());
-        let bot = target.stream().and(dialer.target_index()).map(|target| Bot { target, attached: None });
+        let bot = target
+            .stream()
+            .and(dialer.target_index())
+            .map(|target| Bot {
+                target,
+                attached: None,
+            });
         let ivr = if bot.is_some() {
             let mut ivr = before.map_or_else(|| Ivr::without_flow(owner), |it| it.ivr.clone());
             ivr.state.connecting = true;
@@ -79,7 +87,11 @@ impl Application {
             ivr.state.offer = None;
             ivr
         } else {
-            Ivr::begin(cx.resources().flows.get(target.flow()?)?, owner, before.map(|it| &it.ivr))?
+            Ivr::begin(
+                cx.resources().flows.get(target.flow()?)?,
+                owner,
+                before.map(|it| &it.ivr),
+            )?
         };
         Some(Application {
             ivr,
@@ -105,20 +117,31 @@ impl Application {
             (state.step, state.connecting, state.since) = (0, false, time);
         }
         let is_acked = matches!(record.phase, Phase::Answered { acked: true, .. });
-        let at_bot = record
-            .attempts
-            .last()
-            .filter(|_| state.connecting && record.target().is_some_and(|it| it.stream().is_some()));
+        let at_bot = record.attempts.last().filter(|_| {
+            state.connecting && record.target().is_some_and(|it| it.stream().is_some())
+        });
         Some(Application {
-            bot: at_bot.map(|it| Bot { target: it.target, attached: None }),
-            wait: state.queue.as_ref().map(|place| Box::new(Wait::new(cx.now(), time.since(place.since)))),
+            bot: at_bot.map(|it| Bot {
+                target: it.target,
+                attached: None,
+            }),
+            wait: state
+                .queue
+                .as_ref()
+                .map(|place| Box::new(Wait::new(cx.now(), time.since(place.since)))),
             was_limited: false,
             again: None,
             played: time.since(state.since) * u32::from(is_acked),
-            ivr: Ivr::resume(cx.resources().flows.get(&recorded.flow).map(|flow| &**flow), state, is_acked),
+            ivr: Ivr::resume(
+                cx.resources().flows.get(&recorded.flow).map(|flow| &**flow),
+                state,
+                is_acked,
+            ),
             recorded: Some(recorded),
             admit: record.admit.clone(),
-            answered: record.is_in_flow().then(|| (cx.now(), time.since(record.moments.answered))),
+            answered: record
+                .is_in_flow()
+                .then(|| (cx.now(), time.since(record.moments.answered))),
             playback: None,
             ended: record.attempts.last().and_then(|tried| tried.ended),
             next: None,
@@ -144,7 +167,11 @@ impl Application {
         if planted("longest-wait-ignored-while-ringing") {
             return self.ivr.is_at_step().then_some(Hunt { deadline: None });
         }
-        let deadline = self.wait.as_ref().zip(self.ivr.queue()).map(|(wait, queue)| wait.deadline(queue));
+        let deadline = self
+            .wait
+            .as_ref()
+            .zip(self.ivr.queue())
+            .map(|(wait, queue)| wait.deadline(queue));
         self.ivr.is_at_step().then_some(Hunt { deadline })
     }
 
@@ -185,7 +212,10 @@ impl Application {
 
     /// The next deadline of a caller that waits in a queue.
     pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
-        self.wait.as_ref().filter(|_| self.is_idle() && self.ivr.answered && cx.is_answered())?.poll_timeout()
+        self.wait
+            .as_ref()
+            .filter(|_| self.is_idle() && self.ivr.answered && cx.is_answered())?
+            .poll_timeout()
     }
 
     /// The time since the IVR answered the caller, if it did.
@@ -235,7 +265,10 @@ impl Runner<'_> {
         }
         // The step stays as it is while its target rings.
         if self.app.is_connecting()
-            && matches!(event, IvrEvent::Digit(_) | IvrEvent::Played | IvrEvent::Silence)
+            && matches!(
+                event,
+                IvrEvent::Digit(_) | IvrEvent::Played | IvrEvent::Silence
+            )
         {
             return None;
         }
@@ -243,9 +276,10 @@ impl Runner<'_> {
             self.app.ivr.answered |= event == IvrEvent::Answered;
             return match self.app.again.take_if(|_| self.app.ivr.answered) {
                 Some(target) => self.dial_from(target),
-                None => (self.app.bot.is_some() && matches!(event, IvrEvent::Begun | IvrEvent::Answered))
-                    .then(|| self.serve_bot())
-                    .flatten(),
+                None => (self.app.bot.is_some()
+                    && matches!(event, IvrEvent::Begun | IvrEvent::Answered))
+                .then(|| self.serve_bot())
+                .flatten(),
             };
         }
         let act = self.app.ivr.handle(event);
@@ -259,7 +293,8 @@ impl Runner<'_> {
 
     pub(super) fn record(&mut self, waiting: Waiting) {
         self.app.recorded = Some(self.app.ivr.state.clone());
-        self.cx.propose(Change::Ivr(Box::new(self.app.ivr.state.clone())), waiting);
+        self.cx
+            .propose(Change::Ivr(Box::new(self.app.ivr.state.clone())), waiting);
     }
 
     /// Handles the end of a playback.
@@ -284,7 +319,9 @@ impl Runner<'_> {
         {
             return self.tend_queue();
         }
-        self.app.answered.get_or_insert((self.cx.now(), Duration::ZERO));
+        self.app
+            .answered
+            .get_or_insert((self.cx.now(), Duration::ZERO));
         self.receive(IvrEvent::Answered)
     }
 
@@ -329,7 +366,10 @@ impl Runner<'_> {
             }
             Act::Hangup(_) if self.cx.is_answered() => return Some(Next::HangUp),
             Act::Hangup(status) => {
-                return Some(Next::Refuse(Answer::new(status, format!("flow {}", self.app.ivr.state.flow))));
+                return Some(Next::Refuse(Answer::new(
+                    status,
+                    format!("flow {}", self.app.ivr.state.flow),
+                )));
             }
         }
         None
@@ -337,8 +377,17 @@ impl Runner<'_> {
 
     /// Bridges the caller to the application. Its 200 is sent after the commit.
     fn answer(&mut self) -> Result<(), Answer> {
-        let Runner { cx, media, dialogs, invitation, dialer, .. } = self;
-        let invitation = invitation.as_mut().expect("an unanswered call has its INVITE");
+        let Runner {
+            cx,
+            media,
+            dialogs,
+            invitation,
+            dialer,
+            ..
+        } = self;
+        let invitation = invitation
+            .as_mut()
+            .expect("an unanswered call has its INVITE");
         let dialer = dialer.expect("an unanswered call has its dialer");
         cx.forget_callee();
         dialogs.clear_early();
@@ -348,26 +397,46 @@ impl Runner<'_> {
         if invitation.is_cancelled() {
             return Err(reject::cancelled());
         }
-        let mut dialog = dialer.mirror(cx, media, NO_ATTEMPT, b"flow").ok_or_else(|| Answer::new(500, ""))?;
+        let mut dialog = dialer
+            .mirror(cx, media, NO_ATTEMPT, b"flow")
+            .ok_or_else(|| Answer::new(500, ""))?;
         dialog.responded(cx.now(), Method::Invite, 200, true);
         invitation.prepare_ok(invitation.own_ok(cx, 200, dialog.state(), &ours));
-        dialogs.connect(cx, Leg::new(Side::Ingress, dialog, invitation.flow()), None, false);
+        dialogs.connect(
+            cx,
+            Leg::new(Side::Ingress, dialog, invitation.flow()),
+            None,
+            false,
+        );
         media.agree_on(Described::new(ours, offer), own);
         Ok(())
     }
 
     /// Answers a request of the caller: a change of the session after its commit, any other at once.
     pub fn serve(&mut self, index: usize) -> Option<Next> {
-        let request =
-            self.dialogs.exchanges().request(index).expect("the request has just arrived").1.clone();
-        if matches!(request.view().method(), Some(Method::Invite | Method::Update)) {
+        let request = self
+            .dialogs
+            .exchanges()
+            .request(index)
+            .expect("the request has just arrived")
+            .1
+            .clone();
+        if matches!(
+            request.view().method(),
+            Some(Method::Invite | Method::Update)
+        ) {
             self.change_session(index, &described(&request));
             return None;
         }
         self.dialogs.answer(self.cx, index, 200);
         let (digit, ms) = digit_in(&request.view())?;
-        if let Some(Bot { attached: Some((stream, _)), .. }) = self.app.bot {
-            self.cx.relay(RelayChange::Press(stream, Side::Ingress, digit, ms));
+        if let Some(Bot {
+            attached: Some((stream, _)),
+            ..
+        }) = self.app.bot
+        {
+            self.cx
+                .relay(RelayChange::Press(stream, Side::Ingress, digit, ms));
             return None;
         }
         self.receive(IvrEvent::Digit(digit))
@@ -402,7 +471,13 @@ impl Runner<'_> {
 
     /// The tenant whose prompts take precedence.
     pub(super) fn tenant(&self) -> Option<String> {
-        Some(self.cx.trunk(self.app.owner())?.tenant.as_ref()?.to_string())
+        Some(
+            self.cx
+                .trunk(self.app.owner())?
+                .tenant
+                .as_ref()?
+                .to_string(),
+        )
     }
 
     /// Takes the caller to a target that the API names. If that does not answer, the next step follows.
@@ -419,7 +494,11 @@ impl Runner<'_> {
         {
             return Err("a target is being called; try again in a moment");
         }
-        let targets = Chosen { spec, is_restricted }.targets(self.cx.resources(), &self.in_flow(false));
+        let targets = Chosen {
+            spec,
+            is_restricted,
+        }
+        .targets(self.cx.resources(), &self.in_flow(false));
         if targets.is_empty() {
             return Err("the trunk may not call this target, or it leads nowhere");
         }
@@ -430,14 +509,21 @@ impl Runner<'_> {
         self.app.wait = None;
         self.record(Waiting::Lazy);
         let order = self.cx.context().bindings.records_events().then_some(order);
-        let attempt = Attempt { order, ..self.attempt_at(targets) };
+        let attempt = Attempt {
+            order,
+            ..self.attempt_at(targets)
+        };
         Ok(self.begin_dialling(attempt, None))
     }
 
     /// The context that decides where the IVR may route the call.
     pub(super) fn in_flow(&self, is_before_queue: bool) -> InFlow<'_> {
         let (admit, state) = (&self.app.admit, &self.app.ivr.state);
-        let target = admit.plan.targets.iter().rfind(|it| it.flow() == Some(state.flow.as_str()));
+        let target = admit
+            .plan
+            .targets
+            .iter()
+            .rfind(|it| it.flow() == Some(state.flow.as_str()));
         InFlow {
             is_failover: target.is_some_and(|it| it.is_failover && it.slots.is_empty()),
             ingress: Some(self.cx.caller()).filter(|_| !admit.ingress.is_internal()),
@@ -453,8 +539,13 @@ impl Runner<'_> {
 
     /// Whether one of a step's targets is a number that the flow's trunk can't call now.
     pub(super) fn has_refused_number(&self, call: &InFlow<'_>, specs: &[TargetSpec]) -> bool {
-        let mut numbers = specs.iter().filter(|spec| matches!(spec, TargetSpec::Number(_)));
-        numbers.any(|spec| call.connected(self.cx.resources(), std::slice::from_ref(spec)).is_empty())
+        let mut numbers = specs
+            .iter()
+            .filter(|spec| matches!(spec, TargetSpec::Number(_)));
+        numbers.any(|spec| {
+            call.connected(self.cx.resources(), std::slice::from_ref(spec))
+                .is_empty()
+        })
     }
 
     /// Calls the first of these that can be reached.
@@ -470,18 +561,25 @@ impl Runner<'_> {
     /// The attempt that adds these targets to the plan.
     fn attempt_at(&mut self, mut onward: Vec<Target>) -> Attempt {
         // The header fields of a look-up are for whoever answers in the end.
-        let reached =
-            self.app.admit.plan.targets.iter().rfind(|target| match &self.app.ivr.state.without_flow {
+        let reached = self.app.admit.plan.targets.iter().rfind(|target| {
+            match &self.app.ivr.state.without_flow {
                 Some(()) => target.stream().is_some(),
                 None => target.flow() == Some(self.app.ivr.state.flow.as_str()),
-            });
+            }
+        });
         for target in &mut onward {
             target.headers = reached.and_then(|reached| reached.headers.clone());
         }
         let status = if self.cx.is_answered() { 200 } else { 302 };
-        let ended = self.app.ended.take().unwrap_or(AttemptEnd { status, at: self.cx.wall() });
+        let ended = self.app.ended.take().unwrap_or(AttemptEnd {
+            status,
+            at: self.cx.wall(),
+        });
         let from_target = u16::try_from(self.app.admit.plan.targets.len()).unwrap_or(u16::MAX);
-        Attempt { onward, ..Attempt::plain(self.cx.attempts(), from_target, ended) }
+        Attempt {
+            onward,
+            ..Attempt::plain(self.cx.attempts(), from_target, ended)
+        }
     }
 
     pub(super) fn begin_dialling(&mut self, attempt: Attempt, ring: Option<Duration>) -> Next {
@@ -503,7 +601,10 @@ impl Runner<'_> {
 
     /// No target answered. A failure response is acknowledged once this is committed.
     pub fn unconnected(&mut self) {
-        assert!(self.app.is_connecting(), "only a step that dials can fail to connect");
+        assert!(
+            self.app.is_connecting(),
+            "only a step that dials can fail to connect"
+        );
         self.app.ivr.state.offer = None;
         self.app.next = Some(self.app.ivr.handle(IvrEvent::Unconnected));
         self.record(Waiting::Ivr);
@@ -520,10 +621,12 @@ impl Runner<'_> {
     /// Plays audio to the caller and listens for DTMF.
     pub(super) fn play(&mut self, sound: Sound) {
         let number = self.app.playback.map_or(1, |(_, last)| last + 1);
-        if let Some((stream, speech)) = playback::to(self.cx, self.media, Side::Ingress, (number, sound), b"")
+        if let Some((stream, speech)) =
+            playback::to(self.cx, self.media, Side::Ingress, (number, sound), b"")
         {
             self.app.playback = Some((stream, number));
-            self.cx.relay(RelayChange::Speak(stream, Some(Box::new(speech))));
+            self.cx
+                .relay(RelayChange::Speak(stream, Some(Box::new(speech))));
         }
     }
 
@@ -532,7 +635,13 @@ impl Runner<'_> {
     pub fn begin_step_again(&mut self, record: &CallRecord) {
         if self.app.is_connecting() {
             self.dialogs.cancel_stray(self.cx, record);
-            self.app.again = self.app.ivr.state.without_flow.and(record.attempts.last()).map(|it| it.target);
+            self.app.again = self
+                .app
+                .ivr
+                .state
+                .without_flow
+                .and(record.attempts.last())
+                .map(|it| it.target);
             self.app.ivr.state.connecting = self.app.again.is_some();
             self.app.ivr.state.offer = None;
         }

@@ -30,26 +30,52 @@ impl Runner<'_> {
             return self.perform(Act::Answer);
         }
         self.app.stop_playback(self.cx);
-        let (admit, bot) =
-            (self.app.admit.clone(), self.app.bot.as_mut().filter(|it| it.attached.is_none())?);
+        let (admit, bot) = (
+            self.app.admit.clone(),
+            self.app.bot.as_mut().filter(|it| it.attached.is_none())?,
+        );
         let target = admit.plan.targets.get(usize::from(bot.target))?;
-        let trunk = self.cx.resources().trunks.get(target.party.name()).map(|trunk| &**trunk);
+        let trunk = self
+            .cx
+            .resources()
+            .trunks
+            .get(target.party.name())
+            .map(|trunk| &**trunk);
         let tenant = trunk.and_then(|trunk| trunk.tenant.as_ref());
-        let from = if admit.caller.private { Facts::WITHHELD } else { &admit.caller.number };
-        let facts = StreamFacts { call: self.cx.id(), tenant, trunk, numbers: [from, &admit.plan.called] };
+        let from = if admit.caller.private {
+            Facts::WITHHELD
+        } else {
+            &admit.caller.number
+        };
+        let facts = StreamFacts {
+            call: self.cx.id(),
+            tenant,
+            trunk,
+            numbers: [from, &admit.plan.called],
+        };
         // Above the numbers of recordings and listeners.
         let number = 0x8000 | bot.target;
         let mut stream = facts.stream(self.cx.context(), number, target.stream()?, None);
-        stream.parameters.extend(target.headers.iter().flatten().cloned());
+        stream
+            .parameters
+            .extend(target.headers.iter().flatten().cloned());
         let index = playback::stream(self.media).unwrap_or(0);
         bot.attached = Some((index, number));
-        self.cx.relay(RelayChange::Attach(index, number, Some(Box::new(Attachment::Stream(stream)))));
+        self.cx.relay(RelayChange::Attach(
+            index,
+            number,
+            Some(Box::new(Attachment::Stream(stream))),
+        ));
         None
     }
 
     /// Takes an event of an attachment, if that is the bot.
     pub fn bot_event(&mut self, number: u16, event: AttachmentEvent) -> Option<Next> {
-        self.app.bot.as_ref()?.attached.filter(|(_, it)| *it == number && self.cx.is_answered())?;
+        self.app
+            .bot
+            .as_ref()?
+            .attached
+            .filter(|(_, it)| *it == number && self.cx.is_answered())?;
         let status = if let AttachmentEvent::Failed(why) = event {
             self.cx.note_with(CdrEvent::StreamFailed, why);
             self.cx.report(Event::BotFailed(why));
@@ -58,7 +84,10 @@ impl Runner<'_> {
             200
         };
         let next = self.leave_bot()? + 1;
-        self.app.ended = Some(AttemptEnd { status, at: self.cx.wall() });
+        self.app.ended = Some(AttemptEnd {
+            status,
+            at: self.cx.wall(),
+        });
         self.dial_from(next)
     }
 
@@ -76,7 +105,10 @@ impl Runner<'_> {
         if usize::from(target) >= self.app.admit.plan.targets.len() {
             return self.receive(IvrEvent::Unconnected);
         }
-        let ended = self.app.ended.take().unwrap_or(AttemptEnd { status: 503, at: self.cx.wall() });
+        let ended = self.app.ended.take().unwrap_or(AttemptEnd {
+            status: 503,
+            at: self.cx.wall(),
+        });
         let attempt = Attempt::plain(self.cx.attempts(), target, ended);
         Some(self.begin_dialling(attempt, self.app.ivr.ring()))
     }

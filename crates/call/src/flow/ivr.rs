@@ -64,15 +64,22 @@ impl Ivr {
     /// A call that comes to a flow, for this trunk. `None`: too many flows have had it.
     pub fn begin(flow: &Flow, owner: &Name, before: Option<&Ivr>) -> Option<Ivr> {
         let flows = before.map_or(0, |before| before.state.flows + 1);
-        let state = IvrState { flows, ..IvrState::new(flow.name.clone(), owner.clone()) };
-        (flows < FLOWS_MAX).then(|| Ivr::resume(Some(flow), state, before.is_some_and(|it| it.answered)))
+        let state = IvrState {
+            flows,
+            ..IvrState::new(flow.name.clone(), owner.clone())
+        };
+        (flows < FLOWS_MAX)
+            .then(|| Ivr::resume(Some(flow), state, before.is_some_and(|it| it.answered)))
     }
 
     /// A call that comes to a voice bot without a flow.
     pub fn without_flow(owner: &Name) -> Ivr {
         Ivr::resume(
             None,
-            IvrState { without_flow: Some(()), ..IvrState::new(owner.clone(), owner.clone()) },
+            IvrState {
+                without_flow: Some(()),
+                ..IvrState::new(owner.clone(), owner.clone())
+            },
             false,
         )
     }
@@ -84,7 +91,10 @@ impl Ivr {
 
     /// Whether the current step is a queue.
     pub fn is_at_queue(&self) -> bool {
-        matches!(self.steps.get(usize::from(self.state.step)), Some(Step::Queue(_)))
+        matches!(
+            self.steps.get(usize::from(self.state.step)),
+            Some(Step::Queue(_))
+        )
     }
 
     /// Whether the targets are those of a step. The fallout, and the targets after a bot without a flow, are the trunk's own.
@@ -123,7 +133,12 @@ impl Ivr {
     pub fn resume(flow: Option<&Flow>, state: IvrState, answered: bool) -> Ivr {
         let flow = flow.filter(|_| state.without_flow.is_none());
         let steps = flow.map(Flow::typed_steps).unwrap_or_default();
-        Ivr { steps, gives_back: flow.is_some_and(|flow| flow.fallout.is_some()), state, answered }
+        Ivr {
+            steps,
+            gives_back: flow.is_some_and(|flow| flow.fallout.is_some()),
+            state,
+            answered,
+        }
     }
 
     /// Takes one input.
@@ -139,7 +154,11 @@ impl Ivr {
             IvrEvent::Silence if !self.state.connecting => self.decide(),
             IvrEvent::Unconnected => {
                 self.state.connecting = false;
-                if self.state.queue.is_some() { self.enter() } else { self.go_on() }
+                if self.state.queue.is_some() {
+                    self.enter()
+                } else {
+                    self.go_on()
+                }
             }
             IvrEvent::Played | IvrEvent::Silence => Act::Wait,
         }
@@ -164,7 +183,9 @@ impl Ivr {
             self.state.queue = None;
         }
         match self.step().cloned() {
-            Some(Step::Answer | Step::Play(_) | Step::Gather(_) | Step::Queue(_)) if !self.answered => {
+            Some(Step::Answer | Step::Play(_) | Step::Gather(_) | Step::Queue(_))
+                if !self.answered =>
+            {
                 Act::Answer
             }
             Some(Step::Answer) => self.go_on(),
@@ -172,7 +193,11 @@ impl Ivr {
             Some(Step::Gather(gather)) if self.is_enough(&gather) => self.decide(),
             Some(Step::Gather(gather)) => {
                 let first = self.state.typed.is_empty();
-                Act::Listen(if first { gather.timeout } else { gather.between })
+                Act::Listen(if first {
+                    gather.timeout
+                } else {
+                    gather.between
+                })
             }
             Some(Step::Connect(connect)) => self.connect(connect),
             Some(Step::Queue(queue)) => Act::Queue(queue),
@@ -205,12 +230,26 @@ impl Ivr {
 
     /// No more digits are awaited.
     fn decide(&mut self) -> Act {
-        let Some(Step::Gather(gather)) = self.step().cloned() else { return Act::Wait };
+        let Some(Step::Gather(gather)) = self.step().cloned() else {
+            return Act::Wait;
+        };
         let typed = std::mem::take(&mut self.state.typed);
-        let choice = |digits: &str| gather.choices.iter().find(|(known, _)| known == digits).map(|it| &it.1);
+        let choice = |digits: &str| {
+            gather
+                .choices
+                .iter()
+                .find(|(known, _)| known == digits)
+                .map(|it| &it.1)
+        };
         // A choice may have the terminator in it.
-        let without = gather.terminator.and_then(|end| typed.strip_suffix(end)).unwrap_or(&typed);
-        match choice(&typed).or_else(|| choice(without)).unwrap_or(&gather.default) {
+        let without = gather
+            .terminator
+            .and_then(|end| typed.strip_suffix(end))
+            .unwrap_or(&typed);
+        match choice(&typed)
+            .or_else(|| choice(without))
+            .unwrap_or(&gather.default)
+        {
             Choice::Connect(connect) => self.connect(connect.clone()),
             Choice::Next => self.go_on(),
             Choice::Again => self.ask_again(),
@@ -226,7 +265,8 @@ impl Ivr {
         }
         self.state.tries += 1;
         let before = self.state.step.checked_sub(1);
-        let prompt = before.filter(|at| matches!(self.steps.get(usize::from(*at)), Some(Step::Play(_))));
+        let prompt =
+            before.filter(|at| matches!(self.steps.get(usize::from(*at)), Some(Step::Play(_))));
         self.state.step = prompt.unwrap_or(self.state.step);
         self.enter()
     }
@@ -260,7 +300,12 @@ mod tests {
     }
 
     fn table(entries: &[(&str, FlowValue)]) -> FlowValue {
-        FlowValue::Table(entries.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect())
+        FlowValue::Table(
+            entries
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), value.clone()))
+                .collect(),
+        )
     }
 
     fn step(name: &str, value: FlowValue) -> FlowValue {
@@ -270,12 +315,20 @@ mod tests {
     fn ivr(fallout: bool, steps: &[FlowValue]) -> Ivr {
         let name = |text| Name::new(text).unwrap();
         let fallout = fallout.then(|| "MainQueue".to_owned());
-        let flow = Flow { name: name("menu"), fallout, steps: steps.to_vec(), ..Flow::default() };
+        let flow = Flow {
+            name: name("menu"),
+            fallout,
+            steps: steps.to_vec(),
+            ..Flow::default()
+        };
         Ivr::begin(&flow, &name("desk"), None).unwrap()
     }
 
     fn account(number: u8) -> Act {
-        Act::Connect(Connect { targets: vec![TargetSpec::Account(number)], ..Connect::default() })
+        Act::Connect(Connect {
+            targets: vec![TargetSpec::Account(number)],
+            ..Connect::default()
+        })
     }
 
     fn menu(default: &str) -> Ivr {
@@ -285,8 +338,18 @@ mod tests {
             ("20", text("account:2")),
             ("default", text(default)),
         ];
-        let mut ivr = ivr(true, &[step("play", text("menu.wav")), step("gather", table(&choices))]);
-        assert_eq!(ivr.handle(IvrEvent::Begun), Act::Answer, "nothing is event before the answer");
+        let mut ivr = ivr(
+            true,
+            &[
+                step("play", text("menu.wav")),
+                step("gather", table(&choices)),
+            ],
+        );
+        assert_eq!(
+            ivr.handle(IvrEvent::Begun),
+            Act::Answer,
+            "nothing is event before the answer"
+        );
         assert_eq!(ivr.handle(IvrEvent::Answered), Act::Play("menu.wav".into()));
         ivr
     }
@@ -299,17 +362,29 @@ mod tests {
         let mut ivr = menu("fallout");
         assert_eq!(ivr.handle(IvrEvent::Played), FIRST);
         assert_eq!(
-            (ivr.handle(IvrEvent::Digit('2')), ivr.handle(IvrEvent::Digit('0'))),
+            (
+                ivr.handle(IvrEvent::Digit('2')),
+                ivr.handle(IvrEvent::Digit('0'))
+            ),
             (FURTHER, account(2))
         );
         // One digit alone counts when no other follows, or the terminator does.
         let mut ivr = menu("fallout");
         ivr.handle(IvrEvent::Played);
-        assert_eq!((ivr.handle(IvrEvent::Digit('1')), ivr.handle(IvrEvent::Silence)), (FURTHER, account(1)));
+        assert_eq!(
+            (
+                ivr.handle(IvrEvent::Digit('1')),
+                ivr.handle(IvrEvent::Silence)
+            ),
+            (FURTHER, account(1))
+        );
         let mut ivr = menu("fallout");
         ivr.handle(IvrEvent::Played);
         assert_eq!(
-            (ivr.handle(IvrEvent::Digit('1')), ivr.handle(IvrEvent::Digit('#'))),
+            (
+                ivr.handle(IvrEvent::Digit('1')),
+                ivr.handle(IvrEvent::Digit('#'))
+            ),
             (FURTHER, account(1))
         );
     }
@@ -317,7 +392,13 @@ mod tests {
     #[test]
     fn who_types_while_the_menu_is_read_need_not_hear_it() {
         let mut ivr = menu("fallout");
-        assert_eq!((ivr.handle(IvrEvent::Digit('2')), ivr.handle(IvrEvent::Played)), (FURTHER, Act::Wait));
+        assert_eq!(
+            (
+                ivr.handle(IvrEvent::Digit('2')),
+                ivr.handle(IvrEvent::Played)
+            ),
+            (FURTHER, Act::Wait)
+        );
         assert_eq!(ivr.handle(IvrEvent::Digit('0')), account(2));
     }
 
@@ -332,11 +413,17 @@ mod tests {
         let connect = || step("connect", text("account:1"));
         let mut with = self::ivr(true, &[connect()]);
         assert_eq!(
-            (with.handle(IvrEvent::Begun), with.handle(IvrEvent::Unconnected)),
+            (
+                with.handle(IvrEvent::Begun),
+                with.handle(IvrEvent::Unconnected)
+            ),
             (account(1), Act::Fallout)
         );
         let mut without = self::ivr(false, &[connect()]);
-        let event = (without.handle(IvrEvent::Begun), without.handle(IvrEvent::Unconnected));
+        let event = (
+            without.handle(IvrEvent::Begun),
+            without.handle(IvrEvent::Unconnected),
+        );
         assert_eq!(event, (account(1), Act::Hangup(480)));
     }
 
@@ -360,7 +447,10 @@ mod tests {
     #[test]
     fn flows_that_send_a_call_in_circles_lose_it() {
         let name = |text| Name::new(text).unwrap();
-        let flow = Flow { name: name("a"), ..Flow::default() };
+        let flow = Flow {
+            name: name("a"),
+            ..Flow::default()
+        };
         let mut last = Ivr::begin(&flow, &name("desk"), None);
         let hops = std::iter::from_fn(|| {
             last = Ivr::begin(&flow, &name("desk"), last.as_ref());
@@ -376,7 +466,10 @@ mod tests {
         ivr.handle(IvrEvent::Digit('2'));
         let mut again = ivr.clone();
         assert_eq!(
-            (again.handle(IvrEvent::Begun), again.handle(IvrEvent::Digit('0'))),
+            (
+                again.handle(IvrEvent::Begun),
+                again.handle(IvrEvent::Digit('0'))
+            ),
             (FURTHER, account(2))
         );
     }

@@ -30,7 +30,13 @@ pub(super) struct Wait {
 
 impl Wait {
     pub const fn new(now: Instant, waited: Duration) -> Wait {
-        Wait { queue: None, began: (now, waited), retry_at: now, announce_at: None, is_silent: true }
+        Wait {
+            queue: None,
+            began: (now, waited),
+            retry_at: now,
+            announce_at: None,
+            is_silent: true,
+        }
     }
 
     fn waited(&self, now: Instant) -> Duration {
@@ -54,14 +60,25 @@ impl Wait {
 impl Runner<'_> {
     /// Joins a queue, or returns to it because no target has answered.
     pub(super) fn wait_in(&mut self, queue: Box<Queue>) {
-        let (now, targets) =
-            (self.cx.now(), self.in_flow(false).connected_by(self.cx.resources(), &queue.connect));
+        let (now, targets) = (
+            self.cx.now(),
+            self.in_flow(false)
+                .connected_by(self.cx.resources(), &queue.connect),
+        );
         let state = &mut self.app.ivr.state;
         if state.queue.is_none() {
             self.app.wait = None;
-            state.queued_at = self.cx.context().bindings.records_events().then(|| self.cx.wall());
+            state.queued_at = self
+                .cx
+                .context()
+                .bindings
+                .records_events()
+                .then(|| self.cx.wall());
         }
-        let wait = self.app.wait.get_or_insert_with(|| Box::new(Wait::new(now, Duration::ZERO)));
+        let wait = self
+            .app
+            .wait
+            .get_or_insert_with(|| Box::new(Wait::new(now, Duration::ZERO)));
         if wait.queue.is_some() {
             let retry = queue.retry.max(retry_min(
                 self.cx.attempts(),
@@ -75,19 +92,30 @@ impl Runner<'_> {
         } else if queue.announce.is_some() {
             // The announcements keep their rhythm over a takeover.
             let since = wait.began.1.as_millis() % queue.every.as_millis().max(1);
-            wait.announce_at = Some(now + queue.every.saturating_sub(Duration::from_millis(since as u64)));
+            wait.announce_at = Some(
+                now + queue
+                    .every
+                    .saturating_sub(Duration::from_millis(since as u64)),
+            );
         }
         wait.queue = Some(queue);
         let resources = self.cx.resources();
         let mut scopes: Vec<Scope> = targets.iter().filter_map(scope_of).collect();
         // A waiting caller keeps a channel free, which a tenant's flow may do only with that tenant's.
-        if let Some(tenant) = resources.flows.get(&state.flow).and_then(|flow| flow.tenant.as_ref()) {
+        if let Some(tenant) = resources
+            .flows
+            .get(&state.flow)
+            .and_then(|flow| flow.tenant.as_ref())
+        {
             scopes.retain(|scope| tenant_of(scope, resources) == Some(tenant));
         }
         scopes.extend(scopes.is_empty().then(|| Scope::Trunk(state.owner.clone())));
         scopes.sort();
         scopes.dedup();
-        state.queue = Some(Box::new(QueuePlace { scopes, since: ClusterTime(0) }));
+        state.queue = Some(Box::new(QueuePlace {
+            scopes,
+            since: ClusterTime(0),
+        }));
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
             self.record(Waiting::Queue);
         }
@@ -98,24 +126,38 @@ impl Runner<'_> {
 
     pub(super) fn play_music(&mut self) {
         let (tenant, now) = (self.tenant(), self.cx.now());
-        let Some(wait) = &mut self.app.wait else { return };
+        let Some(wait) = &mut self.app.wait else {
+            return;
+        };
         wait.is_silent = false;
         let music = self.app.ivr.queue().and_then(|queue| queue.music.clone());
-        let sound =
-            music.map_or(Sound::Ringing, |name| Sound::Music { name, tenant, from: wait.waited(now) });
+        let sound = music.map_or(Sound::Ringing, |name| Sound::Music {
+            name,
+            tenant,
+            from: wait.waited(now),
+        });
         self.play(sound);
     }
 
     /// The caller's wait, while it is bridged to the application.
     fn waiting(&mut self) -> Option<&mut Wait> {
         let is_waiting = self.app.is_idle() && self.cx.is_answered() && self.app.ivr.answered;
-        self.app.wait.as_deref_mut().filter(|it| is_waiting && it.queue.is_some())
+        self.app
+            .wait
+            .as_deref_mut()
+            .filter(|it| is_waiting && it.queue.is_some())
     }
 
     /// A channel is free, and no caller before this one waits for it.
     pub fn turn(&mut self) -> Option<Next> {
         let now = self.cx.now();
-        let connect = self.waiting().filter(|it| now >= it.retry_at)?.queue.as_ref()?.connect.clone();
+        let connect = self
+            .waiting()
+            .filter(|it| now >= it.retry_at)?
+            .queue
+            .as_ref()?
+            .connect
+            .clone();
         let call = self.in_flow(false);
         let targets = call.connected_by(self.cx.resources(), &connect);
         if self.has_refused_number(&call, &connect.targets) {
@@ -157,7 +199,11 @@ impl Runner<'_> {
         if wait.announce_at.is_some_and(|at| now >= at) {
             wait.announce_at = Some(now + queue.every);
             let name = queue.announce.clone()?;
-            self.play(Sound::Prompt { name, tenant: self.tenant(), from: Duration::ZERO });
+            self.play(Sound::Prompt {
+                name,
+                tenant: self.tenant(),
+                from: Duration::ZERO,
+            });
         }
         None
     }
@@ -175,7 +221,11 @@ fn retry_min(attempts: u16, targets: usize, wait_left: Duration) -> Duration {
 
 /// The limit that stands for a target's channels: its trunk's, or else its gateway's.
 fn scope_of(target: &Target) -> Option<Scope> {
-    target.slots.iter().min_by_key(|it| matches!(it.scope, Scope::Gateway(_))).map(|it| it.scope.clone())
+    target
+        .slots
+        .iter()
+        .min_by_key(|it| matches!(it.scope, Scope::Gateway(_)))
+        .map(|it| it.scope.clone())
 }
 
 fn tenant_of<'a>(scope: &Scope, resources: &'a Resources) -> Option<&'a Name> {

@@ -35,10 +35,16 @@ pub(super) fn negotiate(
     );
     let (own, said) = match offered.is_empty() {
         true => (Bytes::from(offer(address)), Said::Offer),
-        false => (Bytes::from(accepted(&allowed, address)?), Said::Answer(offered)),
+        false => (
+            Bytes::from(accepted(&allowed, address)?),
+            Said::Answer(offered),
+        ),
     };
-    let is_costly = Session::parse(&own)
-        .is_ok_and(|it| it.audio().and_then(sdp::Media::codec).is_some_and(|it| law_of(it.name).is_none()));
+    let is_costly = Session::parse(&own).is_ok_and(|it| {
+        it.audio()
+            .and_then(sdp::Media::codec)
+            .is_some_and(|it| law_of(it.name).is_none())
+    });
     if is_costly && !media.take_capacity(identity) {
         return Err(reject::no_codec_capacity());
     }
@@ -48,10 +54,17 @@ pub(super) fn negotiate(
 
 /// The answer to an offer: its first audio stream, with G.711 or else G.722 or Opus, and telephone-event.
 fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, Answer> {
-    let session = Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
+    let session =
+        Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let (mut refused, mut payloads) = (Streams::default(), SmallVec::<[u8; 4]>::new());
-    let (mut directions, mut ports) = (SmallVec::<[Direction; 2]>::new(), SmallVec::<[u16; 2]>::new());
-    let speech = session.media().iter().position(|it| it.is_active() && it.kind() == MediaKind::Audio);
+    let (mut directions, mut ports) = (
+        SmallVec::<[Direction; 2]>::new(),
+        SmallVec::<[u16; 2]>::new(),
+    );
+    let speech = session
+        .media()
+        .iter()
+        .position(|it| it.is_active() && it.kind() == MediaKind::Audio);
     for (index, media) in session.media().iter().enumerate() {
         directions.push(media.direction().reversed());
         ports.push(PORT);
@@ -60,16 +73,30 @@ fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, Answer> {
             continue;
         }
         let spoken = media.codecs().find(|codec| law_of(codec.name).is_some());
-        let spoken =
-            spoken.or_else(|| media.codecs().find(|codec| env::AudioCodec::from_name(codec.name).is_some()));
+        let spoken = spoken.or_else(|| {
+            media
+                .codecs()
+                .find(|codec| env::AudioCodec::from_name(codec.name).is_some())
+        });
         let spoken = spoken.ok_or_else(|| reject::no_common_codec(&session))?;
         let events = events_for(media, spoken.clock_rate)
             .filter(|it| [8_000, spoken.clock_rate].contains(&it.clock_rate));
-        payloads.extend([spoken.payload].into_iter().chain(events.map(|it| it.payload)));
+        payloads.extend(
+            [spoken.payload]
+                .into_iter()
+                .chain(events.map(|it| it.payload)),
+        );
     }
     let answer = session.rewritten(&Rewrite {
-        origin: Some(Origin { id: SESSION, version: 1, address }),
-        anchor: Some(Anchor { address, ports: &ports }),
+        origin: Some(Origin {
+            id: SESSION,
+            version: 1,
+            address,
+        }),
+        anchor: Some(Anchor {
+            address,
+            ports: &ports,
+        }),
         codecs: Codecs::Only(&payloads),
         refused,
         directions: &directions,
@@ -93,12 +120,15 @@ mod tests {
     use super::*;
 
     fn answered(media: &str) -> Result<String, u16> {
-        let offer =
-            format!("v=0\r\no=a 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n{media}");
+        let offer = format!(
+            "v=0\r\no=a 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n{media}"
+        );
         let answer = accepted(offer.as_bytes(), "203.0.113.1".parse().unwrap());
         let lines = |answer: Vec<u8>| {
             let text = String::from_utf8(answer).unwrap();
-            text.split_once("m=").map(|(_, media)| format!("m={media}")).unwrap_or_default()
+            text.split_once("m=")
+                .map(|(_, media)| format!("m={media}"))
+                .unwrap_or_default()
         };
         answer.map(lines).map_err(|answer| answer.status)
     }

@@ -18,7 +18,10 @@ use crate::wire::sdp_lines::c_address;
 impl super::Media {
     /// Whether media is direct, and one of its ends has been replaced by a transfer.
     pub(super) fn is_spliced(&self, identity: &Identity) -> bool {
-        self.ports.is_none() && Side::BOTH.iter().any(|side| identity.added(*side).is_some())
+        self.ports.is_none()
+            && Side::BOTH
+                .iter()
+                .any(|side| identity.added(*side).is_some())
     }
 }
 
@@ -42,38 +45,66 @@ pub(crate) fn streams(
     // The relay ends the SRTP of an internal leg, and finds a callee that is behind NAT.
     let is_internal = arrival.flow.is_internal();
     let is_ipv4 = arrival.flow.remote.ip().to_canonical().is_ipv4();
-    let mixes_families = plan.targets.iter().filter_map(|it| it.host.ip()).any(|it| it.is_ipv4() != is_ipv4);
+    let mixes_families = plan
+        .targets
+        .iter()
+        .filter_map(|it| it.host.ip())
+        .any(|it| it.is_ipv4() != is_ipv4);
     if !is_internal && !mixes_families && !is_anchored(&arrival.party, plan, resources) {
         // Direct media: the far end parses the SDP.
-        return Ok(StreamCount { all: 0, essential: 0 });
+        return Ok(StreamCount {
+            all: 0,
+            essential: 0,
+        });
     }
     let can = arrival.secures && arrival.flow.is_confidential();
     let party = settings(resources, &arrival.party);
     let Some(body) = description(message) else {
         check_late_offer(party.filter(|_| !plan.emergency), can)?;
         // One stream is what the callee will most likely offer (RFC 3264).
-        return Ok(StreamCount { all: 1, essential: 1 });
+        return Ok(StreamCount {
+            all: 1,
+            essential: 1,
+        });
     };
     let session = sdp::Session::parse(body).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
 
     // A peer may still be reached by latching to the source of its signalling.
-    if let Some(offered) =
-        c_address(body).filter(|it| !context.can_relay(*it) && !context.can_relay(arrival.flow.remote.ip()))
+    if let Some(offered) = c_address(body)
+        .filter(|it| !context.can_relay(*it) && !context.can_relay(arrival.flow.remote.ip()))
     {
         let family = if offered.is_ipv4() { "IPv4" } else { "IPv6" };
-        return Err(reject::media(format!("media.address: this node has no {family} address for media")));
+        return Err(reject::media(format!(
+            "media.address: this node has no {family} address for media"
+        )));
     }
-    let wish = if is_internal { trunk::settings::Srtp::Optional } else { wish(party, can) };
+    let wish = if is_internal {
+        trunk::settings::Srtp::Optional
+    } else {
+        wish(party, can)
+    };
     let refused = refused(&session, wish, can, plan.emergency, &*context.bindings)?;
-    let is_carried = |index: &usize| session.media().get(*index).is_some_and(sdp::Media::is_active);
-    let carried =
-        || (0..session.media().len()).filter(|index| is_carried(index) && !refused.contains(*index));
+    let is_carried = |index: &usize| {
+        session
+            .media()
+            .get(*index)
+            .is_some_and(sdp::Media::is_active)
+    };
+    let carried = || {
+        (0..session.media().len()).filter(|index| is_carried(index) && !refused.contains(*index))
+    };
     let is_audio = |index: &usize| {
-        session.media().get(*index).is_some_and(|media| media.kind() == sdp::MediaKind::Audio)
+        session
+            .media()
+            .get(*index)
+            .is_some_and(|media| media.kind() == sdp::MediaKind::Audio)
     };
     let count = |last: Option<usize>| last.map_or(1, |last| last + 1).min(STREAMS_MAX);
     let essential = carried().find(is_audio).or_else(|| carried().next());
-    Ok(StreamCount { all: count(carried().next_back()), essential: count(essential) })
+    Ok(StreamCount {
+        all: count(carried().next_back()),
+        essential: count(essential),
+    })
 }
 
 /// Whether media goes through the relay: true if any trunk of the call anchors it. A gateway's setting applies only to
@@ -87,15 +118,21 @@ fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
         return true;
     }
     // A required recording covers the calls that a number forwards.
-    let called = resources.number(&plan.called).and_then(|it| resources.trunk_of(it));
-    let mut forwarders = plan.targets.iter().flat_map(|target| target.recording_forwarders(resources));
+    let called = resources
+        .number(&plan.called)
+        .and_then(|it| resources.trunk_of(it));
+    let mut forwarders = plan
+        .targets
+        .iter()
+        .flat_map(|target| target.recording_forwarders(resources));
     if called.is_some_and(|trunk| trunk.recording.is_required()) || forwarders.next().is_some() {
         return true;
     }
     let anchors = |party: &Party| {
         // Without the relay, a far side that moves its media would need a re-INVITE.
         let stays = |media: &Media| party.trunk().is_some() && media.reinvite == Reinvite::Failover;
-        settings(resources, party).is_some_and(|it| it.media.mode == MediaMode::Anchored || stays(&it.media))
+        settings(resources, party)
+            .is_some_and(|it| it.media.mode == MediaMode::Anchored || stays(&it.media))
     };
     let mut trunks = parties().filter(|party| party.trunk().is_some()).peekable();
     match trunks.peek() {

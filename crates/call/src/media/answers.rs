@@ -29,8 +29,9 @@ impl Media {
         offer: &Bytes,
         before: &Bytes,
     ) -> Result<Bytes, Answer> {
-        let is_active =
-            |it: &Bytes| Session::parse(it).is_ok_and(|it| it.media().iter().any(sdp::Media::is_active));
+        let is_active = |it: &Bytes| {
+            Session::parse(it).is_ok_and(|it| it.media().iter().any(sdp::Media::is_active))
+        };
         match self.own_answer(identity, to, offer, before) {
             Ok(answer) if is_active(&answer) => Ok(answer),
             _ if self.ports.is_some() => self.own_answer(identity, to, offer, &[]),
@@ -50,7 +51,10 @@ impl Media {
         let session = Session::parse(offer).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
         if self.ports.is_none() {
             // Media is direct, and the new SDP cannot be sent to the other end.
-            return Err(Answer::new(491, "media.mode: the far side can't be asked yet"));
+            return Err(Answer::new(
+                491,
+                "media.mode: the far side can't be asked yet",
+            ));
         }
         self.follow_family(identity, to, offer);
         let narrowed = match Session::parse(far) {
@@ -58,36 +62,56 @@ impl Media {
             Err(_) => None,
         };
         let far = narrowed.as_deref().unwrap_or(far);
-        let translated =
-            Session::parse(far).ok().and_then(|far| self.translated(identity, to, &far, Said::Answer(offer)));
+        let translated = Session::parse(far)
+            .ok()
+            .and_then(|far| self.translated(identity, to, &far, Said::Answer(offer)));
         let far = Session::parse(translated.as_deref().unwrap_or(far)).ok();
         let mut refused = self.refused_by(identity, to, &session)?;
-        let (mut directions, mut payloads) = (SmallVec::<[Direction; 2]>::new(), SmallVec::<[u8; 16]>::new());
+        let (mut directions, mut payloads) = (
+            SmallVec::<[Direction; 2]>::new(),
+            SmallVec::<[u8; 16]>::new(),
+        );
         for (index, media) in session.media().iter().enumerate() {
             let theirs = far.as_ref().and_then(|far| far.media().get(index));
-            let theirs = theirs.filter(|theirs| theirs.is_active() && theirs.kind() == media.kind());
+            let theirs =
+                theirs.filter(|theirs| theirs.is_active() && theirs.kind() == media.kind());
             if far.is_some() && theirs.is_none() {
                 refused.insert(index);
             }
             let way = theirs.map_or(Direction::SendRecv, sdp::Media::direction);
             let asked = media.direction();
-            directions.push(Direction::new(way.sends() && asked.receives(), way.receives() && asked.sends()));
+            directions.push(Direction::new(
+                way.sends() && asked.receives(),
+                way.receives() && asked.sends(),
+            ));
             let known: Option<SmallVec<[_; 8]>> = theirs.map(|theirs| theirs.codecs().collect());
             payloads.extend(media.codecs().filter_map(|codec| {
                 if codec.is_telephone_event() {
-                    let has_far_digits =
-                        theirs.is_none_or(has_digits) || mode(identity, to.other()) == Some(Dtmf::Info);
+                    let has_far_digits = theirs.is_none_or(has_digits)
+                        || mode(identity, to.other()) == Some(Dtmf::Info);
                     let is_had = takes_events(identity.settings(to)) && has_far_digits;
                     return is_had.then_some(codec.payload);
                 }
                 let same = |it: &sdp::Codec<'_>| it.payload == codec.payload && it.is(codec.name);
-                known.as_ref().is_none_or(|known| known.iter().any(same)).then_some(codec.payload)
+                known
+                    .as_ref()
+                    .is_none_or(|known| known.iter().any(same))
+                    .then_some(codec.payload)
             }));
         }
         let security = self.securities(identity, to, &session, Said::Answer(offer))?;
         let (codecs, slow_fax) = (Codecs::Only(&payloads), identity.has_slow_fax());
-        let two_way = self.two_way(identity, to, directions.iter().copied(), Said::Answer(offer));
-        let directions = if two_way.is_empty() { directions } else { two_way };
+        let two_way = self.two_way(
+            identity,
+            to,
+            directions.iter().copied(),
+            Said::Answer(offer),
+        );
+        let directions = if two_way.is_empty() {
+            directions
+        } else {
+            two_way
+        };
         let rewrite = Rewrite {
             codecs,
             security: &security,
@@ -117,8 +141,18 @@ impl Media {
         let session = Session::parse(offer).ok()?;
         let mut refused = Streams::default();
         (0..session.media().len()).for_each(|index| refused.insert(index));
-        let anchor = Some(Anchor { address: self.addresses(identity, Side::Egress).1, ports: &[] });
+        let anchor = Some(Anchor {
+            address: self.addresses(identity, Side::Egress).1,
+            ports: &[],
+        });
         let origin = Some(self.origin(identity, Side::Egress, 1));
-        session.rewritten(&Rewrite { origin, anchor, refused, ..Rewrite::default() }).ok()
+        session
+            .rewritten(&Rewrite {
+                origin,
+                anchor,
+                refused,
+                ..Rewrite::default()
+            })
+            .ok()
     }
 }

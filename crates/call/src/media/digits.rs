@@ -24,7 +24,11 @@ pub(crate) fn takes_events(settings: Option<&Settings>) -> bool {
 /// The DTMF mode of a side's leg; `None` if it has none. An internal leg always carries events, so each of two joined
 /// calls converts for its own party.
 pub(crate) fn mode(identity: &Identity, side: Side) -> Option<Dtmf> {
-    if identity.is_internal(side) { Some(Dtmf::Rfc4733) } else { Some(identity.settings(side)?.media.dtmf) }
+    if identity.is_internal(side) {
+        Some(Dtmf::Rfc4733)
+    } else {
+        Some(identity.settings(side)?.media.dtmf)
+    }
 }
 
 fn takes_info(settings: Option<&Settings>) -> bool {
@@ -56,7 +60,8 @@ impl Events {
         let known = theirs.audio().and_then(Media::events);
         let wanted = own.is_none_or(|mode| mode == Dtmf::Rfc4733);
         // INFO works with any codec. Tones in G.722 and Opus need transcoding, which only `inband` asks for.
-        let has_tones = |name: &str| far == Some(Dtmf::Inband) && env::AudioCodec::from_name(name).is_some();
+        let has_tones =
+            |name: &str| far == Some(Dtmf::Inband) && env::AudioCodec::from_name(name).is_some();
         let is_convertible = |codec: Codec<'_>| {
             law_of(codec.name).is_some() || far == Some(Dtmf::Info) || has_tones(codec.name)
         };
@@ -77,17 +82,26 @@ impl Events {
                         let known = told(clock_rate).filter(|it| it.clock_rate == clock_rate);
                         let usual = (clock_rate != 8_000).then_some(WIDEBAND_PAYLOAD);
                         let payload = free(theirs, known.map(|it| it.payload).or(usual))?;
-                        Some(EventFormat { payload, clock_rate })
+                        Some(EventFormat {
+                            payload,
+                            clock_rate,
+                        })
                     });
                 added.map_or(Events::AsTheyAre, Events::Under)
             }
             (Said::Answer(offer), None) => {
-                let in_use = theirs.audio().and_then(Media::codec).filter(|codec| is_convertible(*codec));
-                let offered =
-                    |codec: Codec<'_>| events_for(Session::parse(offer).ok()?.audio()?, codec.clock_rate);
+                let in_use = theirs
+                    .audio()
+                    .and_then(Media::codec)
+                    .filter(|codec| is_convertible(*codec));
+                let offered = |codec: Codec<'_>| {
+                    events_for(Session::parse(offer).ok()?.audio()?, codec.clock_rate)
+                };
                 let added = in_use.filter(|_| has_events(offer)).and_then(offered);
                 let is_free = |it: &EventFormat| free(theirs, Some(it.payload)) == Some(it.payload);
-                added.filter(is_free).map_or(Events::AsTheyAre, Events::Under)
+                added
+                    .filter(is_free)
+                    .map_or(Events::AsTheyAre, Events::Under)
             }
         }
     }
@@ -117,27 +131,47 @@ fn is_speech(media: &Media<'_>) -> bool {
 
 /// The audio payload types of an SDP, except telephone-event.
 pub(crate) fn without_events(session: &Session<'_>) -> SmallVec<[u8; 16]> {
-    let codecs = session.media().iter().filter(|it| it.kind() == MediaKind::Audio).flat_map(Media::codecs);
-    codecs.filter(|codec| !codec.is_telephone_event()).map(|codec| codec.payload).collect()
+    let codecs = session
+        .media()
+        .iter()
+        .filter(|it| it.kind() == MediaKind::Audio)
+        .flat_map(Media::codecs);
+    codecs
+        .filter(|codec| !codec.is_telephone_event())
+        .map(|codec| codec.payload)
+        .collect()
 }
 
 /// A payload type that no audio stream uses: `known` if it is free (RFC 3264 §8.3.2), else the customary one.
 fn free(session: &Session<'_>, known: Option<u8>) -> Option<u8> {
-    let is_used =
-        |payload: &u8| session.media().iter().any(|media| media.payloads().any(|it| it == *payload));
-    known.into_iter().chain([101]).chain(96..=127).find(|payload| !is_used(payload))
+    let is_used = |payload: &u8| {
+        session
+            .media()
+            .iter()
+            .any(|media| media.payloads().any(|it| it == *payload))
+    };
+    known
+        .into_iter()
+        .chain([101])
+        .chain(96..=127)
+        .find(|payload| !is_used(payload))
 }
 
 /// Whether an SDP has telephone-event. A text search, to avoid parsing.
 fn has_events(body: &[u8]) -> bool {
     const NAME: &[u8] = b"telephone-event";
-    body.split(|octet| *octet == b' ')
-        .any(|word| word.get(..NAME.len()).is_some_and(|it| it.eq_ignore_ascii_case(NAME)))
+    body.split(|octet| *octet == b' ').any(|word| {
+        word.get(..NAME.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(NAME))
+    })
 }
 
 /// Whether this stream can carry DTMF to its peer, as events or as tones from the relay.
 pub(crate) fn has_digits(media: &Media<'_>) -> bool {
-    media.events().is_some() || media.codec().is_some_and(|codec| law_of(codec.name).is_some())
+    media.events().is_some()
+        || media
+            .codec()
+            .is_some_and(|codec| law_of(codec.name).is_some())
 }
 
 /// The DTMF conversion between two peers, given the stream in each peer's last SDP; `None` if none is needed. `told`:
@@ -147,11 +181,18 @@ pub(crate) fn conversion(
     (caller, callee): (Option<&Media<'_>>, Option<&Media<'_>>),
     told: impl Fn(Side, u32) -> Option<Option<EventFormat>>,
 ) -> Option<Digits> {
-    let (caller, callee) = (caller.filter(|it| is_speech(it))?, callee.filter(|it| is_speech(it))?);
+    let (caller, callee) = (
+        caller.filter(|it| is_speech(it))?,
+        callee.filter(|it| is_speech(it))?,
+    );
     let way = |side: Side, media: &Media<'_>| {
         let settings = identity.settings(side);
         match media.events().filter(|_| takes_events(settings)) {
-            Some(said) => Way::Events { heard: said, said, clock_rate: 8_000 },
+            Some(said) => Way::Events {
+                heard: said,
+                said,
+                clock_rate: 8_000,
+            },
             None if takes_info(settings) => Way::Info,
             None => Way::Tones,
         }
@@ -159,40 +200,72 @@ pub(crate) fn conversion(
     // The modes usually match, and then our own SDP need not be parsed.
     let differ = |ways: &(Way, Way)| discriminant(&ways.0) != discriminant(&ways.1);
     let ways = Some((way(Side::Ingress, caller), way(Side::Egress, callee))).filter(differ)?;
-    let in_use = callee.codecs().find(|it| it.is_primary() && caller.codecs().any(|known| known.is(it.name)));
+    let in_use = callee
+        .codecs()
+        .find(|it| it.is_primary() && caller.codecs().any(|known| known.is(it.name)));
     let audio_rate = in_use.map_or(8_000, |it| it.clock_rate);
     let as_told = |side: Side, media: &Media<'_>, way: Way| {
-        let (Way::Events { .. }, Some(own)) = (way, events_for(media, audio_rate)) else { return way };
+        let (Way::Events { .. }, Some(own)) = (way, events_for(media, audio_rate)) else {
+            return way;
+        };
         match told(side, own.clock_rate).unwrap_or(Some(own)) {
-            Some(EventFormat { payload: heard, clock_rate }) => {
-                Way::Events { heard, said: events_for(media, clock_rate).unwrap_or(own).payload, clock_rate }
-            }
+            Some(EventFormat {
+                payload: heard,
+                clock_rate,
+            }) => Way::Events {
+                heard,
+                said: events_for(media, clock_rate).unwrap_or(own).payload,
+                clock_rate,
+            },
             None => Way::Tones,
         }
     };
-    let ways = Some((as_told(Side::Ingress, caller, ways.0), as_told(Side::Egress, callee, ways.1)))
-        .filter(differ)?;
+    let ways = Some((
+        as_told(Side::Ingress, caller, ways.0),
+        as_told(Side::Egress, callee, ways.1),
+    ))
+    .filter(differ)?;
     // The codec in use is one that both have.
     let law = callee
         .codecs()
         .filter_map(|codec| law_of(codec.name))
-        .find(|law: &Law| caller.codecs().any(|codec| law_of(codec.name) == Some(*law)));
+        .find(|law: &Law| {
+            caller
+                .codecs()
+                .any(|codec| law_of(codec.name) == Some(*law))
+        });
     let digits = |side: Side, way: Way| {
         Some(match way {
-            Way::Events { heard, said, clock_rate } => DigitsAs::Events { heard, said, clock_rate },
+            Way::Events {
+                heard,
+                said,
+                clock_rate,
+            } => DigitsAs::Events {
+                heard,
+                said,
+                clock_rate,
+            },
             Way::Info => DigitsAs::Info,
             Way::Tones => {
-                let relaxed = identity.settings(side).is_some_and(|settings| settings.media.dtmf_relaxed);
+                let relaxed = identity
+                    .settings(side)
+                    .is_some_and(|settings| settings.media.dtmf_relaxed);
                 DigitsAs::Tones { law: law?, relaxed }
             }
         })
     };
-    Some(Digits { ingress: digits(Side::Ingress, ways.0)?, egress: digits(Side::Egress, ways.1)? })
+    Some(Digits {
+        ingress: digits(Side::Ingress, ways.0)?,
+        egress: digits(Side::Egress, ways.1)?,
+    })
 }
 
 /// A bitmask of the payload types on which the relay receives the events that it converts.
 pub(crate) fn events_heard(digits: Option<Digits>) -> u128 {
-    let sides = digits.map(|digits| [digits.ingress, digits.egress]).into_iter().flatten();
+    let sides = digits
+        .map(|digits| [digits.ingress, digits.egress])
+        .into_iter()
+        .flatten();
     sides.fold(0, |all, side| match side {
         DigitsAs::Events { heard, .. } => all | 1u128.checked_shl(heard.into()).unwrap_or_default(),
         DigitsAs::Tones { .. } | DigitsAs::Info => all,
@@ -213,7 +286,11 @@ enum Way {
 }
 
 /// The digit and its duration in milliseconds from a side's INFO, if the far side uses another DTMF mode.
-pub(crate) fn to_convert(identity: &Identity, side: Side, request: &Message<'_>) -> Option<(char, u16)> {
+pub(crate) fn to_convert(
+    identity: &Identity,
+    side: Side,
+    request: &Message<'_>,
+) -> Option<(char, u16)> {
     match (mode(identity, side), mode(identity, side.other())) {
         (Some(Dtmf::Info), Some(Dtmf::Rfc4733 | Dtmf::Inband)) => digit_in(request),
         _ => None,
@@ -237,8 +314,11 @@ pub(crate) fn digit_in(request: &Message<'_>) -> Option<(char, u16)> {
         Ok(event @ 10..=15) => char::from(*b"*#ABCD".get(usize::from(event) - 10)?),
         _ => signal.parse::<char>().ok()?.to_ascii_uppercase(),
     };
-    let ms = value("duration").and_then(|value| value.parse::<u16>().ok()).unwrap_or(PRESSED_MS);
-    (digit.is_ascii_digit() || "*#ABCD".contains(digit)).then(|| (digit, ms.clamp(PRESSED_MIN, PRESSED_MAX)))
+    let ms = value("duration")
+        .and_then(|value| value.parse::<u16>().ok())
+        .unwrap_or(PRESSED_MS);
+    (digit.is_ascii_digit() || "*#ABCD".contains(digit))
+        .then(|| (digit, ms.clamp(PRESSED_MIN, PRESSED_MAX)))
 }
 
 /// The body of an INFO with a digit.

@@ -22,10 +22,15 @@ impl Media {
 
     /// Changes the session of an early dialog, creating it if necessary.
     pub fn change_session(&mut self, index: usize, change: impl FnOnce(&mut EarlySession)) {
-        let Some(sessions) = self.offers_mut().map(|offers| &mut offers.early) else { return };
+        let Some(sessions) = self.offers_mut().map(|offers| &mut offers.early) else {
+            return;
+        };
         if !sessions.iter().any(|session| session.index == index) {
             sessions.reserve_exact(1);
-            sessions.push(EarlySession { index, ..EarlySession::default() });
+            sessions.push(EarlySession {
+                index,
+                ..EarlySession::default()
+            });
         }
         if let Some(session) = sessions.iter_mut().find(|session| session.index == index) {
             change(session);
@@ -34,30 +39,42 @@ impl Media {
 
     /// The caller's current SDP.
     pub fn caller_says(&self, index: usize) -> Bytes {
-        let later = self.early_session(index).map(|session| &session.caller).filter(|said| !said.is_empty());
+        let later = self
+            .early_session(index)
+            .map(|session| &session.caller)
+            .filter(|said| !said.is_empty());
         later.cloned().unwrap_or_else(|| self.invited())
     }
 
     /// The caller's SDP as sent to the callee.
     pub fn callee_got(&self, index: usize) -> Bytes {
-        let later =
-            self.early_session(index).map(|session| &session.to_callee).filter(|said| !said.is_empty());
+        let later = self
+            .early_session(index)
+            .map(|session| &session.to_callee)
+            .filter(|said| !said.is_empty());
         later.cloned().unwrap_or_else(|| self.offer())
     }
 
     /// Stores the SDP of the callee's 18x. Unparsable SDP is not relayed; the 2xx may have a valid one. Returns whether
     /// the SDP is new, so that the relay needs an update.
     pub fn callee_describes(&mut self, early: &Early, response: &Message<'_>) -> bool {
-        let Some(theirs) = description(response) else { return false };
+        let Some(theirs) = description(response) else {
+            return false;
+        };
         let known = self.early_session(early.index);
-        let is_old = early.meaning == Meaning::Repeated && known.is_some_and(|session| session.renewed);
+        let is_old =
+            early.meaning == Meaning::Repeated && known.is_some_and(|session| session.renewed);
         if is_old || known.is_some_and(|session| session.callee == theirs) {
             return false;
         }
         let theirs = Bytes::copy_from_slice(theirs);
-        let Some(theirs) = self.fit(&self.callee_got(early.index), theirs) else { return false };
+        let Some(theirs) = self.fit(&self.callee_got(early.index), theirs) else {
+            return false;
+        };
         // After a reliable answer the caller ignores further SDP (RFC 3261 §13.2.1).
-        if early.meaning != Meaning::Repeated && known.is_some_and(|session| !session.callee.is_empty()) {
+        if early.meaning != Meaning::Repeated
+            && known.is_some_and(|session| !session.callee.is_empty())
+        {
             self.keep_both_ends(early.index);
         }
         self.change_session(early.index, |session| {
@@ -76,7 +93,10 @@ impl Media {
     /// After a takeover, rebuilds the first SDP sent to the caller exactly, since the 2xx must repeat it (RFC 3261
     /// §13.2.1).
     pub fn recall_first(&mut self, identity: &Identity) {
-        let first = self.early().iter().find(|session| !session.callee.is_empty() && !session.renewed);
+        let first = self
+            .early()
+            .iter()
+            .find(|session| !session.callee.is_empty() && !session.renewed);
         if let Some(index) = first.map(|session| session.index) {
             self.early_body(identity, index);
         }
@@ -89,7 +109,11 @@ impl Media {
             return Some(session.to_caller.clone());
         }
         let (callee, offer) = (session.callee.clone(), self.caller_says(index));
-        let said = if offer.is_empty() { Said::Offer } else { Said::Answer(&offer) };
+        let said = if offer.is_empty() {
+            Said::Offer
+        } else {
+            Said::Answer(&offer)
+        };
         let ours = self.describe(identity, Side::Ingress, &callee, said).ok()?;
         self.change_session(index, |session| session.to_caller = ours.clone());
         Some(ours)
@@ -107,36 +131,73 @@ impl Media {
         {
             offers.relayed = Some(Box::new((flows.egress, index)));
         }
-        let callee = index.map(|index| self.callee_says(index)).unwrap_or_default();
-        self.set_relay(cx, Sides { ingress: &caller, egress: &callee }, flows, false);
+        let callee = index
+            .map(|index| self.callee_says(index))
+            .unwrap_or_default();
+        self.set_relay(
+            cx,
+            Sides {
+                ingress: &caller,
+                egress: &callee,
+            },
+            flows,
+            false,
+        );
     }
 
     /// The callee's current SDP; empty if it has sent none.
     pub fn callee_says(&self, index: usize) -> Bytes {
-        self.early_session(index).map(|session| session.callee.clone()).unwrap_or_default()
+        self.early_session(index)
+            .map(|session| session.callee.clone())
+            .unwrap_or_default()
     }
 
     /// Restores the sessions of early dialogs, and skips the `o=` versions of answers to early UPDATEs, which are not
     /// committed. Gives the last dialog in which the callee has sent SDP.
     pub fn restore_early(&mut self, early: &[Progress]) -> Option<usize> {
-        self.offers_mut()?.early =
-            early.iter().enumerate().map(|(index, it)| EarlySession::restored(index, it)).collect();
+        self.offers_mut()?.early = early
+            .iter()
+            .enumerate()
+            .map(|(index, it)| EarlySession::restored(index, it))
+            .collect();
         if self.early().iter().any(|session| session.renewed) {
             self.skip_versions(Side::Ingress);
         }
-        let described = self.early().iter().rfind(|session| !session.callee.is_empty())?.index;
+        let described = self
+            .early()
+            .iter()
+            .rfind(|session| !session.callee.is_empty())?
+            .index;
         self.skip_versions(Side::Egress);
         Some(described)
     }
 
     /// Makes the SDP of a callee's answer along `flow` that of the call.
     pub fn join(&mut self, agreed: Agreed, flow: Flow) {
-        let Agreed { callee, to_callee, caller, to_caller, delayed, .. } = agreed;
+        let Agreed {
+            callee,
+            to_callee,
+            caller,
+            to_caller,
+            delayed,
+            ..
+        } = agreed;
         // With direct media the callee got the very offer of the caller. What is kept must not keep the INVITE.
-        let caller = if to_callee == caller { to_callee.clone() } else { Bytes::copy_from_slice(&caller) };
+        let caller = if to_callee == caller {
+            to_callee.clone()
+        } else {
+            Bytes::copy_from_slice(&caller)
+        };
         // An answer in the callee's ACK is repeated as it was.
-        let to_callee = if delayed { to_callee } else { self.numbered(to_callee) };
-        self.agree_on(Described::new(to_caller, caller), Described::new(to_callee, callee));
+        let to_callee = if delayed {
+            to_callee
+        } else {
+            self.numbered(to_callee)
+        };
+        self.agree_on(
+            Described::new(to_caller, caller),
+            Described::new(to_callee, callee),
+        );
         self.under_tls.egress = flow.is_confidential();
     }
 
@@ -155,7 +216,9 @@ impl Media {
         let session = self.early_session(index);
         let renewed = session.is_some_and(|session| session.renewed);
         let known = self.callee_says(index);
-        let to_caller = session.map(|session| session.to_caller.clone()).unwrap_or_default();
+        let to_caller = session
+            .map(|session| session.to_caller.clone())
+            .unwrap_or_default();
         let said = description(response).filter(|_| early.meaning != Meaning::Repeated || !renewed);
         let mut delayed = invited.is_empty() && early.meaning == Meaning::Offer;
         if planted("late-offer-unanswered") {
@@ -166,16 +229,28 @@ impl Media {
             Some(said) => self.fit(&to_callee, Bytes::copy_from_slice(said))?,
             None => known,
         };
-        let to_callee =
-            if delayed { to_callee } else { self.answered_by_prack(identity, to_callee, &caller, &callee) };
+        let to_callee = if delayed {
+            to_callee
+        } else {
+            self.answered_by_prack(identity, to_callee, &caller, &callee)
+        };
         if !invited.is_empty() && !self.is_secure_enough(identity, &callee) {
             return None;
         }
         if callee.is_empty() && !caller.is_empty() && self.ports.is_some() {
             // SDP from an unreliable 18x was lost with the previous owner. `ask_for_description` requests it again.
             self.skip_versions(Side::Ingress);
-            let to_caller = self.own_answer(identity, Side::Ingress, &caller, &[]).ok()?;
-            return Some(Agreed { callee, to_callee, caller, body: to_caller.clone(), to_caller, delayed });
+            let to_caller = self
+                .own_answer(identity, Side::Ingress, &caller, &[])
+                .ok()?;
+            return Some(Agreed {
+                callee,
+                to_callee,
+                caller,
+                body: to_caller.clone(),
+                to_caller,
+                delayed,
+            });
         }
         let mut is_final = told;
         if planted("plain-answer-is-final") {
@@ -183,17 +258,39 @@ impl Media {
         }
         if is_final && !to_caller.is_empty() {
             // The answer was already sent: repeat it only if the callee does (RFC 6337 §3.1.1).
-            let body = if said.is_some() { to_caller.clone() } else { Bytes::new() };
-            return Some(Agreed { callee, to_callee, caller, to_caller, body, delayed });
+            let body = if said.is_some() {
+                to_caller.clone()
+            } else {
+                Bytes::new()
+            };
+            return Some(Agreed {
+                callee,
+                to_callee,
+                caller,
+                to_caller,
+                body,
+                delayed,
+            });
         }
-        let said = if invited.is_empty() { Said::Offer } else { Said::Answer(&caller) };
+        let said = if invited.is_empty() {
+            Said::Offer
+        } else {
+            Said::Answer(&caller)
+        };
         let version = self.versions.ingress;
         let to_caller = self.describe(identity, Side::Ingress, &callee, said).ok()?;
         if self.agreed.is_some() {
             // A caller that is answered already is not sent this SDP.
             self.versions.ingress = version;
         }
-        Some(Agreed { callee, to_callee, caller, body: to_caller.clone(), to_caller, delayed })
+        Some(Agreed {
+            callee,
+            to_callee,
+            caller,
+            body: to_caller.clone(),
+            to_caller,
+            delayed,
+        })
     }
 
     /// The SDP sent to the callee. It is rebuilt if a previous owner sent it in a PRACK, which is not committed.
@@ -207,7 +304,8 @@ impl Media {
         if !to_callee.is_empty() || caller.is_empty() || callee.is_empty() {
             return to_callee;
         }
-        self.describe(identity, Side::Egress, caller, Said::Answer(callee)).unwrap_or_default()
+        self.describe(identity, Side::Egress, caller, Said::Answer(callee))
+            .unwrap_or_default()
     }
 }
 
@@ -266,16 +364,28 @@ impl EarlySession {
     /// The session that a record holds.
     pub fn restored(index: usize, progress: &Progress) -> EarlySession {
         let both = progress.sdp.clone().unwrap_or_default();
-        let second = both.windows(3).position(|three| three == b"\nv=").map(|at| at + 1);
+        let second = both
+            .windows(3)
+            .position(|three| three == b"\nv=")
+            .map(|at| at + 1);
         // Some peers put v= after other lines. Then this is a single SDP, and the part before v= does not parse.
-        let second =
-            second.filter(|second| both.get(..*second).is_some_and(|it| sdp::Session::parse(it).is_ok()));
+        let second = second.filter(|second| {
+            both.get(..*second)
+                .is_some_and(|it| sdp::Session::parse(it).is_ok())
+        });
         let (callee, caller) = second.map_or_else(
             || (both.clone(), Bytes::new()),
             |second| (both.slice(..second), both.slice(second..)),
         );
         let renewed = !caller.is_empty();
-        EarlySession { index, callee, caller, renewed, rseq: progress.rseq, ..EarlySession::default() }
+        EarlySession {
+            index,
+            callee,
+            caller,
+            renewed,
+            rseq: progress.rseq,
+            ..EarlySession::default()
+        }
     }
 }
 
@@ -301,8 +411,14 @@ mod tests {
             ..EarlySession::default()
         };
         assert_eq!(session("", "").recorded(), None);
-        assert_eq!(session("v=0\r\ns=b\r\n", "").recorded(), Some(Bytes::from_static(b"v=0\r\ns=b\r\n")));
+        assert_eq!(
+            session("v=0\r\ns=b\r\n", "").recorded(),
+            Some(Bytes::from_static(b"v=0\r\ns=b\r\n"))
+        );
         let both = session("v=0\r\ns=b", "v=0\r\ns=a\r\n").recorded();
-        assert_eq!(both, Some(Bytes::from_static(b"v=0\r\ns=b\r\nv=0\r\ns=a\r\n")));
+        assert_eq!(
+            both,
+            Some(Bytes::from_static(b"v=0\r\ns=b\r\nv=0\r\ns=a\r\n"))
+        );
     }
 }

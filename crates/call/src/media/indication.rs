@@ -47,10 +47,15 @@ impl Media {
 
     /// An SDP for a side, with the present state in place of any other.
     pub(super) fn indicated(&self, side: Side, sdp: Vec<u8>) -> Bytes {
-        let Some(indication) = self.indication_for(side) else { return sdp.into() };
+        let Some(indication) = self.indication_for(side) else {
+            return sdp.into();
+        };
         let mut out = Vec::with_capacity(sdp.len() + 20);
         let mut is_written = false;
-        for line in sdp.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.starts_with(PREFIX)) {
+        for line in sdp
+            .split_inclusive(|byte| *byte == b'\n')
+            .filter(|line| !line.starts_with(PREFIX))
+        {
             if line.starts_with(b"m=") && !is_written {
                 out.extend_from_slice(indication.line());
                 out.extend_from_slice(b"\r\n");
@@ -62,13 +67,19 @@ impl Media {
     }
 
     fn indication_for(&self, side: Side) -> Option<Indication> {
-        if *self.is_record_aware.of(side) { self.indication } else { None }
+        if *self.is_record_aware.of(side) {
+            self.indication
+        } else {
+            None
+        }
     }
 }
 
 /// The `a=record` line of an SDP.
 pub(super) fn attribute(sdp: &[u8]) -> Option<&[u8]> {
-    sdp.split(|byte| *byte == b'\n').find(|line| line.starts_with(PREFIX)).map(<[u8]>::trim_ascii_end)
+    sdp.split(|byte| *byte == b'\n')
+        .find(|line| line.starts_with(PREFIX))
+        .map(<[u8]>::trim_ascii_end)
 }
 
 const PREFIX: &[u8] = b"a=record:";

@@ -20,13 +20,23 @@ pub(crate) struct Latch {
 impl Latch {
     /// As a record has it.
     pub fn restored(learned: Option<SocketAddr>) -> Latch {
-        Latch { signalled: None, learned }
+        Latch {
+            signalled: None,
+            learned,
+        }
     }
 
     /// Notes the relay's configuration for the peer's first stream. A changed address discards the learned one.
     fn signal(&mut self, stream: u8, config: &SideConfig) {
-        let signalled = config.remote.zip(config.latch).map(|(remote, source)| (stream, remote.rtp, source));
-        if signalled.is_none() || self.signalled.is_some_and(|before| Some(before) != signalled) {
+        let signalled = config
+            .remote
+            .zip(config.latch)
+            .map(|(remote, source)| (stream, remote.rtp, source));
+        if signalled.is_none()
+            || self
+                .signalled
+                .is_some_and(|before| Some(before) != signalled)
+        {
             self.learned = None;
         }
         self.signalled = signalled;
@@ -58,12 +68,21 @@ pub(crate) fn signal(latches: &mut Option<Box<Sides<Latch>>>, stream: u8, entry:
 
 /// Where a peer behind NAT is sent media until its first packet arrives: the source of its SIP, at the port in its SDP, which
 /// most NATs keep. `None` if the address in its SDP may be reachable.
-pub(crate) fn presume(identity: &Identity, side: Side, flow: &Flow, named: SocketAddr) -> Option<SocketAddr> {
+pub(crate) fn presume(
+    identity: &Identity,
+    side: Side,
+    flow: &Flow,
+    named: SocketAddr,
+) -> Option<SocketAddr> {
     let nat = identity.nat(side);
     // A carrier may have its media in a private network that we reach.
     let may_be_hidden = nat == Nat::Always || identity.party_of(side)?.trunk().is_some();
     let is_proxied = identity.settings(side)?.outbound.proxy.is_some();
-    if may_be_hidden && !is_proxied { presumed(nat, flow, named) } else { None }
+    if may_be_hidden && !is_proxied {
+        presumed(nat, flow, named)
+    } else {
+        None
+    }
 }
 
 fn presumed(nat: Nat, flow: &Flow, named: SocketAddr) -> Option<SocketAddr> {
@@ -74,8 +93,10 @@ fn presumed(nat: Nat, flow: &Flow, named: SocketAddr) -> Option<SocketAddr> {
         // Two private addresses may be the SIP server and the media server of one network.
         Nat::Auto => !is_private(source),
     };
-    let is_hidden = is_private(named.ip()) && named.ip() != source && named.is_ipv4() == source.is_ipv4();
-    (is_behind_nat && is_hidden && !flow.is_internal()).then(|| SocketAddr::new(source, named.port()))
+    let is_hidden =
+        is_private(named.ip()) && named.ip() != source && named.is_ipv4() == source.is_ipv4();
+    (is_behind_nat && is_hidden && !flow.is_internal())
+        .then(|| SocketAddr::new(source, named.port()))
 }
 
 /// Whether an address is used behind NAT (RFC 1918, RFC 6598, RFC 4193).
@@ -95,12 +116,27 @@ mod tests {
     #[test]
     fn only_a_private_address_behind_nat_is_replaced_by_the_source() {
         for (nat, source, named, expected) in [
-            (Nat::Auto, "198.51.100.2", "192.168.1.9:4000", Some("198.51.100.2:4000")),
-            (Nat::Auto, "198.51.100.2", "100.64.0.9:4000", Some("198.51.100.2:4000")),
+            (
+                Nat::Auto,
+                "198.51.100.2",
+                "192.168.1.9:4000",
+                Some("198.51.100.2:4000"),
+            ),
+            (
+                Nat::Auto,
+                "198.51.100.2",
+                "100.64.0.9:4000",
+                Some("198.51.100.2:4000"),
+            ),
             (Nat::Auto, "198.51.100.2", "203.0.113.7:4000", None),
             (Nat::Auto, "198.51.100.2", "[fd00::1]:4000", None),
             (Nat::Auto, "10.0.0.2", "10.0.0.3:4000", None),
-            (Nat::Always, "10.0.0.2", "192.168.1.9:4000", Some("10.0.0.2:4000")),
+            (
+                Nat::Always,
+                "10.0.0.2",
+                "192.168.1.9:4000",
+                Some("10.0.0.2:4000"),
+            ),
             (Nat::Always, "198.51.100.2", "203.0.113.7:4000", None),
             (Nat::Never, "198.51.100.2", "192.168.1.9:4000", None),
         ] {
@@ -111,7 +147,8 @@ mod tests {
                 remote,
                 connection: 0,
             };
-            let found = presumed(nat, &flow, named.parse().unwrap()).map(|address| address.to_string());
+            let found =
+                presumed(nat, &flow, named.parse().unwrap()).map(|address| address.to_string());
             assert_eq!(found.as_deref(), expected, "{nat:?} {source} {named}");
         }
     }

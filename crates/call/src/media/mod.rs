@@ -132,20 +132,35 @@ pub(crate) struct Described {
 
 impl Described {
     pub const fn new(ours: Bytes, theirs: Bytes) -> Described {
-        Described { ours, theirs, latched: None }
+        Described {
+            ours,
+            theirs,
+            latched: None,
+        }
     }
 }
 
 impl Media {
     /// The media of a call that is admitted.
     pub fn new(identity: &Identity, admit: &Admit, offer: Bytes, secures: bool) -> Media {
-        let ingress = identity.context().media_place(admit.ingress, c_address(&offer));
-        let under_tls = Sides { ingress: admit.ingress.is_confidential(), egress: false };
+        let ingress = identity
+            .context()
+            .media_place(admit.ingress, c_address(&offer));
+        let under_tls = Sides {
+            ingress: admit.ingress.is_confidential(),
+            egress: false,
+        };
         let (asks_offer, is_emergency) = (offer.is_empty(), admit.emergency);
         Media {
             ports: admit.ports.clone(),
-            places: Sides { ingress, egress: ingress },
-            offers: Some(Offers { invited: offer, ..Offers::default() }),
+            places: Sides {
+                ingress,
+                egress: ingress,
+            },
+            offers: Some(Offers {
+                invited: offer,
+                ..Offers::default()
+            }),
             secures,
             under_tls,
             asks_offer,
@@ -157,24 +172,38 @@ impl Media {
 
     /// The media in a record. `offer` is the SDP of its INVITE.
     pub fn restore(identity: &Identity, record: &CallRecord, offer: Bytes) -> Media {
-        let relay = if record.admit.ports.is_some() { Relay::Set { converts: false } } else { Relay::Unset };
+        let relay = if record.admit.ports.is_some() {
+            Relay::Set { converts: false }
+        } else {
+            Relay::Unset
+        };
         let (marks, refusals) = (record.marks.clone(), record.refusals());
         let mut media = Media {
             relay,
             marks,
             refusals,
             describes_audio: record.ivr.is_some(),
-            samples: record.services.as_deref().map(Samples::of).unwrap_or_default(),
+            samples: record
+                .services
+                .as_deref()
+                .map(Samples::of)
+                .unwrap_or_default(),
             resumed: true,
             ..Media::new(identity, &record.admit, offer, true)
         };
-        let Phase::Answered { confirm, acked } = &record.phase else { return media };
+        let Phase::Answered { confirm, acked } = &record.phase else {
+            return media;
+        };
         let (leg, is_in_flow) = (|side| confirm.leg(side), record.is_in_flow());
         media.asks_offer = confirm.delayed_offer;
-        media.places =
-            Sides::from_fn(|it| identity.context().media_place(leg(it).flow, c_address(&leg(it).remote_sdp)));
-        media.under_tls =
-            Sides::from_fn(|it| leg(it).flow.is_confidential() && !(it == Side::Egress && is_in_flow));
+        media.places = Sides::from_fn(|it| {
+            identity
+                .context()
+                .media_place(leg(it).flow, c_address(&leg(it).remote_sdp))
+        });
+        media.under_tls = Sides::from_fn(|it| {
+            leg(it).flow.is_confidential() && !(it == Side::Egress && is_in_flow)
+        });
         if record.services.is_some() {
             media.is_record_aware =
                 Sides::from_fn(|side| indication::attribute(&leg(side).local_sdp).is_some());
@@ -186,11 +215,24 @@ impl Media {
             media.origins.egress = None;
         }
         let latches = || Box::new(Sides::from_fn(|side| Latch::restored(leg(side).latched)));
-        media.latches = confirm.ingress.latched.or(confirm.egress.latched).map(|_| latches());
+        media.latches = confirm
+            .ingress
+            .latched
+            .or(confirm.egress.latched)
+            .map(|_| latches());
         media.offers = None;
         media.agreed = Some(Box::new(Sides::from_fn(|side| {
-            let LegState { local_sdp, remote_sdp, latched, .. } = leg(side);
-            Described { ours: local_sdp.clone(), theirs: remote_sdp.clone(), latched: *latched }
+            let LegState {
+                local_sdp,
+                remote_sdp,
+                latched,
+                ..
+            } = leg(side);
+            Described {
+                ours: local_sdp.clone(),
+                theirs: remote_sdp.clone(),
+                latched: *latched,
+            }
         })));
         if *acked {
             media.end_setup();
@@ -229,21 +271,33 @@ impl Media {
 
     /// The caller's offer while callees are tried; else empty.
     pub fn invited(&self) -> Bytes {
-        self.offers().map(|offers| offers.invited.clone()).unwrap_or_default()
+        self.offers()
+            .map(|offers| offers.invited.clone())
+            .unwrap_or_default()
     }
 
     /// The offer in the current attempt's INVITE; else empty.
     fn offer(&self) -> Bytes {
-        self.offers().map(|offers| offers.sent.clone()).unwrap_or_default()
+        self.offers()
+            .map(|offers| offers.sent.clone())
+            .unwrap_or_default()
     }
 
     /// The last SDP exchanged with a side, from its answer on.
     pub fn described(&self, side: Side) -> Option<&Described> {
-        if self.is_offering(side) { None } else { Some(self.agreed.as_ref()?.of(side)) }
+        if self.is_offering(side) {
+            None
+        } else {
+            Some(self.agreed.as_ref()?.of(side))
+        }
     }
 
     fn described_mut(&mut self, side: Side) -> Option<&mut Described> {
-        if self.is_offering(side) { None } else { Some(self.agreed.as_mut()?.of_mut(side)) }
+        if self.is_offering(side) {
+            None
+        } else {
+            Some(self.agreed.as_mut()?.of_mut(side))
+        }
     }
 
     /// Whether a side's first offer and answer are still open.
@@ -253,12 +307,16 @@ impl Media {
 
     /// The SDP last sent to a side's peer; empty before the callee's answer.
     pub fn ours(&self, side: Side) -> Bytes {
-        self.described(side).map(|it| it.ours.clone()).unwrap_or_default()
+        self.described(side)
+            .map(|it| it.ours.clone())
+            .unwrap_or_default()
     }
 
     /// The SDP last received from a side's peer; empty before the callee's answer.
     pub fn theirs(&self, side: Side) -> Bytes {
-        self.described(side).map(|it| it.theirs.clone()).unwrap_or_default()
+        self.described(side)
+            .map(|it| it.theirs.clone())
+            .unwrap_or_default()
     }
 
     /// Stores the SDP sent to a side's peer, unless it is empty.
@@ -289,10 +347,16 @@ impl Media {
     /// `earlier` if it has changed its session since the first of them was called.
     pub fn open_offers(&mut self, earlier: Option<Bytes>) {
         assert!(self.offers.is_none(), "one dialer runs at a time");
-        let caller = self.described(Side::Ingress).expect("the caller is answered");
+        let caller = self
+            .described(Side::Ingress)
+            .expect("the caller is answered");
         let is_outdated = earlier.is_some();
         let invited = earlier.unwrap_or_else(|| in_use(caller));
-        self.offers = Some(Offers { invited, is_outdated, ..Offers::default() });
+        self.offers = Some(Offers {
+            invited,
+            is_outdated,
+            ..Offers::default()
+        });
     }
 
     /// No callee has answered, and the answered caller stays with the application.
@@ -319,7 +383,9 @@ impl Media {
 
     /// Runs `work` on the session of the caller and the application, and leaves that of a ringing callee as it is.
     pub fn without_callee<T>(&mut self, work: impl FnOnce(&mut Media) -> T) -> T {
-        let Some(offers) = self.offers.take() else { return work(self) };
+        let Some(offers) = self.offers.take() else {
+            return work(self);
+        };
         let version = self.versions.egress;
         let place = self.places.egress;
         let under_tls = std::mem::take(&mut self.under_tls.egress);
@@ -347,7 +413,12 @@ impl Media {
 
     /// The caller's offer as a callee gets it along `flow`; empty where there is none. The same attempt offers the
     /// same, at a successor too. `earlier` is the number of INVITEs before this one with the same Call-ID.
-    pub fn egress_offer(&mut self, identity: &Identity, flow: Flow, earlier: u16) -> Result<Bytes, Answer> {
+    pub fn egress_offer(
+        &mut self,
+        identity: &Identity,
+        flow: Flow,
+        earlier: u16,
+    ) -> Result<Bytes, Answer> {
         self.restart();
         if self.refusals > 0 {
             // The callee has refused another offer of this session (RFC 3264 §8).
@@ -366,7 +437,11 @@ impl Media {
             return Err(reject::no_codec_capacity());
         }
         // Copy the offer, so that the stored slice does not keep the whole INVITE alive.
-        let ours = if ours.as_ptr() == offer.as_ptr() { Bytes::copy_from_slice(&ours) } else { ours };
+        let ours = if ours.as_ptr() == offer.as_ptr() {
+            Bytes::copy_from_slice(&ours)
+        } else {
+            ours
+        };
         if let Some(offers) = self.offers_mut() {
             offers.sent = ours.clone();
         }
@@ -375,7 +450,10 @@ impl Media {
 
     /// The telephone-event for a clock rate, if any, in the SDP last sent to a side's peer. Outer `None`: no SDP was sent.
     fn events_told(&self, side: Side, clock_rate: u32) -> Option<Option<env::EventFormat>> {
-        Some(transcoding::events_for(Session::parse(self.last_sent(side)?).ok()?.audio()?, clock_rate))
+        Some(transcoding::events_for(
+            Session::parse(self.last_sent(side)?).ok()?.audio()?,
+            clock_rate,
+        ))
     }
 
     /// The SDP last sent to a side's peer, before or after the answer.
@@ -386,15 +464,18 @@ impl Media {
         let offers = self.offers.as_ref()?;
         match side {
             Side::Egress => Some(&offers.sent),
-            Side::Ingress => {
-                offers.early.iter().map(|session| &session.to_caller).rfind(|sdp| !sdp.is_empty())
-            }
+            Side::Ingress => offers
+                .early
+                .iter()
+                .map(|session| &session.to_caller)
+                .rfind(|sdp| !sdp.is_empty()),
         }
     }
 
     /// Whether a side's peer knows our media where it is.
     pub fn is_described(&self, identity: &Identity, side: Side) -> bool {
-        self.anchor(identity, side).is_none_or(|it| names(&self.ours(side), it.address, it.ports))
+        self.anchor(identity, side)
+            .is_none_or(|it| names(&self.ours(side), it.address, it.ports))
     }
 
     /// Rebuilds our last SDP for this home. Direct media stays where it is.
@@ -408,16 +489,32 @@ impl Media {
         let known = self.ours(side);
         let ours = Session::parse(&known).ok().filter(|_| self.is_anchored())?;
         let payloads = negotiated(&ours, &self.theirs(side));
-        let mut write = |codecs| self.write(identity, side, &ours, Rewrite { codecs, ..Rewrite::default() });
-        write(Codecs::Only(&payloads)).or_else(|_| write(Codecs::Keep)).ok()
+        let mut write = |codecs| {
+            self.write(
+                identity,
+                side,
+                &ours,
+                Rewrite {
+                    codecs,
+                    ..Rewrite::default()
+                },
+            )
+        };
+        write(Codecs::Only(&payloads))
+            .or_else(|_| write(Codecs::Keep))
+            .ok()
     }
 }
 
 /// Whether an SDP names these ports at this address. Unparsable SDP counts as a match, since it cannot be rewritten.
 fn names(ours: &[u8], address: IpAddr, ports: &[u16]) -> bool {
-    let Ok(session) = Session::parse(ours) else { return true };
+    let Ok(session) = Session::parse(ours) else {
+        return true;
+    };
     session.media().iter().enumerate().all(|(index, media)| {
-        let at = media.endpoint().map_or(address, |endpoint| endpoint.rtp.ip());
+        let at = media
+            .endpoint()
+            .map_or(address, |endpoint| endpoint.rtp.ip());
         !media.is_active() || (at == address && ports.get(index) == Some(&media.port()))
     })
 }
@@ -430,16 +527,28 @@ fn negotiated(ours: &Session<'_>, theirs: &[u8]) -> SmallVec<[u8; 16]> {
         audio.is_none_or(|audio| audio.codecs().any(|codec| codec.is(name)))
     };
     let speech = ours.audio().into_iter().flat_map(|audio| audio.codecs());
-    speech.filter(|codec| known(codec.name)).map(|codec| codec.payload).collect()
+    speech
+        .filter(|codec| known(codec.name))
+        .map(|codec| codec.payload)
+        .collect()
 }
 
 /// The caller's SDP, reduced to the negotiated codecs, since the caller gets no new offer.
 fn in_use(caller: &Described) -> Bytes {
     let narrowed = || {
-        let (ours, theirs) = (Session::parse(&caller.ours).ok()?, Session::parse(&caller.theirs).ok()?);
-        let payloads: SmallVec<[u8; 4]> = ours.audio()?.codecs().map(|codec| codec.payload).collect();
+        let (ours, theirs) = (
+            Session::parse(&caller.ours).ok()?,
+            Session::parse(&caller.theirs).ok()?,
+        );
+        let payloads: SmallVec<[u8; 4]> =
+            ours.audio()?.codecs().map(|codec| codec.payload).collect();
         let codecs = Codecs::Only(&payloads);
-        theirs.rewritten(&Rewrite { codecs, ..Rewrite::default() }).ok()
+        theirs
+            .rewritten(&Rewrite {
+                codecs,
+                ..Rewrite::default()
+            })
+            .ok()
     };
     narrowed().map_or_else(|| caller.theirs.clone(), Bytes::from)
 }

@@ -40,22 +40,36 @@ impl Media {
             identity,
             Side::Egress,
             &session,
-            Rewrite { codecs, security: &security, ..Rewrite::default() },
+            Rewrite {
+                codecs,
+                security: &security,
+                ..Rewrite::default()
+            },
         )
     }
 
     /// An offer in place of a re-INVITE without one: the current session, off hold (RFC 6337 §5.3).
     pub fn renewed_offer(&mut self, identity: &Identity, to: Side) -> Result<Bytes, Answer> {
         let ours = self.ours(to);
-        let ours = self.narrowed(identity, to, &parse(&ours)?, Said::Offer)?.unwrap_or_else(|| ours.clone());
+        let ours = self
+            .narrowed(identity, to, &parse(&ours)?, Said::Offer)?
+            .unwrap_or_else(|| ours.clone());
         let session = parse(&ours)?;
-        let directions: Directions = session.media().iter().map(|_| Direction::SendRecv).collect();
+        let directions: Directions = session
+            .media()
+            .iter()
+            .map(|_| Direction::SendRecv)
+            .collect();
         let security = self.securities(identity, to, &session, Said::Offer)?;
         self.write(
             identity,
             to,
             &session,
-            Rewrite { directions: &directions, security: &security, ..Rewrite::default() },
+            Rewrite {
+                directions: &directions,
+                security: &security,
+                ..Rewrite::default()
+            },
         )
     }
 
@@ -68,10 +82,18 @@ impl Media {
         ways: impl Iterator<Item = Direction>,
         said: Said<'_>,
     ) -> Directions {
-        if !self.is_anchored() || !identity.settings(to).is_some_and(|it| it.media.hold_inactive) {
+        if !self.is_anchored()
+            || !identity
+                .settings(to)
+                .is_some_and(|it| it.media.hold_inactive)
+        {
             return Directions::new();
         }
-        let offer = if let Said::Answer(offer) = said { Session::parse(offer).ok() } else { None };
+        let offer = if let Said::Answer(offer) = said {
+            Session::parse(offer).ok()
+        } else {
+            None
+        };
         let offered = |index: usize| Some(offer.as_ref()?.media().get(index)?.direction());
         let two_way = |(index, way): (usize, Direction)| match way.sends() == way.receives() {
             true => way,

@@ -36,7 +36,11 @@ impl Media {
 
     /// The address that a side's RTP sockets are bound to, and the one in its SDP.
     pub fn addresses(&self, identity: &Identity, side: Side) -> (IpAddr, IpAddr) {
-        match self.fallback(side).filter(|it| it.is_in_use).zip(identity.context().fallback.as_ref()) {
+        match self
+            .fallback(side)
+            .filter(|it| it.is_in_use)
+            .zip(identity.context().fallback.as_ref())
+        {
             Some((fallback, own)) => own.media_addresses(fallback.place),
             None => identity.context().media_addresses(*self.places.of(side)),
         }
@@ -45,8 +49,14 @@ impl Media {
     /// The address and ports that a side's peer is told, if media is anchored.
     pub(super) fn anchor(&self, identity: &Identity, side: Side) -> Option<Anchor<'_>> {
         let own = self.ports.as_ref()?.of(side);
-        let ports = self.fallback(side).filter(|it| it.is_in_use).map_or(own, |it| &it.ports);
-        Some(Anchor { address: self.addresses(identity, side).1, ports })
+        let ports = self
+            .fallback(side)
+            .filter(|it| it.is_in_use)
+            .map_or(own, |it| &it.ports);
+        Some(Anchor {
+            address: self.addresses(identity, side).1,
+            ports,
+        })
     }
 
     /// The side whose port sends a track of a stream to a recorder along `flow`, and that port's address in SDP. It is the track's
@@ -59,17 +69,29 @@ impl Media {
     ) -> (Side, std::net::SocketAddr) {
         let context = identity.context();
         let (bound, advertised) = context.media_addresses(context.media_place(flow, None));
-        let fitting =
-            [track, track.other()].into_iter().find(|side| self.addresses(identity, *side).0 == bound);
+        let fitting = [track, track.other()]
+            .into_iter()
+            .find(|side| self.addresses(identity, *side).0 == bound);
         let side = fitting.unwrap_or(track);
-        let port = self.anchor(identity, side).and_then(|it| it.ports.get(usize::from(stream)).copied());
-        (side, (fitting.map_or(self.addresses(identity, side).1, |_| advertised), port.unwrap_or(0)).into())
+        let port = self
+            .anchor(identity, side)
+            .and_then(|it| it.ports.get(usize::from(stream)).copied());
+        (
+            side,
+            (
+                fitting.map_or(self.addresses(identity, side).1, |_| advertised),
+                port.unwrap_or(0),
+            )
+                .into(),
+        )
     }
 
     /// A new leg has a side, along this flow and with this SDP.
     pub(super) fn place(&mut self, identity: &Identity, side: Side, flow: Flow, theirs: &[u8]) {
         *self.places.of_mut(side) = identity.context().media_place(flow, c_address(theirs));
-        self.fallbacks.iter_mut().for_each(|it| *it.of_mut(side) = None);
+        self.fallbacks
+            .iter_mut()
+            .for_each(|it| *it.of_mut(side) = None);
     }
 
     /// An offer is answered in its own address family (RFC 6157 §4.1).
@@ -84,20 +106,33 @@ impl Media {
 
     /// Whether a side has its ports at the node's own address, or needs none. If not, they are requested.
     pub fn has_fallback(&self, cx: &mut Scope, side: Side) -> bool {
-        let streams =
-            self.ports.as_ref().map(|ports| ports.of(side).len()).filter(|_| self.fallback(side).is_none());
-        streams.inspect(|streams| cx.relay(RelayChange::Borrow(side, *streams, cx.ranges()))).is_none()
+        let streams = self
+            .ports
+            .as_ref()
+            .map(|ports| ports.of(side).len())
+            .filter(|_| self.fallback(side).is_none());
+        streams
+            .inspect(|streams| cx.relay(RelayChange::Borrow(side, *streams, cx.ranges())))
+            .is_none()
     }
 
     /// Requests ports for so many further streams, for the sides that have some at the node's own address.
     pub(super) fn extend_fallbacks(&self, cx: &mut Scope, streams: usize) {
-        for side in Side::BOTH.into_iter().filter(|side| self.fallback(*side).is_some()) {
+        for side in Side::BOTH
+            .into_iter()
+            .filter(|side| self.fallback(*side).is_some())
+        {
             cx.relay(RelayChange::Borrow(side, streams, cx.ranges()));
         }
     }
 
     pub fn borrowed(&mut self, side: Side, ports: Vec<u16>) {
-        self.fallbacks.get_or_insert_default().of_mut(side).get_or_insert_default().ports.extend(ports);
+        self.fallbacks
+            .get_or_insert_default()
+            .of_mut(side)
+            .get_or_insert_default()
+            .ports
+            .extend(ports);
     }
 
     /// The offer that moves a side to the node's own address, sent along `flow`. The session stays as it is meanwhile.
@@ -106,8 +141,10 @@ impl Media {
             return Some(self.ours(side));
         }
         let own = identity.context().fallback.as_ref()?;
-        let (place, (before, _)) =
-            (own.media_place(flow, c_address(&self.theirs(side))), self.addresses(identity, side));
+        let (place, (before, _)) = (
+            own.media_place(flow, c_address(&self.theirs(side))),
+            self.addresses(identity, side),
+        );
         if own.media_addresses(place).0.is_ipv4() != before.is_ipv4() {
             return None;
         }

@@ -20,10 +20,16 @@ pub(crate) fn to(
 ) -> Option<(u8, Speech)> {
     let crate::media::Described { ours, theirs, .. } = media.described(side)?;
     let (ours, theirs) = (Session::parse(ours).ok()?, Session::parse(theirs).ok()?);
-    let stream = ours.media().iter().position(|it| it.is_active() && it.kind() == sdp::MediaKind::Audio)?;
+    let stream = ours
+        .media()
+        .iter()
+        .position(|it| it.is_active() && it.kind() == sdp::MediaKind::Audio)?;
     let (ours, theirs) = (ours.audio()?, theirs.audio()?);
     let is_theirs = |name: &str| theirs.codecs().any(|codec| codec.is(name));
-    let (id, epoch) = (identity.id().0.to_be_bytes(), identity.context().epoch.0.to_be_bytes());
+    let (id, epoch) = (
+        identity.id().0.to_be_bytes(),
+        identity.context().epoch.0.to_be_bytes(),
+    );
     let speech = Speech {
         number,
         to: side.into(),
@@ -33,9 +39,17 @@ pub(crate) fn to(
             .find_map(|it| AudioCodec::from_name(it.name))?
             .law()
             .unwrap_or(Law::Mu),
-        events: ours.codecs().find(sdp::Codec::is_telephone_event).map(|codec| codec.payload),
-        relaxed: identity.settings(side).is_some_and(|settings| settings.media.dtmf_relaxed),
-        ssrc: identity.context().secret.digest(&[b"speech", &id, &epoch, source]) as u32,
+        events: ours
+            .codecs()
+            .find(sdp::Codec::is_telephone_event)
+            .map(|codec| codec.payload),
+        relaxed: identity
+            .settings(side)
+            .is_some_and(|settings| settings.media.dtmf_relaxed),
+        ssrc: identity
+            .context()
+            .secret
+            .digest(&[b"speech", &id, &epoch, source]) as u32,
         sound,
     };
     Some((u8::try_from(stream).ok()?, speech))
@@ -49,10 +63,16 @@ pub(crate) fn is_possible(media: &Media, side: Side) -> bool {
 /// The codec in which a side is sent our audio.
 pub(crate) fn codec(media: &Media, side: Side) -> Option<AudioCodec> {
     let leg = media.described(side)?;
-    let (ours, theirs) = (Session::parse(&leg.ours).ok()?, Session::parse(&leg.theirs).ok()?);
+    let (ours, theirs) = (
+        Session::parse(&leg.ours).ok()?,
+        Session::parse(&leg.theirs).ok()?,
+    );
     let (ours, theirs) = (audio_of(&ours)?.1, audio_of(&theirs)?.1);
     AudioCodec::from_name(
-        theirs.codecs().find(|it| it.is_primary() && ours.codecs().any(|known| known.is(it.name)))?.name,
+        theirs
+            .codecs()
+            .find(|it| it.is_primary() && ours.codecs().any(|known| known.is(it.name)))?
+            .name,
     )
 }
 
@@ -64,5 +84,9 @@ pub(crate) fn stream(media: &Media) -> Option<u8> {
 /// The law of a G.711 codec.
 pub(crate) fn law_of(name: &str) -> Option<Law> {
     let is = |other: &str| name.eq_ignore_ascii_case(other);
-    if is("PCMA") { Some(Law::A) } else { is("PCMU").then_some(Law::Mu) }
+    if is("PCMA") {
+        Some(Law::A)
+    } else {
+        is("PCMU").then_some(Law::Mu)
+    }
 }

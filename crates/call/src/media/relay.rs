@@ -25,14 +25,40 @@ impl Media {
     /// Configures the relay for the two ends of a bridge, by their signalling flows. The application has none.
     pub fn relay_answered(&mut self, cx: &mut Scope, caller: Flow, callee: Option<Flow>) {
         // The early media of a flow's target goes on when the caller's session changes.
-        if let Some(&(egress, early)) = self.offers.as_ref().and_then(|offers| offers.relayed.as_deref()) {
-            return self.relay_ringing(cx, Sides { ingress: caller, egress }, early);
+        if let Some(&(egress, early)) = self
+            .offers
+            .as_ref()
+            .and_then(|offers| offers.relayed.as_deref())
+        {
+            return self.relay_ringing(
+                cx,
+                Sides {
+                    ingress: caller,
+                    egress,
+                },
+                early,
+            );
         }
-        let (ingress, egress) =
-            (self.theirs(Side::Ingress), callee.map(|_| self.theirs(Side::Egress)).unwrap_or_default());
-        let flows = Sides { ingress: caller, egress: callee.unwrap_or(caller.of_application()) };
+        let (ingress, egress) = (
+            self.theirs(Side::Ingress),
+            callee
+                .map(|_| self.theirs(Side::Egress))
+                .unwrap_or_default(),
+        );
+        let flows = Sides {
+            ingress: caller,
+            egress: callee.unwrap_or(caller.of_application()),
+        };
         self.describes_audio |= callee.is_none();
-        self.set_relay(cx, Sides { ingress: &ingress, egress: &egress }, flows, callee.is_some());
+        self.set_relay(
+            cx,
+            Sides {
+                ingress: &ingress,
+                egress: &egress,
+            },
+            flows,
+            callee.is_some(),
+        );
         self.restart_timeout(cx, callee.is_some());
     }
 
@@ -46,13 +72,18 @@ impl Media {
         answered: bool,
     ) {
         let ports = Sides::from_fn(|side| {
-            self.anchor(cx, side).map(|it| SmallVec::<[u16; 2]>::from_slice(it.ports)).unwrap_or_default()
+            self.anchor(cx, side)
+                .map(|it| SmallVec::<[u16; 2]>::from_slice(it.ports))
+                .unwrap_or_default()
         });
         if !self.holds_ports() {
             return;
         }
         let (mut converts, mut transcodes) = (false, false);
-        let (near, far) = (Session::parse(theirs.ingress).ok(), Session::parse(theirs.egress).ok());
+        let (near, far) = (
+            Session::parse(theirs.ingress).ok(),
+            Session::parse(theirs.egress).ok(),
+        );
         let mut is_first = true;
         for (index, (in_port, out_port)) in ports.ingress.iter().zip(&ports.egress).enumerate() {
             let (a, b) = (
@@ -61,28 +92,58 @@ impl Media {
             );
             // Silence is expected on a stream that has ended.
             let facts = b.or(a).or_else(|| {
-                (self.relay != Relay::Unset).then_some((None, Direction::Inactive, true, 8000, false))
+                (self.relay != Relay::Unset).then_some((
+                    None,
+                    Direction::Inactive,
+                    true,
+                    8000,
+                    false,
+                ))
             });
-            let Some((_, _, is_rtp, clock_rate, _)) = facts else { continue };
+            let Some((_, _, is_rtp, clock_rate, _)) = facts else {
+                continue;
+            };
             let is_over = near.is_some() && far.is_some() && (a.is_none() || b.is_none());
-            let kind = if is_rtp { RelayKind::Rtp { clock_rate } } else { RelayKind::Datagrams };
+            let kind = if is_rtp {
+                RelayKind::Rtp { clock_rate }
+            } else {
+                RelayKind::Datagrams
+            };
             let side = |port: u16, side: Side, flow: &Flow, media: Option<MediaFacts>| {
-                let config =
-                    side_config(self.addresses(cx, side).0, port, cx.nat(side), flow.remote.ip(), media);
+                let config = side_config(
+                    self.addresses(cx, side).0,
+                    port,
+                    cx.nat(side),
+                    flow.remote.ip(),
+                    media,
+                );
                 // The first packet of a peer corrects a wrong guess, so there is none for a peer that does not send.
-                let named =
-                    config.remote.filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
+                let named = config
+                    .remote
+                    .filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
                 SideConfig {
                     learned: named.and_then(|named| latch::presume(cx, side, flow, named.rtp)),
                     ..config
                 }
             };
             let keys = |side, session: Option<&Session<'_>>| {
-                self.keys(cx, side, index, session.and_then(|session| session.media().get(index)))
+                self.keys(
+                    cx,
+                    side,
+                    index,
+                    session.and_then(|session| session.media().get(index)),
+                )
             };
             let silence = cx.silence().filter(|_| answered && is_rtp && !is_over);
             let streams = (media(&near, index), media(&far, index));
-            let audio = self.audio(cx, index, Sides { ingress: streams.0, egress: streams.1 });
+            let audio = self.audio(
+                cx,
+                index,
+                Sides {
+                    ingress: streams.0,
+                    egress: streams.1,
+                },
+            );
             let is_transcoded = audio.as_ref().is_some_and(|it| it.is_transcoded);
             let digits = (!is_transcoded)
                 .then(|| conversion(cx, streams, |side, rate| self.events_told(side, rate)))
@@ -101,11 +162,16 @@ impl Media {
                 unleased: false,
                 resumed: self.resumed(index),
                 silence,
-                tap: Tap { call: cx.id().0, digits: typed([&near, &far], index) | events_heard(digits) },
+                tap: Tap {
+                    call: cx.id().0,
+                    digits: typed([&near, &far], index) | events_heard(digits),
+                },
                 digits,
                 audio,
             };
-            self.relay = Relay::Set { converts: converts || transcodes };
+            self.relay = Relay::Set {
+                converts: converts || transcodes,
+            };
             let index = u8::try_from(index).unwrap_or(u8::MAX);
             if !is_over && std::mem::take(&mut is_first) {
                 latch::signal(&mut self.latches, index, &mut entry);
@@ -133,7 +199,9 @@ impl Media {
         record: &CallRecord,
         ports: &mut dyn TakePorts,
     ) -> bool {
-        let Some(known) = &self.ports else { return false };
+        let Some(known) = &self.ports else {
+            return false;
+        };
         // Having these port numbers in another home gives the call no claim to them here.
         let gives_way = ports.awaits_calls() && !is_received_at(identity, record, known);
         if !gives_way && ports.keep(known) {
@@ -150,14 +218,19 @@ impl Media {
     /// The SRTP marks of a stream, which the relay needs for a restored call.
     fn resumed(&self, index: usize) -> Option<Vec<(RelaySide, SrtpMark)>> {
         let of_stream = |mark: &&Mark| usize::from(mark.stream) == index;
-        let marks = self.marks.iter().filter(of_stream).map(|mark| (mark.side.into(), (*mark).into()));
+        let marks = self
+            .marks
+            .iter()
+            .filter(of_stream)
+            .map(|mark| (mark.side.into(), (*mark).into()));
         self.resumed.then(|| marks.collect())
     }
 
     /// Whether a side's peer should be sending media to the relay.
     pub fn is_expected_from(&self, side: Side) -> bool {
         let sends = |it: &sdp::Media<'_>| it.is_active() && it.direction().sends();
-        self.holds_ports() && Session::parse(&self.theirs(side)).is_ok_and(|it| it.media().iter().any(sends))
+        self.holds_ports()
+            && Session::parse(&self.theirs(side)).is_ok_and(|it| it.media().iter().any(sends))
     }
 
     /// Whether it has ports, and has not given them back.
@@ -170,12 +243,17 @@ impl Media {
         if self.holds_ports() {
             cx.relay(RelayChange::Remove);
         }
-        matches!(std::mem::replace(&mut self.relay, Relay::Released), Relay::Set { .. })
+        matches!(
+            std::mem::replace(&mut self.relay, Relay::Released),
+            Relay::Set { .. }
+        )
     }
 
     /// The relay has learned where a side really sends from.
     pub fn latched(&mut self, cx: &mut Scope, side: Side, stream: u8, address: SocketAddr) {
-        self.latches.iter_mut().for_each(|it| it.of_mut(side).learn(stream, address));
+        self.latches
+            .iter_mut()
+            .for_each(|it| it.of_mut(side).learn(stream, address));
         self.record_latches(cx);
         if cx.is_answered() {
             cx.note(CdrEvent::Latched);
@@ -188,7 +266,10 @@ impl Media {
             return;
         }
         for side in Side::BOTH {
-            let learned = self.latches.as_ref().and_then(|latches| latches.of(side).learned());
+            let learned = self
+                .latches
+                .as_ref()
+                .and_then(|latches| latches.of(side).learned());
             if let Some(described) = self.described_mut(side)
                 && learned != described.latched
                 && cx.context().bindings.records_moves()
@@ -206,9 +287,13 @@ impl Media {
         side: Side,
         request: &Message<'_>,
     ) -> Option<RelayChange> {
-        let (digit, ms) =
-            to_convert(identity, side, request).filter(|_| self.relay == Relay::Set { converts: true })?;
-        let theirs = if self.described(side).is_some() { self.theirs(side) } else { self.invited() };
+        let (digit, ms) = to_convert(identity, side, request)
+            .filter(|_| self.relay == Relay::Set { converts: true })?;
+        let theirs = if self.described(side).is_some() {
+            self.theirs(side)
+        } else {
+            self.invited()
+        };
         let is_speech = |it: &sdp::Media<'_>| it.is_active() && it.kind() == sdp::MediaKind::Audio;
         let stream = Session::parse(&theirs)
             .ok()
@@ -217,9 +302,18 @@ impl Media {
     }
 
     /// Holds a message whose SDP has more streams than there are ports, and asks for more. Gives any other back.
-    pub fn hold(&mut self, cx: &mut Scope, message: OwnedMessage, flow: Flow) -> Option<OwnedMessage> {
-        let missing = self.missing_streams(&message.view()).filter(|_| cx.is_active() && self.held.is_none());
-        let Some(missing) = missing else { return Some(message) };
+    pub fn hold(
+        &mut self,
+        cx: &mut Scope,
+        message: OwnedMessage,
+        flow: Flow,
+    ) -> Option<OwnedMessage> {
+        let missing = self
+            .missing_streams(&message.view())
+            .filter(|_| cx.is_active() && self.held.is_none());
+        let Some(missing) = missing else {
+            return Some(message);
+        };
         // The reserve is for the audio of emergency calls, not for streams that are added to it.
         let mut ranges = cx.ranges();
         ranges.is_emergency = ranges.is_emergency && self.lacks_audio_ports(&message.view());
@@ -232,26 +326,39 @@ impl Media {
     fn lacks_audio_ports(&self, message: &Message<'_>) -> bool {
         let known = self.ports.as_ref().map_or(0, |ports| ports.ingress.len());
         let session = description(message).and_then(|body| Session::parse(body).ok());
-        session.as_ref().and_then(audio_of).is_some_and(|(index, _)| index >= known)
+        session
+            .as_ref()
+            .and_then(audio_of)
+            .is_some_and(|(index, _)| index >= known)
     }
 
     fn missing_streams(&self, message: &Message<'_>) -> Option<usize> {
         let known = self.ports.as_ref()?.ingress.len();
         let is_first = message.is_request() && message.to_tag().ok().flatten().is_none();
         // Most SDP adds no stream and need not be parsed.
-        let session =
-            Session::parse(description(message).filter(|it| !is_first && lines_of_media(it) > known)?)
-                .ok()?;
+        let session = Session::parse(
+            description(message).filter(|it| !is_first && lines_of_media(it) > known)?,
+        )
+        .ok()?;
         let unrelayable = session.unrelayable();
         let is_carried = |it: &usize| {
-            session.media().get(*it).is_some_and(sdp::Media::is_active) && !unrelayable.contains(*it)
+            session.media().get(*it).is_some_and(sdp::Media::is_active)
+                && !unrelayable.contains(*it)
         };
-        (known..session.media().len().min(STREAMS_MAX)).rfind(is_carried).map(|last| last + 1 - known)
+        (known..session.media().len().min(STREAMS_MAX))
+            .rfind(is_carried)
+            .map(|last| last + 1 - known)
     }
 
     /// Proposes further ports. Gives whether the held message waits for that commit.
     pub fn add_ports(&mut self, cx: &mut Scope, more: Ports, local: SocketAddr) -> bool {
-        let Some(ports) = self.ports.as_mut().filter(|_| self.relay != Relay::Released) else { return false };
+        let Some(ports) = self
+            .ports
+            .as_mut()
+            .filter(|_| self.relay != Relay::Released)
+        else {
+            return false;
+        };
         let streams = more.ingress.len();
         ports.ingress.extend(more.ingress);
         ports.egress.extend(more.egress);
@@ -266,12 +373,21 @@ impl Media {
 
     /// Commits the address and ports of the call in this home.
     pub fn propose_ports(&self, cx: &mut Scope, local: SocketAddr, waiting: Waiting) {
-        cx.propose(Change::Rehome(Box::new(Rehome { local, ports: self.ports.clone() })), waiting);
+        cx.propose(
+            Change::Rehome(Box::new(Rehome {
+                local,
+                ports: self.ports.clone(),
+            })),
+            waiting,
+        );
     }
 
     /// Proposes a mark that the relay has asked for.
     pub fn record_mark(cx: &mut Scope, mark: Mark) {
-        if cx.is_active() && !cx.waiting().any(|waiting| matches!(waiting, Waiting::Mark(it) if *it == mark))
+        if cx.is_active()
+            && !cx
+                .waiting()
+                .any(|waiting| matches!(waiting, Waiting::Mark(it) if *it == mark))
         {
             cx.propose(Change::Mark(mark), Waiting::Mark(mark));
         }
@@ -288,7 +404,10 @@ type MediaFacts = (Option<sdp::Endpoint>, sdp::Direction, bool, u32, bool);
 
 /// The relay's parameters for one stream of an SDP, if the stream is active.
 fn media_facts(session: Option<&Session<'_>>, index: usize, flow: Flow) -> Option<MediaFacts> {
-    let media = session?.media().get(index).filter(|media| media.is_active())?;
+    let media = session?
+        .media()
+        .get(index)
+        .filter(|media| media.is_active())?;
     let clock_rate = media.codec().map_or(8000, |codec| codec.clock_rate);
     // A host name (RFC 4566 §5.7) stands for the address of the peer's signalling.
     let named = media.named_endpoint(flow.remote.ip());
@@ -308,9 +427,18 @@ fn media<'s, 'a>(session: &'s Option<Session<'a>>, index: usize) -> Option<&'s s
 
 /// A bitmask of the telephone-event payload types in either SDP.
 fn typed(sessions: [&Option<Session<'_>>; 2], index: usize) -> u128 {
-    let media = sessions.into_iter().flatten().filter_map(|session| session.media().get(index));
-    let digits = media.flat_map(|media| media.codecs()).filter(|codec| codec.is_telephone_event());
-    digits.fold(0, |all, codec| all | 1u128.checked_shl(u32::from(codec.payload)).unwrap_or_default())
+    let media = sessions
+        .into_iter()
+        .flatten()
+        .filter_map(|session| session.media().get(index));
+    let digits = media
+        .flat_map(|media| media.codecs())
+        .filter(|codec| codec.is_telephone_event());
+    digits.fold(0, |all, codec| {
+        all | 1u128
+            .checked_shl(u32::from(codec.payload))
+            .unwrap_or_default()
+    })
 }
 
 fn side_config(
@@ -333,7 +461,10 @@ fn side_config(
 
     SideConfig {
         local: SocketAddr::new(ours, port),
-        remote: endpoint.map(|endpoint| RelayRemote { rtp: endpoint.rtp, rtcp: endpoint.rtcp }),
+        remote: endpoint.map(|endpoint| RelayRemote {
+            rtp: endpoint.rtp,
+            rtcp: endpoint.rtcp,
+        }),
         latch,
         learned: None,
         sends: direction.is_some_and(sdp::Direction::sends),

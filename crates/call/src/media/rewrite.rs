@@ -32,7 +32,12 @@ impl Media {
     }
 
     /// An offer of the far side's own codecs, or else of those that the relay can transcode them to.
-    pub fn offer_natively(&mut self, identity: &Identity, to: Side, body: &Bytes) -> Result<Bytes, Answer> {
+    pub fn offer_natively(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        body: &Bytes,
+    ) -> Result<Bytes, Answer> {
         self.described_as(identity, to, body, (Said::Offer, false))
             .or_else(|_| self.describe(identity, to, body, Said::Offer))
     }
@@ -47,7 +52,11 @@ impl Media {
         let ours = self.rewrite(identity, to, body, how)?;
 
         // After a transfer the far side's origin is another, and the peer's session goes on (RFC 3264 §8).
-        Ok(if self.is_spliced(identity) { self.continued(to, ours) } else { ours })
+        Ok(if self.is_spliced(identity) {
+            self.continued(to, ours)
+        } else {
+            ours
+        })
     }
 
     fn rewrite(
@@ -57,9 +66,12 @@ impl Media {
         body: &Bytes,
         (said, may_translate): (Said<'_>, bool),
     ) -> Result<Bytes, Answer> {
-        let is_limited = || matches!(said, Said::Offer) && !identity.allowed(to, false).is_everything();
+        let is_limited =
+            || matches!(said, Said::Offer) && !identity.allowed(to, false).is_everything();
         if body.is_empty()
-            || (self.ports.is_none() && !is_limited() && !(identity.has_slow_fax() && has_fax(body)))
+            || (self.ports.is_none()
+                && !is_limited()
+                && !(identity.has_slow_fax() && has_fax(body)))
         {
             return Ok(body.clone()); // Direct media: there is nothing to change.
         }
@@ -73,7 +85,9 @@ impl Media {
             Some(narrowed) => {
                 self.translate_and_rewrite(identity, to, (body, narrowed), (said, may_translate))
             }
-            None => self.translate_and_rewrite(identity, to, (body, &session), (said, may_translate)),
+            None => {
+                self.translate_and_rewrite(identity, to, (body, &session), (said, may_translate))
+            }
         }
     }
 
@@ -88,9 +102,12 @@ impl Media {
             .then(|| self.translated(identity, to, session, said))
             .flatten();
         let parsed = translated.as_deref().and_then(|it| Session::parse(it).ok());
-        self.is_recoding |= parsed.is_some() && matches!(said, Said::Offer) && self.offers().is_some();
+        self.is_recoding |=
+            parsed.is_some() && matches!(said, Said::Offer) && self.offers().is_some();
         match &parsed {
-            Some(translated) => self.rewrite_session(identity, to, (body, translated), (said, true)),
+            Some(translated) => {
+                self.rewrite_session(identity, to, (body, translated), (said, true))
+            }
             None => self.rewrite_session(identity, to, (body, session), (said, false)),
         }
     }
@@ -107,7 +124,9 @@ impl Media {
         let limited = matches!(said, Said::Offer) && !allowed.is_everything();
         let slow_fax = identity.has_slow_fax() && has_fax(body);
         let mut refused = match said {
-            Said::Offer if self.ports.is_some() => self.refused_by(identity, to.other(), session)?,
+            Said::Offer if self.ports.is_some() => {
+                self.refused_by(identity, to.other(), session)?
+            }
             _ => Streams::default(),
         };
         if limited {
@@ -124,7 +143,9 @@ impl Media {
             None => Events::AsTheyAre,
         };
         let is_same = |ours: &Bytes| {
-            is_secured_as(ours, &security) && events.are_in(session.body(), ours) && stands_for(ours, session)
+            is_secured_as(ours, &security)
+                && events.are_in(session.body(), ours)
+                && stands_for(ours, session)
         };
         if let Some(same) = self.described_before(identity, to, body).filter(is_same) {
             return Ok(same);
@@ -135,7 +156,8 @@ impl Media {
             (false, Events::Unsaid) => Choice::These(without_events(session)),
             (false, _) => Choice::All,
         };
-        if self.ports.is_none() && matches!(choice, Choice::All) && refused.is_empty() && !slow_fax {
+        if self.ports.is_none() && matches!(choice, Choice::All) && refused.is_empty() && !slow_fax
+        {
             return Ok(body.clone());
         }
         let codecs = match &choice {
@@ -143,7 +165,12 @@ impl Media {
             Choice::These(payloads) => Codecs::Only(payloads),
             Choice::InOrder(list) => Codecs::Prefer(list),
         };
-        let directions = self.two_way(identity, to, session.media().iter().map(sdp::Media::direction), said);
+        let directions = self.two_way(
+            identity,
+            to,
+            session.media().iter().map(sdp::Media::direction),
+            said,
+        );
         let rewrite = Rewrite {
             codecs,
             security: &security,
@@ -158,7 +185,12 @@ impl Media {
 
     /// The parts of an offer that `to` gets. No codec list refuses an emergency call (I-27): that of the sender does not
     /// apply, and that of the recipient only if a codec remains.
-    pub(super) fn allowed<'a>(&self, identity: &'a Identity, to: Side, offer: &Session<'_>) -> Allowed<'a> {
+    pub(super) fn allowed<'a>(
+        &self,
+        identity: &'a Identity,
+        to: Side,
+        offer: &Session<'_>,
+    ) -> Allowed<'a> {
         let allowed = identity.allowed(to, self.is_anchored());
         if !identity.is_emergency() {
             return allowed;
@@ -173,15 +205,24 @@ impl Media {
 
     /// The settings whose `media.codecs` limit the offers to a side. Once an emergency call has sent it an unlisted codec,
     /// there are none: its peer may have no other.
-    pub(super) fn recipient_filter<'a>(&self, identity: &'a Identity, to: Side) -> Option<&'a Settings> {
+    pub(super) fn recipient_filter<'a>(
+        &self,
+        identity: &'a Identity,
+        to: Side,
+    ) -> Option<&'a Settings> {
         let settings = identity.settings(to);
         if !identity.is_emergency() {
             return settings;
         }
-        let sent = self.last_sent(to).and_then(|ours| Session::parse(ours).ok());
-        let is_unlisted = |codec: sdp::Codec<'_>| codec.is_primary() && !is_listed(settings, codec.name);
-        let has_unlisted =
-            sent.as_ref().and_then(Session::audio).is_some_and(|audio| audio.codecs().any(is_unlisted));
+        let sent = self
+            .last_sent(to)
+            .and_then(|ours| Session::parse(ours).ok());
+        let is_unlisted =
+            |codec: sdp::Codec<'_>| codec.is_primary() && !is_listed(settings, codec.name);
+        let has_unlisted = sent
+            .as_ref()
+            .and_then(Session::audio)
+            .is_some_and(|audio| audio.codecs().any(is_unlisted));
         if has_unlisted { None } else { settings }
     }
 
@@ -216,7 +257,8 @@ impl Media {
                     return None; // Most answer what there is, and the offer need not be read for that.
                 }
                 let offered = Session::parse(offer).ok()?.media().len();
-                (theirs.media().len() > offered).then(|| Bytes::copy_from_slice(theirs.first(offered)))
+                (theirs.media().len() > offered)
+                    .then(|| Bytes::copy_from_slice(theirs.first(offered)))
             }
             Said::Offer => {
                 let before = Session::parse(&self.described(to)?.ours).ok()?;
@@ -228,7 +270,10 @@ impl Media {
     /// Reuses our previous SDP if the far side's is unchanged, so that the version stays the same (RFC 3264 §8).
     fn described_before(&self, identity: &Identity, to: Side, body: &[u8]) -> Option<Bytes> {
         let (theirs, ours) = match &self.offers {
-            None => (&self.described(to.other())?.theirs, &self.described(to)?.ours),
+            None => (
+                &self.described(to.other())?.theirs,
+                &self.described(to)?.ours,
+            ),
             Some(offers) if to == Side::Ingress => {
                 let early = offers.early.iter().find(|session| session.callee == body)?;
                 (&early.callee, &early.to_caller)
@@ -241,9 +286,18 @@ impl Media {
 
 /// Whether our SDP has the same streams as the far side's; an assumed answer may not.
 fn stands_for(ours: &[u8], theirs: &Session<'_>) -> bool {
-    let Ok(ours) = Session::parse(ours) else { return true };
-    ours.media().iter().zip(theirs.media()).filter(|(ours, _)| ours.is_active()).all(|(ours, theirs)| {
-        let has_codec = ours.payloads().next().is_none_or(|first| theirs.payloads().any(|it| it == first));
-        (ours.kind(), ours.direction()) == (theirs.kind(), theirs.direction()) && has_codec
-    })
+    let Ok(ours) = Session::parse(ours) else {
+        return true;
+    };
+    ours.media()
+        .iter()
+        .zip(theirs.media())
+        .filter(|(ours, _)| ours.is_active())
+        .all(|(ours, theirs)| {
+            let has_codec = ours
+                .payloads()
+                .next()
+                .is_none_or(|first| theirs.payloads().any(|it| it == first));
+            (ours.kind(), ours.direction()) == (theirs.kind(), theirs.direction()) && has_codec
+        })
 }

@@ -51,13 +51,22 @@ impl Media {
         let settings = Side::BOTH.map(|side| identity.settings(side));
         let mut samples = self.samples;
         let obliged = identity.obliged_to_record().map(|trunk| &trunk.recording);
-        for recording in settings.iter().flatten().map(|party| &party.recording).chain(obliged) {
+        for recording in settings
+            .iter()
+            .flatten()
+            .map(|party| &party.recording)
+            .chain(obliged)
+        {
             if recording.file != RecordingFormat::Off {
-                samples =
-                    samples.max(if recording.required { Samples::Required } else { Samples::Preferred });
+                samples = samples.max(if recording.required {
+                    Samples::Required
+                } else {
+                    Samples::Preferred
+                });
             }
         }
-        if let [Some(caller), Some(callee)] = Side::BOTH.map(|side| super::digits::mode(identity, side))
+        if let [Some(caller), Some(callee)] =
+            Side::BOTH.map(|side| super::digits::mode(identity, side))
             && (caller == Dtmf::Inband) != (callee == Dtmf::Inband)
         {
             samples = samples.max(Samples::Preferred);
@@ -69,7 +78,10 @@ impl Media {
     pub fn is_decodable(&self) -> Option<bool> {
         let of_leg = |side| {
             let leg = self.described(side)?;
-            let (ours, theirs) = (Session::parse(&leg.ours).ok()?, Session::parse(&leg.theirs).ok()?);
+            let (ours, theirs) = (
+                Session::parse(&leg.ours).ok()?,
+                Session::parse(&leg.theirs).ok()?,
+            );
             let codec = for_relay(audio_of(&theirs)?.1, Some(audio_of(&ours)?.1), None)?;
             Some(has_decoder(&codec))
         };
@@ -92,28 +104,46 @@ impl Media {
         if samples == Samples::Unused || (samples == Samples::Preferred && is_futile()) {
             return Ok(None);
         }
-        let Some(audio) = undecodable_audio(theirs) else { return Ok(None) };
+        let Some(audio) = undecodable_audio(theirs) else {
+            return Ok(None);
+        };
         if self.has_alternative(identity, to, audio, said) {
             return Ok(without_undecodable(theirs));
         }
         if samples == Samples::Required && matches!(said, Said::Offer) {
-            return Err(reject::media("recording.required: a file needs PCMA, PCMU, G.722 or Opus"));
+            return Err(reject::media(
+                "recording.required: a file needs PCMA, PCMU, G.722 or Opus",
+            ));
         }
         Ok(None)
     }
 
     /// Whether a stream has a decodable codec that can reach `to`.
-    fn has_alternative(&self, identity: &Identity, to: Side, audio: &sdp::Media<'_>, said: Said<'_>) -> bool {
+    fn has_alternative(
+        &self,
+        identity: &Identity,
+        to: Side,
+        audio: &sdp::Media<'_>,
+        said: Said<'_>,
+    ) -> bool {
         let mut decodable = audio.codecs().filter(has_decoder);
         if let Said::Answer(offer) = said {
-            let Ok(offer) = Session::parse(offer) else { return false };
-            let Some((_, offered)) = audio_of(&offer) else { return false };
+            let Ok(offer) = Session::parse(offer) else {
+                return false;
+            };
+            let Some((_, offered)) = audio_of(&offer) else {
+                return false;
+            };
             return decodable.any(|codec| offered.codecs().any(|it| it.is(codec.name)));
         }
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
-        let can_transcode =
-            self.may_transcode(identity) && AudioCodec::ALL.iter().any(|codec| is_listed(own, codec.name()));
-        decodable.any(|codec| is_listed(far, codec.name) && (can_transcode || is_listed(own, codec.name)))
+        let can_transcode = self.may_transcode(identity)
+            && AudioCodec::ALL
+                .iter()
+                .any(|codec| is_listed(own, codec.name()));
+        decodable.any(|codec| {
+            is_listed(far, codec.name) && (can_transcode || is_listed(own, codec.name))
+        })
     }
 
     /// Whether the first offer to a callee lacks a codec that it is offered after a 488.
@@ -123,10 +153,17 @@ impl Media {
         }
         let invited = self.invited();
         let is_ours = invited.is_empty() && self.needs_offer(identity, Side::Egress);
-        let Ok(offer) = Session::parse(if is_ours { EVERY_CODEC } else { &invited }) else { return false };
-        let Some(audio) = undecodable_audio(&offer) else { return false };
-        let is_allowed =
-            |codec: Codec<'_>| Side::BOTH.iter().all(|side| is_listed(identity.settings(*side), codec.name));
+        let Ok(offer) = Session::parse(if is_ours { EVERY_CODEC } else { &invited }) else {
+            return false;
+        };
+        let Some(audio) = undecodable_audio(&offer) else {
+            return false;
+        };
+        let is_allowed = |codec: Codec<'_>| {
+            Side::BOTH
+                .iter()
+                .all(|side| is_listed(identity.settings(*side), codec.name))
+        };
         audio.codecs().filter(lacks_decoder).any(is_allowed)
             && self.has_alternative(identity, Side::Egress, audio, Said::Offer)
     }
@@ -144,14 +181,26 @@ impl Media {
 /// The audio stream of an SDP, if one of its codecs can't be decoded.
 fn undecodable_audio<'s, 'a>(session: &'s Session<'a>) -> Option<&'s sdp::Media<'a>> {
     let (_, audio) = audio_of(session)?;
-    audio.codecs().any(|codec| lacks_decoder(&codec)).then_some(audio)
+    audio
+        .codecs()
+        .any(|codec| lacks_decoder(&codec))
+        .then_some(audio)
 }
 
 fn without_undecodable(session: &Session<'_>) -> Option<Bytes> {
-    let codecs =
-        session.media().iter().filter(|it| it.kind() == MediaKind::Audio).flat_map(sdp::Media::codecs);
-    let payloads: Vec<u8> = codecs.filter(|codec| !lacks_decoder(codec)).map(|codec| codec.payload).collect();
-    let rewrite = Rewrite { codecs: Codecs::Only(&payloads), ..Rewrite::default() };
+    let codecs = session
+        .media()
+        .iter()
+        .filter(|it| it.kind() == MediaKind::Audio)
+        .flat_map(sdp::Media::codecs);
+    let payloads: Vec<u8> = codecs
+        .filter(|codec| !lacks_decoder(codec))
+        .map(|codec| codec.payload)
+        .collect();
+    let rewrite = Rewrite {
+        codecs: Codecs::Only(&payloads),
+        ..Rewrite::default()
+    };
     session.rewritten(&rewrite).ok().map(Bytes::from)
 }
 

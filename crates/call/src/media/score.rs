@@ -12,11 +12,16 @@ impl Media {
             return legs;
         }
         let (caller, callee) = (self.theirs(Side::Ingress), self.theirs(Side::Egress));
-        let Some(codec) = common_codec(&caller, &callee) else { return legs };
+        let Some(codec) = common_codec(&caller, &callee) else {
+            return legs;
+        };
         legs.map(|leg| {
             let leg = leg?;
             let score = ::media::codec_mos_x100(codec, leg.packets, leg.lost, leg.jitter_us);
-            Some(LegQuality { mos_x100: score.unwrap_or(leg.mos_x100), ..leg })
+            Some(LegQuality {
+                mos_x100: score.unwrap_or(leg.mos_x100),
+                ..leg
+            })
         })
     }
 }
@@ -26,5 +31,7 @@ fn common_codec<'a>(caller: &[u8], callee: &'a [u8]) -> Option<&'a str> {
     let (caller, callee) = (Session::parse(caller).ok()?, Session::parse(callee).ok()?);
     let mut streams = caller.media().iter().zip(callee.media());
     let (near, far) = streams.find(|(_, far)| far.is_active() && far.kind() == MediaKind::Audio)?;
-    far.codecs().find(|it| it.is_primary() && near.codecs().any(|own| own.is(it.name))).map(|it| it.name)
+    far.codecs()
+        .find(|it| it.is_primary() && near.codecs().any(|own| own.is(it.name)))
+        .map(|it| it.name)
 }

@@ -40,9 +40,12 @@ impl Media {
             all.push(match &offer {
                 _ if !is_ours(media) => Security::Keep,
                 None => self.offering(identity, to, index)?,
-                Some(offer) => {
-                    self.answering(identity, to, index, offer.as_ref().and_then(|o| o.media().get(index)))?
-                }
+                Some(offer) => self.answering(
+                    identity,
+                    to,
+                    index,
+                    offer.as_ref().and_then(|o| o.media().get(index)),
+                )?,
             });
         }
         Ok(all)
@@ -56,30 +59,49 @@ impl Media {
         index: usize,
         offered: Option<&sdp::Media<'_>>,
     ) -> Result<Security, Answer> {
-        let Some(offered) = offered.filter(|offered| offered.is_active()) else { return Ok(Security::Keep) };
+        let Some(offered) = offered.filter(|offered| offered.is_active()) else {
+            return Ok(Security::Keep);
+        };
         let form = match offered.transport() {
             _ if offered.is_sdes() => Security::Sdes,
-            _ if offered.is_opportunistic() && self.accepts_avp_keys(identity, to) => Security::Opportunistic,
+            _ if offered.is_opportunistic() && self.accepts_avp_keys(identity, to) => {
+                Security::Opportunistic
+            }
             sdp::Transport::Rtp => return Ok(Security::Plain),
             _ => return Ok(Security::Keep),
         };
         let chosen = offered.cryptos().next().ok_or_else(no_usable_key)?;
         let key = self.key(identity, to, index, chosen.key.suite());
-        Ok(form(SmallVec::from_elem(Crypto { tag: chosen.tag, key }, 1)))
+        Ok(form(SmallVec::from_elem(
+            Crypto {
+                tag: chosen.tag,
+                key,
+            },
+            1,
+        )))
     }
 
     /// The security with which a stream is offered: an existing stream stays as it is, a new one follows the party's settings.
     fn offering(&self, identity: &Identity, to: Side, index: usize) -> Result<Security, Answer> {
         let keys = || {
-            let crypto = |(tag, suite)| Crypto { tag, key: self.key(identity, to, index, suite) };
+            let crypto = |(tag, suite)| Crypto {
+                tag,
+                key: self.key(identity, to, index, suite),
+            };
             (1..).zip(OFFERED).map(crypto).collect()
         };
-        let known = self.described(to).and_then(|it| Session::parse(&it.theirs).ok());
-        let known = known.as_ref().and_then(|session| session.media().get(index));
+        let known = self
+            .described(to)
+            .and_then(|it| Session::parse(&it.theirs).ok());
+        let known = known
+            .as_ref()
+            .and_then(|session| session.media().get(index));
         if let Some(known) = known.filter(|media| is_ours(media)) {
             return Ok(match known.is_sdes() {
                 true => Security::Sdes(keys()),
-                false if self.uses_avp_keys(identity, to, index, known) => Security::Opportunistic(keys()),
+                false if self.uses_avp_keys(identity, to, index, known) => {
+                    Security::Opportunistic(keys())
+                }
                 false => Security::Plain,
             });
         }
@@ -107,17 +129,28 @@ impl Media {
     }
 
     /// Whether a stream that a side describes as RTP/AVP uses SRTP: both its SDP and ours have keys (RFC 8643).
-    fn uses_avp_keys(&self, identity: &Identity, side: Side, index: usize, theirs: &sdp::Media<'_>) -> bool {
+    fn uses_avp_keys(
+        &self,
+        identity: &Identity,
+        side: Side,
+        index: usize,
+        theirs: &sdp::Media<'_>,
+    ) -> bool {
         if !theirs.is_opportunistic() || !identity.context().bindings.has_numbered_fields() {
             return false;
         }
-        let Some(ours) = self.last_sent(side).and_then(|ours| Session::parse(ours).ok()) else {
+        let Some(ours) = self
+            .last_sent(side)
+            .and_then(|ours| Session::parse(ours).ok())
+        else {
             // It is an offer, and the answer is still to be written.
             return self.accepts_avp_keys(identity, side);
         };
         // A peer without SRTP may copy the lines of our offer into its answer.
         let is_copied = |ours: Crypto| theirs.cryptos().any(|it| it.key == ours.key);
-        ours.media().get(index).is_some_and(|ours| ours.has_keys() && !ours.cryptos().any(is_copied))
+        ours.media()
+            .get(index)
+            .is_some_and(|ours| ours.has_keys() && !ours.cryptos().any(is_copied))
     }
 
     pub(super) fn wish(&self, identity: &Identity, side: Side) -> Srtp {
@@ -132,14 +165,24 @@ impl Media {
     pub fn is_secured(&self, identity: &Identity, side: Side) -> bool {
         let (ours, theirs) = (self.ours(side), self.theirs(side));
         let has_avp_keys = |theirs: Session<'_>| {
-            theirs.media().iter().enumerate().any(|(index, it)| self.uses_avp_keys(identity, side, index, it))
+            theirs
+                .media()
+                .iter()
+                .enumerate()
+                .any(|(index, it)| self.uses_avp_keys(identity, side, index, it))
         };
-        Session::parse(&ours).is_ok_and(|it| it.media().iter().any(|it| it.is_active() && it.is_sdes()))
+        Session::parse(&ours)
+            .is_ok_and(|it| it.media().iter().any(|it| it.is_active() && it.is_sdes()))
             || Session::parse(&theirs).is_ok_and(has_avp_keys)
     }
 
     /// The media state for a new leg's first offer or answer. `may_secure`: keys may be sent on it.
-    pub fn fresh(&self, identity: &Identity, (side, flow): (Side, Flow), may_secure: bool) -> Media {
+    pub fn fresh(
+        &self,
+        identity: &Identity,
+        (side, flow): (Side, Flow),
+        may_secure: bool,
+    ) -> Media {
         let mut media = Media {
             ports: self.ports.clone(),
             secures: self.secures,
@@ -154,14 +197,21 @@ impl Media {
     }
 
     /// A new leg has a side. Nothing that was learned of the old peer holds for it.
-    pub fn replace(&mut self, identity: &Identity, (side, flow): (Side, Flow), described: Described) {
+    pub fn replace(
+        &mut self,
+        identity: &Identity,
+        (side, flow): (Side, Flow),
+        described: Described,
+    ) {
         self.place(identity, side, flow, &described.theirs);
         *self.versions.of_mut(side) = o_version(&described.ours);
         *self.origins.of_mut(side) = o_address(&described.ours);
         *self.under_tls.of_mut(side) = flow.is_confidential();
         *self.is_record_aware.of_mut(side) = false;
         self.marks.retain(|mark| mark.side != side);
-        self.latches.iter_mut().for_each(|latches| *latches.of_mut(side) = Latch::default());
+        self.latches
+            .iter_mut()
+            .for_each(|latches| *latches.of_mut(side) = Latch::default());
         if let Some(known) = self.described_mut(side) {
             *known = described;
         }
@@ -174,8 +224,9 @@ impl Media {
 
     /// Whether a callee has refused an offer of RTP/SAVP (488) that is now made in clear.
     pub fn retry_in_clear(&mut self, identity: &Identity, status: u16) -> bool {
-        let may =
-            status == 488 && self.wish(identity, Side::Egress) == Srtp::Optional && is_secured(&self.offer());
+        let may = status == 488
+            && self.wish(identity, Side::Egress) == Srtp::Optional
+            && is_secured(&self.offer());
         let retries = may && self.refusals == 0;
         self.refusals += u8::from(retries);
         retries
@@ -195,11 +246,19 @@ impl Media {
     ) -> Result<Streams, Answer> {
         // A session that was admitted with plain RTP may continue with it.
         let wish = match self.wish(identity, from) {
-            Srtp::Required if self.described(from).is_some_and(|it| !is_secured(&it.ours)) => Srtp::Optional,
+            Srtp::Required if self.described(from).is_some_and(|it| !is_secured(&it.ours)) => {
+                Srtp::Optional
+            }
             wish => wish,
         };
         let bindings = &*identity.context().bindings;
-        let mut refused = refused(offer, wish, self.can_secure(from), self.is_emergency, bindings)?;
+        let mut refused = refused(
+            offer,
+            wish,
+            self.can_secure(from),
+            self.is_emergency,
+            bindings,
+        )?;
         let ports = self.ports.as_ref().map_or(0, |ports| ports.ingress.len());
         let mut left = (0..offer.media().len()).filter(|index| !refused.contains(*index));
         let is_active = |index: usize| offer.media().get(index).is_some_and(sdp::Media::is_active);
@@ -222,7 +281,8 @@ impl Media {
         };
         !demanded
             || self.ports.is_none()
-            || !Session::parse(answer).is_ok_and(|it| it.media().iter().enumerate().any(is_in_clear))
+            || !Session::parse(answer)
+                .is_ok_and(|it| it.media().iter().enumerate().any(is_in_clear))
     }
 
     /// The SRTP keys that the relay needs for one stream of a side.
@@ -237,12 +297,18 @@ impl Media {
         if theirs.is_sdes() || self.uses_avp_keys(identity, side, index, theirs) {
             let chosen = theirs.cryptos().next().map(|crypto| crypto.key);
             let send = chosen.map(|chosen| self.key(identity, side, index, chosen.suite()));
-            return Some(SideKeys { receive: chosen, send });
+            return Some(SideKeys {
+                receive: chosen,
+                send,
+            });
         }
         // A peer that answers with plain RTP where SRTP is required gets no media.
         let demanded = self.wish(identity, side) == Srtp::Required && self.has_said_keys(side);
         let is_closed = demanded && theirs.transport() == sdp::Transport::Rtp;
-        is_closed.then_some(SideKeys { receive: None, send: None })
+        is_closed.then_some(SideKeys {
+            receive: None,
+            send: None,
+        })
     }
 
     fn has_said_keys(&self, side: Side) -> bool {
@@ -258,7 +324,12 @@ impl Media {
             None if side == Side::Egress => identity.attempts(),
             None => 0,
         };
-        our_key(identity.context(), (identity.id(), identity.seed()), (side, attempt, index), suite)
+        our_key(
+            identity.context(),
+            (identity.id(), identity.seed()),
+            (side, attempt, index),
+            suite,
+        )
     }
 }
 
@@ -275,11 +346,19 @@ pub(crate) enum Said<'a> {
 pub(crate) type Securities = SmallVec<[Security; 2]>;
 
 /// The suites that we offer, the preferred one first: what every peer has, then what is cheaper.
-const OFFERED: [SrtpSuite; 3] = [SrtpSuite::AesCm80, SrtpSuite::AesGcm256, SrtpSuite::AesGcm128];
+const OFFERED: [SrtpSuite; 3] = [
+    SrtpSuite::AesCm80,
+    SrtpSuite::AesGcm256,
+    SrtpSuite::AesGcm128,
+];
 
 /// Whether a caller that offers nothing yet may be called back by the callee's offer. `can`: keys may be agreed on this leg.
 pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result<(), Answer> {
-    if wish(settings, can) == Srtp::Required && !can { Err(reject::media(NEEDS_TLS)) } else { Ok(()) }
+    if wish(settings, can) == Srtp::Required && !can {
+        Err(reject::media(NEEDS_TLS))
+    } else {
+        Ok(())
+    }
 }
 
 /// The streams of an offer to reject (RFC 3264 §6): those that the relay cannot carry or the offerer's settings forbid,
@@ -294,14 +373,24 @@ pub(crate) fn refused(
     is_emergency: bool,
     bindings: &dyn Bindings,
 ) -> Result<Streams, Answer> {
-    offer.check_relayable().map_err(|e| reject::media(format!("media.mode: {e}")))?;
+    offer
+        .check_relayable()
+        .map_err(|e| reject::media(format!("media.mode: {e}")))?;
     let unrelayable = offer.unrelayable();
     let (mut refused, mut why, mut taken) = (unrelayable, None, SmallVec::<[_; 2]>::new());
-    let active = offer.media().iter().enumerate().filter(|(_, media)| media.is_active());
+    let active = offer
+        .media()
+        .iter()
+        .enumerate()
+        .filter(|(_, media)| media.is_active());
     for (index, media) in active.filter(|(index, _)| !unrelayable.contains(*index)) {
         let way = (media.kind(), media.port());
         let has_avp_keys = can && media.is_opportunistic() && bindings.has_numbered_fields();
-        match if has_avp_keys { Ok(()) } else { check(media, wish, can) } {
+        match if has_avp_keys {
+            Ok(())
+        } else {
+            check(media, wish, can)
+        } {
             Ok(()) if taken.contains(&way) => refused.insert(index),
             Ok(()) => taken.push(way),
             Err(answer) => {
@@ -323,12 +412,14 @@ fn check(media: &sdp::Media<'_>, wish: Srtp, can: bool) -> Result<(), Answer> {
     let is_clear = media.transport() == sdp::Transport::Rtp;
     match (media.is_sdes(), wish) {
         (false, Srtp::Required) if is_clear && !can => Err(reject::media(NEEDS_TLS)),
-        (false, Srtp::Required) if is_clear => {
-            Err(reject::media("media.srtp: required, and RTP/AVP was offered"))
-        }
+        (false, Srtp::Required) if is_clear => Err(reject::media(
+            "media.srtp: required, and RTP/AVP was offered",
+        )),
         (false, _) => Ok(()),
         (true, Srtp::Off) => Err(reject::media("media.srtp: off, and RTP/SAVP was offered")),
-        (true, _) if !can => Err(reject::media("media.srtp: RTP/SAVP needs signalling over TLS")),
+        (true, _) if !can => Err(reject::media(
+            "media.srtp: RTP/SAVP needs signalling over TLS",
+        )),
         (true, _) if media.cryptos().next().is_none() => Err(no_usable_key()),
         (true, _) => Ok(()),
     }
@@ -356,26 +447,42 @@ fn is_ours(media: &sdp::Media<'_>) -> bool {
 
 /// Every stream that we may secure, in clear.
 fn in_clear(session: &Session<'_>) -> Securities {
-    let each = |media| if is_ours(media) { Security::Plain } else { Security::Keep };
+    let each = |media| {
+        if is_ours(media) {
+            Security::Plain
+        } else {
+            Security::Keep
+        }
+    };
     session.media().iter().map(each).collect()
 }
 
 /// Whether an SDP has SRTP keys.
 fn is_secured(body: &[u8]) -> bool {
-    Session::parse(body).is_ok_and(|it| it.media().iter().any(|media| media.is_active() && media.has_keys()))
+    Session::parse(body).is_ok_and(|it| {
+        it.media()
+            .iter()
+            .any(|media| media.is_active() && media.has_keys())
+    })
 }
 
 /// Whether our SDP secures its streams as `securities` specifies.
 pub(crate) fn is_secured_as(ours: &Bytes, securities: &[Security]) -> bool {
-    let Ok(ours) = Session::parse(ours) else { return false };
-    ours.media().iter().zip(securities).filter(|(media, _)| media.is_active()).all(|(media, security)| {
-        match security {
+    let Ok(ours) = Session::parse(ours) else {
+        return false;
+    };
+    ours.media()
+        .iter()
+        .zip(securities)
+        .filter(|(media, _)| media.is_active())
+        .all(|(media, security)| match security {
             Security::Keep => true,
             Security::Plain => !media.has_keys(),
-            Security::Opportunistic(keys) => !media.is_sdes() && media.cryptos().eq(keys.iter().copied()),
+            Security::Opportunistic(keys) => {
+                !media.is_sdes() && media.cryptos().eq(keys.iter().copied())
+            }
             Security::Sdes(keys) => media.is_sdes() && media.cryptos().eq(keys.iter().copied()),
-        }
-    })
+        })
 }
 
 /// Our SRTP key, derived from the call's seed. Any holder of the cluster's key can compute it.
@@ -400,5 +507,6 @@ pub(crate) fn our_key(
         label.pop();
     }
     let length = suite.key_length() + suite.salt_length();
-    SrtpKey::new(suite, bytes.get(..length).unwrap_or_default()).expect("64 bytes are enough for any suite")
+    SrtpKey::new(suite, bytes.get(..length).unwrap_or_default())
+        .expect("64 bytes are enough for any suite")
 }

@@ -34,11 +34,16 @@ impl Inactivity {
 impl Media {
     /// Starts the timeout again after an offer and answer, or stops it. `is_bridged`: the call has two peers.
     pub(super) fn restart_timeout(&mut self, cx: &mut Scope, is_bridged: bool) {
-        let applies =
-            |_: &Duration| is_bridged && self.may_time_out && self.holds_ports() && !self.is_on_hold();
+        let applies = |_: &Duration| {
+            is_bridged && self.may_time_out && self.holds_ports() && !self.is_on_hold()
+        };
         self.inactivity = cx.media_timeout().filter(applies).map(|limit| {
             let limit = limit.clamp(LIMIT_MIN, LIMIT_MAX);
-            Box::new(Inactivity { limit, last_alive: cx.now(), observed: Duration::ZERO })
+            Box::new(Inactivity {
+                limit,
+                last_alive: cx.now(),
+                observed: Duration::ZERO,
+            })
         });
         match &self.inactivity {
             Some(it) => cx.set_timer(CallTimer::MediaTimeout, it.interval()),
@@ -50,13 +55,18 @@ impl Media {
     pub fn interrupt_timeout(&mut self, cx: &mut Scope, now: Instant) {
         if let Some(it) = self.inactivity.as_mut().filter(|_| cx.is_answered()) {
             it.observed = Duration::ZERO;
-            cx.timers().set(CallTimer::MediaTimeout, now + it.interval());
+            cx.timers()
+                .set(CallTimer::MediaTimeout, now + it.interval());
         }
     }
 
     /// A check is due. `is_suspended`: the peers may not know where to send yet.
     pub fn check_timeout(&mut self, cx: &mut Scope, is_suspended: bool) {
-        if is_suspended { self.interrupt_timeout(cx, cx.now()) } else { cx.relay(RelayChange::LastPacket) }
+        if is_suspended {
+            self.interrupt_timeout(cx, cx.now())
+        } else {
+            cx.relay(RelayChange::LastPacket)
+        }
     }
 
     /// Takes the relay's answer to a check. The hangup is dated back to the last packet.
@@ -73,7 +83,10 @@ impl Media {
             cx.set_timer(CallTimer::MediaTimeout, it.interval());
             return None;
         }
-        Some(Hangup { at: Some(cx.wall_at(it.last_alive)), ..Hangup::ours("media.timeout") })
+        Some(Hangup {
+            at: Some(cx.wall_at(it.last_alive)),
+            ..Hangup::ours("media.timeout")
+        })
     }
 
     /// Whether no stream is `sendrecv` at both peers.
@@ -82,8 +95,13 @@ impl Media {
         let [Ok(caller), Ok(callee)] = bodies.each_ref().map(|body| Session::parse(body)) else {
             return true;
         };
-        let is_open = |media: &sdp::Media<'_>| media.is_active() && media.direction() == Direction::SendRecv;
-        !caller.media().iter().zip(callee.media()).any(|(caller, callee)| is_open(caller) && is_open(callee))
+        let is_open =
+            |media: &sdp::Media<'_>| media.is_active() && media.direction() == Direction::SendRecv;
+        !caller
+            .media()
+            .iter()
+            .zip(callee.media())
+            .any(|(caller, callee)| is_open(caller) && is_open(callee))
     }
 }
 

@@ -18,7 +18,11 @@ use crate::media::security::Said;
 impl Media {
     /// Whether the call may be transcoded at all. No setting forbids it in an emergency call (I-27).
     pub(super) fn may_transcode(&self, identity: &Identity) -> bool {
-        let forbids = |side| identity.settings(side).is_some_and(|it| it.media.transcode == Transcode::Never);
+        let forbids = |side| {
+            identity
+                .settings(side)
+                .is_some_and(|it| it.media.transcode == Transcode::Never)
+        };
         self.is_anchored()
             && (identity.is_emergency() || !Side::BOTH.into_iter().any(forbids))
             && identity.context().bindings.has_numbered_fields()
@@ -35,8 +39,9 @@ impl Media {
         let (index, audio) = audio_of(theirs)?;
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
         let far_filter = identity.codec_filter(to.other());
-        let is_usable =
-            |it: &Codec<'_>| is_listed(far_filter, it.name) && AudioCodec::from_name(it.name).is_some();
+        let is_usable = |it: &Codec<'_>| {
+            is_listed(far_filter, it.name) && AudioCodec::from_name(it.name).is_some()
+        };
         let codecs = match said {
             Said::Offer => self.offered(identity, to, audio)?,
             Said::Answer(offer) => {
@@ -49,28 +54,52 @@ impl Media {
     }
 
     /// The codecs of an offer to `to`, if they are not simply those of the far side that both allow.
-    fn offered(&self, identity: &Identity, to: Side, audio: &sdp::Media<'_>) -> Option<Vec<Codec<'static>>> {
+    fn offered(
+        &self,
+        identity: &Identity,
+        to: Side,
+        audio: &sdp::Media<'_>,
+    ) -> Option<Vec<Codec<'static>>> {
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
-        let (own_filter, far_filter) =
-            (self.recipient_filter(identity, to), identity.codec_filter(to.other()));
+        let (own_filter, far_filter) = (
+            self.recipient_filter(identity, to),
+            identity.codec_filter(to.other()),
+        );
         let is_shared = |it: &Codec<'_>| {
             it.is_primary() && is_listed(own_filter, it.name) && is_listed(far_filter, it.name)
         };
         let is_first = self.offers().is_some();
-        let (is_retry, adds) = (is_first && self.is_retry(identity), is_first && wants_all([own, far]));
+        let (is_retry, adds) = (
+            is_first && self.is_retry(identity),
+            is_first && wants_all([own, far]),
+        );
         let keeps = self.is_recoding && !is_first;
         if !is_retry && !adds && !keeps && audio.codecs().any(|it| is_shared(&it)) {
             return None;
         }
-        let is_offered = |codec: AudioCodec| audio.codecs().any(|it| is_shared(&it) && it.is(codec.name()));
-        let listed = own?.media.codecs.iter().filter_map(|name| AudioCodec::from_name(name));
-        let mut wanted: Vec<AudioCodec> =
-            if own?.media.codecs.is_empty() { AudioCodec::ALL.to_vec() } else { listed.collect() };
-        let before = self
-            .described(to)
-            .and_then(|it| Session::parse(&it.theirs).ok().zip(Session::parse(&it.ours).ok()));
-        let before =
-            before.as_ref().and_then(|(theirs, ours)| Some((audio_of(theirs)?.1, audio_of(ours)?.1)));
+        let is_offered = |codec: AudioCodec| {
+            audio
+                .codecs()
+                .any(|it| is_shared(&it) && it.is(codec.name()))
+        };
+        let listed = own?
+            .media
+            .codecs
+            .iter()
+            .filter_map(|name| AudioCodec::from_name(name));
+        let mut wanted: Vec<AudioCodec> = if own?.media.codecs.is_empty() {
+            AudioCodec::ALL.to_vec()
+        } else {
+            listed.collect()
+        };
+        let before = self.described(to).and_then(|it| {
+            Session::parse(&it.theirs)
+                .ok()
+                .zip(Session::parse(&it.ours).ok())
+        });
+        let before = before
+            .as_ref()
+            .and_then(|(theirs, ours)| Some((audio_of(theirs)?.1, audio_of(ours)?.1)));
         // A peer keeps the codec that it has, with its payload type (RFC 3264 §8.3.2).
         if let Some((theirs, ours)) = before.filter(|_| keeps) {
             let used = in_use(theirs, Some(ours), own)?;
@@ -82,13 +111,19 @@ impl Media {
         }
         wanted.retain(|it| !is_retry || !is_offered(*it));
         wanted.sort_by_key(|it| !is_offered(*it));
-        if adds && wanted.first().is_some_and(|it| is_offered(*it)) && !self.has_capacity(identity) {
+        if adds && wanted.first().is_some_and(|it| is_offered(*it)) && !self.has_capacity(identity)
+        {
             return None;
         }
         let mut codecs: Vec<Codec<'static>> = Vec::new();
         for codec in wanted {
-            let known = audio.codecs().find(|it| it.is(codec.name())).map(|it| it.payload);
-            let payload = known.or(static_payload(codec)).or_else(|| free_payload(&codecs, &[audio], 111))?;
+            let known = audio
+                .codecs()
+                .find(|it| it.is(codec.name()))
+                .map(|it| it.payload);
+            let payload = known
+                .or(static_payload(codec))
+                .or_else(|| free_payload(&codecs, &[audio], 111))?;
             codecs.push(named(codec, payload));
         }
         (!codecs.is_empty()).then(|| with_events(codecs, own, &[audio]))
@@ -128,7 +163,10 @@ impl Media {
         self.resumed
             || self.is_costly
             || identity.is_emergency()
-            || identity.context().bindings.has_codec_capacity(identity.admitted_tenant())
+            || identity
+                .context()
+                .bindings
+                .has_codec_capacity(identity.admitted_tenant())
     }
 
     /// Takes the call's part of that budget, if there is room.
@@ -144,16 +182,23 @@ impl Media {
 
     /// Whether an offer to a callee may lead to work on G.722 or Opus.
     pub(super) fn may_be_costly(&self, identity: &Identity, offer: &[u8]) -> bool {
-        let modes =
-            Side::BOTH.map(|side| identity.settings(side).is_some_and(|it| it.media.dtmf == Dtmf::Inband));
+        let modes = Side::BOTH.map(|side| {
+            identity
+                .settings(side)
+                .is_some_and(|it| it.media.dtmf == Dtmf::Inband)
+        });
         let is_costly = |body: &[u8]| {
-            let first = Session::parse(body)
-                .ok()
-                .and_then(|it| audio_of(&it)?.1.codecs().find_map(|it| AudioCodec::from_name(it.name)));
+            let first = Session::parse(body).ok().and_then(|it| {
+                audio_of(&it)?
+                    .1
+                    .codecs()
+                    .find_map(|it| AudioCodec::from_name(it.name))
+            });
             first.is_some_and(|it| it.law().is_none())
         };
         (self.is_recoding && is_costly(&self.invited()))
-            || ((self.is_recoding || modes == [true, false] || modes == [false, true]) && is_costly(offer))
+            || ((self.is_recoding || modes == [true, false] || modes == [false, true])
+                && is_costly(offer))
     }
 
     /// From now on the relay is given the formats. Gives whether it was not before.
@@ -171,7 +216,11 @@ impl Media {
         let theirs = Sides::from_fn(|side| theirs.of(side).filter(|it| is_audio(it)));
         let settings = Sides::from_fn(|side| identity.settings(side));
         let filters = Sides::from_fn(|side| identity.codec_filter(side));
-        let has_tones = |side| settings.of(side).is_some_and(|it| it.media.dtmf == Dtmf::Inband);
+        let has_tones = |side| {
+            settings
+                .of(side)
+                .is_some_and(|it| it.media.dtmf == Dtmf::Inband)
+        };
         let mixes_digits = has_tones(Side::Ingress) != has_tones(Side::Egress);
         let is_plain = || {
             theirs
@@ -180,15 +229,31 @@ impl Media {
                 .is_none_or(|(a, b)| is_answer(a, b, filters) || is_answer(b, a, filters))
         };
         // A flow may have answered with fewer codecs than the peers share. After a takeover only our own SDP shows that.
-        if !self.resumed && !self.describes_audio && !self.is_recoding && !mixes_digits && is_plain() {
+        if !self.resumed
+            && !self.describes_audio
+            && !self.is_recoding
+            && !mixes_digits
+            && is_plain()
+        {
             return None;
         }
         let sent = Sides::from_fn(|side| self.last_sent(side));
         let sent = Sides::from_fn(|side| sent.of(side).and_then(|it| Session::parse(it).ok()));
-        let ours =
-            Sides::from_fn(|side| sent.of(side).as_ref()?.media().get(index).filter(|it| is_audio(it)));
-        let format =
-            |side| format((*theirs.of(side))?, *ours.of(side), *settings.of(side), *filters.of(side));
+        let ours = Sides::from_fn(|side| {
+            sent.of(side)
+                .as_ref()?
+                .media()
+                .get(index)
+                .filter(|it| is_audio(it))
+        });
+        let format = |side| {
+            format(
+                (*theirs.of(side))?,
+                *ours.of(side),
+                *settings.of(side),
+                *filters.of(side),
+            )
+        };
         let (ingress, egress) = (format(Side::Ingress), format(Side::Egress));
         let is_foreign = |side: Side, codec: AudioCodec| {
             let known = ours.of(side).or(*theirs.of(side));
@@ -197,7 +262,8 @@ impl Media {
         };
         let is_transcoded = match (&ingress, &egress) {
             (Some(a), Some(b)) => {
-                let converts_tones = mixes_digits && a.digits != b.digits && b.codec.law().is_none();
+                let converts_tones =
+                    mixes_digits && a.digits != b.digits && b.codec.law().is_none();
                 let is_foreign = is_foreign(Side::Ingress, b.codec)
                     || (ours.ingress.is_some() && is_foreign(Side::Egress, a.codec));
                 (is_foreign || converts_tones) && self.may_transcode(identity)
@@ -211,9 +277,16 @@ impl Media {
             &identity.id().0.to_be_bytes(),
             &identity.context().epoch.0.to_be_bytes(),
         ]);
-        let is_needed =
-            is_transcoded || (self.describes_audio && (theirs.ingress.is_some() || theirs.egress.is_some()));
-        is_needed.then(|| Box::new(Audio { ingress, egress, is_transcoded, seed: seed as u32 }))
+        let is_needed = is_transcoded
+            || (self.describes_audio && (theirs.ingress.is_some() || theirs.egress.is_some()));
+        is_needed.then(|| {
+            Box::new(Audio {
+                ingress,
+                egress,
+                is_transcoded,
+                seed: seed as u32,
+            })
+        })
     }
 }
 
@@ -228,14 +301,22 @@ fn answered(
 ) -> Option<Vec<Codec<'static>>> {
     // Most answers begin with a codec of the offer. That is seen without parsing it.
     let first = answer.codec()?;
-    if is_listed(filter, first.name) && static_name(first).is_some_and(|word| lists_payload(offer, word)) {
+    if is_listed(filter, first.name)
+        && static_name(first).is_some_and(|word| lists_payload(offer, word))
+    {
         return None;
     }
     let offer = Session::parse(offer).ok()?;
     let (_, offered) = audio_of(&offer)?;
-    let is_shared =
-        |it: Codec<'_>| is_listed(filter, it.name) && offered.codecs().any(|known| known.is(it.name));
-    if answer.codecs().filter(Codec::is_primary).take(if is_strict { 1 } else { usize::MAX }).any(is_shared) {
+    let is_shared = |it: Codec<'_>| {
+        is_listed(filter, it.name) && offered.codecs().any(|known| known.is(it.name))
+    };
+    if answer
+        .codecs()
+        .filter(Codec::is_primary)
+        .take(if is_strict { 1 } else { usize::MAX })
+        .any(is_shared)
+    {
         return None;
     }
     let chosen = in_use(offered, None, filter)?;
@@ -247,23 +328,38 @@ fn answered(
 /// The payload type of a G.711 or G.722 codec as text, if it is the static one.
 fn static_name(codec: Codec<'_>) -> Option<&'static [u8]> {
     let words: [(u8, &[u8]); 3] = [(0, b"0"), (8, b"8"), (9, b"9")];
-    words.into_iter().find(|(payload, _)| *payload == codec.payload).map(|(_, word)| word)
+    words
+        .into_iter()
+        .find(|(payload, _)| *payload == codec.payload)
+        .map(|(_, word)| word)
 }
 
 /// Whether the first audio line of an SDP has this format.
 fn lists_payload(body: &[u8], word: &[u8]) -> bool {
-    let line =
-        body.split(|byte| *byte == b'\n').find(|line| line.starts_with(b"m=audio ")).unwrap_or_default();
-    line.trim_ascii().split(|byte| *byte == b' ').skip(3).any(|it| it == word)
+    let line = body
+        .split(|byte| *byte == b'\n')
+        .find(|line| line.starts_with(b"m=audio "))
+        .unwrap_or_default();
+    line.trim_ascii()
+        .split(|byte| *byte == b' ')
+        .skip(3)
+        .any(|it| it == word)
 }
 
 /// Whether `answer` has only codecs of `offer`, and begins with one that both parties allow.
-fn is_answer(answer: &sdp::Media<'_>, offer: &sdp::Media<'_>, settings: Sides<Option<&Settings>>) -> bool {
-    let is_allowed = answer
-        .codec()
-        .is_none_or(|it| is_listed(settings.ingress, it.name) && is_listed(settings.egress, it.name));
+fn is_answer(
+    answer: &sdp::Media<'_>,
+    offer: &sdp::Media<'_>,
+    settings: Sides<Option<&Settings>>,
+) -> bool {
+    let is_allowed = answer.codec().is_none_or(|it| {
+        is_listed(settings.ingress, it.name) && is_listed(settings.egress, it.name)
+    });
     is_allowed
-        && answer.codecs().filter(Codec::is_primary).all(|it| offer.codecs().any(|known| known.is(it.name)))
+        && answer
+            .codecs()
+            .filter(Codec::is_primary)
+            .all(|it| offer.codecs().any(|known| known.is(it.name)))
 }
 
 /// The first codec of a peer that is in our SDP for it, or else that the relay knows and its party allows.
@@ -272,10 +368,13 @@ fn in_use<'a>(
     ours: Option<&sdp::Media<'_>>,
     settings: Option<&Settings>,
 ) -> Option<Codec<'a>> {
-    theirs.codecs().filter(Codec::is_primary).find(|it| match ours {
-        Some(ours) => ours.codecs().any(|known| known.is(it.name)),
-        None => AudioCodec::from_name(it.name).is_some() && is_listed(settings, it.name),
-    })
+    theirs
+        .codecs()
+        .filter(Codec::is_primary)
+        .find(|it| match ours {
+            Some(ours) => ours.codecs().any(|known| known.is(it.name)),
+            None => AudioCodec::from_name(it.name).is_some() && is_listed(settings, it.name),
+        })
 }
 
 /// As [`in_use`]. If the relay lacks that codec, the first shared one in our order, which the peer should send (RFC 3264 §7).
@@ -301,10 +400,16 @@ fn format(
     let used = for_relay(theirs, ours, filter)?;
     let codec = AudioCodec::from_name(used.name)?;
     // A peer should send with the payload types of our SDP. Some use their own.
-    let all = || ours.into_iter().chain([theirs]).flat_map(sdp::Media::codecs);
+    let all = || {
+        ours.into_iter()
+            .chain([theirs])
+            .flat_map(sdp::Media::codecs)
+    };
     let is_agreed = |it: &Codec<'_>| {
         theirs.codecs().any(|known| known.is(it.name))
-            && ours.map_or(it.is(used.name), |ours| ours.codecs().any(|known| known.is(it.name)))
+            && ours.map_or(it.is(used.name), |ours| {
+                ours.codecs().any(|known| known.is(it.name))
+            })
     };
     let has_events = takes_events(settings) && ours.is_none_or(|it| it.events().is_some());
     let digits = match events_for(theirs, used.clock_rate).filter(|_| has_events) {
@@ -325,7 +430,10 @@ fn format(
             .filter(is_agreed)
             .filter_map(|it| Some((it.payload, AudioCodec::from_name(it.name)?)))
             .collect(),
-        received_events: all().filter(Codec::is_telephone_event).map(event_format).collect(),
+        received_events: all()
+            .filter(Codec::is_telephone_event)
+            .map(event_format)
+            .collect(),
         digits,
         is_relaxed: settings.is_some_and(|it| it.media.dtmf_relaxed),
     })
@@ -351,18 +459,33 @@ fn with_events(
             let is_free = |it: &EventFormat| {
                 it.clock_rate == clock_rate && codecs.iter().all(|used| used.payload != it.payload)
             };
-            let before =
-                known.iter().find_map(|it| events_for(it, clock_rate).filter(is_free)).map(|it| it.payload);
+            let before = known
+                .iter()
+                .find_map(|it| events_for(it, clock_rate).filter(is_free))
+                .map(|it| it.payload);
             let payload = before.or_else(|| free_payload(&codecs, known, usual));
-            codecs.extend(payload.map(|payload| event(EventFormat { payload, clock_rate })));
+            codecs.extend(payload.map(|payload| {
+                event(EventFormat {
+                    payload,
+                    clock_rate,
+                })
+            }));
         }
     }
     codecs
 }
 
 fn free_payload(codecs: &[Codec<'_>], known: &[&sdp::Media<'_>], usual: u8) -> Option<u8> {
-    let used = || codecs.iter().map(|it| it.payload).chain(known.iter().flat_map(|it| it.payloads()));
-    [usual].into_iter().chain(96..=127).find(|payload| used().all(|it| it != *payload))
+    let used = || {
+        codecs
+            .iter()
+            .map(|it| it.payload)
+            .chain(known.iter().flat_map(|it| it.payloads()))
+    };
+    [usual]
+        .into_iter()
+        .chain(96..=127)
+        .find(|payload| used().all(|it| it != *payload))
 }
 
 /// RFC 3551 §6.
@@ -376,19 +499,33 @@ const fn static_payload(codec: AudioCodec) -> Option<u8> {
 }
 
 const fn named(codec: AudioCodec, payload: u8) -> Codec<'static> {
-    Codec { payload, name: codec.name(), clock_rate: codec.clock_rate() }
+    Codec {
+        payload,
+        name: codec.name(),
+        clock_rate: codec.clock_rate(),
+    }
 }
 
 const fn event(format: EventFormat) -> Codec<'static> {
-    Codec { payload: format.payload, name: "telephone-event", clock_rate: format.clock_rate }
+    Codec {
+        payload: format.payload,
+        name: "telephone-event",
+        clock_rate: format.clock_rate,
+    }
 }
 
 const fn event_format(codec: Codec<'_>) -> EventFormat {
-    EventFormat { payload: codec.payload, clock_rate: codec.clock_rate }
+    EventFormat {
+        payload: codec.payload,
+        clock_rate: codec.clock_rate,
+    }
 }
 
 fn wants_all(settings: [Option<&Settings>; 2]) -> bool {
-    settings.into_iter().flatten().any(|it| it.media.transcode == Transcode::Always)
+    settings
+        .into_iter()
+        .flatten()
+        .any(|it| it.media.transcode == Transcode::Always)
 }
 
 /// Whether a party allows a codec.
@@ -406,5 +543,9 @@ fn is_audio(media: &sdp::Media<'_>) -> bool {
 
 /// The first audio stream of an SDP, with its index.
 pub(crate) fn audio_of<'s, 'a>(session: &'s Session<'a>) -> Option<(usize, &'s sdp::Media<'a>)> {
-    session.media().iter().enumerate().find(|(_, it)| is_audio(it))
+    session
+        .media()
+        .iter()
+        .enumerate()
+        .find(|(_, it)| is_audio(it))
 }

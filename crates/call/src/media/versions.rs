@@ -76,14 +76,20 @@ impl Media {
     /// Raises the `o=` versions by the time since the attempt began, above any that were sent uncommitted. The caller's
     /// rises across attempts. The callee's stays until it has sent SDP, since its INVITE may be resent unchanged.
     pub fn pass_versions(&mut self, record: &CallRecord, time: ClusterTime) {
-        let passed = u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
+        let passed =
+            u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
         let before = u64::from(record.attempt) * VERSIONS_OF_AN_ATTEMPT;
         if !self.is_anchored() && record.transfers.is_some() {
             // These versions began with a peer's, which may be any number.
             self.versions = Sides::from_fn(|side| self.versions.of(side).saturating_add(passed));
         }
         self.versions.ingress = self.versions.ingress.max(before + passed);
-        if self.offers().is_none() || self.early().iter().any(|session| !session.callee.is_empty()) {
+        if self.offers().is_none()
+            || self
+                .early()
+                .iter()
+                .any(|session| !session.callee.is_empty())
+        {
             self.versions.egress = self.versions.egress.max(passed);
         }
     }

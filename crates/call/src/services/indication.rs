@@ -10,13 +10,16 @@ impl Serving<'_> {
     /// Sends a re-INVITE to each such party whose SDP has another state than the recording.
     pub(super) fn indicate_recording(&mut self) {
         let record = &self.state.record;
-        let is_paused =
-            record.is_paused && record.recordings().all(|(_, tenant)| record.is_paused_for(tenant.as_ref()));
-        self.media.set_indication(match (record.is_recording(), is_paused) {
-            (false, _) => Indication::Off,
-            (true, false) => Indication::On,
-            (true, true) => Indication::Paused,
-        });
+        let is_paused = record.is_paused
+            && record
+                .recordings()
+                .all(|(_, tenant)| record.is_paused_for(tenant.as_ref()));
+        self.media
+            .set_indication(match (record.is_recording(), is_paused) {
+                (false, _) => Indication::Off,
+                (true, false) => Indication::On,
+                (true, true) => Indication::Paused,
+            });
         if !self.cx.is_answered() || self.dialogs.awaits_ack() {
             return;
         }
@@ -24,8 +27,10 @@ impl Serving<'_> {
             if !self.media.lacks_indication(side) || !self.cx.may_reinvite(side) {
                 continue;
             }
-            let is_free =
-                self.dialogs.dialog(side).is_some_and(|dialog| dialog.may_send(Method::Invite, true).is_ok());
+            let is_free = self
+                .dialogs
+                .dialog(side)
+                .is_some_and(|dialog| dialog.may_send(Method::Invite, true).is_ok());
             if is_free && self.dialogs.asked_until(side).is_none() {
                 self.media.redescribe(self.cx, side);
                 self.dialogs.renegotiate(self.cx, self.media, side);

@@ -16,11 +16,21 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
         .as_deref()
         .map(|id| format!("<sipSessionID>{}</sipSessionID>", escaped(id)))
         .unwrap_or_default();
-    let user_to_user =
-        offer.record.user_to_user.as_deref().map(|data| extension("userToUser", data)).unwrap_or_default();
+    let user_to_user = offer
+        .record
+        .user_to_user
+        .as_deref()
+        .map(|data| extension("userToUser", data))
+        .unwrap_or_default();
     let (session, began) = (id(identity, "session"), offer.record.began_at.to_rfc3339());
-    let participants =
-        Side::BOTH.map(|side| participant(identity, offer, side, offer.record.tenant_of(&recorder.party)));
+    let participants = Side::BOTH.map(|side| {
+        participant(
+            identity,
+            offer,
+            side,
+            offer.record.tenant_of(&recorder.party),
+        )
+    });
     let streams = ["stream 1", "stream 2"].map(|name| id(identity, name));
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\r\n<recording xmlns=\"urn:ietf:params:xml:ns:recording:1\">\
@@ -28,9 +38,14 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
          {user_to_user}</session>"
     );
     for ((id, aor), side) in participants.iter().zip(Side::BOTH) {
-        xml += &format!("<participant participant_id=\"{id}\"><nameID aor=\"{}\"/>", escaped(aor));
+        xml += &format!(
+            "<participant participant_id=\"{id}\"><nameID aor=\"{}\"/>",
+            escaped(aor)
+        );
         // The other leg's Call-ID may name a host that is not this party's business.
-        if identity.party_of(side).is_some_and(|party| *party.name() == recorder.party)
+        if identity
+            .party_of(side)
+            .is_some_and(|party| *party.name() == recorder.party)
             && let Some(dialog) = offer.dialogs.dialog(side)
         {
             xml += &extension("callId", &dialog.state().call_id);
@@ -47,11 +62,14 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
         "<sessionrecordingassoc session_id=\"{session}\"><associate-time>{began}</associate-time></sessionrecordingassoc>"
     );
     for (id, _) in &participants {
-        xml += &format!("<participantsessionassoc participant_id=\"{id}\" session_id=\"{session}\"/>");
+        xml +=
+            &format!("<participantsessionassoc participant_id=\"{id}\" session_id=\"{session}\"/>");
     }
     let [first, second] = &streams;
-    for (((id, _), side), (own, other)) in
-        participants.iter().zip(Side::BOTH).zip([(first, second), (second, first)])
+    for (((id, _), side), (own, other)) in participants
+        .iter()
+        .zip(Side::BOTH)
+        .zip([(first, second), (second, first)])
     {
         // On hold a participant stops sending or receiving (RFC 8068 §3.2.2).
         let way = direction(offer, side);
@@ -76,7 +94,10 @@ fn participant(
     // The user of another owner's leg may be its extension, or the number that it forwards to.
     let is_foreign = tenant.is_some_and(|tenant| {
         identity.reaches_another_owner(tenant)
-            && identity.party_of(side).and_then(|party| identity.owner_of(party)) != Some(tenant)
+            && identity
+                .party_of(side)
+                .and_then(|party| identity.owner_of(party))
+                != Some(tenant)
     });
     let names_user = added > 0 || (side == Side::Egress && !is_foreign);
     let remote = if names_user { leg } else { None }.and_then(|it| {
@@ -87,31 +108,55 @@ fn participant(
     let user = remote.unwrap_or_else(|| identity.number(side).to_owned());
     let aor = match user.is_empty() || is_hidden {
         true => "sip:anonymous@anonymous.invalid".to_owned(),
-        false => format!("sip:{}@{}", trunk::escaped(&user), identity.context().domain),
+        false => format!(
+            "sip:{}@{}",
+            trunk::escaped(&user),
+            identity.context().domain
+        ),
     };
-    (id(identity, &format!("{side:?} {added} {}", leg.is_some())), aor)
+    (
+        id(identity, &format!("{side:?} {added} {}", leg.is_some())),
+        aor,
+    )
 }
 
 fn direction(offer: &Offer<'_>, side: Side) -> Direction {
     let of = |body: &[u8]| {
-        Session::parse(body).ok().and_then(|it| Some(it.audio()?.direction())).unwrap_or(Direction::SendRecv)
+        Session::parse(body)
+            .ok()
+            .and_then(|it| Some(it.audio()?.direction()))
+            .unwrap_or(Direction::SendRecv)
     };
-    let Some(leg) = offer.media.described(side) else { return Direction::SendRecv };
+    let Some(leg) = offer.media.described(side) else {
+        return Direction::SendRecv;
+    };
     let (theirs, ours) = (of(&leg.theirs), of(&leg.ours));
-    Direction::new(theirs.sends() && ours.receives(), theirs.receives() && ours.sends())
+    Direction::new(
+        theirs.sends() && ours.receives(),
+        theirs.receives() && ours.sends(),
+    )
 }
 
 /// A UUID of version 4 in base64 (RFC 7865 §6.9), the same at every owner of the call.
 fn id(identity: &Identity, name: &str) -> String {
-    let digest = identity.secret().digest(&[b"metadata", &identity.id().0.to_be_bytes(), name.as_bytes()]);
+    let digest =
+        identity
+            .secret()
+            .digest(&[b"metadata", &identity.id().0.to_be_bytes(), name.as_bytes()]);
     BASE64.encode((digest & !(0xF << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62).to_be_bytes())
 }
 
 /// An element of our own, in a namespace that the schema of RFC 7865 lets a recorder ignore.
 fn extension(name: &str, text: &str) -> String {
-    format!("<{name} xmlns=\"urn:banyan:recording:1\">{}</{name}>", escaped(text))
+    format!(
+        "<{name} xmlns=\"urn:banyan:recording:1\">{}</{name}>",
+        escaped(text)
+    )
 }
 
 fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
 }

@@ -17,7 +17,8 @@ use env::{Attachment, AttachmentEvent, FileRecording, Sound};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use record::{
-    CdrEvent, Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side, recording_name,
+    CdrEvent, Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side,
+    recording_name,
 };
 use sip::{Message, OwnedMessage};
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
@@ -78,11 +79,17 @@ impl Services {
         Services::of(cx, media, record, Duration::ZERO)
     }
 
-    pub fn restore(cx: &Scope, media: &Media, record: &ServiceRecord, time: ClusterTime) -> Box<Services> {
+    pub fn restore(
+        cx: &Scope,
+        media: &Media,
+        record: &ServiceRecord,
+        time: ClusterTime,
+    ) -> Box<Services> {
         // Cluster time stands still without a leader, and so lacks the outage. The wall clock has it, unless it was set.
         let by_log = time.since(record.began);
-        let by_wall =
-            Duration::from_millis(u64::try_from(cx.wall().0.saturating_sub(record.began_at.0)).unwrap_or(0));
+        let by_wall = Duration::from_millis(
+            u64::try_from(cx.wall().0.saturating_sub(record.began_at.0)).unwrap_or(0),
+        );
         let is_plausible = (by_log..by_log + Duration::from_secs(300)).contains(&by_wall);
         let mut record = record.clone();
         if planted("pause-forgotten") {
@@ -98,11 +105,20 @@ impl Services {
         if planted("recorder-invited-again") {
             record.parties.clear();
         }
-        Services::of(cx, media, record, if is_plausible { by_wall } else { by_log })
+        Services::of(
+            cx,
+            media,
+            record,
+            if is_plausible { by_wall } else { by_log },
+        )
     }
 
     fn of(cx: &Scope, media: &Media, record: ServiceRecord, passed: Duration) -> Box<Services> {
-        let recorders = record.recorders.iter().map(|leg| Recorder::restore(cx, leg.clone())).collect();
+        let recorders = record
+            .recorders
+            .iter()
+            .map(|leg| Recorder::restore(cx, leg.clone()))
+            .collect();
         let (stream, clock) = (playback::stream(media).unwrap_or(0), (cx.now(), passed));
         Box::new(Services {
             record,
@@ -119,7 +135,11 @@ impl Services {
 
     /// The next deadline. There is none while a commit is awaited.
     pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
-        self.recorders.iter().filter_map(Recorder::poll_timeout).min().filter(|_| !is_committing(cx))
+        self.recorders
+            .iter()
+            .filter_map(Recorder::poll_timeout)
+            .min()
+            .filter(|_| !is_committing(cx))
     }
 
     /// The state that was last proposed, with any changes since.
@@ -134,11 +154,15 @@ impl Services {
 
     /// The host of a recorder's name has been looked up.
     pub fn located(&mut self, name: &str, hops: &[Hop]) {
-        self.recorders.iter_mut().for_each(|it| it.located(name, hops));
+        self.recorders
+            .iter_mut()
+            .for_each(|it| it.located(name, hops));
     }
 
     pub fn unreachable(&mut self, now: Instant, flow: Flow) {
-        self.recorders.iter_mut().for_each(|it| it.unreachable(now, flow));
+        self.recorders
+            .iter_mut()
+            .for_each(|it| it.unreachable(now, flow));
     }
 
     fn passed(&self, now: Instant) -> Duration {
@@ -153,7 +177,8 @@ impl Services {
 }
 
 fn is_committing(cx: &Scope) -> bool {
-    cx.waiting().any(|waiting| matches!(waiting, Waiting::Services))
+    cx.waiting()
+        .any(|waiting| matches!(waiting, Waiting::Services))
 }
 
 /// The tenant that owns a party's recordings.
@@ -166,7 +191,8 @@ pub(crate) fn tenant_of(cx: &Scope, party: &Party) -> Option<Name> {
 
 /// Whether a party's settings ask for a recording.
 pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
-    cx.settings_of(party).is_some_and(|settings| settings.recording.is_on())
+    cx.settings_of(party)
+        .is_some_and(|settings| settings.recording.is_on())
         && cx.context().bindings.has_numbered_fields()
 }
 
@@ -190,29 +216,57 @@ impl Serving<'_> {
             self.state.is_changed = true;
         }
         if let Some(tenant) = tenant
-            && !record.tenant_events.iter().any(|(owner, known)| owner == tenant && known == event)
+            && !record
+                .tenant_events
+                .iter()
+                .any(|(owner, known)| owner == tenant && known == event)
             && self.cx.context().bindings.separates_tenants()
         {
-            record.tenant_events.push((tenant.clone(), event.to_owned()));
+            record
+                .tenant_events
+                .push((tenant.clone(), event.to_owned()));
             self.state.is_changed = true;
         }
     }
 
     /// Starts what a party's settings ask for, unless that has been done.
     pub fn start(&mut self, party: &Party) {
-        if self.state.record.parties.iter().any(|(name, _)| name == party.name()) {
+        if self
+            .state
+            .record
+            .parties
+            .iter()
+            .any(|(name, _)| name == party.name())
+        {
             return;
         }
-        let Some(recording) = self.cx.settings_of(party).map(|settings| settings.recording.clone()) else {
+        let Some(recording) = self
+            .cx
+            .settings_of(party)
+            .map(|settings| settings.recording.clone())
+        else {
             return;
         };
         let tenant = tenant_of(self.cx, party);
-        let Recording { siprec, siprec_mode, siprec_srtp, file, required } = &recording;
+        let Recording {
+            siprec,
+            siprec_mode,
+            siprec_srtp,
+            file,
+            required,
+        } = &recording;
         let is_required = *required && !self.cx.is_emergency();
-        self.state.record.parties.push((party.name().clone(), tenant.clone()));
+        self.state
+            .record
+            .parties
+            .push((party.name().clone(), tenant.clone()));
         if !self.media.holds_ports() {
-            self.state.lost = is_required.then_some("recording.required: the call's media is direct");
-            return self.note(&CdrEvent::RecordingFailed.with("direct-media"), tenant.as_ref());
+            self.state.lost =
+                is_required.then_some("recording.required: the call's media is direct");
+            return self.note(
+                &CdrEvent::RecordingFailed.with("direct-media"),
+                tenant.as_ref(),
+            );
         }
         self.prepare();
         if *file != RecordingFormat::Off {
@@ -220,10 +274,16 @@ impl Serving<'_> {
         }
         // A tenant's recorder does not stand in for one that the provider requires.
         let has_providers = is_required && siprec.iter().any(|it| !it.is_restricted);
-        let (added, main): (Vec<_>, Vec<_>) =
-            siprec.iter().cloned().partition(|it| has_providers && it.is_restricted);
+        let (added, main): (Vec<_>, Vec<_>) = siprec
+            .iter()
+            .cloned()
+            .partition(|it| has_providers && it.is_restricted);
         for (list, is_required) in [(main, is_required), (added, false)] {
-            for uris in list.chunks(if *siprec_mode == SiprecMode::All { 1 } else { usize::MAX }) {
+            for uris in list.chunks(if *siprec_mode == SiprecMode::All {
+                1
+            } else {
+                usize::MAX
+            }) {
                 self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
             }
         }
@@ -259,54 +319,117 @@ impl Serving<'_> {
         }
     }
 
-    fn record_to_file(&mut self, format: RecordingFormat, tenant: Option<&Name>, is_required: bool) {
+    fn record_to_file(
+        &mut self,
+        format: RecordingFormat,
+        tenant: Option<&Name>,
+        is_required: bool,
+    ) {
         let folder = tenant.map(|name| self.cx.tenant_id(name).key());
-        let name =
-            |extension| recording_name(self.cx.started_on(), folder.as_deref(), self.cx.id(), extension);
+        let name = |extension| {
+            recording_name(
+                self.cx.started_on(),
+                folder.as_deref(),
+                self.cx.id(),
+                extension,
+            )
+        };
         let (stem, name) = (name(""), name(format.word()));
-        if let Some(known) = self.state.record.files.iter_mut().find(|it| it.name.starts_with(&stem)) {
+        if let Some(known) = self
+            .state
+            .record
+            .files
+            .iter_mut()
+            .find(|it| it.name.starts_with(&stem))
+        {
             known.is_required |= is_required;
             return;
         }
-        let (number, began_ms) = (self.state.next_number(), millis(self.state.passed(self.cx.now())));
-        let file = RecordedFile { number, name, began_ms, is_required };
+        let (number, began_ms) = (
+            self.state.next_number(),
+            millis(self.state.passed(self.cx.now())),
+        );
+        let file = RecordedFile {
+            number,
+            name,
+            began_ms,
+            is_required,
+        };
         self.attach_file(&file);
         self.state.record.files.push(file);
     }
 
     fn attach_file(&mut self, file: &RecordedFile) {
-        let offset =
-            Duration::from_millis(millis(self.state.passed(self.cx.now())).saturating_sub(file.began_ms));
+        let offset = Duration::from_millis(
+            millis(self.state.passed(self.cx.now())).saturating_sub(file.began_ms),
+        );
         self.attach(
             file.number,
-            Some(Attachment::Recording(FileRecording { name: file.name.clone(), offset })),
+            Some(Attachment::Recording(FileRecording {
+                name: file.name.clone(),
+                offset,
+            })),
         );
     }
 
     fn attach_listener(&mut self, listener: &Listener) {
-        let from = Some(self.cx.number(Side::Ingress)).filter(|it| !it.is_empty() && !self.cx.is_withheld());
-        let numbers = [from.unwrap_or(Facts::WITHHELD), self.cx.number(Side::Egress)];
+        let from = Some(self.cx.number(Side::Ingress))
+            .filter(|it| !it.is_empty() && !self.cx.is_withheld());
+        let numbers = [
+            from.unwrap_or(Facts::WITHHELD),
+            self.cx.number(Side::Egress),
+        ];
         let tenant = listener.tenant.as_ref();
         // A tenant must not get a URL of its choice signed with another tenant's key.
         let trunk = Side::BOTH
             .into_iter()
-            .filter_map(|side| self.cx.resources().trunks.get(self.cx.party_of(side)?.trunk()?))
+            .filter_map(|side| {
+                self.cx
+                    .resources()
+                    .trunks
+                    .get(self.cx.party_of(side)?.trunk()?)
+            })
             .find(|trunk| tenant.is_none() || trunk.tenant.as_ref() == tenant)
             .map(|trunk| &**trunk);
-        let facts = StreamFacts { call: self.cx.id(), tenant, trunk, numbers };
-        let stream = facts.stream(self.cx.context(), listener.number, &listener.url, Some(listener.tracks));
+        let facts = StreamFacts {
+            call: self.cx.id(),
+            tenant,
+            trunk,
+            numbers,
+        };
+        let stream = facts.stream(
+            self.cx.context(),
+            listener.number,
+            &listener.url,
+            Some(listener.tracks),
+        );
         self.attach(listener.number, Some(Attachment::Stream(stream)));
     }
 
     fn attach(&mut self, number: u16, attachment: Option<Attachment>) {
-        self.cx.relay(RelayChange::Attach(self.state.stream, number, attachment.map(Box::new)));
+        self.cx.relay(RelayChange::Attach(
+            self.state.stream,
+            number,
+            attachment.map(Box::new),
+        ));
     }
 
     /// Adds the first of these recorders, with the others as its fallbacks.
-    fn add_recorder(&mut self, party: &Name, uris: &[RecorderUri], (is_required, wants_srtp): (bool, bool)) {
-        let Some((uri, fallbacks)) = uris.split_first() else { return };
-        let (number, party, uri, fallbacks) =
-            (self.state.next_number(), party.clone(), uri.clone(), fallbacks.to_vec());
+    fn add_recorder(
+        &mut self,
+        party: &Name,
+        uris: &[RecorderUri],
+        (is_required, wants_srtp): (bool, bool),
+    ) {
+        let Some((uri, fallbacks)) = uris.split_first() else {
+            return;
+        };
+        let (number, party, uri, fallbacks) = (
+            self.state.next_number(),
+            party.clone(),
+            uri.clone(),
+            fallbacks.to_vec(),
+        );
         let leg = RecorderLeg {
             number,
             party,
@@ -338,26 +461,41 @@ impl Serving<'_> {
             self.prepare();
         }
         record.files.iter().for_each(|file| self.attach_file(file));
-        record.listeners.iter().for_each(|listener| self.attach_listener(listener));
+        record
+            .listeners
+            .iter()
+            .for_each(|listener| self.attach_listener(listener));
         self.play();
     }
 
     /// Plays the prompt of the record, from where it is by now.
     fn play(&mut self) -> Option<()> {
         let playing = self.state.record.playing.clone()?;
-        let from =
-            Duration::from_millis(millis(self.state.passed(self.cx.now())).saturating_sub(playing.began_ms));
-        let sound =
-            Sound::Prompt { name: playing.name, tenant: playing.tenant.map(|it| it.to_string()), from };
+        let from = Duration::from_millis(
+            millis(self.state.passed(self.cx.now())).saturating_sub(playing.began_ms),
+        );
+        let sound = Sound::Prompt {
+            name: playing.name,
+            tenant: playing.tenant.map(|it| it.to_string()),
+            from,
+        };
         let number = PLAYBACKS + u32::from(playing.number);
-        let (stream, speech) = playback::to(self.cx, self.media, playing.to, (number, sound), b"order")?;
-        self.cx.relay(RelayChange::Speak(stream, Some(Box::new(speech))));
+        let (stream, speech) =
+            playback::to(self.cx, self.media, playing.to, (number, sound), b"order")?;
+        self.cx
+            .relay(RelayChange::Speak(stream, Some(Box::new(speech))));
         Some(())
     }
 
     /// A playback has finished. `is_in_menu`: a flow has begun its own meanwhile, which must go on.
     pub fn played(&mut self, number: u32, was_found: bool, is_in_menu: bool) {
-        if self.state.record.playing.take_if(|it| PLAYBACKS + u32::from(it.number) == number).is_some() {
+        if self
+            .state
+            .record
+            .playing
+            .take_if(|it| PLAYBACKS + u32::from(it.number) == number)
+            .is_some()
+        {
             if !is_in_menu {
                 self.cx.relay(RelayChange::Speak(self.state.stream, None));
             }
@@ -370,22 +508,38 @@ impl Serving<'_> {
 
     /// Takes an event of a file, a recorder or a listener.
     pub fn attachment_event(&mut self, number: u16, event: AttachmentEvent) {
-        let recorder =
-            self.state.recorders.iter_mut().find(|it| it.leg().is_some_and(|leg| leg.number == number));
+        let recorder = self
+            .state
+            .recorders
+            .iter_mut()
+            .find(|it| it.leg().is_some_and(|leg| leg.number == number));
         if let (Some(recorder), AttachmentEvent::Failed(why)) = (recorder, event) {
             return recorder.fail(why);
         }
-        let file = self.state.record.files.iter().find(|it| it.number == number).map(|it| it.is_required);
-        let tenant =
-            self.state.record.copies().find(|(known, _)| *known == number).and_then(|(_, tenant)| tenant);
+        let file = self
+            .state
+            .record
+            .files
+            .iter()
+            .find(|it| it.number == number)
+            .map(|it| it.is_required);
+        let tenant = self
+            .state
+            .record
+            .copies()
+            .find(|(known, _)| *known == number)
+            .and_then(|(_, tenant)| tenant);
         let tenant = tenant.as_ref();
         match (file, event) {
             (Some(_), AttachmentEvent::Gap(from, to)) => {
                 let seconds = |ms| format!("{}.{:03}", ms / 1_000, ms % 1_000);
-                let gap = CdrEvent::RecordingGap.with(format_args!("{}-{}", seconds(from), seconds(to)));
+                let gap =
+                    CdrEvent::RecordingGap.with(format_args!("{}-{}", seconds(from), seconds(to)));
                 self.note(&gap, tenant);
             }
-            (Some(_), AttachmentEvent::Delayed) => self.note(CdrEvent::RecordingDelayed.name(), tenant),
+            (Some(_), AttachmentEvent::Delayed) => {
+                self.note(CdrEvent::RecordingDelayed.name(), tenant)
+            }
             (Some(is_required), AttachmentEvent::Failed(why)) => {
                 self.note(&CdrEvent::RecordingFailed.with(why), tenant);
                 if is_required && event == AttachmentEvent::UNDECODABLE {
@@ -399,7 +553,13 @@ impl Serving<'_> {
                 self.cx.report(Event::ListenerStalled);
             }
             (_, event) => {
-                let Some(at) = self.state.record.listeners.iter().position(|it| it.number == number) else {
+                let Some(at) = self
+                    .state
+                    .record
+                    .listeners
+                    .iter()
+                    .position(|it| it.number == number)
+                else {
                     return;
                 };
                 self.state.record.listeners.remove(at);
@@ -416,7 +576,12 @@ impl Serving<'_> {
     /// Takes a message of a recorder, and gives any other back.
     pub fn receive(&mut self, message: OwnedMessage, flow: Flow) -> Option<OwnedMessage> {
         let view = message.view();
-        let Some(recorder) = self.state.recorders.iter_mut().find(|it| it.owns(self.cx, &view)) else {
+        let Some(recorder) = self
+            .state
+            .recorders
+            .iter_mut()
+            .find(|it| it.owns(self.cx, &view))
+        else {
             return Some(message);
         };
         let offer = Offer {
@@ -440,15 +605,28 @@ impl Serving<'_> {
             self.tend_recorders();
             self.indicate_recording();
         }
-        let legs: Vec<RecorderLeg> = self.state.recorders.iter().filter_map(Recorder::leg).cloned().collect();
+        let legs: Vec<RecorderLeg> = self
+            .state
+            .recorders
+            .iter()
+            .filter_map(Recorder::leg)
+            .cloned()
+            .collect();
         if (std::mem::take(&mut self.state.is_changed) || legs != self.state.record.recorders)
             && self.cx.is_active()
         {
             self.state.record.recorders = legs;
             self.follow_pause();
-            self.cx.propose(Change::Services(Box::new(self.state.record.clone())), Waiting::Services);
+            self.cx.propose(
+                Change::Services(Box::new(self.state.record.clone())),
+                Waiting::Services,
+            );
         }
-        self.state.lost.take().filter(|_| self.cx.is_active()).map(Hangup::ours)
+        self.state
+            .lost
+            .take()
+            .filter(|_| self.cx.is_active())
+            .map(Hangup::ours)
     }
 
     /// Reports whether the negotiated codecs give the files and listeners any audio, and keeps later offers to those that do.
@@ -461,14 +639,17 @@ impl Serving<'_> {
         }
         match self.media.is_decodable() {
             Some(true) => {
-                let tenants: Vec<Option<Name>> = record.files.iter().map(RecordedFile::tenant).collect();
+                let tenants: Vec<Option<Name>> =
+                    record.files.iter().map(RecordedFile::tenant).collect();
                 for tenant in tenants {
                     self.note(CdrEvent::Recorded.name(), tenant.as_ref());
                 }
             }
             Some(false) => {
                 let files = record.files.iter().map(|it| it.number);
-                let numbers: Vec<u16> = files.chain(record.listeners.iter().map(|it| it.number)).collect();
+                let numbers: Vec<u16> = files
+                    .chain(record.listeners.iter().map(|it| it.number))
+                    .collect();
                 for number in numbers {
                     self.attachment_event(number, AttachmentEvent::UNDECODABLE);
                 }
@@ -478,19 +659,34 @@ impl Serving<'_> {
     }
 
     fn tend_recorders(&mut self) {
-        let Services { record, recorders, stream, .. } = &mut *self.state;
-        let offer = Offer { media: self.media, dialogs: self.dialogs, record, stream: *stream };
+        let Services {
+            record,
+            recorders,
+            stream,
+            ..
+        } = &mut *self.state;
+        let offer = Offer {
+            media: self.media,
+            dialogs: self.dialogs,
+            record,
+            stream: *stream,
+        };
         let mut failed = Vec::new();
         for recorder in recorders.iter_mut() {
             // A leg that differs from the record has a change that is still to be committed.
-            if self.cx.has_ended() || recorder.leg().is_none_or(|leg| record.recorders.contains(leg)) {
+            if self.cx.has_ended()
+                || recorder
+                    .leg()
+                    .is_none_or(|leg| record.recorders.contains(leg))
+            {
                 failed.extend(recorder.tend(self.cx, &offer));
             }
         }
         recorders.retain(|it| !it.is_over());
         let answered = recorders.iter().filter(|recorder| recorder.is_answered());
-        let tenants: Vec<Option<Name>> =
-            answered.map(|recorder| record.tenant_of(&recorder.leg()?.party).cloned()).collect();
+        let tenants: Vec<Option<Name>> = answered
+            .map(|recorder| record.tenant_of(&recorder.leg()?.party).cloned())
+            .collect();
         for tenant in tenants {
             self.note(CdrEvent::Siprec.name(), tenant.as_ref());
         }
@@ -501,10 +697,15 @@ impl Serving<'_> {
             let terms = (leg.is_required, leg.wants_srtp);
             let is_restarting =
                 [HUNG_UP, DIALOG_GONE].contains(&why) || self.state.recalled.contains(&leg.uri);
-            if leg.fallbacks.is_empty() && is_restarting && self.state.recalled.len() < RECALLS_MAX {
+            if leg.fallbacks.is_empty() && is_restarting && self.state.recalled.len() < RECALLS_MAX
+            {
                 self.state.recalled.push(leg.uri.clone());
                 self.add_recorder(&leg.party, std::slice::from_ref(&leg.uri), terms);
-                self.state.recorders.last_mut().expect("it was just added").wait_for_restart(self.cx.now());
+                self.state
+                    .recorders
+                    .last_mut()
+                    .expect("it was just added")
+                    .wait_for_restart(self.cx.now());
             } else {
                 self.add_recorder(&leg.party, &leg.fallbacks, terms);
             }

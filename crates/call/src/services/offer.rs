@@ -25,8 +25,10 @@ pub(super) struct Offer<'a> {
 impl Offer<'_> {
     /// The multipart body of an INVITE.
     pub fn body(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> Vec<u8> {
-        let (sdp, xml) =
-            (self.sdp(identity, leg, flow, leg.version, None), metadata::snapshot(identity, self, leg));
+        let (sdp, xml) = (
+            self.sdp(identity, leg, flow, leg.version, None),
+            metadata::snapshot(identity, self, leg),
+        );
         format!(
             "--{BOUNDARY}\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n--{BOUNDARY}\r\n\
              Content-Type: application/rs-metadata+xml\r\nContent-Disposition: recording-session\r\n\r\n{xml}\r\n--{BOUNDARY}--\r\n"
@@ -36,7 +38,10 @@ impl Offer<'_> {
 
     /// Changes whenever the recorder needs a new INVITE.
     pub fn digest(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> u64 {
-        let (sdp, xml) = (self.sdp(identity, leg, flow, 0, None), metadata::snapshot(identity, self, leg));
+        let (sdp, xml) = (
+            self.sdp(identity, leg, flow, 0, None),
+            metadata::snapshot(identity, self, leg),
+        );
         identity.secret().digest(&[
             sdp.as_bytes(),
             xml.as_bytes(),
@@ -53,24 +58,41 @@ impl Offer<'_> {
         version: u32,
         offer: Option<&[u8]>,
     ) -> String {
-        let places = Side::BOTH.map(|side| self.media.fork_port(identity, (side, self.stream), flow));
-        let address =
-            |at: std::net::SocketAddr| format!("IN {} {}", if at.is_ipv4() { "IP4" } else { "IP6" }, at.ip());
+        let places =
+            Side::BOTH.map(|side| self.media.fork_port(identity, (side, self.stream), flow));
+        let address = |at: std::net::SocketAddr| {
+            format!(
+                "IN {} {}",
+                if at.is_ipv4() { "IP4" } else { "IP6" },
+                at.ip()
+            )
+        };
         let [(_, first), _] = places;
         // The origin stays when the call moves (RFC 3264 §8).
         let id = identity.id().0 & 0x7FFF_FFFF_FFFF;
-        let mut sdp =
-            format!("v=0\r\no=- {id} {version} IN IP4 0.0.0.0\r\ns=-\r\nc={}\r\nt=0 0\r\n", address(first));
+        let mut sdp = format!(
+            "v=0\r\no=- {id} {version} IN IP4 0.0.0.0\r\ns=-\r\nc={}\r\nt=0 0\r\n",
+            address(first)
+        );
         let codecs = self.codecs();
-        let payloads: String = codecs.iter().map(|(payload, _)| format!(" {payload}")).collect();
-        let maps: String =
-            codecs.iter().map(|(payload, name)| format!("a=rtpmap:{payload} {name}/8000\r\n")).collect();
+        let payloads: String = codecs
+            .iter()
+            .map(|(payload, _)| format!(" {payload}"))
+            .collect();
+        let maps: String = codecs
+            .iter()
+            .map(|(payload, name)| format!("a=rtpmap:{payload} {name}/8000\r\n"))
+            .collect();
         let wanted = offer.map_or([true; 2], received_tracks);
         for (((_, at), is_wanted), (label, track)) in
             places.into_iter().zip(wanted).zip((1..).zip(Side::BOTH))
         {
             let is_paused = self.record.is_paused_for(self.record.tenant_of(&leg.party));
-            let direction = if is_wanted && !is_paused { "sendonly" } else { "inactive" };
+            let direction = if is_wanted && !is_paused {
+                "sendonly"
+            } else {
+                "inactive"
+            };
             let key = key(identity, leg, flow, track);
             sdp += &format!(
                 "m=audio {} {}{payloads}\r\n",
@@ -80,7 +102,8 @@ impl Offer<'_> {
             sdp.extend((at.ip() != first.ip()).then(|| format!("c={}\r\n", address(at))));
             sdp += &format!("{maps}a={direction}\r\na=label:{label}\r\n");
             let mut line = Vec::new();
-            key.into_iter().for_each(|key| Crypto { tag: 1, key }.write(&mut line));
+            key.into_iter()
+                .for_each(|key| Crypto { tag: 1, key }.write(&mut line));
             sdp += &String::from_utf8_lossy(&line);
         }
         sdp
@@ -89,14 +112,21 @@ impl Offer<'_> {
     /// The caller's codec first, if it is G.711 or is passed unchanged, then the two laws.
     fn codecs(&self) -> Vec<(u8, String)> {
         let leg = self.media.described(Side::Ingress);
-        let sessions = leg.and_then(|it| Session::parse(&it.ours).ok().zip(Session::parse(&it.theirs).ok()));
+        let sessions = leg.and_then(|it| {
+            Session::parse(&it.ours)
+                .ok()
+                .zip(Session::parse(&it.theirs).ok())
+        });
         let used = sessions.as_ref().and_then(|(ours, theirs)| {
             let (ours, theirs) = (audio_of(ours)?.1, audio_of(theirs)?.1);
-            ours.codecs().find(|it| it.is_primary() && theirs.codecs().any(|known| known.is(it.name)))
+            ours.codecs()
+                .find(|it| it.is_primary() && theirs.codecs().any(|known| known.is(it.name)))
         });
         let used = used.filter(|it| it.payload < 96 && it.clock_rate == 8_000 && !it.is("G722"));
-        let mut codecs: Vec<_> =
-            used.map(|it| (it.payload, it.name.to_ascii_uppercase())).into_iter().collect();
+        let mut codecs: Vec<_> = used
+            .map(|it| (it.payload, it.name.to_ascii_uppercase()))
+            .into_iter()
+            .collect();
         codecs.extend(
             [(8, "PCMA"), (0, "PCMU")]
                 .into_iter()
@@ -115,7 +145,10 @@ impl Offer<'_> {
         theirs: &[u8],
     ) -> Option<[Option<ForkTrack>; 2]> {
         let (session, codecs) = (Session::parse(theirs).ok()?, self.codecs());
-        let passed = codecs.first().filter(|(_, name)| law_of(name).is_none()).map(|(payload, _)| *payload);
+        let passed = codecs
+            .first()
+            .filter(|(_, name)| law_of(name).is_none())
+            .map(|(payload, _)| *payload);
         let mut tracks = [None; 2];
         for ((track, side), media) in tracks.iter_mut().zip(Side::BOTH).zip(session.media()) {
             let Some(endpoint) = media.endpoint().or(media.named_endpoint(flow.remote.ip())) else {
@@ -130,15 +163,25 @@ impl Offer<'_> {
                 return None;
             }
             *track = media.direction().receives().then(|| ForkTrack {
-                from: self.media.fork_port(identity, (side, self.stream), flow).0.into(),
-                remote: RelayRemote { rtp: endpoint.rtp, rtcp: endpoint.rtcp },
+                from: self
+                    .media
+                    .fork_port(identity, (side, self.stream), flow)
+                    .0
+                    .into(),
+                remote: RelayRemote {
+                    rtp: endpoint.rtp,
+                    rtcp: endpoint.rtcp,
+                },
                 law: media.codecs().find_map(|it| law_of(it.name)),
                 passed: passed.filter(|it| media.payloads().any(|known| known == *it)),
                 key,
             });
         }
         let is_usable = |it: &sdp::Media<'_>| {
-            it.is_active() && it.payloads().any(|it| codecs.iter().any(|(ours, _)| *ours == it))
+            it.is_active()
+                && it
+                    .payloads()
+                    .any(|it| codecs.iter().any(|(ours, _)| *ours == it))
         };
         session.media().iter().any(is_usable).then_some(tracks)
     }
@@ -146,8 +189,15 @@ impl Offer<'_> {
 
 /// For each track, whether a recorder's SDP wants to receive it (RFC 3264 §6.1).
 pub(super) fn received_tracks(sdp: &[u8]) -> [bool; 2] {
-    let Ok(session) = Session::parse(sdp) else { return [true; 2] };
-    [0, 1].map(|index| session.media().get(index).is_none_or(|media| media.direction().receives()))
+    let Ok(session) = Session::parse(sdp) else {
+        return [true; 2];
+    };
+    [0, 1].map(|index| {
+        session
+            .media()
+            .get(index)
+            .is_none_or(|media| media.direction().receives())
+    })
 }
 
 /// Why a recorder that a tenant has set may not be at an address.
@@ -158,7 +208,10 @@ pub(super) fn barred(identity: &Identity, leg: &RecorderLeg, at: SocketAddr) -> 
     let name = leg.party.clone();
     // A trunk and a gateway may have the same name.
     let party = match identity.resources().trunks.get(&name) {
-        Some(trunk) if trunk.recording.siprec.contains(&leg.uri) => Party::Trunk { name, account: None },
+        Some(trunk) if trunk.recording.siprec.contains(&leg.uri) => Party::Trunk {
+            name,
+            account: None,
+        },
         _ => Party::Gateway { name },
     };
     identity.context().check_owner(&party, at).err()
@@ -169,7 +222,12 @@ fn key(identity: &Identity, leg: &RecorderLeg, flow: Flow, track: Side) -> Optio
     // No call has so many streams.
     let stream = 0x1_0000 + usize::from(leg.number);
     let derive = || {
-        our_key(identity.context(), (identity.id(), identity.seed()), (track, 0, stream), SrtpSuite::AesCm80)
+        our_key(
+            identity.context(),
+            (identity.id(), identity.seed()),
+            (track, 0, stream),
+            SrtpSuite::AesCm80,
+        )
     };
     (leg.wants_srtp && flow.is_confidential()).then(derive)
 }

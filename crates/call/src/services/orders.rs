@@ -13,12 +13,26 @@ use crate::media::playback;
 impl Serving<'_> {
     /// Whether an order has been decided, or another one with its Idempotency-Key.
     pub fn knows(&self, order: u64) -> bool {
-        self.state.record.orders.iter().any(|done| Fingerprint::is_same_key(done.id, order))
+        self.state
+            .record
+            .orders
+            .iter()
+            .any(|done| Fingerprint::is_same_key(done.id, order))
     }
 
     /// Notes the decision about an order.
-    pub fn decide(&mut self, order: u64, tenant: Option<&Name>, action: &str, result: Result<(), String>) {
-        let tenant = if self.cx.context().bindings.separates_tenants() { tenant.cloned() } else { None };
+    pub fn decide(
+        &mut self,
+        order: u64,
+        tenant: Option<&Name>,
+        action: &str,
+        result: Result<(), String>,
+    ) {
+        let tenant = if self.cx.context().bindings.separates_tenants() {
+            tenant.cloned()
+        } else {
+            None
+        };
         let orders = &mut self.state.record.orders;
         let number = orders.last().map_or(1, |it| it.number + 1);
         orders.drain(..orders.len().saturating_sub(ORDERS_MAX - 1));
@@ -35,14 +49,18 @@ impl Serving<'_> {
     /// Carries out an order. `is_in_menu`: a flow is playing to the caller.
     pub fn carry_out(&mut self, order: &Control, is_in_menu: bool) -> Result<(), &'static str> {
         if !self.media.holds_ports() {
-            return Err("the call's media does not pass through the cluster; set media.mode = \"anchored\"");
+            return Err(
+                "the call's media does not pass through the cluster; set media.mode = \"anchored\"",
+            );
         }
         self.prepare();
         let tenant = order.tenant.as_ref();
         match &order.action {
             Action::Play(..) if is_in_menu => return Err("a flow is playing to the caller"),
             Action::Play(to, name) => return self.begin_prompt(*to, name, tenant),
-            Action::Digits(to, _) if !self.takes_info(*to) && !playback::is_possible(self.media, *to) => {
+            Action::Digits(to, _)
+                if !self.takes_info(*to) && !playback::is_possible(self.media, *to) =>
+            {
                 return Err(NO_AUDIO);
             }
             Action::Digits(to, digits) => self.state.digits.push((*to, digits.clone())),
@@ -82,25 +100,53 @@ impl Serving<'_> {
     /// The listeners that count against the limit of a tenant: all but those of other tenants.
     fn listeners_of(&self, tenant: Option<&Name>) -> usize {
         let counts = |owner: Option<&Name>| tenant.is_none() || owner.is_none() || owner == tenant;
-        self.state.record.listeners.iter().filter(|listener| counts(listener.tenant.as_ref())).count()
+        self.state
+            .record
+            .listeners
+            .iter()
+            .filter(|listener| counts(listener.tenant.as_ref()))
+            .count()
     }
 
-    fn begin_prompt(&mut self, mut to: Side, name: &str, tenant: Option<&Name>) -> Result<(), &'static str> {
+    fn begin_prompt(
+        &mut self,
+        mut to: Side,
+        name: &str,
+        tenant: Option<&Name>,
+    ) -> Result<(), &'static str> {
         if planted("prompt-for-the-other-leg") {
             to = to.other();
         }
         if !playback::is_possible(self.media, to) {
             return Err(NO_AUDIO);
         }
-        let of_trunk = |side| self.cx.trunk(self.cx.party_of(side)?.trunk()?)?.tenant.clone();
-        let tenant = tenant.cloned().or_else(|| Side::BOTH.into_iter().find_map(of_trunk));
-        let (number, began_ms) = (self.state.next_number(), millis(self.state.passed(self.cx.now())));
-        self.state.record.playing = Some(Playing { number, to, name: name.to_owned(), tenant, began_ms });
+        let of_trunk = |side| {
+            self.cx
+                .trunk(self.cx.party_of(side)?.trunk()?)?
+                .tenant
+                .clone()
+        };
+        let tenant = tenant
+            .cloned()
+            .or_else(|| Side::BOTH.into_iter().find_map(of_trunk));
+        let (number, began_ms) = (
+            self.state.next_number(),
+            millis(self.state.passed(self.cx.now())),
+        );
+        self.state.record.playing = Some(Playing {
+            number,
+            to,
+            name: name.to_owned(),
+            tenant,
+            began_ms,
+        });
         self.play().ok_or(NO_AUDIO)
     }
 
     fn takes_info(&self, side: Side) -> bool {
-        self.cx.settings(side).is_some_and(|it| it.media.dtmf == Dtmf::Info)
+        self.cx
+            .settings(side)
+            .is_some_and(|it| it.media.dtmf == Dtmf::Info)
     }
 
     /// Sends the digits whose order is committed.
@@ -109,7 +155,12 @@ impl Serving<'_> {
             for digit in digits.chars() {
                 match self.takes_info(to) {
                     true => self.dialogs.send_digit(self.cx, to, digit, DIGIT_MS),
-                    false => self.cx.relay(RelayChange::SendDigit(self.state.stream, to, digit, DIGIT_MS)),
+                    false => self.cx.relay(RelayChange::SendDigit(
+                        self.state.stream,
+                        to,
+                        digit,
+                        DIGIT_MS,
+                    )),
                 }
             }
         }

@@ -8,11 +8,16 @@ use crate::base::io::RelayChange;
 
 impl Serving<'_> {
     /// Carries out the order of a tenant, or of the operator. It is in effect before it is committed, and so before the API responds.
-    pub(super) fn pause(&mut self, is_paused: bool, tenant: Option<&Name>) -> Result<(), &'static str> {
+    pub(super) fn pause(
+        &mut self,
+        is_paused: bool,
+        tenant: Option<&Name>,
+    ) -> Result<(), &'static str> {
         let is_foreign = |(_, owner): &(Name, Option<Name>)| {
             tenant.is_some() && owner.is_some() && owner.as_ref() != tenant
         };
-        if !self.cx.context().bindings.separates_tenants() && self.state.record.parties.iter().any(is_foreign)
+        if !self.cx.context().bindings.separates_tenants()
+            && self.state.record.parties.iter().any(is_foreign)
         {
             return Err(
                 "the other party's tenant controls the pauses of this call until all nodes are upgraded",
@@ -24,7 +29,11 @@ impl Serving<'_> {
 
     /// Pauses or resumes the copies of a tenant, or all copies.
     pub fn set_paused(&mut self, is_paused: bool, tenant: Option<&Name>) {
-        let tenant = if self.cx.context().bindings.separates_tenants() { tenant } else { None };
+        let tenant = if self.cx.context().bindings.separates_tenants() {
+            tenant
+        } else {
+            None
+        };
         let is_alone = tenant.is_some_and(|tenant| self.is_only_tenant(tenant));
         let record = &mut self.state.record;
         let is_paused_for_all = record.is_paused && record.paused_for.is_empty();
@@ -33,7 +42,9 @@ impl Serving<'_> {
             Some(tenant) if is_paused_for_all && is_paused => {
                 record.resumed_for.retain(|name| name != tenant)
             }
-            Some(tenant) if is_paused_for_all && !is_alone => record.resumed_for.push(tenant.clone()),
+            Some(tenant) if is_paused_for_all && !is_alone => {
+                record.resumed_for.push(tenant.clone())
+            }
             Some(tenant) if is_paused => {
                 record.is_paused = true;
                 record.paused_for.push(tenant.clone());
@@ -65,15 +76,23 @@ impl Serving<'_> {
 
     /// Whether no other tenant has a leg of the call, or a copy of it.
     fn is_only_tenant(&self, tenant: &Name) -> bool {
-        let of_legs = Side::BOTH.into_iter().filter_map(|side| tenant_of(self.cx, self.cx.party_of(side)?));
-        of_legs.chain(self.state.record.tenants()).all(|name| name == *tenant)
+        let of_legs = Side::BOTH
+            .into_iter()
+            .filter_map(|side| tenant_of(self.cx, self.cx.party_of(side)?));
+        of_legs
+            .chain(self.state.record.tenants())
+            .all(|name| name == *tenant)
     }
 
     /// Gives the relay the pause. A copy that is attached later is paused, until this is called again.
     pub(super) fn relay_pause(&mut self) {
         self.state.unpaused = self.unpaused();
         let (stream, is_paused) = (self.state.stream, self.state.record.is_paused);
-        self.cx.relay(RelayChange::Pause(stream, is_paused, self.state.unpaused.as_slice().into()));
+        self.cx.relay(RelayChange::Pause(
+            stream,
+            is_paused,
+            self.state.unpaused.as_slice().into(),
+        ));
     }
 
     /// Exempts from the pause the copies that another tenant has attached during it.

@@ -68,11 +68,17 @@ enum State {
 
 impl Recorder {
     pub fn new(cx: &Scope, mut leg: RecorderLeg) -> Recorder {
-        leg.session
-            .iter_mut()
-            .for_each(|it| it.flow = Flow { connection: 0, ..cx.flow_here(it.flow).unwrap_or(it.flow) });
+        leg.session.iter_mut().for_each(|it| {
+            it.flow = Flow {
+                connection: 0,
+                ..cx.flow_here(it.flow).unwrap_or(it.flow)
+            }
+        });
         let state = if leg.session.is_some() {
-            State::Up { calm_at: None, probe_at: cx.now() + PROBE }
+            State::Up {
+                calm_at: None,
+                probe_at: cx.now() + PROBE,
+            }
         } else {
             State::New(cx.now())
         };
@@ -94,7 +100,10 @@ impl Recorder {
 
     /// Gives a recorder that has ended its last dialog the time to restart.
     pub fn wait_for_restart(&mut self, now: Instant) {
-        assert!(matches!(self.state, State::New(_)), "it has not been called yet");
+        assert!(
+            matches!(self.state, State::New(_)),
+            "it has not been called yet"
+        );
         self.state = State::New(now + RESTART);
     }
 
@@ -103,7 +112,11 @@ impl Recorder {
         let is_unanswered = leg.session.is_none();
         // The first INVITE is sent again, perhaps from another address or after a pause (RFC 3264 §8).
         leg.version += u32::from(is_unanswered);
-        let uncommitted = if is_unanswered { 0 } else { uncommitted_max(cx) };
+        let uncommitted = if is_unanswered {
+            0
+        } else {
+            uncommitted_max(cx)
+        };
         Recorder {
             uncommitted,
             is_repeated: is_unanswered,
@@ -114,7 +127,11 @@ impl Recorder {
 
     /// What the record has of it; `None` once it is closing.
     pub const fn leg(&self) -> Option<&RecorderLeg> {
-        if matches!(self.state, State::Closing(_) | State::Over) { None } else { Some(&self.leg) }
+        if matches!(self.state, State::Closing(_) | State::Over) {
+            None
+        } else {
+            Some(&self.leg)
+        }
     }
 
     pub const fn is_over(&self) -> bool {
@@ -127,20 +144,25 @@ impl Recorder {
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         let own = match self.state {
-            State::New(at) | State::Locating(at) | State::Inviting(_, at) | State::Closing(at) => Some(at),
+            State::New(at) | State::Locating(at) | State::Inviting(_, at) | State::Closing(at) => {
+                Some(at)
+            }
             State::Up { calm_at, probe_at } if self.request.is_none() => {
                 Some(calm_at.map_or(probe_at, |it| it.min(probe_at)))
             }
             _ => None,
         };
-        own.into_iter().chain(self.request.as_ref().and_then(|(it, _)| it.poll_timeout())).min()
+        own.into_iter()
+            .chain(self.request.as_ref().and_then(|(it, _)| it.poll_timeout()))
+            .min()
     }
 
     /// Whether a message is of this dialog. A request must have our tag, which can't be guessed.
     pub fn owns(&self, cx: &Scope, message: &Message<'_>) -> bool {
         let requests = Requests::of(cx, &self.leg);
         message.call_id().is_ok_and(|it| *it == requests.call_id())
-            && (!message.is_request() || message.to_tag().ok().flatten() == Some(&requests.tag()[..]))
+            && (!message.is_request()
+                || message.to_tag().ok().flatten() == Some(&requests.tag()[..]))
     }
 
     pub fn located(&mut self, name: &str, hops: &[Hop]) {
@@ -161,19 +183,29 @@ impl Recorder {
     }
 
     /// Does whatever is due. Gives its leg and the reason once, when it has failed.
-    pub fn tend(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Option<(RecorderLeg, &'static str)> {
+    pub fn tend(
+        &mut self,
+        cx: &mut Scope,
+        offer: &Offer<'_>,
+    ) -> Option<(RecorderLeg, &'static str)> {
         if let Some((flow, response)) = self.response.take() {
             cx.send(flow, response);
         }
         if let Some(cseq) = self.unacknowledged.take() {
-            Requests::of(cx, &self.leg).ack(cseq).into_iter().for_each(|(flow, ack)| cx.send(flow, ack));
+            Requests::of(cx, &self.leg)
+                .ack(cseq)
+                .into_iter()
+                .for_each(|(flow, ack)| cx.send(flow, ack));
         }
         self.pump(cx);
         if self.leg().is_some() && self.failure.is_none() && !cx.has_ended() {
             self.failure = self.advance(cx, offer).err();
             self.pump(cx);
         }
-        let failure = self.failure.take().filter(|_| self.leg().is_some() && !cx.has_ended());
+        let failure = self
+            .failure
+            .take()
+            .filter(|_| self.leg().is_some() && !cx.has_ended());
         if self.leg().is_some() && (failure.is_some() || cx.has_ended()) {
             self.close(cx, offer.stream);
         }
@@ -196,12 +228,18 @@ impl Recorder {
                 let why = if self.request.is_some() {
                     "no-answer"
                 } else {
-                    hops.iter().find_map(refusal).map_or("unreachable", trunk::Barred::word)
+                    hops.iter()
+                        .find_map(refusal)
+                        .map_or("unreachable", trunk::Barred::word)
                 };
                 hops.retain(|hop| {
-                    refusal(hop).is_none() && cx.context().address(hop.transport, hop.address).is_some()
+                    refusal(hop).is_none()
+                        && cx.context().address(hop.transport, hop.address).is_some()
                 });
-                let Hop { transport, address: remote } = hops.drain(..hops.len().min(1)).next().ok_or(why)?;
+                let Hop {
+                    transport,
+                    address: remote,
+                } = hops.drain(..hops.len().min(1)).next().ok_or(why)?;
                 let flow = Flow {
                     transport,
                     local: cx.context().address(transport, remote).ok_or(why)?,
@@ -214,8 +252,11 @@ impl Recorder {
                     } else {
                         PATIENCE
                     };
-                let invite =
-                    Requests::of(cx, &self.leg).invite(cx.now(), flow, &offer.body(cx, &self.leg, flow));
+                let invite = Requests::of(cx, &self.leg).invite(
+                    cx.now(),
+                    flow,
+                    &offer.body(cx, &self.leg, flow),
+                );
                 self.is_proceeding = false;
                 self.request = Some((invite.ok_or(why)?, offer.digest(cx, &self.leg, flow)));
             }
@@ -232,12 +273,21 @@ impl Recorder {
                     self.uncommitted += 1;
                     self.send_in_dialog(cx, offer, Method::Options)?;
                 } else if changes || now >= *probe_at {
-                    self.leg.cseq += std::mem::take(&mut self.uncommitted) + 1 + u32::from(self.is_inherited);
+                    self.leg.cseq +=
+                        std::mem::take(&mut self.uncommitted) + 1 + u32::from(self.is_inherited);
                     self.is_inherited = false;
                     self.leg.version += u32::from(changes);
                     // Until the response, a successor can't know what the recorder has been told.
-                    self.leg.session.iter_mut().filter(|_| changes).for_each(|it| it.told = 0);
-                    self.state = State::Due(if changes { Method::Invite } else { Method::Options });
+                    self.leg
+                        .session
+                        .iter_mut()
+                        .filter(|_| changes)
+                        .for_each(|it| it.told = 0);
+                    self.state = State::Due(if changes {
+                        Method::Invite
+                    } else {
+                        Method::Options
+                    });
                 }
             }
             &mut State::Due(method) => self.send_in_dialog(cx, offer, method)?,
@@ -255,9 +305,13 @@ impl Recorder {
         let flow = self.leg.session.as_ref().ok_or("unreachable")?.flow;
         let body = (method == Method::Invite).then(|| offer.body(cx, &self.leg, flow));
         let cseq = self.leg.cseq + self.uncommitted;
-        let request = Requests::of(cx, &self.leg).in_dialog(cx.now(), method, cseq, body.as_deref());
+        let request =
+            Requests::of(cx, &self.leg).in_dialog(cx.now(), method, cseq, body.as_deref());
         self.request = request.map(|request| (request, offer.digest(cx, &self.leg, flow)));
-        self.state = State::Up { calm_at: None, probe_at: cx.now() + PROBE };
+        self.state = State::Up {
+            calm_at: None,
+            probe_at: cx.now() + PROBE,
+        };
         Ok(())
     }
 
@@ -265,7 +319,11 @@ impl Recorder {
         let target = &self.leg.uri.target;
         self.state = match (&target.host, target.wanted()) {
             (Host::Ip(ip), _) => {
-                let address = (*ip, target.port.unwrap_or(target.transport().default_port())).into();
+                let address = (
+                    *ip,
+                    target.port.unwrap_or(target.transport().default_port()),
+                )
+                    .into();
                 // The INVITE is too large for UDP, unless that is asked for or is all there is (RFC 3261 §18.1.1).
                 let by_size = (target.transport.is_none()
                     && !target.secure
@@ -282,10 +340,9 @@ impl Recorder {
             }
             (Host::Name(_), wanted) => {
                 let (name, draw) = (target.to_string().into(), cx.seed());
-                wanted
-                    .into_iter()
-                    .zip([name])
-                    .for_each(|(wanted, name)| cx.output(Output::LocatePeer { name, wanted, draw }));
+                wanted.into_iter().zip([name]).for_each(|(wanted, name)| {
+                    cx.output(Output::LocatePeer { name, wanted, draw })
+                });
                 State::Locating(cx.now() + PATIENCE)
             }
         };
@@ -293,8 +350,12 @@ impl Recorder {
 
     /// Gives the relay the tracks of the recorder's last SDP.
     fn attach(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), &'static str> {
-        let Some(session) = &self.leg.session else { return Ok(()) };
-        let tracks = offer.tracks(cx, &self.leg, session.flow, &session.theirs).ok_or("unusable-answer")?;
+        let Some(session) = &self.leg.session else {
+            return Ok(());
+        };
+        let tracks = offer
+            .tracks(cx, &self.leg, session.flow, &session.theirs)
+            .ok_or("unusable-answer")?;
         if self.attached.replace(tracks) != Some(tracks) {
             cx.relay(RelayChange::Attach(
                 offer.stream,
@@ -307,12 +368,20 @@ impl Recorder {
 
     /// Sends what the transaction has, and ends one that has failed.
     fn pump(&mut self, cx: &mut Scope) {
-        let Some((client, _)) = &mut self.request else { return };
+        let Some((client, _)) = &mut self.request else {
+            return;
+        };
         client.handle_timeout(cx);
-        while let Some(output) = self.request.as_mut().and_then(|(client, _)| client.poll(cx)) {
+        while let Some(output) = self
+            .request
+            .as_mut()
+            .and_then(|(client, _)| client.poll(cx))
+        {
             if matches!(output, Tx::TimedOut(_) | Tx::TransportFailed) {
                 self.request = None;
-                self.failure = self.failure.or(matches!(self.state, State::Up { .. }).then_some("no-answer"));
+                self.failure = self
+                    .failure
+                    .or(matches!(self.state, State::Up { .. }).then_some("no-answer"));
             }
         }
         // A recorder that is gone must not cost the 32 s of a transaction.
@@ -343,18 +412,29 @@ impl Recorder {
     }
 
     /// Takes a response. `is_committing`: the leg may have a change that is not committed.
-    pub fn receive(&mut self, cx: &mut Scope, response: &Message<'_>, flow: Flow, is_committing: bool) {
-        let (Some(status), Ok((cseq, method))) = (response.status(), response.cseq()) else { return };
+    pub fn receive(
+        &mut self,
+        cx: &mut Scope,
+        response: &Message<'_>,
+        flow: Flow,
+        is_committing: bool,
+    ) {
+        let (Some(status), Ok((cseq, method))) = (response.status(), response.cseq()) else {
+            return;
+        };
         let is_accepted = method == Method::Invite && status / 100 == 2;
         if status < 200 && method == Method::Invite {
             self.proceeds(cx.now(), flow);
         }
-        let Some((mut client, told)) =
-            self.request.take_if(|(it, _)| it.receive(cx.now(), response) && status >= 200)
+        let Some((mut client, told)) = self
+            .request
+            .take_if(|(it, _)| it.receive(cx.now(), response) && status >= 200)
         else {
             // A 2xx is retransmitted until its ACK, also to a successor.
             if is_accepted && self.leg.session.is_some() {
-                self.unacknowledged = Some(cseq).filter(|_| !is_committing).or(self.unacknowledged);
+                self.unacknowledged = Some(cseq)
+                    .filter(|_| !is_committing)
+                    .or(self.unacknowledged);
             }
             return;
         };
@@ -362,7 +442,10 @@ impl Recorder {
             self.accepted(cx, (client.invite(), told), response, flow);
             self.unacknowledged = Some(cseq);
             if matches!(self.state, State::Closing(_)) {
-                Requests::of(cx, &self.leg).ack(cseq).into_iter().for_each(|(flow, ack)| cx.send(flow, ack));
+                Requests::of(cx, &self.leg)
+                    .ack(cseq)
+                    .into_iter()
+                    .for_each(|(flow, ack)| cx.send(flow, ack));
                 self.unacknowledged = None;
                 self.send_bye(cx);
             }
@@ -387,15 +470,22 @@ impl Recorder {
 
     /// A host that responds is alive (RFC 3261 §17.1.1.2), so it is waited for unless another can take the call.
     fn proceeds(&mut self, now: Instant, flow: Flow) {
-        let is_current = self.request.as_ref().is_some_and(|(client, _)| client.goes_along(flow));
+        let is_current = self
+            .request
+            .as_ref()
+            .is_some_and(|(client, _)| client.goes_along(flow));
         if let State::Inviting(hops, until) = &mut self.state
             && is_current
             && !self.is_proceeding
         {
             self.is_proceeding = true;
             hops.retain(|hop| hop.address != flow.remote);
-            *until =
-                now + if hops.is_empty() && self.leg.fallbacks.is_empty() { PROCEEDING } else { PATIENCE };
+            *until = now
+                + if hops.is_empty() && self.leg.fallbacks.is_empty() {
+                    PROCEEDING
+                } else {
+                    PATIENCE
+                };
         }
     }
 
@@ -420,21 +510,40 @@ impl Recorder {
             return self.failure = Some("unusable-answer");
         };
         let told = if self.is_repeated { 0 } else { told };
-        self.leg.session =
-            Some(Box::new(RecorderSession { dialog, flow, theirs: theirs.unwrap_or_default(), told }));
+        self.leg.session = Some(Box::new(RecorderSession {
+            dialog,
+            flow,
+            theirs: theirs.unwrap_or_default(),
+            told,
+        }));
         if self.leg().is_some() {
-            self.state = State::Up { calm_at: None, probe_at: cx.now() + PROBE };
+            self.state = State::Up {
+                calm_at: None,
+                probe_at: cx.now() + PROBE,
+            };
         }
     }
 
     /// Answers a request of the recorder. No provisional response is sent, so its retransmissions repair any loss.
     pub fn serve(&mut self, cx: &mut Scope, offer: &Offer<'_>, request: &OwnedMessage, flow: Flow) {
         let view = request.view();
-        let is_changing = self.request.as_ref().is_some_and(|(it, _)| it.invite().is_some());
+        let is_changing = self
+            .request
+            .as_ref()
+            .is_some_and(|(it, _)| it.invite().is_some());
         let (method, sdp, is_open) = (view.method(), description(&view), self.leg().is_some());
-        let has_session = method == Some(Method::Invite) || (method == Some(Method::Update) && sdp.is_some());
-        let was_received = self.leg.session.as_ref().map(|session| received_tracks(&session.theirs));
-        let session = if is_open { self.leg.session.as_mut() } else { None };
+        let has_session =
+            method == Some(Method::Invite) || (method == Some(Method::Update) && sdp.is_some());
+        let was_received = self
+            .leg
+            .session
+            .as_ref()
+            .map(|session| received_tracks(&session.theirs));
+        let session = if is_open {
+            self.leg.session.as_mut()
+        } else {
+            None
+        };
         let status = match (method, session) {
             (Some(Method::Ack), session) => {
                 if let (Some(session), Some(sdp)) = (session, sdp) {
@@ -455,7 +564,11 @@ impl Recorder {
                     session.theirs = Bytes::copy_from_slice(sdp);
                 }
                 // RFC 7866 §9.2.
-                if view.body().windows(15).any(|word| word == b"requestsnapshot") {
+                if view
+                    .body()
+                    .windows(15)
+                    .any(|word| word == b"requestsnapshot")
+                {
                     session.told = 0;
                 }
                 200
@@ -465,10 +578,15 @@ impl Recorder {
         };
         let mut body = None;
         if has_session && status == 200 {
-            let session = self.leg.session.as_ref().expect("the request has changed it");
+            let session = self
+                .leg
+                .session
+                .as_ref()
+                .expect("the request has changed it");
             let cseq = view.cseq().ok().map(|(number, _)| number);
             // The directions may differ from those in our last SDP.
-            let is_paused = was_received != Some([true; 2]) || received_tracks(&session.theirs) != [true; 2];
+            let is_paused =
+                was_received != Some([true; 2]) || received_tracks(&session.theirs) != [true; 2];
             let is_renewed = is_paused && self.renewed_for != cseq;
             if is_renewed {
                 self.leg.version += 1;
@@ -476,12 +594,17 @@ impl Recorder {
             }
             body = Some(offer.sdp(cx, &self.leg, session.flow, self.leg.version, sdp));
             if is_renewed || self.response.is_some() {
-                self.response =
-                    Some(Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref()));
+                self.response = Some(Requests::of(cx, &self.leg).response(
+                    &view,
+                    flow,
+                    status,
+                    body.as_deref(),
+                ));
                 return;
             }
         }
-        let (flow, response) = Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref());
+        let (flow, response) =
+            Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref());
         cx.send(flow, response);
     }
 }
@@ -489,7 +612,11 @@ impl Recorder {
 /// The number of probes that may follow a committed CSeq without a commit. A successor skips as many, which RFC 3261 §12.2.2
 /// allows. One of a release before 0.5 does not, so none are sent while such a node may take over.
 fn uncommitted_max(cx: &Scope) -> u32 {
-    if cx.context().bindings.records_events() { UNCOMMITTED_PROBES } else { 0 }
+    if cx.context().bindings.records_events() {
+        UNCOMMITTED_PROBES
+    } else {
+        0
+    }
 }
 
 /// At one probe in 20 s, a commit is needed every five and a half hours.

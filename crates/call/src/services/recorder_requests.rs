@@ -41,26 +41,45 @@ impl<'a> Requests<'a> {
     }
 
     fn branch(&self, method: Method<'_>, cseq: u32) -> Branch {
-        let parts = [b"recorder", method.as_bytes(), &self.leg.number.to_be_bytes(), &cseq.to_be_bytes()];
+        let parts = [
+            b"recorder",
+            method.as_bytes(),
+            &self.leg.number.to_be_bytes(),
+            &cseq.to_be_bytes(),
+        ];
         route::branch(self.identity.secret(), self.identity.id(), &parts)
     }
 
     /// RFC 7866 §6.1.1.
     fn contact(&self, flow: Flow) -> Vec<u8> {
-        [&self.identity.contact_value(Side::Egress, &flow, self.leg.uri.target.secure)[..], b";+sip.src"]
-            .concat()
+        [
+            &self
+                .identity
+                .contact_value(Side::Egress, &flow, self.leg.uri.target.secure)[..],
+            b";+sip.src",
+        ]
+        .concat()
     }
 
     /// The first INVITE.
     pub fn invite(&self, now: Instant, flow: Flow, body: &[u8]) -> Option<Client> {
-        let (uri, branch, mut out) =
-            (self.leg.uri.target.uri(""), self.branch(Method::Invite, 1), Vec::new());
+        let (uri, branch, mut out) = (
+            self.leg.uri.target.uri(""),
+            self.branch(Method::Invite, 1),
+            Vec::new(),
+        );
         let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
-        self.identity.push_via(writer.buffer(), Side::Egress, &flow, &branch);
+        self.identity
+            .push_via(writer.buffer(), Side::Egress, &flow, &branch);
         writer.number(Name::MaxForwards, 70);
         writer.header(
             Name::From,
-            &[b"<sip:recording@", self.identity.context().domain.as_bytes(), b">;tag=", &self.tag()],
+            &[
+                b"<sip:recording@",
+                self.identity.context().domain.as_bytes(),
+                b">;tag=",
+                &self.tag(),
+            ],
         );
         writer
             .header(Name::To, &[b"<", uri.as_bytes(), b">"])
@@ -87,21 +106,51 @@ impl<'a> Requests<'a> {
     }
 
     pub fn ack(&self, cseq: u32) -> Option<(Flow, Bytes)> {
-        self.write(Method::Ack, cseq, None).map(|(flow, out)| (flow, out.into()))
+        self.write(Method::Ack, cseq, None)
+            .map(|(flow, out)| (flow, out.into()))
     }
 
     fn write(&self, method: Method<'_>, cseq: u32, body: Option<&[u8]>) -> Option<(Flow, Vec<u8>)> {
-        let (session, context, kind) = (self.leg.session.as_ref()?, self.identity.context(), content_type());
-        let named = Uri::parse(session.dialog.next_hop()).ok().filter(|_| !self.leg.uri.is_restricted);
+        let (session, context, kind) = (
+            self.leg.session.as_ref()?,
+            self.identity.context(),
+            content_type(),
+        );
+        let named = Uri::parse(session.dialog.next_hop())
+            .ok()
+            .filter(|_| !self.leg.uri.is_restricted);
         // A tenant's recorder gets every request at the address that has been checked.
-        let flow = named
-            .map_or(session.flow, |uri| Heard::of(context, None, session.flow).request(context, &uri, None));
-        let (via, contact) =
-            (self.identity.via_value(Side::Egress, &flow, &self.branch(method, cseq)), self.contact(flow));
-        let (contact, extra) =
-            if body.is_some() { (Some(&contact[..]), INVITE_LINES) } else { (None, &b""[..]) };
-        let (body, mut out) = (body.map(|bytes| Body { content_type: kind.as_bytes(), bytes }), Vec::new());
-        session.dialog.write_request(&mut out, &InDialog { method, cseq, via: &via, contact, extra, body });
+        let flow = named.map_or(session.flow, |uri| {
+            Heard::of(context, None, session.flow).request(context, &uri, None)
+        });
+        let (via, contact) = (
+            self.identity
+                .via_value(Side::Egress, &flow, &self.branch(method, cseq)),
+            self.contact(flow),
+        );
+        let (contact, extra) = if body.is_some() {
+            (Some(&contact[..]), INVITE_LINES)
+        } else {
+            (None, &b""[..])
+        };
+        let (body, mut out) = (
+            body.map(|bytes| Body {
+                content_type: kind.as_bytes(),
+                bytes,
+            }),
+            Vec::new(),
+        );
+        session.dialog.write_request(
+            &mut out,
+            &InDialog {
+                method,
+                cseq,
+                via: &via,
+                contact,
+                extra,
+                body,
+            },
+        );
         Some((flow, out))
     }
 
@@ -149,7 +198,10 @@ impl<'a> Requests<'a> {
             Some(sdp) => writer.body(b"application/sdp", sdp.as_bytes()),
             None => writer.end(),
         }
-        (Heard::of(self.identity.context(), None, flow).answer(request), out.into())
+        (
+            Heard::of(self.identity.context(), None, flow).answer(request),
+            out.into(),
+        )
     }
 }
 
@@ -162,7 +214,10 @@ const INVITE_LINES: &[u8] = b"Require: siprec\r\nAllow: INVITE, ACK, CANCEL, BYE
 
 /// The transaction of one request.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "a call has at most one, and only while it is recorded")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a call has at most one, and only while it is recorded"
+)]
 pub(super) enum Client {
     Invite(Box<ClientInvite>),
     Other(NonInviteClient, Flow, Branch),
@@ -171,7 +226,11 @@ pub(super) enum Client {
 impl Client {
     /// The request, if it is an INVITE.
     pub fn invite(&self) -> Option<&OwnedMessage> {
-        if let Client::Invite(invite) = self { Some(invite.message()) } else { None }
+        if let Client::Invite(invite) = self {
+            Some(invite.message())
+        } else {
+            None
+        }
     }
 
     pub fn goes_along(&self, other: Flow) -> bool {
@@ -196,12 +255,16 @@ impl Client {
         else {
             return false;
         };
-        let of = Response { branch: via.branch.unwrap_or_default(), status, method };
+        let of = Response {
+            branch: via.branch.unwrap_or_default(),
+            status,
+            method,
+        };
         match self {
             Client::Invite(invite) => invite.has_branch(of.branch) && invite.receive(now, &of),
-            Client::Other(client, _, branch) => {
-                (*branch == of.branch).then(|| client.handle(now, ClientInput::Response { status })).is_some()
-            }
+            Client::Other(client, _, branch) => (*branch == of.branch)
+                .then(|| client.handle(now, ClientInput::Response { status }))
+                .is_some(),
         }
     }
 

@@ -9,7 +9,9 @@ use machine::WallTime;
 use record::{Admit, AdmittedOwners, Change, Facts, InviteKey, Link, Ports, Side};
 use sip::{Message, Name as Header, NameAddr};
 use trunk::settings::Settings;
-use trunk::{Caller, DialPlan, Gateway, Given, Lookups, Name, Party, Plan, Received, Resources, Routing};
+use trunk::{
+    Caller, DialPlan, Gateway, Given, Lookups, Name, Party, Plan, Received, Resources, Routing,
+};
 
 use crate::base::identity::session_policy;
 use crate::base::io::{Arrival, TakePorts};
@@ -55,11 +57,19 @@ pub(crate) fn screen(
 ) -> Screened {
     let message = arrival.invite.view();
     let mut facts = Facts::default();
-    let key = route::invite_key(&context.secret, &message).unwrap_or(InviteKey { dialog: 0, branch: 0 });
+    let key = route::invite_key(&context.secret, &message).unwrap_or(InviteKey {
+        dialog: 0,
+        branch: 0,
+    });
     let refused = |mut facts: Facts, answer| {
         let tenant = tenant(&context.resources, &arrival.party);
         facts.owners = owners(context, tenant.as_ref(), arrival.party.trunk());
-        Screened::Refuse(Box::new(Refused { key, tenant, facts, answer }))
+        Screened::Refuse(Box::new(Refused {
+            key,
+            tenant,
+            facts,
+            answer,
+        }))
     };
     let asked = match examine(context, wall, &message, arrival, &mut facts) {
         Ok(asked) => asked,
@@ -81,7 +91,11 @@ pub(crate) fn screen(
             None => return refused(facts, reject::no_ports()),
         },
     };
-    let trunks = arrival.party.trunk().into_iter().chain(AdmittedOwners::trunks_of(&asked.plan));
+    let trunks = arrival
+        .party
+        .trunk()
+        .into_iter()
+        .chain(AdmittedOwners::trunks_of(&asked.plan));
     facts.owners = owners(context, asked.plan.tenant.as_ref(), trunks);
     Screened::Admit(Arc::new(admit(wall, arrival, key, facts, asked, taken)))
 }
@@ -102,8 +116,13 @@ fn take_ports(ports: &mut dyn TakePorts, streams: StreamCount, ranges: Ranges) -
     if !ranges.is_emergency || streams.all == streams.essential {
         return ports.take(streams.all, ranges);
     }
-    let unreserved = Ranges { is_emergency: false, ..ranges };
-    ports.take(streams.all, unreserved).or_else(|| ports.take(streams.essential, ranges))
+    let unreserved = Ranges {
+        is_emergency: false,
+        ..ranges
+    };
+    ports
+        .take(streams.all, unreserved)
+        .or_else(|| ports.take(streams.essential, ranges))
 }
 
 /// The routing plan, caller ID and media needs of an INVITE.
@@ -150,27 +169,45 @@ fn examine(
     let resources = &context.resources;
     let settings = settings(resources, &arrival.party);
     let is_too_large = is_too_large(message, arrival, resources);
-    let ruled =
-        header_rules::received(settings.filter(|_| !is_too_large && !arrival.flow.is_internal()), message);
+    let ruled = header_rules::received(
+        settings.filter(|_| !is_too_large && !arrival.flow.is_internal()),
+        message,
+    );
     let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
     let message = ruled.as_ref().unwrap_or(message);
     let called = called_number(message, &arrival.party, arrival.strip, resources);
     gather(message, &called, settings, facts);
-    let voucher = arrival.flow.is_internal().then(|| Voucher::read(&context.secret, message)).flatten();
+    let voucher = arrival
+        .flow
+        .is_internal()
+        .then(|| Voucher::read(&context.secret, message))
+        .flatten();
     let transferred = || Some(route::call_of_tag(message.from_tag().ok()??)?.0);
-    facts.link = voucher.as_ref().and_then(|it| Some(Link { call: transferred()?, depth: it.depth }));
+    facts.link = voucher.as_ref().and_then(|it| {
+        Some(Link {
+            call: transferred()?,
+            depth: it.depth,
+        })
+    });
     if is_too_large {
         return Err(reject::too_large());
     }
     let priced = priced_caller(context, message, &arrival.party);
     let lookups = Lookups::Done(&arrival.findings.numbers);
-    facts.warnings.extend(portability::failures(&arrival.findings.numbers));
-    let routing =
-        Routing { caller: &priced, lookups, ..Routing::new(arrival.seed, &*context.bindings, wall) };
+    facts
+        .warnings
+        .extend(portability::failures(&arrival.findings.numbers));
+    let routing = Routing {
+        caller: &priced,
+        lookups,
+        ..Routing::new(arrival.seed, &*context.bindings, wall)
+    };
     let plan = match voucher.as_ref().and_then(|_| placing::target(message)) {
-        Some((spec, is_restricted)) => {
-            trunk::Chosen { spec: &spec, is_restricted }.plan(resources, &arrival.party, routing)
+        Some((spec, is_restricted)) => trunk::Chosen {
+            spec: &spec,
+            is_restricted,
         }
+        .plan(resources, &arrival.party, routing),
         None => resources.plan_with(&arrival.party, &called, routing),
     };
     let mut plan = plan.map_err(|reject| reject::policy(&reject))?;
@@ -180,23 +217,31 @@ fn examine(
     facts.rating = plan.rating.take();
     if is_psap_callback(context, message, arrival, &plan) {
         facts.psap_callback = Some(());
-        facts.warnings.push("psap-callback: marked as the callback of an emergency service".to_owned());
+        facts
+            .warnings
+            .push("psap-callback: marked as the callback of an emergency service".to_owned());
     }
     let mut caller = match &voucher {
         Some(voucher) if voucher.shows_transferee && !plan.emergency => {
-            with_identities(message, |received| resources.caller_from_gateway(&Default::default(), received))
+            with_identities(message, |received| {
+                resources.caller_from_gateway(&Default::default(), received)
+            })
         }
-        _ => caller(context, message, arrival, settings, &plan).map_err(|reject| reject::policy(&reject))?,
+        _ => caller(context, message, arrival, settings, &plan)
+            .map_err(|reject| reject::policy(&reject))?,
     };
     if voucher.is_some() {
-        let is_placed = placing::second_target(message).is_some() && context.bindings.passes_channels();
+        let is_placed =
+            placing::second_target(message).is_some() && context.bindings.passes_channels();
         free_transferor(&mut plan, &arrival.party, resources, is_placed);
     } else {
         trunk::Blocklists::check_caller(resources, &arrival.party, &plan, &caller)
             .map_err(|it| reject::policy(&it))?;
     }
     if !plan.emergency {
-        resources.gate().limit_paid_legs(arrival.party.trunk(), &mut plan.targets);
+        resources
+            .gate()
+            .limit_paid_legs(arrival.party.trunk(), &mut plan.targets);
     }
     let signed = signature::planned(context, &arrival.party, message, (&plan, &caller), wall);
     facts.warnings.extend_from_slice(&arrival.findings.remarks);
@@ -213,29 +258,56 @@ fn examine(
     warn_of_missing_payer(settings, &caller.number, facts);
     check_session(message, settings.filter(|_| voucher.is_none()))?;
     let streams = streams(message, arrival, &plan, context)?;
-    facts.warnings.extend(region::keep_to(context, &arrival.party, &mut plan, streams.all > 0)?);
-    let ranges =
-        ranges(resources, &arrival.party, plan.targets.first().map(|target| &target.party), plan.emergency);
-    Ok(Examined { plan, caller, streams, ranges })
+    facts.warnings.extend(region::keep_to(
+        context,
+        &arrival.party,
+        &mut plan,
+        streams.all > 0,
+    )?);
+    let ranges = ranges(
+        resources,
+        &arrival.party,
+        plan.targets.first().map(|target| &target.party),
+        plan.emergency,
+    );
+    Ok(Examined {
+        plan,
+        caller,
+        streams,
+        ranges,
+    })
 }
 
 fn is_too_large(message: &Message<'_>, arrival: &Arrival, resources: &Resources) -> bool {
     match message.length() {
         length if length <= INVITE_MAX => false,
         length => {
-            length > EMERGENCY_INVITE_MAX || !is_emergency(message, &arrival.party, arrival.strip, resources)
+            length > EMERGENCY_INVITE_MAX
+                || !is_emergency(message, &arrival.party, arrival.strip, resources)
         }
     }
 }
 
 /// Whether an authenticated party's INVITE is an emergency call. `strip` is the length of its tech prefix.
-pub fn is_emergency(message: &Message<'_>, party: &Party, strip: usize, resources: &Resources) -> bool {
-    party.trunk().is_some_and(|trunk| DialPlan::is_emergency(resources, trunk, &called_user(message, strip)))
+pub fn is_emergency(
+    message: &Message<'_>,
+    party: &Party,
+    strip: usize,
+    resources: &Resources,
+) -> bool {
+    party
+        .trunk()
+        .is_some_and(|trunk| DialPlan::is_emergency(resources, trunk, &called_user(message, strip)))
 }
 
 /// Whether an INVITE is the callback of an emergency service (RFC 7090). Any caller can write the header field, so it counts
 /// only from a carrier, and only towards a trunk that has recently made an emergency call.
-fn is_psap_callback(context: &Context, message: &Message<'_>, arrival: &Arrival, plan: &Plan) -> bool {
+fn is_psap_callback(
+    context: &Context,
+    message: &Message<'_>,
+    arrival: &Arrival,
+    plan: &Plan,
+) -> bool {
     if arrival.party.trunk().is_some() || arrival.flow.is_internal() {
         return false;
     }
@@ -243,7 +315,10 @@ fn is_psap_callback(context: &Context, message: &Message<'_>, arrival: &Arrival,
     if !priority.trim_ascii().eq_ignore_ascii_case(b"psap-callback") {
         return false;
     }
-    let trunk = context.resources.number(&plan.called).and_then(|number| number.trunk.as_ref());
+    let trunk = context
+        .resources
+        .number(&plan.called)
+        .and_then(|number| number.trunk.as_ref());
     trunk.is_some_and(|trunk| context.bindings.awaits_callback(trunk))
 }
 
@@ -256,9 +331,12 @@ fn charge_to_trunk(resources: &trunk::Resources, party: &trunk::Party, facts: &m
 }
 
 fn warn_of_missing_payer(settings: Option<&trunk::Settings>, caller_id: &str, facts: &mut Facts) {
-    let has_payer = facts.charge_number.is_some() || !settings.is_some_and(|it| it.identity.charge_info);
+    let has_payer =
+        facts.charge_number.is_some() || !settings.is_some_and(|it| it.identity.charge_info);
     if !has_payer && trunk::is_toll_free(caller_id) {
-        facts.warnings.push("identity.charge_info: a toll-free caller ID without P-Charge-Info".to_owned());
+        facts
+            .warnings
+            .push("identity.charge_info: a toll-free caller ID without P-Charge-Info".to_owned());
     }
 }
 
@@ -271,7 +349,14 @@ pub(super) fn priced_caller(context: &Context, message: &Message<'_>, party: &Pa
     let caller = with_identities(message, |received| match party {
         Party::Trunk { name, .. } => {
             let carrier = Party::Gateway { name: name.clone() };
-            resources.caller_towards(resources.trunks.get(name)?, received, &carrier, &*context.bindings).ok()
+            resources
+                .caller_towards(
+                    resources.trunks.get(name)?,
+                    received,
+                    &carrier,
+                    &*context.bindings,
+                )
+                .ok()
         }
         Party::Gateway { name } => {
             Some(resources.caller_from_gateway(&resources.gateways.get(name)?.identity, received))
@@ -283,11 +368,17 @@ pub(super) fn priced_caller(context: &Context, message: &Message<'_>, party: &Pa
 
 /// A trunk is billed on the number in P-Charge-Info only if that is its own.
 fn check_charge_number(resources: &Resources, party: &Party, facts: &mut Facts) {
-    let Some(trunk) = party.trunk().and_then(|name| resources.trunks.get(name)) else { return };
-    let Some(named) = facts.charge_number.take() else { return };
+    let Some(trunk) = party.trunk().and_then(|name| resources.trunks.get(name)) else {
+        return;
+    };
+    let Some(named) = facts.charge_number.take() else {
+        return;
+    };
     facts.charge_number = resources.charge_number(trunk, &named);
     if facts.charge_number.is_none() {
-        facts.warnings.push(format!("identity.charge_info: {named} in P-Charge-Info is not this trunk's"));
+        facts.warnings.push(format!(
+            "identity.charge_info: {named} in P-Charge-Info is not this trunk's"
+        ));
     }
 }
 
@@ -353,14 +444,22 @@ pub fn called_number<'a>(
     resources: &Resources,
 ) -> Cow<'a, str> {
     let called = called_user(message, strip);
-    let Party::Gateway { name } = party else { return called };
+    let Party::Gateway { name } = party else {
+        return called;
+    };
     let gateway = resources.gateways.get(name);
-    let is_number = |gateway: &Gateway| resources.number(&gateway.identity.number(&called)).is_some();
+    let is_number = |gateway: &Gateway| {
+        resources
+            .number(&gateway.identity.number(&called))
+            .is_some()
+    };
     if gateway.is_none_or(|gateway| !gateway.registers(&called) || is_number(gateway)) {
         return called;
     }
     let asserted = message.find(b"P-Called-Party-ID").and_then(NameAddr::parse);
-    let user = asserted.or_else(|| message.to().ok()).map(|address| named(&address));
+    let user = asserted
+        .or_else(|| message.to().ok())
+        .map(|address| named(&address));
     user.filter(|user| !user.is_empty()).unwrap_or(called)
 }
 
@@ -377,7 +476,10 @@ fn gather(message: &Message<'_>, called: &str, settings: Option<&Settings>, fact
         _ => trunk::clipped(written),
     };
     facts.call_id = message.call_id().map(text).unwrap_or_default();
-    facts.from = message.from().map(|from| number(&named(&from))).unwrap_or_default();
+    facts.from = message
+        .from()
+        .map(|from| number(&named(&from)))
+        .unwrap_or_default();
     facts.to = number(called);
     facts.diversion = message
         .addresses(Header::Diversion)
@@ -397,16 +499,23 @@ fn gather(message: &Message<'_>, called: &str, settings: Option<&Settings>, fact
 
 /// The header field by which a party tags its calls, as the CDR keeps it, and a warning if that is not all of it (FR25).
 fn tag(message: &Message<'_>, settings: Option<&Settings>) -> Option<(String, Option<String>)> {
-    let received = String::from_utf8_lossy(message.find(settings?.headers.tag.as_deref()?.as_bytes())?);
-    let tag: String = received.chars().filter(|c| !c.is_control()).take(TAG_MAX).collect();
-    let warning =
-        (tag != received).then(|| format!("headers.tag: only {TAG_MAX} printable characters are kept"));
+    let received =
+        String::from_utf8_lossy(message.find(settings?.headers.tag.as_deref()?.as_bytes())?);
+    let tag: String = received
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(TAG_MAX)
+        .collect();
+    let warning = (tag != received)
+        .then(|| format!("headers.tag: only {TAG_MAX} printable characters are kept"));
     Some((tag, warning))
 }
 
 /// Records the tag of the callee's answer.
 pub(crate) fn record_answer_tag(cx: &mut Scope, answer: &Message<'_>) {
-    let Some((tag, warning)) = tag(answer, cx.settings(Side::Egress)) else { return };
+    let Some((tag, warning)) = tag(answer, cx.settings(Side::Egress)) else {
+        return;
+    };
     cx.lazy(Change::Tagged(tag));
     if let Some(warning) = warning.filter(|_| cx.context().bindings.has_numbered_fields()) {
         cx.lazy(Change::Warned(warning));
@@ -417,36 +526,66 @@ const TAG_MAX: usize = 32;
 
 /// The P-Asserted-Identity value. Given a SIP and a tel URI (RFC 3325 §9.1), prefers the one with a number.
 fn asserted<'a>(message: &Message<'a>) -> Option<NameAddr<'a>> {
-    let all = || message.addresses(Header::PAssertedIdentity).filter_map(Result::ok).take(2);
-    let has_number =
-        |it: &NameAddr<'_>| named(it).trim_start_matches('+').starts_with(|c: char| c.is_ascii_digit());
+    let all = || {
+        message
+            .addresses(Header::PAssertedIdentity)
+            .filter_map(Result::ok)
+            .take(2)
+    };
+    let has_number = |it: &NameAddr<'_>| {
+        named(it)
+            .trim_start_matches('+')
+            .starts_with(|c: char| c.is_ascii_digit())
+    };
     all().find(has_number).or_else(|| all().next())
 }
 
 /// Extracts the identities of a request for `trunk`, which does not parse SIP.
-pub(crate) fn with_identities<R>(message: &Message<'_>, then: impl FnOnce(&Received<'_>) -> R) -> R {
+pub(crate) fn with_identities<R>(
+    message: &Message<'_>,
+    then: impl FnOnce(&Received<'_>) -> R,
+) -> R {
     let pai = asserted(message);
     let rpid = message.address(Header::RemotePartyId).ok().flatten();
-    let mut preferred = message.addresses(Header::PPreferredIdentity).filter_map(Result::ok);
-    let identities = [pai, rpid, message.from().ok(), preferred.next(), preferred.next()];
+    let mut preferred = message
+        .addresses(Header::PPreferredIdentity)
+        .filter_map(Result::ok);
+    let identities = [
+        pai,
+        rpid,
+        message.from().ok(),
+        preferred.next(),
+        preferred.next(),
+    ];
     let shown = identities.map(|address| address.map(|it| (named(&it), it.display_text())));
     let given = |place: usize| {
         let (user, display) = shown.get(place)?.as_ref()?;
-        let display = str::from_utf8(display).ok().filter(|display| !display.is_empty());
+        let display = str::from_utf8(display)
+            .ok()
+            .filter(|display| !display.is_empty());
         Some(Given { user, display })
     };
     let to_user = message.to().map(|to| named(&to)).unwrap_or_default();
-    let privacy = message.get(Header::Privacy).and_then(|value| str::from_utf8(value).ok());
+    let privacy = message
+        .get(Header::Privacy)
+        .and_then(|value| str::from_utf8(value).ok());
     // The form that RFC 3325 replaced: `Remote-Party-ID: …;privacy=full`.
     let hides = rpid
         .as_ref()
         .and_then(|rpid| rpid.params.get(b"privacy"))
-        .is_some_and(|it| [&b"full"[..], b"uri"].iter().any(|kind| it.eq_ignore_ascii_case(kind)));
+        .is_some_and(|it| {
+            [&b"full"[..], b"uri"]
+                .iter()
+                .any(|kind| it.eq_ignore_ascii_case(kind))
+        });
     let privacy = privacy.or(hides.then_some("id"));
     then(&Received {
         pai: given(0),
         rpid: given(1),
-        from: given(2).unwrap_or(Given { user: "", display: None }),
+        from: given(2).unwrap_or(Given {
+            user: "",
+            display: None,
+        }),
         preferred: [given(3), given(4)],
         to_user: &to_user,
         privacy,
@@ -459,18 +598,39 @@ fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources, i
     let own = std::mem::take(&mut plan.slots);
     // A caller that waits in a queue takes no channel.
     let is_queue = |target: &trunk::Target| {
-        target.flow().and_then(|name| resources.flows.get(name)).is_some_and(|flow| flow.has_queue())
+        target
+            .flow()
+            .and_then(|name| resources.flows.get(name))
+            .is_some_and(|flow| flow.has_queue())
     };
-    let is_own = |target: &trunk::Target| target.party.name() == transferor.name() && target.slots.is_empty();
+    let is_own = |target: &trunk::Target| {
+        target.party.name() == transferor.name() && target.slots.is_empty()
+    };
     // Nor does a look-up: the targets that it names take their own.
     let needs_channel = |target: &trunk::Target| !is_queue(target) && target.lookup().is_none();
-    for target in plan.targets.iter_mut().filter(|target| is_own(target) && needs_channel(target)) {
-        target.slots =
-            own.iter().map(|slot| trunk::Slot { side: trunk::Side::Egress, ..slot.clone() }).collect();
+    for target in plan
+        .targets
+        .iter_mut()
+        .filter(|target| is_own(target) && needs_channel(target))
+    {
+        target.slots = own
+            .iter()
+            .map(|slot| trunk::Slot {
+                side: trunk::Side::Egress,
+                ..slot.clone()
+            })
+            .collect();
     }
     if is_placed && !plan.emergency {
-        let channel = trunk::Slot { scope: transferor.scope(), side: trunk::Side::Egress };
-        for target in plan.targets.iter_mut().filter(|target| target.party.trunk() != transferor.trunk()) {
+        let channel = trunk::Slot {
+            scope: transferor.scope(),
+            side: trunk::Side::Egress,
+        };
+        for target in plan
+            .targets
+            .iter_mut()
+            .filter(|target| target.party.trunk() != transferor.trunk())
+        {
             if target.slots.iter().all(|slot| slot.scope != channel.scope) {
                 target.slots.push(channel.clone());
             }
@@ -521,7 +681,9 @@ mod tests {
              To: <{to}>\r\nCall-ID: c1\r\nCSeq: 1 INVITE\r\n{more}\r\n"
         );
         let message = Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP");
-        let party = Party::Gateway { name: name("carrier") };
+        let party = Party::Gateway {
+            name: name("carrier"),
+        };
         called_number(&message, &party, 0, &resources(register)).into_owned()
     }
 
@@ -543,9 +705,15 @@ mod tests {
 
     #[test]
     fn a_number_in_the_request_uri_is_the_one_that_is_called() {
-        assert_eq!(called(true, "sip:+31201110001@192.0.2.9", "sip:x@y", ""), "+31201110001");
+        assert_eq!(
+            called(true, "sip:+31201110001@192.0.2.9", "sip:x@y", ""),
+            "+31201110001"
+        );
         // Even if an account is named like one of our numbers.
-        assert_eq!(called(true, "sip:+31201110009@192.0.2.9", TO, ""), "+31201110009");
+        assert_eq!(
+            called(true, "sip:+31201110009@192.0.2.9", TO, ""),
+            "+31201110009"
+        );
     }
 
     #[test]

@@ -30,38 +30,54 @@ pub(crate) struct Ringing<'a> {
 
 impl Ringing<'_> {
     pub(super) fn prack(&self) -> Prack {
-        self.invitation.as_ref().map(|it| it.prack()).unwrap_or_default()
+        self.invitation
+            .as_ref()
+            .map(|it| it.prack())
+            .unwrap_or_default()
     }
 
     /// Takes an 18x of the current attempt. Gives whether early media has begun.
     pub fn progress(&mut self, status: u16, message: &OwnedMessage, flow: Flow) -> bool {
         let (view, prack) = (message.view(), self.prack());
-        let is_wanted =
-            self.dialer.is_calling(self.cx) && !self.invitation.as_ref().is_some_and(|it| it.is_cancelled());
+        let is_wanted = self.dialer.is_calling(self.cx)
+            && !self.invitation.as_ref().is_some_and(|it| it.is_cancelled());
         if !is_wanted {
             return false;
         }
-        let Some(number) = self.dialer.open_attempt() else { return false };
-        let Some(early) = self.dialer.take_early(self.cx, self.media, self.dialogs.early_mut(), &view) else {
+        let Some(number) = self.dialer.open_attempt() else {
+            return false;
+        };
+        let Some(early) =
+            self.dialer
+                .take_early(self.cx, self.media, self.dialogs.early_mut(), &view)
+        else {
             // Without a tag it opens no dialog, so the caller could not acknowledge it (RFC 3262 §3).
-            let invitation = self.invitation.as_mut().filter(|_| prack != Prack::Required);
+            let invitation = self
+                .invitation
+                .as_mut()
+                .filter(|_| prack != Prack::Required);
             if let Some(it) = invitation {
                 it.send_provisional(self.cx, status);
             }
             return false;
         };
         let is_reliable = match early.answered {
-            Answered::Provisional { reliable: Some(ReliableOrder::Repeated) } => {
+            Answered::Provisional {
+                reliable: Some(ReliableOrder::Repeated),
+            } => {
                 self.acknowledge_again(early.index, message, flow);
                 return false;
             }
             // One before it is missing, and both come again (RFC 3262 §4).
-            Answered::Provisional { reliable: Some(ReliableOrder::Early) } => return false,
+            Answered::Provisional {
+                reliable: Some(ReliableOrder::Early),
+            } => return false,
             answered => matches!(answered, Answered::Provisional { reliable: Some(_) }),
         };
         let has_media = self.media.callee_describes(&early, &view);
         if has_media {
-            self.dialer.relay_early(self.cx, self.media, Some((early.index, flow)));
+            self.dialer
+                .relay_early(self.cx, self.media, Some((early.index, flow)));
         }
         if self.dialer.progress() {
             self.cx.report(Event::Ringing);
@@ -84,39 +100,72 @@ impl Ringing<'_> {
         let has_offered = |caller: &Dialog| caller.has_exchanged() || caller.awaits_prack();
         self.media.invited().is_empty()
             && description(response).is_none()
-            && !self.dialogs.early().get(Side::Ingress, fork).is_some_and(has_offered)
+            && !self
+                .dialogs
+                .early()
+                .get(Side::Ingress, fork)
+                .is_some_and(has_offered)
     }
 
     /// Commits the RSeq of an 18x before that is relayed. It is the callee's own RSeq where possible, per early dialog,
     /// so that a new owner continues the same sequence.
     fn propose_reliable(&mut self, attempt: u16, fork: usize, message: OwnedMessage, flow: Flow) {
-        let (status, theirs) = (message.view().status().unwrap_or(180), callee_rseq(&message.view()));
-        let caller =
-            self.dialogs.early().get(Side::Ingress, fork).filter(|_| self.prack() == Prack::Required);
+        let (status, theirs) = (
+            message.view().status().unwrap_or(180),
+            callee_rseq(&message.view()),
+        );
+        let caller = self
+            .dialogs
+            .early()
+            .get(Side::Ingress, fork)
+            .filter(|_| self.prack() == Prack::Required);
         let rseq = if self.lacks_offer(fork, &message.view()) {
             None
         } else {
-            caller.map(|dialog| dialog.upcoming_rseq(chance_of(theirs))).or(theirs)
+            caller
+                .map(|dialog| dialog.upcoming_rseq(chance_of(theirs)))
+                .or(theirs)
         };
-        self.media.change_session(fork, |session| session.rseq = rseq);
-        self.propose_session(fork, status, Waiting::Progress(Box::new((attempt, fork, message, flow))));
+        self.media
+            .change_session(fork, |session| session.rseq = rseq);
+        self.propose_session(
+            fork,
+            status,
+            Waiting::Progress(Box::new((attempt, fork, message, flow))),
+        );
     }
 
     /// Commits the SDP of both ends of an early dialog, and the RSeq used towards the caller.
     pub(super) fn propose_session(&mut self, fork: usize, status: u16, waiting: Waiting) {
-        let Some((attempt, dialog)) = self.dialer.attempt().zip(self.dialogs.early().get(Side::Egress, fork))
+        let Some((attempt, dialog)) = self
+            .dialer
+            .attempt()
+            .zip(self.dialogs.early().get(Side::Egress, fork))
         else {
             return;
         };
         let session = self.media.early_session(fork);
-        let (rseq, sdp) = (session.and_then(|it| it.rseq), session.and_then(EarlySession::recorded));
-        let progress =
-            Progress { attempt, dialog: dialog.state().clone(), status, rseq, sdp, at: self.cx.wall() };
-        self.cx.propose(Change::Progress(Box::new(progress)), waiting);
+        let (rseq, sdp) = (
+            session.and_then(|it| it.rseq),
+            session.and_then(EarlySession::recorded),
+        );
+        let progress = Progress {
+            attempt,
+            dialog: dialog.state().clone(),
+            status,
+            rseq,
+            sdp,
+            at: self.cx.wall(),
+        };
+        self.cx
+            .propose(Change::Progress(Box::new(progress)), waiting);
     }
 
     /// A reliable 18x is recorded: it is acknowledged and relayed, if its attempt still goes on.
-    pub fn progress_recorded(&mut self, (attempt, fork, message, flow): (u16, usize, OwnedMessage, Flow)) {
+    pub fn progress_recorded(
+        &mut self,
+        (attempt, fork, message, flow): (u16, usize, OwnedMessage, Flow),
+    ) {
         if !self.dialer.is_calling(self.cx) || self.dialer.attempt() != Some(attempt) {
             return;
         }
@@ -129,7 +178,11 @@ impl Ringing<'_> {
             Some(_)
                 if self.media.invited().is_empty()
                     && !self.media.caller_says(fork).is_empty()
-                    && self.dialogs.early().get(Side::Egress, fork).is_some_and(Dialog::owes_answer) =>
+                    && self
+                        .dialogs
+                        .early()
+                        .get(Side::Egress, fork)
+                        .is_some_and(Dialog::owes_answer) =>
             {
                 self.answer_callee(fork, &self.media.caller_says(fork))
             }
@@ -152,27 +205,36 @@ impl Ringing<'_> {
         }
         let invitation = self.invitation.as_mut().filter(|it| !it.is_cancelled())?;
         // Unparsable SDP is not relayed; the 2xx may carry a valid one.
-        let body =
-            if description(&view).is_some() { self.media.early_body(self.cx, fork)? } else { Bytes::new() };
+        let body = if description(&view).is_some() {
+            self.media.early_body(self.cx, fork)?
+        } else {
+            Bytes::new()
+        };
         let theirs = callee_rseq(&view);
-        let is_reliable =
-            prack == Prack::Required || (prack == Prack::Supported && theirs.is_some() && !lacks_offer);
+        let is_reliable = prack == Prack::Required
+            || (prack == Prack::Supported && theirs.is_some() && !lacks_offer);
         // An offer in a reliable 18x can be answered only in the caller's PRACK.
-        let must_be_reliable =
-            prack == Prack::Required || (is_reliable && self.dialogs.wants_answer_by_prack(self.media, fork));
+        let must_be_reliable = prack == Prack::Required
+            || (is_reliable && self.dialogs.wants_answer_by_prack(self.media, fork));
         let caller = self.dialogs.early_mut().get_mut(Side::Ingress, fork)?;
-        match is_reliable.then(|| caller.next_rseq(chance_of(theirs)).ok()).flatten() {
+        match is_reliable
+            .then(|| caller.next_rseq(chance_of(theirs)).ok())
+            .flatten()
+        {
             Some(rseq) => {
                 let extra = format!("Require: 100rel\r\nRSeq: {rseq}\r\n");
-                let bytes = invitation.relayed(self.cx, &view, caller.state(), extra.as_bytes(), &body);
+                let bytes =
+                    invitation.relayed(self.cx, &view, caller.state(), extra.as_bytes(), &body);
                 caller.send_provisional(self.cx.now(), bytes, !body.is_empty());
                 invitation.proceed();
-                self.dialogs.early_mut().pump(self.cx, invitation.way_back(self.cx));
+                self.dialogs
+                    .early_mut()
+                    .pump(self.cx, invitation.way_back(self.cx));
             }
             // Not before the PRACK of the one before (RFC 3262 §3).
-            None if must_be_reliable => {
-                self.media.change_session(fork, |it| it.held = Some(Box::new(message.clone())))
-            }
+            None if must_be_reliable => self
+                .media
+                .change_session(fork, |it| it.held = Some(Box::new(message.clone()))),
             None => invitation.respond(
                 self.cx,
                 view.status()?,
@@ -185,7 +247,8 @@ impl Ringing<'_> {
     /// If an exchange is a PRACK that is answered, commits the 18x that waited for it, and gives the 2xx that did.
     pub fn release(&mut self, index: usize) -> Option<(OwnedMessage, Flow)> {
         let (fork, mut held) = (self.dialogs.answered_prack(index)?, None);
-        self.media.change_session(fork, |session| held = session.held.take());
+        self.media
+            .change_session(fork, |session| held = session.held.take());
         if let (Some(held), Some(attempt), Some(flow)) =
             (held, self.dialer.attempt(), self.flow(Side::Egress))
         {
@@ -196,7 +259,9 @@ impl Ringing<'_> {
 
     /// Passes on the digit in a side's INFO: through the relay if the far side uses another DTMF mode, else by INFO.
     pub fn receive_digit(&mut self, side: Side, fork: usize, request: &Message<'_>) {
-        let Some((digit, ms)) = digit_in(request) else { return };
+        let Some((digit, ms)) = digit_in(request) else {
+            return;
+        };
         match self.media.convert_info(self.cx, side, request) {
             // A conversion needs the sender's RTP, which many peers don't send before the answer.
             Some(RelayChange::Press(stream, ..)) if is_decodable(&self.media.callee_says(fork)) => {
@@ -207,7 +272,8 @@ impl Ringing<'_> {
                         self.flow(Side::Egress).map(|flow| (fork, flow)),
                     );
                 }
-                self.cx.relay(RelayChange::SendDigit(stream, side.other(), digit, ms));
+                self.cx
+                    .relay(RelayChange::SendDigit(stream, side.other(), digit, ms));
             }
             Some(press) => self.cx.relay(press),
             None => self.send_digit(side.other(), Some(fork), digit, ms),
@@ -216,12 +282,14 @@ impl Ringing<'_> {
 
     /// Sends a digit by INFO in an early dialog; without `fork`, in the last one that has early media.
     pub fn send_digit(&mut self, to: Side, fork: Option<usize>, digit: char, ms: u16) {
-        let with_media =
-            || (0..self.dialogs.early().len()).rfind(|fork| !self.media.callee_says(*fork).is_empty());
+        let with_media = || {
+            (0..self.dialogs.early().len()).rfind(|fork| !self.media.callee_says(*fork).is_empty())
+        };
         if let Some((fork, flow)) = fork.or_else(with_media).zip(self.flow(to))
             && self.dialer.is_calling(self.cx)
         {
-            self.dialogs.send_early_digit(self.cx, (to, fork, flow), digit, ms);
+            self.dialogs
+                .send_early_digit(self.cx, (to, fork, flow), digit, ms);
         }
     }
 
@@ -237,12 +305,22 @@ impl Ringing<'_> {
         let described = self.media.restore_early(early);
         let (cx, media) = (&*self.cx, &*self.media);
         let pairs = early.iter().enumerate().filter_map(|(index, progress)| {
-            let mut caller =
-                self.dialer.mirror(cx, media, progress.attempt, progress.dialog.remote_tag.as_bytes())?;
+            let mut caller = self.dialer.mirror(
+                cx,
+                media,
+                progress.attempt,
+                progress.dialog.remote_tag.as_bytes(),
+            )?;
             // The 18x may have been sent reliably with this RSeq, so accept its PRACK.
-            let _ = progress.rseq.map(|rseq| caller.next_rseq(chance_of(Some(rseq))));
-            let mut callee =
-                Dialog::restore(cx.now(), progress.dialog.clone(), cx.dialog_settings(Side::Egress), None);
+            let _ = progress
+                .rseq
+                .map(|rseq| caller.next_rseq(chance_of(Some(rseq))));
+            let mut callee = Dialog::restore(
+                cx.now(),
+                progress.dialog.clone(),
+                cx.dialog_settings(Side::Egress),
+                None,
+            );
             if self.prack() >= Prack::Supported
                 && callee.has_exchanged()
                 && media.caller_says(index).is_empty()
@@ -261,7 +339,11 @@ impl Ringing<'_> {
         if let Some(early) = described.zip(self.flow(Side::Egress)) {
             self.dialer.relay_early(self.cx, self.media, Some(early));
         }
-        if let Some(last) = early.iter().map(|progress| progress.dialog.cseq.reserved_to()).max() {
+        if let Some(last) = early
+            .iter()
+            .map(|progress| progress.dialog.cseq.reserved_to())
+            .max()
+        {
             Dialogs::reserve_numbers(self.cx, Side::Egress, last);
         }
     }
@@ -269,12 +351,18 @@ impl Ringing<'_> {
 
 /// The number of an 18x that its callee wants acknowledged (RFC 3262 §3).
 pub(crate) fn callee_rseq(response: &Message<'_>) -> Option<u32> {
-    response.rseq().ok().flatten().filter(|_| response.has_token(Name::Require, b"100rel"))
+    response
+        .rseq()
+        .ok()
+        .flatten()
+        .filter(|_| response.has_token(Name::Require, b"100rel"))
 }
 
 /// Whether the relay can generate packets for the audio of an SDP.
 fn is_decodable(sdp: &[u8]) -> bool {
-    let Ok(session) = sdp::Session::parse(sdp) else { return false };
+    let Ok(session) = sdp::Session::parse(sdp) else {
+        return false;
+    };
     session
         .audio()
         .and_then(sdp::Media::codec)
@@ -290,11 +378,17 @@ fn chance_of(theirs: Option<u32>) -> u64 {
 pub(crate) fn with_tag(message: OwnedMessage) -> OwnedMessage {
     let view = message.view();
     let lacks_tag = view.to_tag().is_ok_and(|tag| tag.is_none()) && description(&view).is_some();
-    let to = view.get(Name::To).filter(|_| lacks_tag && callee_rseq(&view).is_none());
+    let to = view
+        .get(Name::To)
+        .filter(|_| lacks_tag && callee_rseq(&view).is_none());
     let tagged = to.and_then(|to| {
         let end = (to.as_ptr() as usize).checked_sub(message.bytes().as_ptr() as usize)? + to.len();
         let (before, after) = message.bytes().split_at_checked(end)?;
-        OwnedMessage::parse([before, b";tag=untagged", after].concat().into(), sip::Framing::Datagram).ok()
+        OwnedMessage::parse(
+            [before, b";tag=untagged", after].concat().into(),
+            sip::Framing::Datagram,
+        )
+        .ok()
     });
     tagged.unwrap_or(message)
 }

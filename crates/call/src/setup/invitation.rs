@@ -57,20 +57,39 @@ impl Invitation {
         let view = invite.view();
         let prack = match view.has_token(Name::Require, b"100rel") {
             true => Prack::Required,
-            false if view.has_token(Name::Supported, b"100rel") && cx.takes_100rel() => Prack::Supported,
+            false if view.has_token(Name::Supported, b"100rel") && cx.takes_100rel() => {
+                Prack::Supported
+            }
             false => Prack::Unsupported,
         };
         let seconds = view.expires().ok().flatten().filter(|seconds| *seconds > 0);
         let expires_at = seconds.map(|seconds| cx.now() + Duration::from_secs(seconds.into()));
-        let (server, state) = (InviteServer::new(cx.times(), flow.is_reliable()), State::New(challenge));
-        Invitation { invite, flow, server, state, prack, expires_at, is_cancelled: false }
+        let (server, state) = (
+            InviteServer::new(cx.times(), flow.is_reliable()),
+            State::New(challenge),
+        );
+        Invitation {
+            invite,
+            flow,
+            server,
+            state,
+            prack,
+            expires_at,
+            is_cancelled: false,
+        }
     }
 
     /// The INVITE of a record, which arrived along `flow`.
     pub fn restore(cx: &Scope, invite: OwnedMessage, flow: Flow) -> Invitation {
         // Connections are numbered by each process for itself: the same number is another peer's here.
-        let flow = Flow { connection: 0, ..cx.flow_here(flow).unwrap_or(flow) };
-        Invitation { expires_at: None, ..Invitation::new(cx, invite, flow, Vec::new()) }
+        let flow = Flow {
+            connection: 0,
+            ..cx.flow_here(flow).unwrap_or(flow)
+        };
+        Invitation {
+            expires_at: None,
+            ..Invitation::new(cx, invite, flow, Vec::new())
+        }
     }
 
     pub const fn message(&self) -> &OwnedMessage {
@@ -97,7 +116,9 @@ impl Invitation {
                 .top_via()
                 .is_ok_and(|via| via.branch == request.top_via().ok().and_then(|it| it.branch));
         }
-        invite.cseq().is_ok_and(|(number, _)| request.cseq().is_ok_and(|it| it.0 == number))
+        invite
+            .cseq()
+            .is_ok_and(|(number, _)| request.cseq().is_ok_and(|it| it.0 == number))
             && invite.from_tag().ok().flatten() == request.from_tag().ok().flatten()
     }
 
@@ -110,7 +131,11 @@ impl Invitation {
     }
 
     pub fn challenge(&self) -> Vec<u8> {
-        if let State::New(lines) = &self.state { lines.clone() } else { Vec::new() }
+        if let State::New(lines) = &self.state {
+            lines.clone()
+        } else {
+            Vec::new()
+        }
     }
 
     /// The failure response, once it is decided.
@@ -132,8 +157,10 @@ impl Invitation {
     /// Sends the failure response, if one is decided and unsent.
     pub fn send_verdict(&mut self, cx: &mut Scope) {
         if let Some(verdict) = self.verdict().filter(|_| !self.server.is_final()) {
-            let (status, message) =
-                (verdict.status(), cx.final_response(&self.invite.view(), self.flow, verdict));
+            let (status, message) = (
+                verdict.status(),
+                cx.final_response(&self.invite.view(), self.flow, verdict),
+            );
             self.respond(cx, status, message);
         }
     }
@@ -145,7 +172,11 @@ impl Invitation {
 
     /// Sends a provisional response that opens no dialog.
     pub fn send_provisional(&mut self, cx: &mut Scope, status: u16) {
-        self.respond(cx, status, cx.provisional(&self.invite.view(), self.flow, status));
+        self.respond(
+            cx,
+            status,
+            cx.provisional(&self.invite.view(), self.flow, status),
+        );
     }
 
     /// Rewrites a callee's response for the caller's dialog.
@@ -169,12 +200,19 @@ impl Invitation {
 
     /// A 2xx without any of a callee's header fields.
     pub fn own_ok(&self, cx: &Scope, status: u16, dialog: &DialogState, body: &[u8]) -> Bytes {
-        cx.own_ok(Side::Ingress, (&self.invite.view(), self.flow), self.flow, (status, dialog), body)
+        cx.own_ok(
+            Side::Ingress,
+            (&self.invite.view(), self.flow),
+            self.flow,
+            (status, dialog),
+            body,
+        )
     }
 
     pub fn respond(&mut self, cx: &mut Scope, status: u16, message: Bytes) {
         self.proceed();
-        self.server.handle(cx.now(), ServerInput::Respond { status, message });
+        self.server
+            .handle(cx.now(), ServerInput::Respond { status, message });
         self.pump(cx);
     }
 
@@ -201,8 +239,12 @@ impl Invitation {
 
     /// Retransmits a predecessor's 200 for what is left of 64·T1. Gives whether nothing is left.
     pub fn resume_ok(&mut self, cx: &mut Scope, OkAgain { bytes, lasted, at }: OkAgain) -> bool {
-        self.state =
-            State::Answered(Answer2xx::resume(cx.now(), cx.times(), bytes, lasted + cx.now().since(at)));
+        self.state = State::Answered(Answer2xx::resume(
+            cx.now(),
+            cx.times(),
+            bytes,
+            lasted + cx.now().since(at),
+        ));
         self.handle_timeout(cx)
     }
 
@@ -233,15 +275,26 @@ impl Invitation {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let ok = if let State::Answered(ok) = &self.state { ok.poll_timeout() } else { None };
-        self.server.poll_timeout().into_iter().chain(self.expires_at).chain(ok).min()
+        let ok = if let State::Answered(ok) = &self.state {
+            ok.poll_timeout()
+        } else {
+            None
+        };
+        self.server
+            .poll_timeout()
+            .into_iter()
+            .chain(self.expires_at)
+            .chain(ok)
+            .min()
     }
 
     /// Fires the timers. Gives whether the wait for the ACK of the 200 has timed out.
     pub fn handle_timeout(&mut self, cx: &mut Scope) -> bool {
         self.server.handle_timeout(cx.now());
         self.pump(cx);
-        let State::Answered(ok) = &mut self.state else { return false };
+        let State::Answered(ok) = &mut self.state else {
+            return false;
+        };
         ok.handle_timeout(cx.now());
         pump_ok(cx, ok, Side::Ingress, &self.invite, self.flow)
     }

@@ -20,7 +20,12 @@ pub(crate) struct Lookup {
 impl Lookup {
     /// The wait of a call; `None` if it has its results.
     pub fn of(arrival: &Arrival) -> Option<Box<Lookup>> {
-        arrival.findings.is_pending.then(|| Box::new(Lookup { arrival: arrival.clone(), target: None }))
+        arrival.findings.is_pending.then(|| {
+            Box::new(Lookup {
+                arrival: arrival.clone(),
+                target: None,
+            })
+        })
     }
 
     pub const fn admitted(&mut self, target: u16) {
@@ -34,10 +39,15 @@ impl Lookup {
     /// Proposes the results once both are there, and writes them into `admit`. Returns whether it did.
     pub fn propose(&self, cx: &mut Scope, admit: &mut Arc<Admit>) -> bool {
         let is_ready = !self.arrival.findings.is_pending && cx.is_trying();
-        let Some(target) = self.target.filter(|_| is_ready) else { return false };
+        let Some(target) = self.target.filter(|_| is_ready) else {
+            return false;
+        };
         let identified = verification::identified(cx.context(), &self.arrival, admit);
         identified.apply(Arc::make_mut(admit));
-        cx.propose(Change::Identified(Box::new(identified)), Waiting::Identified(target));
+        cx.propose(
+            Change::Identified(Box::new(identified)),
+            Waiting::Identified(target),
+        );
         cx.await_commit();
         true
     }

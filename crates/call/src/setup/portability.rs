@@ -18,13 +18,23 @@ pub fn number_queries(context: &Context, wall: WallTime, arrival: &Arrival) -> V
         return Vec::new();
     }
     let message = arrival.invite.view();
-    let ruled =
-        header_rules::received(settings(resources, party).filter(|_| !arrival.flow.is_internal()), &message);
+    let ruled = header_rules::received(
+        settings(resources, party).filter(|_| !arrival.flow.is_internal()),
+        &message,
+    );
     let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
     let message = ruled.as_ref().unwrap_or(&message);
     let caller = priced_caller(context, message, party);
-    let routing = Routing { caller: &caller, ..Routing::new(arrival.seed, &*context.bindings, wall) };
-    NumberQuery::of_call(resources, party, &called_number(message, party, arrival.strip, resources), routing)
+    let routing = Routing {
+        caller: &caller,
+        ..Routing::new(arrival.seed, &*context.bindings, wall)
+    };
+    NumberQuery::of_call(
+        resources,
+        party,
+        &called_number(message, party, arrival.strip, resources),
+        routing,
+    )
 }
 
 /// A warning for each look-up that has failed, or whose result is not used.
@@ -51,7 +61,11 @@ pub(super) fn apply<'a>(
         return written.into();
     }
     // A forwarded leg has its own record.
-    if plan.targets.iter().all(|it| it.party.trunk().is_none() && it.forwarded.is_none()) {
+    if plan
+        .targets
+        .iter()
+        .all(|it| it.party.trunk().is_none() && it.forwarded.is_none())
+    {
         facts.routing_number = lookups.routing_number(&plan.called).map(Box::from);
     }
     trunk::without_portability(written).into()

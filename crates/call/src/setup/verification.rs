@@ -42,7 +42,9 @@ impl Inquiry {
     /// certificates are configured.
     pub fn about(context: &Context, arrival: &Arrival, verifies: bool) -> Option<Inquiry> {
         let (resources, party) = (&context.resources, &arrival.party);
-        let Party::Gateway { .. } = party else { return None };
+        let Party::Gateway { .. } = party else {
+            return None;
+        };
         let identity = &settings(resources, party)?.identity;
         let verifies = verifies && identity.stir.verify;
         if !arrival.has_details || (resources.cnam.is_none() && !verifies) {
@@ -54,18 +56,33 @@ impl Inquiry {
         if trunk::DialPlan::may_be_emergency(resources, &called) {
             return None;
         }
-        let caller = with_identities(&message, |received| resources.caller_from_gateway(identity, received));
+        let caller = with_identities(&message, |received| {
+            resources.caller_from_gateway(identity, received)
+        });
         let asks_name = resources.cnam.is_some()
             && !caller.private
             && resources.looks_up_names(&called)
             && resources.stored_name(&caller.number).is_none();
-        let name_of = trunk::international(&caller.number).filter(|_| asks_name).map(|it| it.into_owned());
+        let name_of = trunk::international(&caller.number)
+            .filter(|_| asks_name)
+            .map(|it| it.into_owned());
         let claim = verifies.then(|| {
-            let to = message.to().map(|to| identity.number(&named(&to)).into_owned()).unwrap_or_default();
+            let to = message
+                .to()
+                .map(|to| identity.number(&named(&to)).into_owned())
+                .unwrap_or_default();
             let owner = |number: &str| resources.number(number).and_then(|it| it.trunk.as_ref());
-            let is_alias = to != called && (owner(&called).is_none() || owner(&called) == owner(&to));
-            let dest = std::iter::once(called.to_string()).chain(is_alias.then(|| to.clone())).collect();
-            Claim { orig: caller.number, dest, to, tokens: tokens(&message) }
+            let is_alias =
+                to != called && (owner(&called).is_none() || owner(&called) == owner(&to));
+            let dest = std::iter::once(called.to_string())
+                .chain(is_alias.then(|| to.clone()))
+                .collect();
+            Claim {
+                orig: caller.number,
+                dest,
+                to,
+                tokens: tokens(&message),
+            }
         });
         (name_of.is_some() || claim.is_some()).then_some(Inquiry { name_of, claim })
     }
@@ -81,30 +98,49 @@ impl Inquiry {
 
     /// The findings if no lookup is needed; otherwise `None`.
     pub fn answer(&self) -> Option<Findings> {
-        let is_open =
-            self.name_of.is_some() || self.claim.as_ref().is_some_and(|claim| !claim.tokens.is_empty());
+        let is_open = self.name_of.is_some()
+            || self
+                .claim
+                .as_ref()
+                .is_some_and(|claim| !claim.tokens.is_empty());
         let verstat = self.claim.as_ref().map(|_| Verstat::Unchecked);
-        (!is_open).then_some(Findings { verstat, ..Findings::default() })
+        (!is_open).then_some(Findings {
+            verstat,
+            ..Findings::default()
+        })
     }
 }
 
 fn tokens(message: &Message<'_>) -> Vec<String> {
-    let texts = message.all(Name::Identity).filter_map(|value| str::from_utf8(value).ok());
-    texts.take(signature::TOKENS_MAX).map(str::to_owned).collect()
+    let texts = message
+        .all(Name::Identity)
+        .filter_map(|value| str::from_utf8(value).ok());
+    texts
+        .take(signature::TOKENS_MAX)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// A gateway's information on the calling line, under one of `names`: a parameter of the number, of the URI or of the
 /// header field, or a header field with the first name.
 fn said_of_line(arrival: &Arrival, names: &[&str]) -> Option<String> {
-    let Party::Gateway { .. } = arrival.party else { return None };
+    let Party::Gateway { .. } = arrival.party else {
+        return None;
+    };
     let message = arrival.invite.view();
     let digits = |value: &[u8]| {
-        let value = str::from_utf8(value).ok()?.trim().trim_matches('"').trim_start_matches('+');
+        let value = str::from_utf8(value)
+            .ok()?
+            .trim()
+            .trim_matches('"')
+            .trim_start_matches('+');
         ((1..=15).contains(&value.len()) && value.bytes().all(|byte| byte.is_ascii_digit()))
             .then(|| value.to_owned())
     };
-    let mut addresses =
-        message.addresses(Name::PAssertedIdentity).filter_map(Result::ok).chain(message.from());
+    let mut addresses = message
+        .addresses(Name::PAssertedIdentity)
+        .filter_map(Result::ok)
+        .chain(message.from());
     let in_address = addresses.find_map(|address| digits(verstat::parameter(&address, names)?));
     in_address.or_else(|| digits(message.find(names.first()?.as_bytes())?))
 }
@@ -118,7 +154,9 @@ pub(crate) fn note(
     caller: &mut Caller,
 ) -> Option<Box<Details>> {
     let (resources, findings) = (&context.resources, &arrival.findings);
-    let known = resources.stored_name(&caller.number).or(findings.name.as_deref());
+    let known = resources
+        .stored_name(&caller.number)
+        .or(findings.name.as_deref());
     if let Party::Gateway { .. } = arrival.party {
         caller.display = resources.name_shown(called, caller.display.take(), known);
     }
@@ -129,7 +167,11 @@ pub(crate) fn note(
     let (verstat, attestation) = verified(context, arrival, caller);
     let details = Details {
         cnam: known.filter(|_| is_shown).map(str::to_owned),
-        attestation: if verstat == Some(Verstat::Passed) { attestation } else { signed },
+        attestation: if verstat == Some(Verstat::Passed) {
+            attestation
+        } else {
+            signed
+        },
         verstat,
         isup_oli: said_of_line(arrival, &["isup-oli", "oli"]),
         jip: said_of_line(arrival, &["jip", "rn"]),
@@ -138,26 +180,47 @@ pub(crate) fn note(
 }
 
 /// Our own result, or without one that of a carrier that is trusted for it.
-fn verified(context: &Context, arrival: &Arrival, caller: &Caller) -> (Option<Verstat>, Option<Attestation>) {
-    let Findings { verstat, attestation, .. } = arrival.findings;
+fn verified(
+    context: &Context,
+    arrival: &Arrival,
+    caller: &Caller,
+) -> (Option<Verstat>, Option<Attestation>) {
+    let Findings {
+        verstat,
+        attestation,
+        ..
+    } = arrival.findings;
     let carriers = || {
-        let Party::Gateway { .. } = arrival.party else { return None };
+        let Party::Gateway { .. } = arrival.party else {
+            return None;
+        };
         let gateway = settings(&context.resources, &arrival.party).map(|it| &it.identity)?;
         let is_wanted = gateway.trust_verstat && matches!(verstat, None | Some(Verstat::Unchecked));
         is_wanted.then(|| verstat::received(&arrival.invite.view(), gateway, &caller.number))?
     };
-    carriers().map_or((verstat, attestation), |(verstat, level)| (Some(verstat), level))
+    carriers().map_or((verstat, attestation), |(verstat, level)| {
+        (Some(verstat), level)
+    })
 }
 
 /// Applies lookup results that arrive after a call's admission.
 pub(crate) fn identified(context: &Context, arrival: &Arrival, admit: &Admit) -> Identified {
     let message = arrival.invite.view();
     let mut caller = admit.caller.clone();
-    let signed =
-        signature::planned(context, &admit.party, &message, (&admit.plan, &caller), admit.started_at);
+    let signed = signature::planned(
+        context,
+        &admit.party,
+        &message,
+        (&admit.plan, &caller),
+        admit.started_at,
+    );
 
     let details = note(context, arrival, &admit.plan.called, signed, &mut caller);
-    Identified { display: caller.display, details, warnings: arrival.findings.remarks.clone() }
+    Identified {
+        display: caller.display,
+        details,
+        warnings: arrival.findings.remarks.clone(),
+    }
 }
 
 #[cfg(test)]
@@ -181,16 +244,26 @@ mod tests {
     fn context(has_cnam: bool) -> Context {
         let number = |e164, cnam: Option<&str>, cnam_lookup| {
             let (e164, trunk, cnam) = (name(e164), name("desk"), cnam.map(str::to_owned));
-            Resource::Number(Number { cnam, cnam_lookup, ..Number::new(e164, trunk) })
+            Resource::Number(Number {
+                cnam,
+                cnam_lookup,
+                ..Number::new(e164, trunk)
+            })
         };
         let mut set = vec![
             Resource::Gateway(Box::new(Gateway::new(name("carrier")))),
             Resource::Trunk(Box::new(Trunk::new(name("desk")))),
-            Resource::Emergency(Emergency { numbers: vec!["112".to_owned()], gateways: Vec::new() }),
+            Resource::Emergency(Emergency {
+                numbers: vec!["112".to_owned()],
+                gateways: Vec::new(),
+            }),
             number("+12065550201", None, true),
             number("+12065550202", Some("ACME"), false),
         ];
-        let (url, timeout) = ("http://names/{number}".to_owned(), std::time::Duration::ZERO);
+        let (url, timeout) = (
+            "http://names/{number}".to_owned(),
+            std::time::Duration::ZERO,
+        );
         set.extend(has_cnam.then_some(Resource::Cnam(Cnam { url, timeout })));
         let mut resources = Resources::default();
         resources.apply(set).unwrap();
@@ -219,8 +292,15 @@ mod tests {
         let at = "192.0.2.1:5060".parse().unwrap();
         Arrival {
             invite: OwnedMessage::parse(text.into(), Framing::Datagram).unwrap(),
-            flow: Flow { transport: Transport::Udp, local: at, remote: at, connection: 0 },
-            party: Party::Gateway { name: name("carrier") },
+            flow: Flow {
+                transport: Transport::Udp,
+                local: at,
+                remote: at,
+                connection: 0,
+            },
+            party: Party::Gateway {
+                name: name("carrier"),
+            },
             strip: 0,
             seed: 1,
             proof: None,
@@ -238,21 +318,44 @@ mod tests {
     /// FR13: only for a called number that enables it; never for a caller that is anonymous, known or without a number.
     #[test]
     fn fr13_a_name_is_asked_for_where_the_called_number_wants_it() {
-        assert_eq!(named_for(CALLER, "+12065550201", "").as_deref(), Some(CALLER));
+        assert_eq!(
+            named_for(CALLER, "+12065550201", "").as_deref(),
+            Some(CALLER)
+        );
         assert_eq!(named_for(CALLER, "+12065550202", ""), None);
         assert_eq!(named_for("anonymous", "+12065550201", ""), None);
         assert_eq!(named_for(CALLER, "+12065550201", "Privacy: id\r\n"), None);
-        assert_eq!(named_for("+12065550202", "+12065550201", ""), None, "we know its name");
-        assert_eq!(Inquiry::about(&context(false), &arrival(CALLER, "+12065550201", ""), false), None);
+        assert_eq!(
+            named_for("+12065550202", "+12065550201", ""),
+            None,
+            "we know its name"
+        );
+        assert_eq!(
+            Inquiry::about(&context(false), &arrival(CALLER, "+12065550201", ""), false),
+            None
+        );
     }
 
     #[test]
     fn a_claim_is_the_callers_number_with_the_one_in_to_and_its_signatures() {
-        let inquiry = |lines| Inquiry::about(&context(false), &arrival(CALLER, "+12065550201", lines), true);
+        let inquiry = |lines| {
+            Inquiry::about(
+                &context(false),
+                &arrival(CALLER, "+12065550201", lines),
+                true,
+            )
+        };
         let signed = inquiry("Identity: a.b.c;info=<x>\r\ny: d.e.f;info=<x>\r\n").unwrap();
-        let tokens = ["a.b.c;info=<x>", "d.e.f;info=<x>"].map(str::to_owned).to_vec();
+        let tokens = ["a.b.c;info=<x>", "d.e.f;info=<x>"]
+            .map(str::to_owned)
+            .to_vec();
         let to = "+12065550201".to_owned();
-        let claim = Claim { orig: CALLER.to_owned(), dest: vec![to.clone()], to, tokens };
+        let claim = Claim {
+            orig: CALLER.to_owned(),
+            dest: vec![to.clone()],
+            to,
+            tokens,
+        };
         assert_eq!((signed.answer(), signed.claim), (None, Some(claim)));
         // An unsigned call needs no lookup.
         let unsigned = inquiry("").unwrap().answer().unwrap();
@@ -267,8 +370,18 @@ mod tests {
         assert_eq!(about(&arrival(CALLER, "112", "")), None);
         call.has_details = false;
         assert_eq!(about(&call), None);
-        let party = Party::Trunk { name: name("desk"), account: None };
-        assert_eq!(about(&Arrival { party, has_details: true, ..call }), None);
+        let party = Party::Trunk {
+            name: name("desk"),
+            account: None,
+        };
+        assert_eq!(
+            about(&Arrival {
+                party,
+                has_details: true,
+                ..call
+            }),
+            None
+        );
     }
 
     /// FR22: behind the number or behind the host; without it nothing is invented.
@@ -279,10 +392,19 @@ mod tests {
             [&["isup-oli", "oli"], &["jip", "rn"]].map(|names| said_of_line(&arrival, names))
         };
         let both = [Some("62".to_owned()), Some("206641".to_owned())];
-        assert_eq!(said(CALLER, "P-Asserted-Identity: <sip:+1206@p;isup-oli=62;jip=206641>\r\n"), both);
+        assert_eq!(
+            said(
+                CALLER,
+                "P-Asserted-Identity: <sip:+1206@p;isup-oli=62;jip=206641>\r\n"
+            ),
+            both
+        );
         assert_eq!(said("+1206;oli=62;rn=+206641", ""), both);
         assert_eq!(
-            said("+1206;oli=x%0d", "P-Asserted-Identity: <tel:+1206;rn=206641>\r\n"),
+            said(
+                "+1206;oli=x%0d",
+                "P-Asserted-Identity: <tel:+1206;rn=206641>\r\n"
+            ),
             [None, both[1].clone()]
         );
         assert_eq!(said(CALLER, ""), [None, None]);

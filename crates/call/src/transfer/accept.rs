@@ -42,10 +42,12 @@ impl Transferring<'_> {
     pub(super) fn receive_invite(&mut self, invite: &OwnedMessage, flow: Flow) -> bool {
         let view = invite.view();
         let voucher = Voucher::read(self.cx.secret(), &view);
-        let Some(voucher) = voucher.filter(|_| super::replaced_call(&view) == Some(self.cx.id())) else {
+        let Some(voucher) = voucher.filter(|_| super::replaced_call(&view) == Some(self.cx.id()))
+        else {
             return false;
         };
-        let is_early = is_committing(self.cx) || self.dialogs.awaits_ack() || self.cx.is_confirming();
+        let is_early =
+            is_committing(self.cx) || self.dialogs.awaits_ack() || self.cx.is_confirming();
         if let Some(side) = self.leg_made_by(&view) {
             if !is_committing(self.cx) {
                 self.send_ok(side, &view, flow);
@@ -68,7 +70,11 @@ impl Transferring<'_> {
         match Voucher::read(self.cx.secret(), &invite.view()) {
             _ if self.leg_made_by(&invite.view()).is_some() => {}
             Some(voucher) if !is_replayed => self.replace(invite, flow, &voucher),
-            _ => self.cx.refuse(invite, flow, &Answer::new(403, "these credentials were used before")),
+            _ => self.cx.refuse(
+                invite,
+                flow,
+                &Answer::new(403, "these credentials were used before"),
+            ),
         }
     }
 
@@ -89,46 +95,87 @@ impl Transferring<'_> {
         }
     }
 
-    fn try_replace(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) -> Result<(), Answer> {
+    fn try_replace(
+        &mut self,
+        invite: &OwnedMessage,
+        flow: Flow,
+        voucher: &Voucher,
+    ) -> Result<(), Answer> {
         let view = invite.view();
         let side = self.replaced_side(&view, voucher)?;
         self.check_replaceable(side, None)?;
-        let transferred =
-            view.from_tag().ok().flatten().and_then(route::call_of_tag).filter(|_| flow.is_internal());
+        let transferred = view
+            .from_tag()
+            .ok()
+            .flatten()
+            .and_then(route::call_of_tag)
+            .filter(|_| flow.is_internal());
         if let Some((other, _)) = transferred {
             self.check_pause(side, other)?;
         }
         let theirs = Bytes::copy_from_slice(&described(invite));
         let own_flow = self.cx.flow_here(flow).filter(|_| !theirs.is_empty());
-        let own_flow =
-            own_flow.ok_or_else(|| reject::media("transfer: an INVITE with Replaces needs an offer"))?;
+        let own_flow = own_flow
+            .ok_or_else(|| reject::media("transfer: an INVITE with Replaces needs an offer"))?;
         let number = self.state.legs_added + 1;
-        let added = AddedLeg { number, party: Some(voucher.party.clone()).filter(|_| !flow.is_internal()) };
-        let (remaining, is_secured) =
-            (self.media.theirs(side.other()), self.media.is_secured(self.cx, side.other()));
-        let (ours, settings) =
-            self.for_new_leg((side, own_flow), added.clone(), flow.is_confidential(), |media, identity| {
-                let answer = session::answer(media, identity, side, &theirs, (&remaining, is_secured));
+        let added = AddedLeg {
+            number,
+            party: Some(voucher.party.clone()).filter(|_| !flow.is_internal()),
+        };
+        let (remaining, is_secured) = (
+            self.media.theirs(side.other()),
+            self.media.is_secured(self.cx, side.other()),
+        );
+        let (ours, settings) = self.for_new_leg(
+            (side, own_flow),
+            added.clone(),
+            flow.is_confidential(),
+            |media, identity| {
+                let answer =
+                    session::answer(media, identity, side, &theirs, (&remaining, is_secured));
                 answer.map(|answer| (answer, identity.dialog_settings(side)))
-            })?;
-        let tag = route::tag(self.cx.secret(), self.cx.id(), side, &[b"added", &number.to_be_bytes()]);
-        let dialog =
-            Dialog::from_invite(&view, std::str::from_utf8(&tag).unwrap_or_default(), 1, true, settings);
+            },
+        )?;
+        let tag = route::tag(
+            self.cx.secret(),
+            self.cx.id(),
+            side,
+            &[b"added", &number.to_be_bytes()],
+        );
+        let dialog = Dialog::from_invite(
+            &view,
+            std::str::from_utf8(&tag).unwrap_or_default(),
+            1,
+            true,
+            settings,
+        );
         let mut dialog = dialog.map_err(|reject| reject::session(&reject))?;
         dialog.responded(self.cx.now(), Method::Invite, 200, true);
-        let link = transferred.map(|(call, _)| Link { call, depth: voucher.depth });
+        let link = transferred.map(|(call, _)| Link {
+            call,
+            depth: voucher.depth,
+        });
         let leg = Leg::new(side, dialog, own_flow);
         self.state.legs_added = number;
-        self.state.acceptance = Some(Acceptance { side, invite: invite.clone(), flow, ok: None });
+        self.state.acceptance = Some(Acceptance {
+            side,
+            invite: invite.clone(),
+            flow,
+            ok: None,
+        });
         self.swap(side, added, (leg, Described::new(ours, theirs)), link);
         self.media.note_record_aware(side, &view);
         Ok(())
     }
 
     /// The side whose dialog a request's Replaces names, if its sender may replace it.
-    pub(super) fn replaced_side(&self, request: &Message<'_>, voucher: &Voucher) -> Result<Side, Answer> {
-        let replaces =
-            Replaces::of(request).ok_or_else(|| Answer::new(400, "exactly one Replaces is needed"))?;
+    pub(super) fn replaced_side(
+        &self,
+        request: &Message<'_>,
+        voucher: &Voucher,
+    ) -> Result<Side, Answer> {
+        let replaces = Replaces::of(request)
+            .ok_or_else(|| Answer::new(400, "exactly one Replaces is needed"))?;
         let is_sender = |side| self.is_sender(side, voucher);
         let is_named = |side: &Side| match self.dialogs.legs().get(*side) {
             Some(_) if voucher.names_call_only => is_sender(*side),
@@ -146,13 +193,24 @@ impl Transferring<'_> {
         };
 
         if !is_sender(side) {
-            return Err(Answer::new(403, "transfer: only its own trunk or gateway may replace a dialog"));
+            return Err(Answer::new(
+                403,
+                "transfer: only its own trunk or gateway may replace a dialog",
+            ));
         }
-        let has_ended = self.dialogs.legs().get(side).is_some_and(|leg| leg.dialog().is_ended());
+        let has_ended = self
+            .dialogs
+            .legs()
+            .get(side)
+            .is_some_and(|leg| leg.dialog().is_ended());
         if has_ended || self.cx.has_ended() {
             return Err(Answer::new(603, ""));
         }
-        if replaces.is_early_only() { Err(Answer::new(486, "")) } else { Ok(side) }
+        if replaces.is_early_only() {
+            Err(Answer::new(486, ""))
+        } else {
+            Ok(side)
+        }
     }
 
     /// Whether a request comes from the trunk or gateway of a side.
@@ -183,7 +241,12 @@ impl Transferring<'_> {
     /// Sends the 200 until its ACK. Without one the call ends (RFC 3261 §13.3.1.4).
     pub(super) fn tend_acceptance(&mut self) -> Option<Hangup> {
         let mut acceptance = self.state.acceptance.take()?;
-        let Acceptance { side, invite, flow, ok } = &mut acceptance;
+        let Acceptance {
+            side,
+            invite,
+            flow,
+            ok,
+        } = &mut acceptance;
         let ok = match ok {
             Some(ok) => ok,
             None => ok.insert(Answer2xx::start(
@@ -201,9 +264,12 @@ impl Transferring<'_> {
     }
 
     pub(super) fn receive_ack(&mut self, ack: &Message<'_>) -> bool {
-        let Some(side) =
-            self.leg_of(ack).filter(|side| self.state.acceptance.as_ref().is_some_and(|it| it.side == *side))
-        else {
+        let Some(side) = self.leg_of(ack).filter(|side| {
+            self.state
+                .acceptance
+                .as_ref()
+                .is_some_and(|it| it.side == *side)
+        }) else {
             return false;
         };
         self.state.acceptance = None;

@@ -41,8 +41,16 @@ pub(super) struct Destination {
 
 impl Destination {
     fn of(spec: &TargetSpec, is_restricted: bool) -> Destination {
-        let user = if let TargetSpec::Number(number) = spec { number.clone() } else { String::new() };
-        Destination { user, target: Some((spec.clone(), is_restricted)), ..Destination::default() }
+        let user = if let TargetSpec::Number(number) = spec {
+            number.clone()
+        } else {
+            String::new()
+        };
+        Destination {
+            user,
+            target: Some((spec.clone(), is_restricted)),
+            ..Destination::default()
+        }
     }
 
     /// The name of a target that is no number. It goes into To, from which a recorder's metadata has it.
@@ -66,13 +74,18 @@ impl Transferring<'_> {
         is_restricted: bool,
     ) -> Result<(), Answer> {
         let destination = match target {
-            Target::Number(number) => {
-                Destination { user: trunk::escaped(number).into_owned(), ..Destination::default() }
-            }
+            Target::Number(number) => Destination {
+                user: trunk::escaped(number).into_owned(),
+                ..Destination::default()
+            },
             Target::Spec(spec) => Destination::of(spec, is_restricted),
             Target::Call(call) => {
                 let replaces = format!("{call};to-tag={call}i{call};from-tag=0").into_bytes();
-                Destination { replaces: Some(replaces), names_call_only: true, ..Destination::default() }
+                Destination {
+                    replaces: Some(replaces),
+                    names_call_only: true,
+                    ..Destination::default()
+                }
             }
         };
         self.dial(*side, transferor, &destination)
@@ -86,7 +99,10 @@ impl Transferring<'_> {
         if self.state.legs_added > 0 {
             return None;
         }
-        if self.dial(Side::Ingress, None, &Destination::of(spec, is_restricted)).is_err() {
+        if self
+            .dial(Side::Ingress, None, &Destination::of(spec, is_restricted))
+            .is_err()
+        {
             self.cx.note(CdrEvent::TransferRefused);
             return Some(Hangup::ours("the second target can't be called"));
         }
@@ -103,27 +119,49 @@ impl Transferring<'_> {
     ) -> Result<(), Answer> {
         let party = self.check_replaceable(side, transferor)?;
         let context = self.cx.context();
-        let replaced = to.replaces.as_deref().and_then(Replaces::parse).and_then(|it| it.call());
+        let replaced = to
+            .replaces
+            .as_deref()
+            .and_then(Replaces::parse)
+            .and_then(|it| it.call());
         if replaced == Some(self.cx.id()) {
-            return Err(Answer::new(403, "transfer: a call can't be transferred to itself"));
+            return Err(Answer::new(
+                403,
+                "transfer: a call can't be transferred to itself",
+            ));
         }
         if self.cx.transfers_before() >= DEPTH_MAX {
-            return Err(Answer::new(403, format!("transfer: at most {DEPTH_MAX} in a row")));
+            return Err(Answer::new(
+                403,
+                format!("transfer: at most {DEPTH_MAX} in a row"),
+            ));
         }
         if let Some(other) = replaced {
             self.check_pause(side, other)?;
         } else {
             if PartyResource::find(&context.resources, &party).is_none() {
-                return Err(Answer::new(403, format!("transfer: {} has been deleted", party.name())));
+                return Err(Answer::new(
+                    403,
+                    format!("transfer: {} has been deleted", party.name()),
+                ));
             }
-            let payer = party.trunk().and_then(|name| context.resources.trunks.get(name));
-            let caller = payer.map(|it| context.resources.default_caller_id(it)).unwrap_or_default();
+            let payer = party
+                .trunk()
+                .and_then(|name| context.resources.trunks.get(name));
+            let caller = payer
+                .map(|it| context.resources.default_caller_id(it))
+                .unwrap_or_default();
             let routing = trunk::Routing::new(self.cx.seed(), &*context.bindings, self.cx.wall());
-            let routing = trunk::Routing { caller: &caller, ..routing };
+            let routing = trunk::Routing {
+                caller: &caller,
+                ..routing
+            };
             let plan = match &to.target {
-                Some((spec, is_restricted)) => {
-                    Chosen { spec, is_restricted: *is_restricted }.plan(&context.resources, &party, routing)
+                Some((spec, is_restricted)) => Chosen {
+                    spec,
+                    is_restricted: *is_restricted,
                 }
+                .plan(&context.resources, &party, routing),
                 None => context.resources.plan_with(&party, &to.user, routing),
             };
             plan.map_err(|reject| reject::policy(&reject))?;
@@ -131,16 +169,31 @@ impl Transferring<'_> {
         let number = self.state.legs_added + 1;
         let remaining = session::resumed(&self.media.theirs(side.other()));
         let is_secure = self.media.is_secured(self.cx, side.other());
-        let flow = self.cx.internal_flow().ok_or_else(|| Answer::new(500, ""))?;
+        let flow = self
+            .cx
+            .internal_flow()
+            .ok_or_else(|| Answer::new(500, ""))?;
         let offer = self.for_new_leg(
             (side, flow),
-            AddedLeg { number, party: None },
+            AddedLeg {
+                number,
+                party: None,
+            },
             is_secure,
             |media, identity| media.describe(identity, side, &remaining, Said::Offer),
         )?;
         let invite = write_invite(self.cx, (side, number), party, to, &offer);
-        let dialer = invite
-            .and_then(|invite| Dialer::new(Dialling { side, number, invite, has_left: false }, self.cx));
+        let dialer = invite.and_then(|invite| {
+            Dialer::new(
+                Dialling {
+                    side,
+                    number,
+                    invite,
+                    has_left: false,
+                },
+                self.cx,
+            )
+        });
         self.state.dialer =
             Some(dialer.ok_or_else(|| Answer::new(400, "transfer: the target can't be called"))?);
         self.state.legs_added = number;
@@ -158,7 +211,9 @@ impl Transferring<'_> {
         self.state.dialer = None;
         self.ringback(dialling.side.other(), None);
         let status = match dialled {
-            Dialled::Answered(ok) if self.cx.is_answered() && self.join(&dialling, &ok).is_some() => {
+            Dialled::Answered(ok)
+                if self.cx.is_answered() && self.join(&dialling, &ok).is_some() =>
+            {
                 return None;
             }
             Dialled::Answered(ok) => {
@@ -166,10 +221,21 @@ impl Transferring<'_> {
                 488
             }
             Dialled::Redirected(user) => {
-                match self.dial(dialling.side, None, &Destination { user, ..Destination::default() }) {
+                match self.dial(
+                    dialling.side,
+                    None,
+                    &Destination {
+                        user,
+                        ..Destination::default()
+                    },
+                ) {
                     Ok(()) => {
                         if dialling.has_left {
-                            self.state.dialer.as_mut().expect("it was just made").transferor_left();
+                            self.state
+                                .dialer
+                                .as_mut()
+                                .expect("it was just made")
+                                .transferor_left();
                         }
                         self.commit();
                         return None;
@@ -185,7 +251,10 @@ impl Transferring<'_> {
             return None;
         }
         if dialling.has_left {
-            return Some(Hangup::of(dialling.side, "the transferor has left, and the transfer has failed"));
+            return Some(Hangup::of(
+                dialling.side,
+                "the transferor has left, and the transfer has failed",
+            ));
         }
         self.commit();
         None
@@ -195,17 +264,33 @@ impl Transferring<'_> {
     fn join(&mut self, dialling: &Dialling, ok: &OwnedMessage) -> Option<()> {
         let invite = OwnedMessage::parse(dialling.invite.clone(), Framing::Datagram).ok()?;
         let (ours, view) = (Bytes::copy_from_slice(&described(&invite)), ok.view());
-        let theirs =
-            self.media.fit(&ours, Bytes::copy_from_slice(&described(ok))).filter(|it| !it.is_empty())?;
-        let mut dialog =
-            Dialog::from_response(&invite_sent(&invite.view(), None)?, &view, dialog::Settings::default())
-                .ok()?;
-        dialog.receive_response(self.cx.now(), &view, true, 0).ok().filter(|it| *it == Answered::Success)?;
+        let theirs = self
+            .media
+            .fit(&ours, Bytes::copy_from_slice(&described(ok)))
+            .filter(|it| !it.is_empty())?;
+        let mut dialog = Dialog::from_response(
+            &invite_sent(&invite.view(), None)?,
+            &view,
+            dialog::Settings::default(),
+        )
+        .ok()?;
+        dialog
+            .receive_response(self.cx.now(), &view, true, 0)
+            .ok()
+            .filter(|it| *it == Answered::Success)?;
         let flow = self.cx.internal_flow()?;
         let leg = Leg::new(dialling.side, dialog, flow);
         self.report(200);
-        let added = AddedLeg { number: dialling.number, party: None };
-        self.swap(dialling.side, added, (leg, Described::new(ours, theirs)), None)?;
+        let added = AddedLeg {
+            number: dialling.number,
+            party: None,
+        };
+        self.swap(
+            dialling.side,
+            added,
+            (leg, Described::new(ours, theirs)),
+            None,
+        )?;
         self.state.is_swapped_for_own = super::replaced_call(&invite.view()).is_none();
         Some(())
     }
@@ -214,12 +299,21 @@ impl Transferring<'_> {
     pub(super) fn receive_dialled(&mut self, response: &OwnedMessage) -> bool {
         let view = response.view();
         let shown = view.top_via().ok().and_then(|via| via.branch);
-        let is_its = |number: u16| shown == Some(&branch(self.cx, Method::Invite, number.into())[..]);
+        let is_its =
+            |number: u16| shown == Some(&branch(self.cx, Method::Invite, number.into())[..]);
         if !(1..=self.state.legs_added).rev().any(is_its) {
             return false;
         }
-        let is_ok = matches!((view.status(), view.cseq()), (Some(200..300), Ok((_, Method::Invite))));
-        match self.state.dialer.as_mut().filter(|dialer| dialer.has_call_id(&view)) {
+        let is_ok = matches!(
+            (view.status(), view.cseq()),
+            (Some(200..300), Ok((_, Method::Invite)))
+        );
+        match self
+            .state
+            .dialer
+            .as_mut()
+            .filter(|dialer| dialer.has_call_id(&view))
+        {
             Some(dialer) => {
                 dialer.receive(self.cx, response);
                 if matches!(view.status(), Some(101..200)) {
@@ -237,7 +331,9 @@ impl Transferring<'_> {
 
     /// Sends the ACK for the 2xx that made the leg of a side.
     pub(super) fn acknowledge(&mut self, side: Side) {
-        let Some(leg) = self.dialogs.legs_mut().get_mut(side) else { return };
+        let Some(leg) = self.dialogs.legs_mut().get_mut(side) else {
+            return;
+        };
         let cseq = leg.dialog().state().invite_cseq;
         leg.dialog_mut().sent_request(Method::Ack, cseq, false);
         leg.send_ack(self.cx, leg.flow(), cseq, b"");
@@ -245,19 +341,27 @@ impl Transferring<'_> {
 
     /// Sends ACK and BYE for a 2xx that is of no use.
     fn dismiss(&mut self, response: &Message<'_>) {
-        let Some(flow) = self.cx.internal_flow() else { return };
-        self.dialogs.dismiss(self.cx, self.media, None, response, flow);
+        let Some(flow) = self.cx.internal_flow() else {
+            return;
+        };
+        self.dialogs
+            .dismiss(self.cx, self.media, None, response, flow);
     }
 
     pub(super) fn cancel_dialer(&mut self) {
-        let Some(dialer) = self.state.dialer.as_mut() else { return };
+        let Some(dialer) = self.state.dialer.as_mut() else {
+            return;
+        };
         dialer.cancel(self.cx);
         self.report(487);
     }
 
     /// Notes the running transfer's status for its subscription, if it has one.
     fn report(&mut self, status: u16) {
-        self.state.notifiers.iter_mut().for_each(|notifier| notifier.report(status));
+        self.state
+            .notifiers
+            .iter_mut()
+            .for_each(|notifier| notifier.report(status));
     }
 
     /// Plays the ringing tone of the transfer with this number to a side; `None` stops it.
@@ -284,7 +388,10 @@ impl Transferring<'_> {
 /// The number of the leg that leaves. The leg of an earlier transfer has none, so the trunk's own stands for it.
 fn transferor_number(identity: &Identity, side: Side, transferor: &Party) -> String {
     let resources = identity.resources();
-    match transferor.trunk().and_then(|name| resources.trunks.get(name)) {
+    match transferor
+        .trunk()
+        .and_then(|name| resources.trunks.get(name))
+    {
         Some(trunk) if identity.is_internal(side) && !identity.is_placed() => {
             resources.default_caller_id(trunk).into_owned()
         }
@@ -302,45 +409,87 @@ fn write_invite(
     let domain = &identity.context().domain;
     let own = &transferor_number(identity, side, &party);
     let is_withheld = identity.is_withheld() && side == Side::Egress;
-    let transferee = Some(identity.number(side.other())).filter(|it| !is_withheld && it.starts_with('+'));
+    let transferee =
+        Some(identity.number(side.other())).filter(|it| !is_withheld && it.starts_with('+'));
     // Both targets of a placed call see its caller ID, and it is nobody's diversion.
     let transferee = transferee.filter(|_| !identity.is_placed());
     let address = |number: &str| {
         format!(
             "<sip:{}@{domain}>",
-            if number.is_empty() { "anonymous".into() } else { trunk::escaped(number) }
+            if number.is_empty() {
+                "anonymous".into()
+            } else {
+                trunk::escaped(number)
+            }
         )
     };
-    let user = if to.user.is_empty() { "transfer" } else { &to.user };
-    let (uri, from) = (format!("sip:{user}@{domain}"), address(transferee.unwrap_or(own)));
-    let tag = route::tag(identity.secret(), identity.id(), side, &[b"added", &number.to_be_bytes()]);
+    let user = if to.user.is_empty() {
+        "transfer"
+    } else {
+        &to.user
+    };
+    let (uri, from) = (
+        format!("sip:{user}@{domain}"),
+        address(transferee.unwrap_or(own)),
+    );
+    let tag = route::tag(
+        identity.secret(),
+        identity.id(),
+        side,
+        &[b"added", &number.to_be_bytes()],
+    );
     let mut out = Vec::with_capacity(1024);
     let mut writer = begin_request(&mut out, identity, (Method::Invite, number.into()), &uri)?;
     writer
         .header(Name::From, &[from.as_bytes(), b";tag=", &tag])
-        .header(Name::To, &[to.name().map_or_else(|| format!("<{uri}>"), |it| address(&it)).as_bytes()]);
+        .header(
+            Name::To,
+            &[to.name()
+                .map_or_else(|| format!("<{uri}>"), |it| address(&it))
+                .as_bytes()],
+        );
     writer.header(Name::PAssertedIdentity, &[from.as_bytes()]);
     if is_withheld {
         writer.header(Name::Privacy, &[b"id"]);
     }
     if own.starts_with('+') && !identity.is_placed() {
-        let privacy: &[u8] =
-            if identity.is_withheld() && side == Side::Ingress { b";privacy=full" } else { b"" };
+        let privacy: &[u8] = if identity.is_withheld() && side == Side::Ingress {
+            b";privacy=full"
+        } else {
+            b""
+        };
         let reason = to.reason.as_deref().unwrap_or("deflection");
-        writer.header(Name::Diversion, &[address(own).as_bytes(), b";reason=", reason.as_bytes(), privacy]);
+        writer.header(
+            Name::Diversion,
+            &[
+                address(own).as_bytes(),
+                b";reason=",
+                reason.as_bytes(),
+                privacy,
+            ],
+        );
     }
     if let Some(replaces) = &to.replaces {
         writer.named(b"Replaces", &[replaces]);
     }
     writer.buffer().extend_from_slice(&to.lines);
-    writer
-        .buffer()
-        .extend(to.target.iter().flat_map(|(spec, it)| placing::target_line(spec, *it).into_bytes()));
+    writer.buffer().extend(
+        to.target
+            .iter()
+            .flat_map(|(spec, it)| placing::target_line(spec, *it).into_bytes()),
+    );
     writer.body(b"application/sdp", offer);
     let (depth, shows_transferee) = (identity.transfers_before() + 1, transferee.is_some());
-    let voucher =
-        Voucher { depth, shows_transferee, names_call_only: to.names_call_only, ..Voucher::new(party, None) };
-    let invite = voucher.attach(identity.secret(), &Message::parse(&out, Framing::Datagram).ok()?)?;
+    let voucher = Voucher {
+        depth,
+        shows_transferee,
+        names_call_only: to.names_call_only,
+        ..Voucher::new(party, None)
+    };
+    let invite = voucher.attach(
+        identity.secret(),
+        &Message::parse(&out, Framing::Datagram).ok()?,
+    )?;
     Some(invite.bytes().clone())
 }
 
@@ -356,12 +505,20 @@ pub(super) fn begin_request<'o>(
     identity.push_via(writer.buffer(), Side::Ingress, &flow, &branch);
     identity.push_contact(writer.buffer(), Side::Ingress, &flow, false);
     let call_id = format!("{:032x}", identity.context().secret.digest(&[&branch]));
-    writer.number(Name::MaxForwards, 70).header(Name::CallId, &[call_id.as_bytes()]).cseq(1, method);
+    writer
+        .number(Name::MaxForwards, 70)
+        .header(Name::CallId, &[call_id.as_bytes()])
+        .cseq(1, method);
     Some(writer)
 }
 
 pub(super) fn branch(identity: &Identity, method: Method<'_>, number: u64) -> route::Branch {
-    let parts = [b"internal", method.as_bytes(), &identity.seed().to_be_bytes(), &number.to_be_bytes()];
+    let parts = [
+        b"internal",
+        method.as_bytes(),
+        &identity.seed().to_be_bytes(),
+        &number.to_be_bytes(),
+    ];
     route::branch(identity.secret(), identity.id(), &parts)
 }
 

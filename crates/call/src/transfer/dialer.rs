@@ -51,7 +51,12 @@ pub(super) enum Dialled {
 impl Dialer {
     pub fn new(dialling: Dialling, identity: &Identity) -> Option<Dialer> {
         let invite = OwnedMessage::parse(dialling.invite.clone(), Framing::Datagram).ok()?;
-        Some(Dialer { dialling, invite, flow: identity.internal_flow()?, state: State::New })
+        Some(Dialer {
+            dialling,
+            invite,
+            flow: identity.internal_flow()?,
+            state: State::New,
+        })
     }
 
     pub fn record(&self) -> Dialling {
@@ -67,7 +72,9 @@ impl Dialer {
     }
 
     pub fn has_call_id(&self, message: &Message<'_>) -> bool {
-        message.call_id().is_ok_and(|id| self.invite.view().call_id().is_ok_and(|own| own == id))
+        message
+            .call_id()
+            .is_ok_and(|id| self.invite.view().call_id().is_ok_and(|own| own == id))
     }
 
     pub const fn transferor_left(&mut self) {
@@ -85,7 +92,11 @@ impl Dialer {
     pub fn tend(&mut self, cx: &mut Scope) -> Option<Dialled> {
         let now = cx.now();
         if self.is_new() {
-            self.state = State::Calling { again: now, silent: now + SILENCE_MAX, end: now + RINGS_MAX };
+            self.state = State::Calling {
+                again: now,
+                silent: now + SILENCE_MAX,
+                end: now + RINGS_MAX,
+            };
         }
         match &mut self.state {
             State::Done(dialled) => return Some(dialled.clone()),
@@ -106,7 +117,10 @@ impl Dialer {
 
     pub fn cancel(&mut self, cx: &mut Scope) {
         if matches!(self.state, State::New | State::Calling { .. }) {
-            self.state = State::Cancelling { again: cx.now() + AGAIN, end: cx.now() + CANCELS_MAX };
+            self.state = State::Cancelling {
+                again: cx.now() + AGAIN,
+                end: cx.now() + CANCELS_MAX,
+            };
             self.send_cancel(cx);
         }
     }
@@ -118,7 +132,9 @@ impl Dialer {
     /// Takes a response to the INVITE or its CANCEL.
     pub fn receive(&mut self, cx: &mut Scope, response: &OwnedMessage) {
         let view = response.view();
-        let (Some(status), Ok((_, Method::Invite))) = (view.status(), view.cseq()) else { return };
+        let (Some(status), Ok((_, Method::Invite))) = (view.status(), view.cseq()) else {
+            return;
+        };
         match (&mut self.state, status) {
             (State::Calling { again, silent, .. }, ..200) => {
                 *again = if status == REPEAT_NOW && self.invite.view().find(b"Replaces").is_some() {
@@ -129,7 +145,9 @@ impl Dialer {
                 *silent = cx.now() + SILENCE_MAX;
             }
             (State::Done(_), _) | (_, ..200) => {}
-            (_, 200..300) => self.state = State::Done(Dialled::Answered(Box::new(response.clone()))),
+            (_, 200..300) => {
+                self.state = State::Done(Dialled::Answered(Box::new(response.clone())))
+            }
             (_, _) => {
                 cx.send(self.flow, refusal_ack(&self.invite.view(), &view));
                 let contact = view.address(Name::Contact).ok().flatten();

@@ -46,13 +46,29 @@ impl Former {
     /// A leg without a subscription gets its BYE at once (RFC 3891 §3).
     ///
     /// It takes a block of CSeqs, which the caller commits before the first one is used.
-    pub fn new(legs: &mut Legs, leg: LegId, party: Option<Party>, notifiers: Vec<Notifier>) -> Former {
+    pub fn new(
+        legs: &mut Legs,
+        leg: LegId,
+        party: Option<Party>,
+        notifiers: Vec<Notifier>,
+    ) -> Former {
         if let Some(dialog) = legs.by_id_mut(leg).map(Leg::dialog_mut) {
             dialog.reserve_cseq(dialog.state().cseq.reserved_to().saturating_add(CSEQ_BLOCK));
         }
-        let state = if notifiers.is_empty() { State::Due } else { State::Reporting };
+        let state = if notifiers.is_empty() {
+            State::Due
+        } else {
+            State::Reporting
+        };
         let refer = notifiers.last().map(|notifier| notifier.record().id);
-        Former { leg, party, notifiers, refer, refused: None, state }
+        Former {
+            leg,
+            party,
+            notifiers,
+            refer,
+            refused: None,
+            state,
+        }
     }
 
     pub fn restore(cx: &Scope, legs: &mut Legs, record: &FormerLeg) -> Former {
@@ -60,19 +76,23 @@ impl Former {
         if record.has_left {
             leg.dialog_mut().end();
         }
-        let (leg, notifiers) =
-            (legs.add_replaced(leg), record.subscriptions.iter().copied().map(Notifier::new));
+        let (leg, notifiers) = (
+            legs.add_replaced(leg),
+            record.subscriptions.iter().copied().map(Notifier::new),
+        );
         Former::new(legs, leg, record.party.clone(), notifiers.collect())
     }
 
     pub fn record(&self, now: Instant, legs: &Legs) -> Option<FormerLeg> {
-        legs.by_id(self.leg).filter(|_| !self.is_closed()).map(|leg| FormerLeg {
-            side: leg.side(),
-            party: self.party.clone(),
-            leg: leg.state(now, &Described::default()),
-            has_left: leg.dialog().is_ended(),
-            subscriptions: self.notifiers.iter().map(Notifier::record).collect(),
-        })
+        legs.by_id(self.leg)
+            .filter(|_| !self.is_closed())
+            .map(|leg| FormerLeg {
+                side: leg.side(),
+                party: self.party.clone(),
+                leg: leg.state(now, &Described::default()),
+                has_left: leg.dialog().is_ended(),
+                subscriptions: self.notifiers.iter().map(Notifier::record).collect(),
+            })
     }
 
     pub const fn leg(&self) -> LegId {
@@ -99,7 +119,10 @@ impl Former {
             State::Closing(bye) => Some(bye.sent()),
             _ => None,
         };
-        self.notifiers.iter().filter_map(Notifier::request).chain(bye)
+        self.notifiers
+            .iter()
+            .filter_map(Notifier::request)
+            .chain(bye)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -108,12 +131,20 @@ impl Former {
             State::Closing(bye) => bye.poll_timeout(),
             State::Reporting | State::Due => None,
         };
-        self.notifiers.iter().filter_map(Notifier::poll_timeout).chain(own).min()
+        self.notifiers
+            .iter()
+            .filter_map(Notifier::poll_timeout)
+            .chain(own)
+            .min()
     }
 
     pub fn tend(&mut self, cx: &mut Scope, legs: &mut Legs) {
-        let (Some(leg), now) = (legs.by_id_mut(self.leg), cx.now()) else { return };
-        self.notifiers.iter_mut().for_each(|notifier| notifier.tend(cx, leg));
+        let (Some(leg), now) = (legs.by_id_mut(self.leg), cx.now()) else {
+            return;
+        };
+        self.notifiers
+            .iter_mut()
+            .for_each(|notifier| notifier.tend(cx, leg));
         self.notifiers.retain(Notifier::is_sending);
         let closed = State::Closed(now + cx.times().give_up());
         self.state = match &mut self.state {
@@ -124,7 +155,12 @@ impl Former {
             State::Waiting(until) if now < *until => return,
             State::Waiting(_) | State::Due => leg.dialog_mut().take_cseq().map_or(closed, |cseq| {
                 let extra = b"Reason: SIP;cause=200;text=\"transferred\"\r\n";
-                let bye = Request { method: Method::Bye, cseq, extra, body: None };
+                let bye = Request {
+                    method: Method::Bye,
+                    cseq,
+                    extra,
+                    body: None,
+                };
                 let mut bye = Outbound::new(leg.start_request(cx, &bye));
                 bye.tend(cx);
                 State::Closing(Box::new(bye))
@@ -142,7 +178,9 @@ impl Former {
         {
             return true;
         }
-        self.notifiers.iter_mut().any(|notifier| notifier.receive(now, response))
+        self.notifiers
+            .iter_mut()
+            .any(|notifier| notifier.receive(now, response))
     }
 
     /// The status for a request, if it belongs to this leg.
@@ -155,12 +193,22 @@ impl Former {
     ) -> Option<u16> {
         let leg = legs.by_id_mut(self.leg)?;
         let is_party = |party| {
-            identity.context().resources.admits(party, flow.remote, flow.transport, flow.local.port())
+            identity.context().resources.admits(
+                party,
+                flow.remote,
+                flow.transport,
+                flow.local.port(),
+            )
         };
-        let is_peer = flow.remote.ip() == leg.flow().remote.ip() || self.party.as_ref().is_some_and(is_party);
-        let (cseq, method) = request.cseq().ok().filter(|_| is_peer && leg.dialog().owns(request))?;
+        let is_peer =
+            flow.remote.ip() == leg.flow().remote.ip() || self.party.as_ref().is_some_and(is_party);
+        let (cseq, method) = request
+            .cseq()
+            .ok()
+            .filter(|_| is_peer && leg.dialog().owns(request))?;
         leg.follow_connection(flow);
-        let is_open = !leg.dialog().is_ended() && !matches!(self.state, State::Closing(_) | State::Closed(_));
+        let is_open =
+            !leg.dialog().is_ended() && !matches!(self.state, State::Closing(_) | State::Closed(_));
         Some(match method {
             Method::Bye => {
                 leg.dialog_mut().end();

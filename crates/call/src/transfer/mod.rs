@@ -80,28 +80,41 @@ impl Transfers {
         let own = own.chain(self.waiting_join.iter().map(WaitingJoin::poll_timeout));
         let reports = self.notifiers.iter().filter_map(Notifier::poll_timeout);
         let former = self.former.iter().filter_map(Former::poll_timeout);
-        own.chain(reports).chain(former).min().filter(|_| !is_committing(cx))
+        own.chain(reports)
+            .chain(former)
+            .min()
+            .filter(|_| !is_committing(cx))
     }
 
     /// The side whose replacement by the leg to another party's call is being committed.
     pub const fn joined(&self) -> Option<Side> {
-        if self.is_swapped_for_own { None } else { self.swapped }
+        if self.is_swapped_for_own {
+            None
+        } else {
+            self.swapped
+        }
     }
 
     /// The in-dialog requests in progress, on present and former legs.
     pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
         let former = self.former.iter().flat_map(Former::requests);
-        self.notifiers.iter().filter_map(Notifier::request).chain(former)
+        self.notifiers
+            .iter()
+            .filter_map(Notifier::request)
+            .chain(former)
     }
 
     /// Whether a request still waits for its response, so that a call which has ended must stay.
     pub fn is_busy(&self) -> bool {
-        self.dialer.is_some() || !self.notifiers.is_empty() || self.former.iter().any(|it| !it.is_closed())
+        self.dialer.is_some()
+            || !self.notifiers.is_empty()
+            || self.former.iter().any(|it| !it.is_closed())
     }
 }
 
 fn is_committing(cx: &Scope) -> bool {
-    cx.waiting().any(|waiting| matches!(waiting, Waiting::Transfer(_)))
+    cx.waiting()
+        .any(|waiting| matches!(waiting, Waiting::Transfer(_)))
 }
 
 /// The most requests that wait for the commit of a replacement.
@@ -135,7 +148,11 @@ impl Transferring<'_> {
         if is_committing(self.cx) {
             return hangup;
         }
-        let is_changed = [self.tend_reports(), self.renegotiate(), self.dialogs.note_resent_refers()];
+        let is_changed = [
+            self.tend_reports(),
+            self.renegotiate(),
+            self.dialogs.note_resent_refers(),
+        ];
         if is_changed.contains(&true) && self.cx.is_answered() {
             self.cx.lazy(Change::Transfers(Box::new(self.record())));
         }
@@ -144,22 +161,34 @@ impl Transferring<'_> {
 
     /// Sends the NOTIFYs and BYEs that are due. Gives whether a subscription or a former leg has ended.
     fn tend_reports(&mut self) -> bool {
-        let Transferring { state, cx, dialogs, .. } = self;
+        let Transferring {
+            state, cx, dialogs, ..
+        } = self;
         let open = |state: &Transfers| {
             state.notifiers.len() + state.former.iter().filter(|it| !it.is_closed()).count()
         };
         let before = open(state);
         for notifier in &mut state.notifiers {
-            let Some(leg) = dialogs.legs_mut().get_mut(notifier.side()) else { break };
+            let Some(leg) = dialogs.legs_mut().get_mut(notifier.side()) else {
+                break;
+            };
             notifier.tend(cx, leg);
             if cx.is_answered() {
                 dialogs.keep_numbers(cx, notifier.side());
             }
         }
         // No further CSeqs are reserved for a call that has ended.
-        state.notifiers.retain(|it| !it.is_over() && (cx.is_answered() || it.is_sending()));
-        state.former.iter_mut().for_each(|former| former.tend(cx, dialogs.legs_mut()));
-        for former in state.former.extract_if(.., |former| former.is_forgotten(cx.now())) {
+        state
+            .notifiers
+            .retain(|it| !it.is_over() && (cx.is_answered() || it.is_sending()));
+        state
+            .former
+            .iter_mut()
+            .for_each(|former| former.tend(cx, dialogs.legs_mut()));
+        for former in state
+            .former
+            .extract_if(.., |former| former.is_forgotten(cx.now()))
+        {
             dialogs.legs_mut().remove(former.leg());
         }
         open(state) != before
@@ -182,9 +211,17 @@ impl Transferring<'_> {
 
     fn receive_response(&mut self, message: &OwnedMessage, flow: Flow) -> bool {
         let (now, view) = (self.cx.now(), message.view());
-        self.state.notifiers.iter_mut().any(|notifier| notifier.receive(now, &view))
-            || self.state.former.iter_mut().any(|former| former.receive_response(now, &view))
-            || (flow.is_internal() && (self.receive_query_response(&view) || self.receive_dialled(message)))
+        self.state
+            .notifiers
+            .iter_mut()
+            .any(|notifier| notifier.receive(now, &view))
+            || self
+                .state
+                .former
+                .iter_mut()
+                .any(|former| former.receive_response(now, &view))
+            || (flow.is_internal()
+                && (self.receive_query_response(&view) || self.receive_dialled(message)))
     }
 
     /// Takes a request that neither of the present legs owns.
@@ -200,14 +237,20 @@ impl Transferring<'_> {
             }
             return true;
         }
-        let of_former =
-            |former: &mut Former| former.receive_request(self.cx, self.dialogs.legs_mut(), &view, flow);
+        let of_former = |former: &mut Former| {
+            former.receive_request(self.cx, self.dialogs.legs_mut(), &view, flow)
+        };
         let status = match self.state.former.iter_mut().find_map(of_former) {
             Some(status) => status,
             None if !flow.is_internal() => return false,
             None if view.find(VOUCHER).is_some() => return self.answer_query(message, flow),
             // The called side's dialog may be confirmed before this side's. The request is retransmitted.
-            None if self.state.dialer.as_ref().is_some_and(|dialer| dialer.has_call_id(&view)) => {
+            None if self
+                .state
+                .dialer
+                .as_ref()
+                .is_some_and(|dialer| dialer.has_call_id(&view)) =>
+            {
                 return true;
             }
             // It may be of an early dialog.
@@ -220,12 +263,20 @@ impl Transferring<'_> {
 
     /// The side whose present leg owns a message.
     fn leg_of(&self, message: &Message<'_>) -> Option<Side> {
-        self.dialogs.legs().iter().find(|leg| leg.dialog().owns(message)).map(Leg::side)
+        self.dialogs
+            .legs()
+            .iter()
+            .find(|leg| leg.dialog().owns(message))
+            .map(Leg::side)
     }
 
     /// The peer of a side has left. Gives whether it is the transferor of a running transfer, which goes on without it.
     pub fn transferor_leaves(&mut self, side: Side) -> bool {
-        let dialer = self.state.dialer.as_mut().filter(|it| it.side() == side && self.cx.is_answered());
+        let dialer = self
+            .state
+            .dialer
+            .as_mut()
+            .filter(|it| it.side() == side && self.cx.is_answered());
         let Some(dialer) = dialer else { return false };
         dialer.transferor_left();
         self.cx.set_bye_reason(Vec::new());
@@ -261,7 +312,9 @@ impl Transferring<'_> {
     }
 
     fn record(&self) -> TransferRecord {
-        let Transferring { state, cx, dialogs, .. } = self;
+        let Transferring {
+            state, cx, dialogs, ..
+        } = self;
         TransferRecord {
             legs_added: state.legs_added,
             last_refer: state.last_refer,
@@ -285,8 +338,16 @@ impl Transferring<'_> {
         *self.state = Transfers {
             legs_added: record.legs_added,
             last_refer: record.last_refer,
-            dialer: record.dialling.as_ref().and_then(|dialling| Dialer::new(dialling.clone(), cx)),
-            notifiers: record.subscriptions.iter().copied().map(Notifier::new).collect(),
+            dialer: record
+                .dialling
+                .as_ref()
+                .and_then(|dialling| Dialer::new(dialling.clone(), cx)),
+            notifiers: record
+                .subscriptions
+                .iter()
+                .copied()
+                .map(Notifier::new)
+                .collect(),
             stale: Stale::restored(&record.stale),
             former: record
                 .former
@@ -298,8 +359,12 @@ impl Transferring<'_> {
         if planted("transfer-forgotten") {
             self.state.dialer = None;
         }
-        let left = record.dialling.as_ref().filter(|dialling| dialling.has_left);
-        if let Some(leg) = left.and_then(|dialling| self.dialogs.legs_mut().get_mut(dialling.side)) {
+        let left = record
+            .dialling
+            .as_ref()
+            .filter(|dialling| dialling.has_left);
+        if let Some(leg) = left.and_then(|dialling| self.dialogs.legs_mut().get_mut(dialling.side))
+        {
             leg.dialog_mut().end();
         }
         // The CSeqs of former legs are reserved before one is used.

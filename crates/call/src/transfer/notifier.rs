@@ -31,7 +31,11 @@ enum State {
 
 impl Notifier {
     pub const fn new(subscription: Subscription) -> Notifier {
-        Notifier { subscription, state: State::Reported(0), retries: RETRIES_MAX }
+        Notifier {
+            subscription,
+            state: State::Reported(0),
+            retries: RETRIES_MAX,
+        }
     }
 
     pub const fn record(&self) -> Subscription {
@@ -52,7 +56,9 @@ impl Notifier {
 
     /// The NOTIFY in progress.
     pub fn request(&self) -> Option<&Sent> {
-        let State::Reporting(_, request) = &self.state else { return None };
+        let State::Reporting(_, request) = &self.state else {
+            return None;
+        };
         Some(request.sent())
     }
 
@@ -64,12 +70,16 @@ impl Notifier {
     }
 
     pub fn receive(&mut self, now: Instant, response: &Message<'_>) -> bool {
-        let State::Reporting(_, request) = &mut self.state else { return false };
+        let State::Reporting(_, request) = &mut self.state else {
+            return false;
+        };
         request.receive(now, response)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let State::Reporting(_, request) = &self.state else { return None };
+        let State::Reporting(_, request) = &self.state else {
+            return None;
+        };
         request.poll_timeout()
     }
 
@@ -91,15 +101,25 @@ impl Notifier {
         if !matches!(self.state, State::Reported(reported) if reported != status) {
             return;
         }
-        let Ok(cseq) = leg.dialog_mut().take_cseq() else { return };
+        let Ok(cseq) = leg.dialog_mut().take_cseq() else {
+            return;
+        };
         let state = match status {
             ..200 => format!("active;expires={}", RINGS_MAX.as_secs() + 20),
             _ => "terminated;reason=noresource".to_owned(),
         };
         let extra = format!("Event: refer;id={id}\r\nSubscription-State: {state}\r\n");
         let fragment = format!("SIP/2.0 {status} {}\r\n", sip::reason_of(status));
-        let body = Some(Body { content_type: b"message/sipfrag;version=2.0", bytes: fragment.as_bytes() });
-        let request = Request { method: Method::Notify, cseq, extra: extra.as_bytes(), body };
+        let body = Some(Body {
+            content_type: b"message/sipfrag;version=2.0",
+            bytes: fragment.as_bytes(),
+        });
+        let request = Request {
+            method: Method::Notify,
+            cseq,
+            extra: extra.as_bytes(),
+            body,
+        };
         let mut request = Outbound::new(leg.start_request(cx, &request));
         request.tend(cx);
         self.state = State::Reporting(status, Box::new(request));

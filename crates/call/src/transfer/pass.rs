@@ -10,7 +10,9 @@ use crate::wire::reject::Answer;
 impl Transferring<'_> {
     /// Queues the REFER of an exchange for the other leg, if its sender may call the number.
     pub(super) fn pass(&mut self, index: usize) -> Result<(), Answer> {
-        let Some((.., number)) = self.dialogs.exchanges().request(index) else { return Ok(()) };
+        let Some((.., number)) = self.dialogs.exchanges().request(index) else {
+            return Ok(());
+        };
         self.dialogs.refer_lines(self.cx, index)?;
         if planted("refer-passed-before-commit") {
             self.dialogs.send_on(self.cx, self.media, index);
@@ -33,15 +35,20 @@ impl Transferring<'_> {
     fn send_refers(&mut self, mut is_unsent: bool) {
         while let Some(&number) = self.state.passing.first() {
             let exchanges = &self.dialogs.exchanges();
-            let index =
-                exchanges.find(number).filter(|it| exchanges.get(*it).is_some_and(|it| it.is_unanswered()));
+            let index = exchanges
+                .find(number)
+                .filter(|it| exchanges.get(*it).is_some_and(|it| it.is_unanswered()));
             if let Some((index, (from, refer, _))) =
                 index.and_then(|index| Some((index, exchanges.request(index)?)))
             {
                 let refer = refer.view();
                 // A request that can't wait, such as a PRACK, may have left during the commit.
                 let is_outdated = |cseq| is_unsent && self.dialogs.is_overtaken(from.other(), cseq);
-                if self.dialogs.passed_cseq(from, &refer).is_none_or(is_outdated) {
+                if self
+                    .dialogs
+                    .passed_cseq(from, &refer)
+                    .is_none_or(is_outdated)
+                {
                     let received = refer.cseq().map_or(0, |(number, _)| number);
                     return self.propose_passed(from, received);
                 }
@@ -53,10 +60,18 @@ impl Transferring<'_> {
     }
 
     fn propose_passed(&mut self, from: Side, received: u32) {
-        let far = self.dialogs.legs_mut().get_mut(from.other()).filter(|_| self.cx.is_answered());
+        let far = self
+            .dialogs
+            .legs_mut()
+            .get_mut(from.other())
+            .filter(|_| self.cx.is_answered());
         let Some(far) = far else { return };
         if let Ok(sent) = far.dialog_mut().take_cseq() {
-            self.dialogs.note_passed(PassedRefer { from, received, sent });
+            self.dialogs.note_passed(PassedRefer {
+                from,
+                received,
+                sent,
+            });
             self.dialogs.hold_for_refer(from.other());
             self.commit();
         }

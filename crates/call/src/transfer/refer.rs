@@ -45,8 +45,12 @@ impl Transferring<'_> {
 
     fn try_refer(&mut self, index: usize, must_be_local: bool) -> Result<(), Answer> {
         let exchanges = self.dialogs.exchanges();
-        let request = exchanges.get(index).filter(|it| it.is_unanswered()).and(exchanges.request(index));
-        let Some((side, refer, number)) = request.map(|(side, refer, number)| (side, refer.clone(), number))
+        let request = exchanges
+            .get(index)
+            .filter(|it| it.is_unanswered())
+            .and(exchanges.request(index));
+        let Some((side, refer, number)) =
+            request.map(|(side, refer, number)| (side, refer.clone(), number))
         else {
             return Ok(());
         };
@@ -64,7 +68,11 @@ impl Transferring<'_> {
         self.dial(side, None, &destination)?;
         (self.state.last_refer, self.state.accepted) = (Some((side, id)), Some(number));
         if !suppresses_subscription(&view) {
-            self.state.notifiers.push(Notifier::new(Subscription { side, id, status: 100 }));
+            self.state.notifiers.push(Notifier::new(Subscription {
+                side,
+                id,
+                status: 100,
+            }));
         }
         self.commit();
         Ok(())
@@ -72,14 +80,32 @@ impl Transferring<'_> {
 
     /// Sends the 202 of a REFER that is committed.
     pub(super) fn accept_refer(&mut self) {
-        let Some(index) = self.state.accepted.take().and_then(|number| self.dialogs.exchanges().find(number))
+        let Some(index) = self
+            .state
+            .accepted
+            .take()
+            .and_then(|number| self.dialogs.exchanges().find(number))
         else {
             return;
         };
-        let is_suppressed =
-            self.dialogs.exchanges().request(index).is_some_and(|it| suppresses_subscription(&it.1.view()));
-        let extra: &[u8] = if is_suppressed { b"Refer-Sub: false\r\n" } else { b"" };
-        self.dialogs.respond(self.cx, index, &Reply { extra, ..Reply::of(202) });
+        let is_suppressed = self
+            .dialogs
+            .exchanges()
+            .request(index)
+            .is_some_and(|it| suppresses_subscription(&it.1.view()));
+        let extra: &[u8] = if is_suppressed {
+            b"Refer-Sub: false\r\n"
+        } else {
+            b""
+        };
+        self.dialogs.respond(
+            self.cx,
+            index,
+            &Reply {
+                extra,
+                ..Reply::of(202)
+            },
+        );
     }
 
     /// Whether `transfer.mode` has the transfers of a side performed here.
@@ -87,10 +113,16 @@ impl Transferring<'_> {
         let resources = self.cx.resources();
         let pays = |party: &Party| match party {
             Party::Trunk { name, .. } => resources.trunks.get(name).is_some_and(|trunk| {
-                let tenant = trunk.tenant.as_ref().and_then(|name| resources.tenants.get(name));
+                let tenant = trunk
+                    .tenant
+                    .as_ref()
+                    .and_then(|name| resources.tenants.get(name));
                 trunk.tariff.is_some() || tenant.is_some_and(|tenant| tenant.credit.is_some())
             }),
-            Party::Gateway { name } => resources.gateways.get(name).is_some_and(|it| it.tariff.is_some()),
+            Party::Gateway { name } => resources
+                .gateways
+                .get(name)
+                .is_some_and(|it| it.tariff.is_some()),
         };
         let far = self.cx.settings(side.other());
         match self.cx.settings(side).map(|it| it.transfer.mode) {
@@ -99,37 +131,63 @@ impl Transferring<'_> {
             Some(TransferMode::Pass) => false,
             Some(TransferMode::Auto) if self.must_stay(side) => true,
             Some(TransferMode::Auto) => {
-                self.cx.party_of(side).is_some_and(pays) || !far.is_some_and(|it| it.access.serves("REFER"))
+                self.cx.party_of(side).is_some_and(pays)
+                    || !far.is_some_and(|it| it.access.serves("REFER"))
             }
         }
     }
 
     /// Whether passing on a side's REFER would end a required recording, or make another tenant's PBX place a call.
     fn must_stay(&self, side: Side) -> bool {
-        let tenant = |side| self.cx.resources().trunks.get(self.cx.party_of(side)?.trunk()?)?.tenant.as_ref();
-        self.cx.settings(side).is_some_and(|it| it.recording.required)
-            || tenant(side).zip(tenant(side.other())).is_some_and(|(own, far)| own != far)
+        let tenant = |side| {
+            self.cx
+                .resources()
+                .trunks
+                .get(self.cx.party_of(side)?.trunk()?)?
+                .tenant
+                .as_ref()
+        };
+        self.cx
+            .settings(side)
+            .is_some_and(|it| it.recording.required)
+            || tenant(side)
+                .zip(tenant(side.other()))
+                .is_some_and(|(own, far)| own != far)
     }
 
     fn destination(&self, side: Side, refer: &Message<'_>) -> Result<Destination, Answer> {
         let address: NameAddr<'_> = refer_to(refer)?;
-        let uri = address.parse_uri().map_err(|_| Answer::new(400, "Refer-To has no valid URI"))?;
+        let uri = address
+            .parse_uri()
+            .map_err(|_| Answer::new(400, "Refer-To has no valid URI"))?;
         if !matches!(uri.scheme, Scheme::Sip | Scheme::Sips | Scheme::Tel) {
             return Err(Answer::new(416, "Refer-To must be a sip, sips or tel URI"));
         }
-        if uri.param(b"method").is_some_and(|method| method != b"INVITE") {
+        if uri
+            .param(b"method")
+            .is_some_and(|method| method != b"INVITE")
+        {
             return Err(Answer::new(403, "Refer-To may ask for an INVITE only"));
         }
         let fields = uri.headers.unwrap_or_default().split(|byte| *byte == b'&');
-        let named_replaces =
-            |field: &&[u8]| field.get(..9).is_some_and(|name| name.eq_ignore_ascii_case(b"Replaces="));
+        let named_replaces = |field: &&[u8]| {
+            field
+                .get(..9)
+                .is_some_and(|name| name.eq_ignore_ascii_case(b"Replaces="))
+        };
         let replaces = fields
             .into_iter()
             .find(named_replaces)
             .and_then(|field| field.get(9..))
             .map(|it| decode(it).into_owned());
-        if replaces.as_deref().is_some_and(|value| Replaces::parse(value).is_none()) {
-            return Err(Answer::new(400, "Replaces needs a Call-ID, to-tag and from-tag"));
+        if replaces
+            .as_deref()
+            .is_some_and(|value| Replaces::parse(value).is_none())
+        {
+            return Err(Answer::new(
+                400,
+                "Replaces needs a Call-ID, to-tag and from-tag",
+            ));
         }
         let passage = self.cx.passage(refer, side.other());
         let is_of_refer = |name: &[u8]| {
@@ -137,11 +195,12 @@ impl Transferring<'_> {
                 .iter()
                 .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
         };
-        let mut lines =
-            header_lines(refer, |it| passage.lets(it) && !is_refer_to(it) && !is_of_refer(it.name));
+        let mut lines = header_lines(refer, |it| {
+            passage.lets(it) && !is_refer_to(it) && !is_of_refer(it.name)
+        });
         for (name, value) in crate::wire::redirect::embedded(&uri).fields {
-            let is_data =
-                name.eq_ignore_ascii_case("User-to-User") || name.to_ascii_lowercase().starts_with("x-");
+            let is_data = name.eq_ignore_ascii_case("User-to-User")
+                || name.to_ascii_lowercase().starts_with("x-");
             if is_data {
                 lines.extend(format!("{name}: {value}\r\n").bytes());
             }
@@ -156,21 +215,41 @@ impl Transferring<'_> {
         })
     }
 
-    fn pass_on(&mut self, (index, number): (usize, u32), side: Side, to: &Destination) -> Result<(), Answer> {
+    fn pass_on(
+        &mut self,
+        (index, number): (usize, u32),
+        side: Side,
+        to: &Destination,
+    ) -> Result<(), Answer> {
         if !self.cx.party_serves(side.other(), Method::Refer) {
-            return Err(Answer::new(405, "transfer.mode: the other party is not served REFER"));
+            return Err(Answer::new(
+                405,
+                "transfer.mode: the other party is not served REFER",
+            ));
         }
-        let replaces =
-            to.replaces.as_deref().filter(|it| Replaces::parse(it).and_then(|it| it.call()).is_some());
+        let replaces = to
+            .replaces
+            .as_deref()
+            .filter(|it| Replaces::parse(it).and_then(|it| it.call()).is_some());
         let Some(replaces) = replaces else {
             return self.pass(index);
         };
         if Replaces::parse(replaces).and_then(|it| it.call()) == Some(self.cx.id()) {
-            return Err(Answer::new(403, "transfer: a call can't be transferred to itself"));
+            return Err(Answer::new(
+                403,
+                "transfer: a call can't be transferred to itself",
+            ));
         }
-        let request = self.write_query(side, replaces).filter(|_| self.state.query.is_none());
-        let request = request.ok_or_else(|| Answer::new(491, "transfer: another one is in progress"))?;
-        self.state.query = Some(Query { exchange: number, request, refer_to: Bytes::new() });
+        let request = self
+            .write_query(side, replaces)
+            .filter(|_| self.state.query.is_none());
+        let request =
+            request.ok_or_else(|| Answer::new(491, "transfer: another one is in progress"))?;
+        self.state.query = Some(Query {
+            exchange: number,
+            request,
+            refer_to: Bytes::new(),
+        });
         Ok(())
     }
 
@@ -180,15 +259,32 @@ impl Transferring<'_> {
         let mut out = Vec::with_capacity(512);
         let mut writer = begin_request(&mut out, identity, (Method::Options, number), &uri)?;
         writer.header(Name::From, &[b"<", uri.as_bytes(), b">;tag=query"]);
-        writer.header(Name::To, &[b"<", uri.as_bytes(), b">;tag=", Replaces::parse(replaces)?.to_tag()]);
-        writer.named(b"Replaces", &[replaces]).named(PEER, &[self.peer(side.other())?.as_bytes()]).end();
+        writer.header(
+            Name::To,
+            &[
+                b"<",
+                uri.as_bytes(),
+                b">;tag=",
+                Replaces::parse(replaces)?.to_tag(),
+            ],
+        );
+        writer
+            .named(b"Replaces", &[replaces])
+            .named(PEER, &[self.peer(side.other())?.as_bytes()])
+            .end();
         let voucher = Voucher::new(identity.party_of(side)?.clone(), None);
         let bytes = voucher
-            .attach(identity.secret(), &Message::parse(&out, Framing::Datagram).ok()?)?
+            .attach(
+                identity.secret(),
+                &Message::parse(&out, Framing::Datagram).ok()?,
+            )?
             .bytes()
             .clone();
 
-        let (flow, branch) = (identity.internal_flow()?, branch(identity, Method::Options, number));
+        let (flow, branch) = (
+            identity.internal_flow()?,
+            branch(identity, Method::Options, number),
+        );
         let key = (Method::Options, 1, branch);
         Some(Outbound::new(Sent::start(
             identity.now(),
@@ -205,7 +301,10 @@ impl Transferring<'_> {
         Some(match self.cx.party_of(side)? {
             Party::Gateway { name } => format!("gateway {name}"),
             Party::Trunk { name, .. } => {
-                format!("trunk {name} {}", self.dialogs.legs().get(side)?.flow().remote)
+                format!(
+                    "trunk {name} {}",
+                    self.dialogs.legs().get(side)?.flow().remote
+                )
             }
         })
     }
@@ -213,7 +312,9 @@ impl Transferring<'_> {
     /// Answers another call's [`Query`]: 200 with the Refer-To for the common peer, or 488 if there is none.
     pub(super) fn answer_query(&mut self, query: &OwnedMessage, flow: Flow) -> bool {
         let view = query.view();
-        let Some(voucher) = Voucher::read(self.cx.secret(), &view) else { return true };
+        let Some(voucher) = Voucher::read(self.cx.secret(), &view) else {
+            return true;
+        };
         // A ringing call has no dialog that the peer could replace, so the transfer is performed here.
         let side = if self.names_ringing_call(&view, &voucher) {
             Err(Answer::new(488, ""))
@@ -221,8 +322,14 @@ impl Transferring<'_> {
             self.replaced_side(&view, &voucher)
         };
         let far = side.map(Side::other).and_then(|far| {
-            let is_same_peer = self.peer(far).is_some_and(|peer| view.find(PEER) == Some(peer.as_bytes()));
-            self.dialogs.legs().get(far).filter(|_| is_same_peer).ok_or(Answer::new(488, ""))
+            let is_same_peer = self
+                .peer(far)
+                .is_some_and(|peer| view.find(PEER) == Some(peer.as_bytes()));
+            self.dialogs
+                .legs()
+                .get(far)
+                .filter(|_| is_same_peer)
+                .ok_or(Answer::new(488, ""))
         });
         let mut out = Vec::with_capacity(512);
         let mut writer = response_to(
@@ -234,8 +341,10 @@ impl Transferring<'_> {
             flow.remote,
         );
         if let Ok(dialog) = far.map(|leg| leg.dialog().state()) {
-            let replaces =
-                format!("{};to-tag={};from-tag={}", dialog.call_id, dialog.remote_tag, dialog.local_tag);
+            let replaces = format!(
+                "{};to-tag={};from-tag={}",
+                dialog.call_id, dialog.remote_tag, dialog.local_tag
+            );
             let target = dialog.remote_target.split('?').next().unwrap_or_default();
             writer.named(
                 b"Refer-To",
@@ -248,7 +357,9 @@ impl Transferring<'_> {
     }
 
     pub(super) fn receive_query_response(&mut self, response: &Message<'_>) -> bool {
-        let Some(query) = self.state.query.as_mut() else { return false };
+        let Some(query) = self.state.query.as_mut() else {
+            return false;
+        };
         let is_its = query.request.receive(self.cx.now(), response);
         if let Some(refer_to) = response.find(b"Refer-To").filter(|_| is_its) {
             query.refer_to = Bytes::copy_from_slice(refer_to);
@@ -257,11 +368,20 @@ impl Transferring<'_> {
     }
 
     pub(super) fn tend_query(&mut self) {
-        let Some(status) = self.state.query.as_mut().and_then(|query| query.request.tend(self.cx)) else {
+        let Some(status) = self
+            .state
+            .query
+            .as_mut()
+            .and_then(|query| query.request.tend(self.cx))
+        else {
             return;
         };
-        let Some(query) = self.state.query.take() else { return };
-        let Some(index) = self.dialogs.exchanges().find(query.exchange) else { return };
+        let Some(query) = self.state.query.take() else {
+            return;
+        };
+        let Some(index) = self.dialogs.exchanges().find(query.exchange) else {
+            return;
+        };
         let served = match status {
             200 => {
                 self.dialogs.translate_refer(index, query.refer_to);
@@ -283,22 +403,33 @@ impl Transferring<'_> {
 
 /// The reason in a REFER's first Diversion, such as `send_to_vm`, if it is a token.
 fn diversion_reason(refer: &Message<'_>) -> Option<String> {
-    let reason = refer.addresses(Name::Diversion).next()?.ok()?.params.get(b"reason")?;
+    let reason = refer
+        .addresses(Name::Diversion)
+        .next()?
+        .ok()?
+        .params
+        .get(b"reason")?;
     let reason = std::str::from_utf8(reason).ok()?.trim_matches('"');
-    let is_token = reason.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let is_token = reason
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     (is_token && (1..=32).contains(&reason.len())).then(|| reason.to_owned())
 }
 
 /// RFC 4488 §4.
 fn suppresses_subscription(refer: &Message<'_>) -> bool {
-    let value = refer.find(b"Refer-Sub").and_then(|value| value.split(|byte| *byte == b';').next());
+    let value = refer
+        .find(b"Refer-Sub")
+        .and_then(|value| value.split(|byte| *byte == b';').next());
     value.is_some_and(|value| value.trim_ascii().eq_ignore_ascii_case(b"false"))
 }
 
 /// The value of a header field inside a URI (RFC 3261 §25.1, `hvalue`).
 fn escaped_value(text: &str) -> String {
     let escape = |byte: u8| match byte {
-        _ if byte.is_ascii_alphanumeric() || b"-_.!~*'".contains(&byte) => char::from(byte).to_string(),
+        _ if byte.is_ascii_alphanumeric() || b"-_.!~*'".contains(&byte) => {
+            char::from(byte).to_string()
+        }
         _ => format!("%{byte:02X}"),
     };
     text.bytes().map(escape).collect()

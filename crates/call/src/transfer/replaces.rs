@@ -20,12 +20,17 @@ pub(super) struct Replaces<'a> {
 impl<'a> Replaces<'a> {
     pub fn parse(value: &'a [u8]) -> Option<Replaces<'a>> {
         let mut parts = value.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
-        let call_id = parts.next().filter(|id| !id.is_empty() && !value.iter().any(u8::is_ascii_control))?;
+        let call_id = parts
+            .next()
+            .filter(|id| !id.is_empty() && !value.iter().any(u8::is_ascii_control))?;
         let parameter = |name: &str| {
-            let pairs =
-                parts.clone().map(|part| part.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii));
+            let pairs = parts
+                .clone()
+                .map(|part| part.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii));
             let mut found = pairs.filter_map(|mut pair| {
-                pair.next()?.eq_ignore_ascii_case(name.as_bytes()).then(|| pair.next())
+                pair.next()?
+                    .eq_ignore_ascii_case(name.as_bytes())
+                    .then(|| pair.next())
             });
             found.next()
         };
@@ -40,7 +45,9 @@ impl<'a> Replaces<'a> {
 
     /// The field of a request that has exactly one.
     pub fn of(request: &Message<'a>) -> Option<Replaces<'a>> {
-        let mut all = request.headers().filter(|header| header.name.eq_ignore_ascii_case(b"Replaces"));
+        let mut all = request
+            .headers()
+            .filter(|header| header.name.eq_ignore_ascii_case(b"Replaces"));
         let first = all.next().filter(|_| all.next().is_none())?;
         Replaces::parse(first.value)
     }
@@ -93,7 +100,12 @@ mod tests {
     fn the_tags_are_found_in_any_order_and_case() {
         let parse = |text: &'static str| Replaces::parse(text.as_bytes());
         let read = |call_id, to_tag, from_tag, is_early_only| {
-            Some(Replaces { call_id, to_tag, from_tag, is_early_only })
+            Some(Replaces {
+                call_id,
+                to_tag,
+                from_tag,
+                is_early_only,
+            })
         };
         assert_eq!(
             parse("98732@sip.example.com ;from-tag=r33th4x0r ;to-tag=ff87ff"),
@@ -103,7 +115,10 @@ mod tests {
             parse("12adf2f34456gs5;to-tag=12345;from-tag=54321;early-only"),
             read(b"12adf2f34456gs5", b"12345", b"54321", true)
         );
-        assert_eq!(parse("a;TO-TAG = b;From-Tag=c"), read(b"a", b"b", b"c", false));
+        assert_eq!(
+            parse("a;TO-TAG = b;From-Tag=c"),
+            read(b"a", b"b", b"c", false)
+        );
         for wrong in [
             "",
             "a",

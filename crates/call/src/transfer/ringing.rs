@@ -34,7 +34,9 @@ impl WaitingJoin {
 impl Transferring<'_> {
     /// Whether a request's Replaces names an early dialog with the caller, and comes from that party.
     pub(super) fn names_ringing_call(&self, request: &Message<'_>, voucher: &Voucher) -> bool {
-        let Some(replaces) = Replaces::of(request) else { return false };
+        let Some(replaces) = Replaces::of(request) else {
+            return false;
+        };
         let early = self.dialogs.early();
         let mut dialogs = (0..early.len()).filter_map(|index| early.get(Side::Ingress, index));
         self.cx.is_trying()
@@ -43,7 +45,12 @@ impl Transferring<'_> {
     }
 
     /// Lets an internal INVITE wait if it joins this call while it rings. Gives whether it does.
-    pub(super) fn wait_for_answer(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) -> bool {
+    pub(super) fn wait_for_answer(
+        &mut self,
+        invite: &OwnedMessage,
+        flow: Flow,
+        voucher: &Voucher,
+    ) -> bool {
         let (view, expires) = (invite.view(), self.cx.now() + REPEATED_WITHIN);
         let is_ready = self.is_ready_to_join();
         if let Some(join) = &mut self.state.waiting_join {
@@ -53,13 +60,25 @@ impl Transferring<'_> {
             if is_ready {
                 self.state.waiting_join = None;
                 // After a failover the leg has another tag than the early dialog that was named.
-                self.replace(invite, flow, &Voucher { names_call_only: true, ..voucher.clone() });
+                self.replace(
+                    invite,
+                    flow,
+                    &Voucher {
+                        names_call_only: true,
+                        ..voucher.clone()
+                    },
+                );
                 return true;
             }
             join.expires = expires;
         } else if flow.is_internal() && self.names_ringing_call(&view, voucher) {
-            self.state.waiting_join =
-                Some(WaitingJoin { invite: invite.clone(), flow, expires, ack_by: None, is_prompted: false });
+            self.state.waiting_join = Some(WaitingJoin {
+                invite: invite.clone(),
+                flow,
+                expires,
+                ack_by: None,
+                is_prompted: false,
+            });
         } else {
             return false;
         }
@@ -69,7 +88,9 @@ impl Transferring<'_> {
 
     /// Whether a join has waited long enough for the ACK of a transferor, which may have dropped its call already.
     pub fn is_ack_overdue(&mut self) -> bool {
-        let Some(join) = &mut self.state.waiting_join else { return false };
+        let Some(join) = &mut self.state.waiting_join else {
+            return false;
+        };
         let now = self.cx.now();
         if !self.cx.is_answered() || !self.dialogs.awaits_ack() || self.dialogs.owes_ack() {
             join.ack_by = None;
@@ -86,7 +107,9 @@ impl Transferring<'_> {
     ///
     /// Its CANCEL does not reach this call. So only a copy that arrives after the answer shows that it still holds.
     pub fn tend_waiting_join(&mut self, final_status: Option<u16>) {
-        let Some(mut join) = self.state.waiting_join.take() else { return };
+        let Some(mut join) = self.state.waiting_join.take() else {
+            return;
+        };
         if self.cx.is_over() {
             // Many telephones cancel this call after their REFER. The other call then calls the target itself.
             let status = match final_status {
@@ -107,11 +130,20 @@ impl Transferring<'_> {
 
     fn respond_to_join(&mut self, invite: &OwnedMessage, flow: Flow, status: u16) {
         let (tag, mut out) = (self.cx.ingress_tag(&[b"join"]), Vec::new());
-        let mut writer = response_to(&mut out, &invite.view(), status, b"", Some(&tag), flow.remote);
+        let mut writer = response_to(
+            &mut out,
+            &invite.view(),
+            status,
+            b"",
+            Some(&tag),
+            flow.remote,
+        );
         if status == 302 {
             let called = trunk::escaped(self.cx.number(Side::Egress));
-            writer
-                .header(Name::Contact, &[format!("<sip:{called}@{}>", self.cx.context().domain).as_bytes()]);
+            writer.header(
+                Name::Contact,
+                &[format!("<sip:{called}@{}>", self.cx.context().domain).as_bytes()],
+            );
         }
         writer.end();
         self.cx.send(flow, out.into());

@@ -14,27 +14,50 @@ use crate::wire::reject::Answer;
 pub(super) fn resumed(body: &Bytes) -> Bytes {
     let rewritten = Session::parse(body).ok().and_then(|session| {
         let directions = vec![Direction::SendRecv; session.media().len()];
-        session.rewritten(&Rewrite { directions: &directions, ..Rewrite::default() }).ok()
+        session
+            .rewritten(&Rewrite {
+                directions: &directions,
+                ..Rewrite::default()
+            })
+            .ok()
     });
     rewritten.map_or_else(|| body.clone(), Bytes::from)
 }
 
 /// A description with the directions of another; `None` if it has them already.
 pub(super) fn with_directions_of(body: &Bytes, other: &Bytes) -> Option<Bytes> {
-    let directions_of =
-        |session: &Session<'_>| session.media().iter().map(sdp::Media::direction).collect::<Vec<_>>();
+    let directions_of = |session: &Session<'_>| {
+        session
+            .media()
+            .iter()
+            .map(sdp::Media::direction)
+            .collect::<Vec<_>>()
+    };
     let session = Session::parse(body).ok()?;
     let directions = directions_of(&Session::parse(other).ok()?);
     if directions.len() != session.media().len() || directions == directions_of(&session) {
         return None;
     }
-    session.rewritten(&Rewrite { directions: &directions, ..Rewrite::default() }).ok().map(Bytes::from)
+    session
+        .rewritten(&Rewrite {
+            directions: &directions,
+            ..Rewrite::default()
+        })
+        .ok()
+        .map(Bytes::from)
 }
 
 /// The payload type of the first audio codec of `own` that `other` has too.
 fn common_codec(own: &Session<'_>, other: &Session<'_>) -> Option<u8> {
-    let is_common = |name| other.audio().is_some_and(|audio| audio.codecs().any(|it| it.is(name)));
-    own.audio()?.codecs().find(|it| it.is_primary() && is_common(it.name)).map(|it| it.payload)
+    let is_common = |name| {
+        other
+            .audio()
+            .is_some_and(|audio| audio.codecs().any(|it| it.is(name)))
+    };
+    own.audio()?
+        .codecs()
+        .find(|it| it.is_primary() && is_common(it.name))
+        .map(|it| it.payload)
 }
 
 /// A description whose audio has one codec, and its telephone events and comfort noise.
@@ -42,10 +65,16 @@ fn narrowed(session: &Session<'_>, codec: u8) -> Option<Bytes> {
     let is_kept = |media: &sdp::Media<'_>, it: &sdp::Codec<'_>| {
         media.kind() != sdp::MediaKind::Audio || it.payload == codec || !it.is_primary()
     };
-    let kept = session.media().iter().flat_map(|media| media.codecs().filter(move |it| is_kept(media, it)));
+    let kept = session
+        .media()
+        .iter()
+        .flat_map(|media| media.codecs().filter(move |it| is_kept(media, it)));
     let payloads: Vec<u8> = kept.map(|it| it.payload).collect();
     session
-        .rewritten(&Rewrite { codecs: Codecs::Only(&payloads), ..Rewrite::default() })
+        .rewritten(&Rewrite {
+            codecs: Codecs::Only(&payloads),
+            ..Rewrite::default()
+        })
         .ok()
         .map(Bytes::from)
 }
@@ -58,14 +87,17 @@ pub(super) fn answer(
     offer: &Bytes,
     (remaining, is_secured): (&Bytes, bool),
 ) -> Result<Bytes, Answer> {
-    let offered = Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
+    let offered =
+        Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let remaining = resumed(remaining);
     let decodable = match Session::parse(&remaining) {
         Ok(far) => media.narrowed(identity, side, &far, Said::Answer(offer))?,
         Err(_) => None,
     };
     let remaining = decodable.unwrap_or(remaining);
-    let far = Session::parse(&remaining).ok().and_then(|far| narrowed(&far, common_codec(&far, &offered)?));
+    let far = Session::parse(&remaining)
+        .ok()
+        .and_then(|far| narrowed(&far, common_codec(&far, &offered)?));
     // The relay may be able to transcode.
     let far = far.or_else(|| media.is_anchored().then(|| remaining.clone()));
     let far = far.ok_or_else(|| reject::no_common_codec(&offered))?;
@@ -73,30 +105,57 @@ pub(super) fn answer(
         return media.own_answer(identity, side, offer, &far);
     }
     let has = |test: fn(&sdp::Media<'_>) -> bool| offered.media().iter().any(test);
-    let fits = if is_secured { has(|it| it.has_keys()) } else { !has(|it| it.is_sdes()) };
+    let fits = if is_secured {
+        has(|it| it.has_keys())
+    } else {
+        !has(|it| it.is_sdes())
+    };
     if !fits {
-        return Err(reject::media("transfer: with direct media, both parties or neither must use SRTP"));
+        return Err(reject::media(
+            "transfer: with direct media, both parties or neither must use SRTP",
+        ));
     }
-    let fitted = Session::parse(&far).ok().and_then(|far| sdp::fitted(&offered, &far).ok()?);
-    media.describe(identity, side, &fitted.map_or(far, Bytes::from), Said::Answer(offer))
+    let fitted = Session::parse(&far)
+        .ok()
+        .and_then(|far| sdp::fitted(&offered, &far).ok()?);
+    media.describe(
+        identity,
+        side,
+        &fitted.map_or(far, Bytes::from),
+        Said::Answer(offer),
+    )
 }
 
 /// The other side's description as an offer to `side`, if its peer has another codec, direction or, with direct media, address.
 pub(super) fn offer_for(media: &Media, side: Side, in_any_case: bool) -> Option<Bytes> {
-    let bodies = [media.ours(side), media.theirs(side), media.ours(side.other()), media.theirs(side.other())];
-    let [ours, theirs, far_ours, far_theirs] = bodies.each_ref().map(|body| Session::parse(body).ok());
+    let bodies = [
+        media.ours(side),
+        media.theirs(side),
+        media.ours(side.other()),
+        media.theirs(side.other()),
+    ];
+    let [ours, theirs, far_ours, far_theirs] =
+        bodies.each_ref().map(|body| Session::parse(body).ok());
     let (ours, theirs, far_ours, far_theirs) = (ours?, theirs?, far_ours?, far_theirs?);
     let codec = common_codec(&far_theirs, &far_ours);
     let shape = |session: &Session<'_>| {
         let active = session.media().iter().filter(|it| it.is_active());
         active
             .map(|it| {
-                (it.kind(), it.direction(), it.endpoint().filter(|_| !media.is_anchored()).map(|it| it.rtp))
+                (
+                    it.kind(),
+                    it.direction(),
+                    it.endpoint()
+                        .filter(|_| !media.is_anchored())
+                        .map(|it| it.rtp),
+                )
             })
             .collect::<Vec<_>>()
     };
     if !in_any_case && codec == common_codec(&theirs, &ours) && shape(&ours) == shape(&far_theirs) {
         return None;
     }
-    codec.and_then(|codec| narrowed(&far_theirs, codec)).or_else(|| Some(media.theirs(side.other())))
+    codec
+        .and_then(|codec| narrowed(&far_theirs, codec))
+        .or_else(|| Some(media.theirs(side.other())))
 }

@@ -36,7 +36,10 @@ enum Step {
 
 impl Stale {
     pub fn restored(sides: &[Side]) -> Stale {
-        Stale { sides: sides.to_vec(), first: Step::Unknown }
+        Stale {
+            sides: sides.to_vec(),
+            first: Step::Unknown,
+        }
     }
 
     pub fn sides(&self) -> Vec<Side> {
@@ -46,21 +49,30 @@ impl Stale {
 
 impl Transferring<'_> {
     /// Whether the leg of a side can be replaced now. Gives the transferor, by default the leg's party.
-    pub(super) fn check_replaceable(&self, side: Side, transferor: Option<&Party>) -> Result<Party, Answer> {
-        let placer = Some(self.cx.caller()).filter(|_| side == Side::Ingress && self.cx.is_placed());
+    pub(super) fn check_replaceable(
+        &self,
+        side: Side,
+        transferor: Option<&Party>,
+    ) -> Result<Party, Answer> {
+        let placer =
+            Some(self.cx.caller()).filter(|_| side == Side::Ingress && self.cx.is_placed());
         let party = transferor
             .or(self.cx.party_of(side))
             .or(placer)
             .filter(|_| !self.is_in_flow && self.state.legs_added < LEGS_MAX);
-        let party = party.ok_or_else(|| Answer::new(403, "transfer: this leg can't be replaced"))?;
-        let is_busy =
-            self.state.dialer.is_some() || self.state.acceptance.is_some() || is_committing(self.cx);
+        let party =
+            party.ok_or_else(|| Answer::new(403, "transfer: this leg can't be replaced"))?;
+        let is_busy = self.state.dialer.is_some()
+            || self.state.acceptance.is_some()
+            || is_committing(self.cx);
         if is_busy || self.dialogs.awaits_ack() || !self.cx.is_answered() {
             return Err(Answer::new(491, "transfer: the call is being changed"));
         }
         let is_stuck = !self.media.is_anchored() && !self.cx.may_reinvite(side.other());
         if is_stuck || self.media.theirs(side.other()).is_empty() {
-            return Err(reject::media("transfer: the other party's media can't be moved"));
+            return Err(reject::media(
+                "transfer: the other party's media can't be moved",
+            ));
         }
         Ok(party.clone())
     }
@@ -74,7 +86,10 @@ impl Transferring<'_> {
         let [own, others] =
             [self.cx.id(), other].map(|call| self.cx.context().bindings.paused_tenants(call.0));
         if others.iter().any(|tenant| !own.contains(tenant)) {
-            return Err(Answer::new(403, "transfer: pause or resume the recordings of both calls first"));
+            return Err(Answer::new(
+                403,
+                "transfer: pause or resume the recordings of both calls first",
+            ));
         }
         Ok(())
     }
@@ -88,7 +103,10 @@ impl Transferring<'_> {
         describe: impl FnOnce(&mut Media, &Identity) -> T,
     ) -> T {
         self.cx.assuming(side, added, |identity| {
-            describe(&mut self.media.fresh(identity, (side, flow), may_secure), identity)
+            describe(
+                &mut self.media.fresh(identity, (side, flow), may_secure),
+                identity,
+            )
         })
     }
 
@@ -107,7 +125,11 @@ impl Transferring<'_> {
         }
         let (state, flow) = (leg.state(self.cx.now(), &described), leg.flow());
         let old = self.dialogs.legs_mut().replace(self.cx, leg)?;
-        let notifiers = self.state.notifiers.extract_if(.., |notifier| notifier.side() == side).collect();
+        let notifiers = self
+            .state
+            .notifiers
+            .extract_if(.., |notifier| notifier.side() == side)
+            .collect();
         self.state.former.push(Former::new(
             self.dialogs.legs_mut(),
             old,
@@ -119,21 +141,41 @@ impl Transferring<'_> {
 
         self.state.is_swapped_for_own = false;
         self.state.last_refer.take_if(|(from, _)| *from == side);
-        (self.state.swapped, self.state.stale) =
-            (Some(side), Stale { sides: vec![side.other(), side], first: Step::Unchecked });
-        let replacement = Replacement { side, leg: state, transfers: self.record(), link };
+        (self.state.swapped, self.state.stale) = (
+            Some(side),
+            Stale {
+                sides: vec![side.other(), side],
+                first: Step::Unchecked,
+            },
+        );
+        let replacement = Replacement {
+            side,
+            leg: state,
+            transfers: self.record(),
+            link,
+        };
 
-        self.cx.propose(Change::Replace(Box::new(replacement)), Waiting::Transfer(None));
+        self.cx.propose(
+            Change::Replace(Box::new(replacement)),
+            Waiting::Transfer(None),
+        );
         Some(())
     }
 
     /// The replacement is committed.
     pub(super) fn finish_swap(&mut self) {
-        let Some(side) = self.state.swapped.take() else { return };
+        let Some(side) = self.state.swapped.take() else {
+            return;
+        };
         for (request, flow) in std::mem::take(&mut self.state.held) {
             self.receive_request(&request, flow);
         }
-        if self.dialogs.legs().get(side).is_some_and(|leg| leg.dialog().state().role == Role::Uac) {
+        if self
+            .dialogs
+            .legs()
+            .get(side)
+            .is_some_and(|leg| leg.dialog().state().role == Role::Uac)
+        {
             self.acknowledge(side);
         }
         self.dialogs.relay_answered(self.cx, self.media);
@@ -146,7 +188,10 @@ impl Transferring<'_> {
 
     /// A side's session may not fit the other's, so it gets a re-INVITE once its answer is committed.
     pub fn renegotiate_later(&mut self, side: Side) {
-        self.state.stale = Stale { sides: vec![side], first: Step::Unchecked };
+        self.state.stale = Stale {
+            sides: vec![side],
+            first: Step::Unchecked,
+        };
         self.cx.lazy(Change::Transfers(Box::new(self.record())));
     }
 
@@ -157,7 +202,9 @@ impl Transferring<'_> {
             && let Some(&side) = self.state.stale.sides.first()
         {
             let busy = self.dialogs.asked_until(side).is_some();
-            let Some(leg) = self.dialogs.legs().get(side) else { break };
+            let Some(leg) = self.dialogs.legs().get(side) else {
+                break;
+            };
             if busy || leg.dialog().may_send(Method::Invite, true).is_err() {
                 break;
             }

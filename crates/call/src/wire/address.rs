@@ -14,7 +14,9 @@ impl<'a> Addresses<'a> {
     pub fn to(settings: Option<&'a Settings>, domain: &'a str) -> Addresses<'a> {
         let outbound = settings.map(|it| &it.outbound);
         Addresses {
-            domain: outbound.and_then(|it| it.from_domain.as_deref()).unwrap_or(domain),
+            domain: outbound
+                .and_then(|it| it.from_domain.as_deref())
+                .unwrap_or(domain),
             user_phone: outbound.is_some_and(|it| it.user_phone),
         }
     }
@@ -44,8 +46,11 @@ impl<'a> Addresses<'a> {
     }
 
     fn push_host(self, out: &mut Vec<u8>) {
-        let brackets =
-            if self.domain.contains(':') && !self.domain.starts_with('[') { ["[", "]"] } else { [""; 2] };
+        let brackets = if self.domain.contains(':') && !self.domain.starts_with('[') {
+            ["[", "]"]
+        } else {
+            [""; 2]
+        };
         for part in [brackets[0], self.domain, brackets[1]] {
             out.extend_from_slice(part.as_bytes());
         }
@@ -62,7 +67,9 @@ impl<'a> Addresses<'a> {
         out.extend_from_slice(name.as_bytes());
         out.extend_from_slice(b": ");
         self.push(out, address.0, address.1, address.2);
-        parameters.iter().for_each(|it| out.extend_from_slice(it.as_bytes()));
+        parameters
+            .iter()
+            .for_each(|it| out.extend_from_slice(it.as_bytes()));
         out.extend_from_slice(b"\r\n");
     }
 }

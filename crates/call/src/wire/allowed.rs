@@ -23,8 +23,10 @@ impl<'a> Allowed<'a> {
         from: Option<&'a settings::Media>,
         converts: bool,
     ) -> Allowed<'a> {
-        let names = |media: Option<&'a settings::Media>| media.map(|it| &it.codecs[..]).unwrap_or_default();
-        let both = |allows: fn(&settings::Media) -> bool| [to, from].into_iter().flatten().all(allows);
+        let names =
+            |media: Option<&'a settings::Media>| media.map(|it| &it.codecs[..]).unwrap_or_default();
+        let both =
+            |allows: fn(&settings::Media) -> bool| [to, from].into_iter().flatten().all(allows);
         Allowed {
             names: [names(to), names(from)],
             events: match converts {
@@ -50,7 +52,9 @@ impl<'a> Allowed<'a> {
     /// Whether an offer keeps a speech codec in its first audio stream.
     pub fn keeps_speech(&self, offer: &Session<'_>) -> bool {
         let is_kept = |codec: Codec<'_>| codec.is_primary() && self.rank(&codec).is_some();
-        offer.audio().is_some_and(|audio| audio.codecs().any(is_kept))
+        offer
+            .audio()
+            .is_some_and(|audio| audio.codecs().any(is_kept))
     }
 
     /// Whether every offer passes as it is.
@@ -66,7 +70,13 @@ impl<'a> Allowed<'a> {
         if self.fax {
             return Ok(());
         }
-        let active = || offer.media().iter().enumerate().filter(|(_, media)| media.is_active());
+        let active = || {
+            offer
+                .media()
+                .iter()
+                .enumerate()
+                .filter(|(_, media)| media.is_active())
+        };
         let (fax, others): (Vec<_>, Vec<_>) =
             active().partition(|(_, media): &(usize, &Media<'_>)| media.kind() == MediaKind::Image);
         if !fax.is_empty() && others.iter().all(|(index, _)| refused.contains(*index)) {
@@ -78,8 +88,12 @@ impl<'a> Allowed<'a> {
 
     /// Which codecs of an offer stay. Most offers need no reordering, and for those no list is made.
     pub fn choose(&self, offer: &Session<'_>) -> Choice {
-        let audio =
-            || offer.media().iter().filter(|media| media.kind() == MediaKind::Audio && media.is_active());
+        let audio = || {
+            offer
+                .media()
+                .iter()
+                .filter(|media| media.kind() == MediaKind::Audio && media.is_active())
+        };
         let (Some(first), None) = (audio().next(), audio().nth(1)) else {
             return self.in_order(offer);
         };
@@ -105,8 +119,9 @@ impl<'a> Allowed<'a> {
 
     fn names(&self) -> impl Iterator<Item = &str> {
         let [to, from] = self.names;
-        let by_far =
-            |name: &&String| from.is_empty() || from.iter().any(|far| far.eq_ignore_ascii_case(name));
+        let by_far = |name: &&String| {
+            from.is_empty() || from.iter().any(|far| far.eq_ignore_ascii_case(name))
+        };
         to.iter().filter(by_far).map(String::as_str)
     }
 
@@ -119,21 +134,32 @@ impl<'a> Allowed<'a> {
             return Some(0);
         }
         if codec.is_comfort_noise() {
-            return self.names().any(|name| codec.is(name)).then_some(usize::MAX - 1);
+            return self
+                .names()
+                .any(|name| codec.is(name))
+                .then_some(usize::MAX - 1);
         }
-        self.names()
-            .position(|name| codec.is(name) || (codec.is("G729") && name.eq_ignore_ascii_case("G729A")))
+        self.names().position(|name| {
+            codec.is(name) || (codec.is("G729") && name.eq_ignore_ascii_case("G729A"))
+        })
     }
 
     fn in_order(&self, offer: &Session<'_>) -> Choice {
         if self.names[0].is_empty() {
             let codecs = offer.media().iter().flat_map(Media::codecs);
             return Choice::These(
-                codecs.filter(|codec| self.rank(codec).is_some()).map(|it| it.payload).collect(),
+                codecs
+                    .filter(|codec| self.rank(codec).is_some())
+                    .map(|it| it.payload)
+                    .collect(),
             );
         }
         let list = CodecList::new(self.names());
-        Choice::InOrder(if self.events { list } else { list.without_events() })
+        Choice::InOrder(if self.events {
+            list
+        } else {
+            list.without_events()
+        })
     }
 }
 

@@ -26,30 +26,41 @@ impl StreamFacts<'_> {
         url: &ServiceUrl,
         tracks: Option<[bool; 2]>,
     ) -> MediaStream {
-        let decoded = |text: &str| String::from_utf8_lossy(&sip::decode(text.as_bytes())).into_owned();
-        let mut parameters: Vec<_> =
-            url.parameters().map(|(name, value)| (decoded(name), decoded(value))).collect();
+        let decoded =
+            |text: &str| String::from_utf8_lossy(&sip::decode(text.as_bytes())).into_owned();
+        let mut parameters: Vec<_> = url
+            .parameters()
+            .map(|(name, value)| (decoded(name), decoded(value)))
+            .collect();
         let ([from, to], id) = (self.numbers, self.call.to_string());
-        for (name, value) in [("call_id", id.as_str()), ("from_number", from), ("to_number", to)] {
+        for (name, value) in [
+            ("call_id", id.as_str()),
+            ("from_number", from),
+            ("to_number", to),
+        ] {
             if parameters.iter().all(|(known, _)| known != name) {
                 parameters.push((name.to_owned(), value.to_owned()));
             }
         }
-        let account = self.tenant.and_then(|name| context.resources.tenants.get(name)?.account_sid.clone());
+        let account = self
+            .tenant
+            .and_then(|name| context.resources.tenants.get(name)?.account_sid.clone());
         let stream = context.secret.digest(&[
             b"stream",
             id.as_bytes(),
             &number.to_be_bytes(),
             &context.epoch.0.to_be_bytes(),
         ]);
-        let key = self.trunk.map(|trunk| context.secret.stream_key(trunk, &context.resources));
+        let key = self
+            .trunk
+            .map(|trunk| context.secret.stream_key(trunk, &context.resources));
         MediaStream {
             url: url.address().to_owned(),
             is_restricted: url.is_restricted,
             signature: key.map(|key| auth::twilio_signature(key.as_bytes(), &url.requested())),
-            connect_timeout: self
-                .trunk
-                .map_or(Delivery::STREAM_TIMEOUT, |trunk| trunk.delivery.stream_timeout),
+            connect_timeout: self.trunk.map_or(Delivery::STREAM_TIMEOUT, |trunk| {
+                trunk.delivery.stream_timeout
+            }),
             is_two_way: tracks.is_none(),
             tracks: tracks.unwrap_or([true, false]),
             account: account.unwrap_or_else(|| format!("AC{:032x}", 0)),

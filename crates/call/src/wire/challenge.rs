@@ -21,13 +21,24 @@ pub(crate) struct AccountAt {
 impl AccountAt {
     /// The gateway's own account, regardless of registrations.
     pub(crate) fn first(gateway: &trunk::Name) -> Self {
-        Self { gateway: gateway.clone(), registered: None }
+        Self {
+            gateway: gateway.clone(),
+            registered: None,
+        }
     }
 
     pub(crate) fn of(target: &Target) -> Option<Self> {
-        let Party::Gateway { name } = &target.party else { return None };
-        let registered = target.registered.as_ref().map(|registered| registered.user.clone());
-        Some(Self { gateway: name.clone(), registered })
+        let Party::Gateway { name } = &target.party else {
+            return None;
+        };
+        let registered = target
+            .registered
+            .as_ref()
+            .map(|registered| registered.user.clone());
+        Some(Self {
+            gateway: name.clone(),
+            registered,
+        })
     }
 }
 
@@ -63,8 +74,20 @@ pub(crate) fn push_counted(
         opaque: challenge.opaque.as_deref().map(str::as_bytes),
         stale: false,
     };
-    let ChallengedRequest { method, uri, cnonce } = *asked;
-    let Ok(said) = auth::respond(username, password, &offered, method, uri, count, cnonce.as_bytes()) else {
+    let ChallengedRequest {
+        method,
+        uri,
+        cnonce,
+    } = *asked;
+    let Ok(said) = auth::respond(
+        username,
+        password,
+        &offered,
+        method,
+        uri,
+        count,
+        cnonce.as_bytes(),
+    ) else {
         return;
     };
     let answer = Authorization {
@@ -74,10 +97,20 @@ pub(crate) fn push_counted(
         uri,
         response: &said.response,
         algorithm: said.algorithm.map(|algorithm| algorithm.name().as_bytes()),
-        counted: said.counted.as_ref().map(|(count, cnonce)| (*count, cnonce.as_slice())),
+        counted: said
+            .counted
+            .as_ref()
+            .map(|(count, cnonce)| (*count, cnonce.as_slice())),
         opaque: said.opaque.as_deref(),
     };
-    answer.write(writer, if challenge.by_proxy { Name::ProxyAuthorization } else { Name::Authorization });
+    answer.write(
+        writer,
+        if challenge.by_proxy {
+            Name::ProxyAuthorization
+        } else {
+            Name::Authorization
+        },
+    );
 }
 
 /// The header that carries the challenge for a status, and whether it is a proxy challenge.
@@ -92,7 +125,9 @@ pub(crate) fn lines(status: u16) -> Option<(Name, bool)> {
 /// Whether the previous credentials were valid and only the nonce was stale (RFC 7616 §3.3).
 pub(crate) fn is_stale(response: &Message<'_>, lines: Name) -> bool {
     let is_true = |stale: &[u8]| stale.eq_ignore_ascii_case(b"true");
-    response.credentials(lines).any(|line| line.get(b"stale").is_some_and(|stale| is_true(&stale)))
+    response
+        .credentials(lines)
+        .any(|line| line.get(b"stale").is_some_and(|stale| is_true(&stale)))
 }
 
 /// The topmost challenge that can be answered (RFC 8760 §2.4), for this realm, where one is known (I-35).
@@ -102,33 +137,50 @@ pub(crate) fn topmost(
     by_proxy: bool,
     realm: Option<&str>,
 ) -> Option<Challenged> {
-    let mut all = response.credentials(lines).filter_map(|line| read(&line, by_proxy));
+    let mut all = response
+        .credentials(lines)
+        .filter_map(|line| read(&line, by_proxy));
     all.find(|challenge| realm.is_none_or(|realm| challenge.realm == realm))
 }
 
 /// Describes the first challenge of a response, if none of its challenges is supported.
 pub(crate) fn unsupported(response: &Message<'_>) -> Option<String> {
     let (lines, by_proxy) = lines(response.status()?)?;
-    let first =
-        response.credentials(lines).next().filter(|_| topmost(response, lines, by_proxy, None).is_none())?;
-    let text = |name: &[u8]| first.get(name).map(|it| trunk::clipped(&String::from_utf8_lossy(&it)));
+    let first = response
+        .credentials(lines)
+        .next()
+        .filter(|_| topmost(response, lines, by_proxy, None).is_none())?;
+    let text = |name: &[u8]| {
+        first
+            .get(name)
+            .map(|it| trunk::clipped(&String::from_utf8_lossy(&it)))
+    };
     Some(match (first.is_digest(), text(b"qop")) {
         (false, _) => "a scheme other than Digest".to_owned(),
         (true, qop) => {
             let algorithm = text(b"algorithm").unwrap_or_else(|| "MD5".to_owned());
-            format!("Digest with algorithm {algorithm} and qop {}", qop.as_deref().unwrap_or("none"))
+            format!(
+                "Digest with algorithm {algorithm} and qop {}",
+                qop.as_deref().unwrap_or("none")
+            )
         }
     })
 }
 
 /// A challenge that can be answered.
 pub(crate) fn read(line: &Credentials<'_>, by_proxy: bool) -> Option<Challenged> {
-    let text = |name: &[u8]| line.get(name).and_then(|it| String::from_utf8(it.into_owned()).ok());
+    let text = |name: &[u8]| {
+        line.get(name)
+            .and_then(|it| String::from_utf8(it.into_owned()).ok())
+    };
     let (algorithm, qop) = (text(b"algorithm"), text(b"qop"));
     Scheme::of(algorithm.as_deref().map(str::as_bytes))?;
     let counts = match &qop {
         None => false,
-        Some(list) => list.split(',').any(|word| word.trim().eq_ignore_ascii_case("auth")).then_some(true)?,
+        Some(list) => list
+            .split(',')
+            .any(|word| word.trim().eq_ignore_ascii_case("auth"))
+            .then_some(true)?,
     };
     let (realm, nonce) = (text(b"realm")?, text(b"nonce")?);
     let fits = line.is_digest() && realm.len() + nonce.len() <= FIELDS_MAX;

@@ -73,7 +73,11 @@ impl ClientRequest<'_> {
         if let Some((challenge, password)) = what.answers {
             let parts: [&[u8]; 2] = [b"errand", &self.id.0.to_be_bytes()];
             let cnonce = format!("{:032x}", self.context.secret.digest(&parts));
-            let asked = ChallengedRequest { method: b"REGISTER", uri: uri.as_bytes(), cnonce: &cnonce };
+            let asked = ChallengedRequest {
+                method: b"REGISTER",
+                uri: uri.as_bytes(),
+                cnonce: &cnonce,
+            };
             challenge::push_counted(
                 &mut writer,
                 challenge,
@@ -94,7 +98,10 @@ impl ClientRequest<'_> {
         for route in route {
             writer.header(Name::Route, &[route.as_bytes()]);
         }
-        writer.header(Name::From, &[&self.sender(party), b";tag=", self.tag().as_bytes()]);
+        writer.header(
+            Name::From,
+            &[&self.sender(party), b";tag=", self.tag().as_bytes()],
+        );
         writer.header(Name::To, &[b"<", uri.as_bytes(), b">"]);
         writer.header(Name::CallId, &[self.call_id().as_bytes()]);
         writer.cseq(self.cseq, Method::Options);
@@ -112,12 +119,14 @@ impl ClientRequest<'_> {
         let resources = &self.context.resources;
         let settings = party.and_then(|party| settings(resources, party));
         let account = match party {
-            Some(Party::Gateway { name }) => {
-                resources.gateways.get(name).and_then(|gateway| gateway.accounts.first())
-            }
-            Some(Party::Trunk { name, .. }) => {
-                resources.trunks.get(name).and_then(|trunk| trunk.accounts.first())
-            }
+            Some(Party::Gateway { name }) => resources
+                .gateways
+                .get(name)
+                .and_then(|gateway| gateway.accounts.first()),
+            Some(Party::Trunk { name, .. }) => resources
+                .trunks
+                .get(name)
+                .and_then(|trunk| trunk.accounts.first()),
             None => None,
         };
         let user = match settings.and_then(|settings| settings.outbound.from_user.as_deref()) {
@@ -136,9 +145,14 @@ impl ClientRequest<'_> {
     }
 
     fn push_our_host(&self, out: &mut Vec<u8>) {
-        let Flow { transport, local, .. } = self.flow;
+        let Flow {
+            transport, local, ..
+        } = self.flow;
         if !push_name(out, transport, local, || {
-            self.context.resources.tls_identities().contact_name_at(self.target)
+            self.context
+                .resources
+                .tls_identities()
+                .contact_name_at(self.target)
         }) {
             self.context.push_address(out, &self.flow);
         }
@@ -146,12 +160,18 @@ impl ClientRequest<'_> {
 
     pub(super) fn tag(&self) -> String {
         let series = self.series.0.to_be_bytes();
-        format!("{:016x}", self.context.secret.digest(&[b"errand tag", &series]) as u64)
+        format!(
+            "{:016x}",
+            self.context.secret.digest(&[b"errand tag", &series]) as u64
+        )
     }
 
     pub(super) fn call_id(&self) -> String {
         let series = self.series.0.to_be_bytes();
-        format!("{:032x}", self.context.secret.digest(&[b"errand call-id", &series]))
+        format!(
+            "{:032x}",
+            self.context.secret.digest(&[b"errand call-id", &series])
+        )
     }
 
     /// The Request-URI: the target itself, without a user (RFC 3261 §10.2).
@@ -159,7 +179,12 @@ impl ClientRequest<'_> {
         self.target.peer().uri("")
     }
 
-    pub(super) fn begin<'o>(&self, out: &'o mut Vec<u8>, method: Method<'_>, uri: &str) -> Writer<'o> {
+    pub(super) fn begin<'o>(
+        &self,
+        out: &'o mut Vec<u8>,
+        method: Method<'_>,
+        uri: &str,
+    ) -> Writer<'o> {
         let mut writer = Writer::request(out, method, uri.as_bytes());
         let via = writer.buffer();
         via.extend_from_slice(match self.flow.transport {
@@ -178,7 +203,10 @@ impl ClientRequest<'_> {
     fn push_parties(&self, writer: &mut Writer<'_>, aor: &[&[u8]; 5], method: Method<'_>) {
         let tag = self.tag();
         let [open, user, at, host, close] = *aor;
-        writer.header(Name::From, &[open, user, at, host, close, b";tag=", tag.as_bytes()]);
+        writer.header(
+            Name::From,
+            &[open, user, at, host, close, b";tag=", tag.as_bytes()],
+        );
         writer.header(Name::To, aor);
         writer.header(Name::CallId, &[self.call_id().as_bytes()]);
         writer.cseq(self.cseq, method);
@@ -203,7 +231,9 @@ pub(crate) fn push_name<'a>(
     local: SocketAddr,
     name: impl FnOnce() -> Option<&'a str>,
 ) -> bool {
-    let Some(name) = (transport == Transport::Tls).then(name).flatten() else { return false };
+    let Some(name) = (transport == Transport::Tls).then(name).flatten() else {
+        return false;
+    };
     out.extend_from_slice(name.as_bytes());
     out.push(b':');
     push_number(out, u32::from(local.port()));
@@ -225,18 +255,29 @@ fn transport_parameter(transport: Transport) -> &'static [u8] {
 pub fn granted(response: &Message<'_>, contact: &str, former: &[String], asked_s: u32) -> u32 {
     let header = response.expires().ok().flatten();
     let own = Uri::parse(contact.as_bytes()).ok();
-    let former: Vec<Uri<'_>> = former.iter().filter_map(|it| Uri::parse(it.as_bytes()).ok()).collect();
+    let former: Vec<Uri<'_>> = former
+        .iter()
+        .filter_map(|it| Uri::parse(it.as_bytes()).ok())
+        .collect();
     let mut best: Option<(Likeness, u32)> = None;
     for listed in response.contacts().filter_map(Result::ok) {
-        let Contact::Address(address) = listed else { continue };
-        let Ok(uri) = address.parse_uri() else { continue };
-        let likeness = own.as_ref().map_or(Likeness::None, |own| likeness(own, &uri));
+        let Contact::Address(address) = listed else {
+            continue;
+        };
+        let Ok(uri) = address.parse_uri() else {
+            continue;
+        };
+        let likeness = own
+            .as_ref()
+            .map_or(Likeness::None, |own| likeness(own, &uri));
         let said = lasts(&address);
         let seconds = match (said, header.filter(|seconds| *seconds > 0)) {
             (Some(said), Some(header)) if likeness != Likeness::Same => said.min(header),
             (said, _) => said.or(header).unwrap_or(asked_s),
         };
-        let is_former = former.iter().any(|it| self::likeness(it, &uri) == Likeness::Same);
+        let is_former = former
+            .iter()
+            .any(|it| self::likeness(it, &uri) == Likeness::Same);
         // Skip expired and former bindings, unless they match ours exactly.
         if likeness != Likeness::Same && (seconds == 0 || is_former) {
             continue;
@@ -247,15 +288,20 @@ pub fn granted(response: &Message<'_>, contact: &str, former: &[String], asked_s
             _ => Some((likeness, seconds)),
         };
     }
-    best.map_or(header.unwrap_or(asked_s), |(_, seconds)| seconds).min(asked_s)
+    best.map_or(header.unwrap_or(asked_s), |(_, seconds)| seconds)
+        .min(asked_s)
 }
 
 /// The Service-Route of a 2xx to REGISTER, next hop first (RFC 3608 §5). Empty if it is malformed or too large to
 /// store.
 pub fn service_route(response: &Message<'_>) -> Vec<String> {
     let read = |value: &[u8]| {
-        let uri = NameAddr::parse(value)?.parse_uri().ok().filter(|uri| uri.is_sip() && !uri.host.is_empty());
-        uri.and_then(|_| std::str::from_utf8(value).ok()).map(str::to_owned)
+        let uri = NameAddr::parse(value)?
+            .parse_uri()
+            .ok()
+            .filter(|uri| uri.is_sip() && !uri.host.is_empty());
+        uri.and_then(|_| std::str::from_utf8(value).ok())
+            .map(str::to_owned)
     };
     let route: Option<Vec<String>> = response.values(Name::ServiceRoute).map(read).collect();
     let is_short = |route: &Vec<String>| {
@@ -296,12 +342,17 @@ fn likeness(own: &Uri<'_>, listed: &Uri<'_>) -> Likeness {
 
 fn is_tls(uri: &Uri<'_>) -> bool {
     uri.scheme == sip::Scheme::Sips
-        || uri.param(b"transport").is_some_and(|it| it.eq_ignore_ascii_case(b"tls"))
+        || uri
+            .param(b"transport")
+            .is_some_and(|it| it.eq_ignore_ascii_case(b"tls"))
 }
 
 /// The `expires` of a Contact. Some write it in quotes, as RFC 2543 §6.13 had it.
 fn lasts(address: &NameAddr<'_>) -> Option<u32> {
-    let digits = std::str::from_utf8(address.params.get(b"expires")?).ok()?.trim_matches('"').trim();
+    let digits = std::str::from_utf8(address.params.get(b"expires")?)
+        .ok()?
+        .trim_matches('"')
+        .trim();
     let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then(|| digits.parse().unwrap_or(u32::MAX))
 }
@@ -358,7 +409,9 @@ mod tests {
             addresses: Vec::new(),
             fallback: None,
             times: transaction::Times::default(),
-            interfaces: vec![crate::Interface::plain("192.0.2.9".parse().expect("an address"))],
+            interfaces: vec![crate::Interface::plain(
+                "192.0.2.9".parse().expect("an address"),
+            )],
             keeps_regions: false,
         }
     }
@@ -370,10 +423,22 @@ mod tests {
     fn register(cseq: u32, expires_s: u32, answers: Option<(&Challenged, &str)>) -> String {
         let at = |text: &str| text.parse().expect("an address");
         let (local, remote) = (at("192.0.2.9:5060"), at("192.0.2.1:5080"));
-        let flow = Flow { transport: Transport::Udp, local, remote, connection: 0 };
+        let flow = Flow {
+            transport: Transport::Udp,
+            local,
+            remote,
+            connection: 0,
+        };
         let target = SipTarget::parse("sip:ignored@192.0.2.1:5080").expect("a URI");
         let (context, series, id) = (context(), CallId(3), CallId(u64::from(cseq)));
-        let request = ClientRequest { context: &context, id, flow, target: &target, series, cseq };
+        let request = ClientRequest {
+            context: &context,
+            id,
+            flow,
+            target: &target,
+            series,
+            cseq,
+        };
         let former = [FORMER.to_owned()];
         let what = Registering {
             nonce_count: 1,
@@ -389,7 +454,9 @@ mod tests {
     }
 
     fn line<'a>(text: &'a str, name: &str) -> &'a str {
-        let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+        let found = text
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         found.expect("the line is there")
     }
 
@@ -397,13 +464,25 @@ mod tests {
     #[test]
     fn a_register_says_who_is_where_and_who_is_no_more() {
         let first = register(1, 600, None);
-        assert!(first.starts_with("REGISTER sip:192.0.2.1:5080 SIP/2.0\r\n"), "{first}");
+        assert!(
+            first.starts_with("REGISTER sip:192.0.2.1:5080 SIP/2.0\r\n"),
+            "{first}"
+        );
         assert_eq!(line(&first, "To"), "<sip:acct-1@192.0.2.1>");
-        assert!(line(&first, "From").starts_with("<sip:acct-1@192.0.2.1>;tag="), "{first}");
+        assert!(
+            line(&first, "From").starts_with("<sip:acct-1@192.0.2.1>;tag="),
+            "{first}"
+        );
         assert_eq!(line(&first, "CSeq"), "1 REGISTER");
         assert_eq!(line(&first, "Expires"), "600");
-        let contacts: Vec<&str> = first.lines().filter_map(|line| line.strip_prefix("Contact: ")).collect();
-        let expected = [format!("<{CONTACT}>;expires=600"), format!("<{FORMER}>;expires=0")];
+        let contacts: Vec<&str> = first
+            .lines()
+            .filter_map(|line| line.strip_prefix("Contact: "))
+            .collect();
+        let expected = [
+            format!("<{CONTACT}>;expires=600"),
+            format!("<{FORMER}>;expires=0"),
+        ];
         assert_eq!(contacts, expected);
         assert!(!first.contains("Authorization"), "{first}");
         let second = register(2, 600, None);
@@ -417,19 +496,39 @@ mod tests {
     fn an_options_asks_the_target_itself() {
         let at = |text: &str| text.parse().expect("an address");
         let (local, remote) = (at("192.0.2.9:5060"), at("192.0.2.1:5080"));
-        let flow = Flow { transport: Transport::Tcp, local, remote, connection: 0 };
+        let flow = Flow {
+            transport: Transport::Tcp,
+            local,
+            remote,
+            connection: 0,
+        };
         let target = SipTarget::parse("sip:desk@192.0.2.1:5080;transport=tcp").expect("a URI");
         let (context, id) = (context(), CallId(3));
-        let bytes = ClientRequest { context: &context, id, flow, target: &target, series: id, cseq: 1 };
+        let bytes = ClientRequest {
+            context: &context,
+            id,
+            flow,
+            target: &target,
+            series: id,
+            cseq: 1,
+        };
         let bytes = bytes.options(None, &["<sip:edge.example;lr>".to_owned()]);
         let text = String::from_utf8(bytes.to_vec()).expect("text");
         assert!(
-            text.starts_with("OPTIONS sip:192.0.2.1:5080;transport=tcp SIP/2.0\r\nVia: SIP/2.0/TCP "),
+            text.starts_with(
+                "OPTIONS sip:192.0.2.1:5080;transport=tcp SIP/2.0\r\nVia: SIP/2.0/TCP "
+            ),
             "{text}"
         );
-        assert!(line(&text, "From").starts_with("<sip:sbc.example>;tag="), "{text}");
+        assert!(
+            line(&text, "From").starts_with("<sip:sbc.example>;tag="),
+            "{text}"
+        );
         assert_eq!(line(&text, "To"), "<sip:192.0.2.1:5080;transport=tcp>");
-        assert_eq!((line(&text, "CSeq"), line(&text, "Accept")), ("1 OPTIONS", "application/sdp"));
+        assert_eq!(
+            (line(&text, "CSeq"), line(&text, "Accept")),
+            ("1 OPTIONS", "application/sdp")
+        );
         assert_eq!(line(&text, "Contact"), "<sip:192.0.2.9:5060;transport=tcp>");
         assert_eq!(line(&text, "Max-Forwards"), "70");
         assert_eq!(line(&text, "Route"), "<sip:edge.example;lr>");
@@ -452,7 +551,8 @@ mod tests {
     #[test]
     fn a_challenge_is_answered_for_its_realm_and_no_other() {
         let asked = answer("401 Unauthorized", ASKS);
-        let (challenge, stale) = with(&asked, |it| challenged(it, None)).expect("it can be answered");
+        let (challenge, stale) =
+            with(&asked, |it| challenged(it, None)).expect("it can be answered");
         assert!(!stale);
         let text = register(2, 600, Some((&challenge, "canary")));
         let said = line(&text, "Authorization");
@@ -470,7 +570,9 @@ mod tests {
 
     /// The lifetime that a 200 with these lines grants `CONTACT`, after a request for 600 seconds.
     fn lasts_by(lines: &str) -> u32 {
-        with(&answer("200 OK", lines), |it| granted(it, CONTACT, &[FORMER.to_owned()], 600))
+        with(&answer("200 OK", lines), |it| {
+            granted(it, CONTACT, &[FORMER.to_owned()], 600)
+        })
     }
 
     /// RFC 3261 §10.2.4: the Contact's parameter, else Expires, else the requested value, which is also the maximum.
@@ -478,12 +580,29 @@ mod tests {
     fn a_registration_lasts_as_long_as_its_contact_says() {
         let others = "<sip:x@192.0.2.7>;expires=5, <sip:acct-1@192.0.2.7:5060>;expires=6";
         let own = "<sip:acct-1@192.0.2.9:5060>";
-        assert_eq!(lasts_by(&format!("Contact: {others}, {own};expires=120;q=0.5\r\n")), 120);
-        assert_eq!(lasts_by(&format!("Contact: {others}\r\nContact: {own}\r\nExpires: 60\r\n")), 60);
-        assert_eq!(lasts_by(&format!("Contact: {own};expires=120\r\nExpires: 60\r\n")), 120);
-        assert_eq!(lasts_by(&format!("Contact: {own};expires=\"120\"\r\n")), 120);
+        assert_eq!(
+            lasts_by(&format!("Contact: {others}, {own};expires=120;q=0.5\r\n")),
+            120
+        );
+        assert_eq!(
+            lasts_by(&format!(
+                "Contact: {others}\r\nContact: {own}\r\nExpires: 60\r\n"
+            )),
+            60
+        );
+        assert_eq!(
+            lasts_by(&format!("Contact: {own};expires=120\r\nExpires: 60\r\n")),
+            120
+        );
+        assert_eq!(
+            lasts_by(&format!("Contact: {own};expires=\"120\"\r\n")),
+            120
+        );
         // Our binding was removed, regardless of the others.
-        assert_eq!(lasts_by(&format!("Contact: {others}, {own};expires=0\r\n")), 0);
+        assert_eq!(
+            lasts_by(&format!("Contact: {others}, {own};expires=0\r\n")),
+            0
+        );
         assert_eq!(lasts_by(""), 600);
         assert_eq!(lasts_by("Expires: 7200\r\n"), 600);
         assert_eq!(lasts_by("Expires: 60\r\n"), 60);
@@ -502,7 +621,11 @@ mod tests {
             "token-3f@192.0.2.9:5060",
             "token-3f@198.51.100.7",
         ] {
-            assert_eq!(lasts_by(&format!("Contact: <sip:{changed}>;expires=60\r\n")), 60, "{changed}");
+            assert_eq!(
+                lasts_by(&format!("Contact: <sip:{changed}>;expires=60\r\n")),
+                60,
+                "{changed}"
+            );
             // Listed with a less similar, a former and an expired Contact.
             let others = format!(
                 "<sip:x@192.0.2.7>;expires=500, <{FORMER}>;expires=3, <sip:acct-1@192.0.2.7>;expires=0"
@@ -518,14 +641,18 @@ mod tests {
         let two = "Contact: <sip:acct-1@198.51.100.7:1024>;expires=300, <sip:acct-1@203.0.113.7:1024>;expires=60\r\n";
         assert_eq!(lasts_by(two), 60);
         assert_eq!(lasts_by(&format!("{two}Expires: 30\r\n")), 30);
-        assert_eq!(lasts_by("Contact: <sip:x@192.0.2.7>;expires=5\r\nExpires: 60\r\n"), 5);
+        assert_eq!(
+            lasts_by("Contact: <sip:x@192.0.2.7>;expires=5\r\nExpires: 60\r\n"),
+            5
+        );
     }
 
     /// RFC 3608 §5, §6.1: in their order, over all lines, parameters and all.
     #[test]
     fn a_service_route_is_kept_in_its_order() {
         let route = |lines: &str| with(&answer("200 OK", lines), service_route);
-        let two = "Service-Route: <sip:orig@192.0.2.1:5060;lr>, <sip:core.example;lr>;x=\"a,b\"\r\n";
+        let two =
+            "Service-Route: <sip:orig@192.0.2.1:5060;lr>, <sip:core.example;lr>;x=\"a,b\"\r\n";
         let three = format!("{two}service-route: \"Home\" <sips:home.example;lr>\r\n");
         let expected = [
             "<sip:orig@192.0.2.1:5060;lr>",
@@ -534,7 +661,10 @@ mod tests {
         ];
         assert_eq!(route(&three), expected);
         assert!(route("").is_empty());
-        assert!(route(&format!("{two}Service-Route: <tel:+31>\r\n")).is_empty(), "half a way leads nowhere");
+        assert!(
+            route(&format!("{two}Service-Route: <tel:+31>\r\n")).is_empty(),
+            "half a way leads nowhere"
+        );
         assert!(route(&two.repeat(5)).is_empty());
     }
 
@@ -550,7 +680,14 @@ mod tests {
         };
         let target = SipTarget::parse("sip:192.0.2.1").expect("a URI");
         let (context, id) = (context(), CallId(3));
-        let request = ClientRequest { context: &context, id, flow, target: &target, series: id, cseq: 1 };
+        let request = ClientRequest {
+            context: &context,
+            id,
+            flow,
+            target: &target,
+            series: id,
+            cseq: 1,
+        };
         let asked = answer("401 Unauthorized", ASKS);
         let (challenge, _) = with(&asked, |it| challenged(it, None)).expect("it can be answered");
         let username = "line 7@ims.example";
@@ -568,9 +705,18 @@ mod tests {
         };
         let text = String::from_utf8(request.register(&what).to_vec()).expect("text");
         assert_eq!(line(&text, "To"), "<sip:line%207%40ims.example@192.0.2.1>");
-        assert!(line(&text, "From").starts_with("<sip:line%207%40ims.example@192.0.2.1>;tag="), "{text}");
-        assert_eq!(line(&text, "Contact"), "<sip:line%207%40ims.example@192.0.2.9:5060>;expires=600");
-        assert!(line(&text, "Authorization").contains("username=\"line 7@ims.example\""), "{text}");
+        assert!(
+            line(&text, "From").starts_with("<sip:line%207%40ims.example@192.0.2.1>;tag="),
+            "{text}"
+        );
+        assert_eq!(
+            line(&text, "Contact"),
+            "<sip:line%207%40ims.example@192.0.2.9:5060>;expires=600"
+        );
+        assert!(
+            line(&text, "Authorization").contains("username=\"line 7@ims.example\""),
+            "{text}"
+        );
     }
 
     #[test]

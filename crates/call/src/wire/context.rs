@@ -49,14 +49,21 @@ impl Context {
     pub fn published(&self) -> Vec<IpAddr> {
         let bound = self.addresses.iter().map(|(_, at)| at.ip());
         bound
-            .chain(self.interfaces.iter().filter_map(|it| it.advertise.as_ref()?.parse::<IpAddr>().ok()))
+            .chain(
+                self.interfaces
+                    .iter()
+                    .filter_map(|it| it.advertise.as_ref()?.parse::<IpAddr>().ok()),
+            )
             .collect()
     }
 
     /// Whether a hop is a carrier's or our own, so that no call of `trunk` is delivered there.
     pub(crate) fn is_reserved(&self, trunk: &Trunk, hop: Hop) -> bool {
         self.has_socket(hop.transport, hop.address)
-            || self.resources.gate().is_carrier_address(trunk, hop.address.ip())
+            || self
+                .resources
+                .gate()
+                .is_carrier_address(trunk, hop.address.ip())
     }
 
     /// The owners of addresses, as seen for a party.
@@ -70,7 +77,8 @@ impl Context {
     /// Nothing may be sent there for that tenant.
     pub fn check_owner(&self, party: &Party, at: SocketAddr) -> Result<(), Barred> {
         let ip = at.ip().to_canonical();
-        let is_advertised = |it: &Interface| it.advertise.as_ref().is_some_and(|it| it.parse() == Ok(ip));
+        let is_advertised =
+            |it: &Interface| it.advertise.as_ref().is_some_and(|it| it.parse() == Ok(ip));
         let is_ours = |own: &SocketAddr| {
             own.port() == at.port() && (own.ip() == ip || self.interfaces.iter().any(is_advertised))
         };
@@ -98,9 +106,15 @@ impl Context {
             return None;
         }
         let signalling = self.published();
-        let ours =
-            |it: &Interface| Ours { signalling: &signalling, media: is_anchored.then(|| it.public_media()) };
-        self.interfaces.iter().map(|it| ours(it).outside_region(party, &self.resources)).min().flatten()
+        let ours = |it: &Interface| Ours {
+            signalling: &signalling,
+            media: is_anchored.then(|| it.public_media()),
+        };
+        self.interfaces
+            .iter()
+            .map(|it| ours(it).outside_region(party, &self.resources))
+            .min()
+            .flatten()
     }
 }
 
@@ -133,9 +147,15 @@ impl Secret {
     /// be verified without trying the keys of all trunks.
     pub fn stream_key(&self, trunk: &Trunk, resources: &Resources) -> String {
         // Another customer may get a trunk of the same name.
-        let tenant = trunk.tenant.as_ref().map(|name| resources.tenant_id(name).key());
+        let tenant = trunk
+            .tenant
+            .as_ref()
+            .map(|name| resources.tenant_id(name).key());
         let tenant = tenant.as_deref().unwrap_or_default();
-        let purpose = format!("banyan stream {} {} {tenant}", trunk.delivery.stream_key, trunk.name);
+        let purpose = format!(
+            "banyan stream {} {} {tenant}",
+            trunk.delivery.stream_key, trunk.name
+        );
         let key = auth::derive(&self.0, purpose.as_bytes());
         let hex: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{STREAM_KEY_PREFIX}{}_{hex}", trunk.name)
@@ -173,7 +193,10 @@ impl std::fmt::Debug for Secret {
 pub(crate) fn settings<'a>(resources: &'a Resources, party: &Party) -> Option<&'a Settings> {
     match party {
         Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
-        Party::Gateway { name } => resources.gateways.get(name).map(|gateway| &gateway.settings),
+        Party::Gateway { name } => resources
+            .gateways
+            .get(name)
+            .map(|gateway| &gateway.settings),
     }
 }
 

@@ -6,12 +6,16 @@ use sip::{Message, Name, OwnedMessage, Writer};
 
 /// The SDP of a message: its body, or the first SDP part of a multipart body.
 pub(crate) fn description<'a>(message: &Message<'a>) -> Option<&'a [u8]> {
-    message.session_description().filter(|body| !body.is_empty())
+    message
+        .session_description()
+        .filter(|body| !body.is_empty())
 }
 
 /// The SDP as a shared slice of the message; empty if there is none.
 pub(crate) fn described(message: &OwnedMessage) -> Bytes {
-    description(&message.view()).map(|body| message.bytes().slice_ref(body)).unwrap_or_default()
+    description(&message.view())
+        .map(|body| message.bytes().slice_ref(body))
+        .unwrap_or_default()
 }
 
 /// Writes the body of a message relayed from `like`: our SDP replaces the original SDP, alone or within a multipart
@@ -32,25 +36,34 @@ pub(crate) fn finish(writer: &mut Writer<'_>, like: &Message<'_>, ours: &[u8], p
             let at = (theirs.as_ptr() as usize).saturating_sub(body.as_ptr() as usize);
             let (before, after) = (body.get(..at), body.get(at + theirs.len()..));
             writer.copy(like, Name::ContentType);
-            writer.body_only(&[before.unwrap_or_default(), ours, after.unwrap_or_default()].concat());
+            writer
+                .body_only(&[before.unwrap_or_default(), ours, after.unwrap_or_default()].concat());
         }
     }
 }
 
 /// Whether the sender of a request accepts multipart bodies: it lists them in Accept or sends one (RFC 5621 §3.1).
 pub(crate) fn takes_parts(request: &Message<'_>) -> bool {
-    let is_multipart =
-        |value: &[u8]| value.get(..10).is_some_and(|kind| kind.eq_ignore_ascii_case(b"multipart/"));
-    request.values(Name::Accept).any(is_multipart) || request.get(Name::ContentType).is_some_and(is_multipart)
+    let is_multipart = |value: &[u8]| {
+        value
+            .get(..10)
+            .is_some_and(|kind| kind.eq_ignore_ascii_case(b"multipart/"))
+    };
+    request.values(Name::Accept).any(is_multipart)
+        || request.get(Name::ContentType).is_some_and(is_multipart)
 }
 
 /// Whether a new description has another address than the old one, and the same streams and directions.
 pub(crate) fn only_moves(old: &[u8], new: &[u8]) -> bool {
-    let (Ok(old), Ok(new)) = (Session::parse(old), Session::parse(new)) else { return false };
+    let (Ok(old), Ok(new)) = (Session::parse(old), Session::parse(new)) else {
+        return false;
+    };
     let pairs = || old.media().iter().zip(new.media());
     old.media().len() == new.media().len()
         && pairs().all(|(old, new)| {
-            (old.kind(), old.direction(), old.is_active()) == (new.kind(), new.direction(), new.is_active())
+            (old.kind(), old.direction(), old.is_active())
+                == (new.kind(), new.direction(), new.is_active())
         })
-        && pairs().any(|(old, new)| old.endpoint().map(|it| it.rtp) != new.endpoint().map(|it| it.rtp))
+        && pairs()
+            .any(|(old, new)| old.endpoint().map(|it| it.rtp) != new.endpoint().map(|it| it.rtp))
 }

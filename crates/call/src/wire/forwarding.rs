@@ -29,23 +29,46 @@ impl Redirection<'_> {
 
     fn forwards(&self, target: &Target) -> Vec<Forward> {
         let sender = history::Sender::new(self.resources, Some(&self.from.party));
-        let named = history::read(self.response, sender).pop().map(|it| it.forward);
-        let trunk = self.settings.redirect.reauthorize_as.as_ref().or(self.from.party.trunk());
+        let named = history::read(self.response, sender)
+            .pop()
+            .map(|it| it.forward);
+        let trunk = self
+            .settings
+            .redirect
+            .reauthorize_as
+            .as_ref()
+            .or(self.from.party.trunk());
         let is_forwarded = target.redirected.as_ref().is_some_and(|it| it.reauthorized);
         // A trusted Contact is another server of the same party, which gets back what it has named.
-        let Some(trunk) = trunk.and_then(|it| self.resources.trunks.get(it)).filter(|_| is_forwarded) else {
+        let Some(trunk) = trunk
+            .and_then(|it| self.resources.trunks.get(it))
+            .filter(|_| is_forwarded)
+        else {
             return named.into_iter().collect();
         };
         let called = self.called();
         let forward = match named {
             Some(named) if named.is_of(self.resources, trunk) => named,
             // An extension, or a number that the trunk may not present.
-            Some(named) => Forward { number: called, ..named },
+            Some(named) => Forward {
+                number: called,
+                ..named
+            },
             // Only the route has changed, as after a portability look-up.
-            None if target.forwarded.as_ref().is_some_and(|it| it.called == called) => return Vec::new(),
+            None if target
+                .forwarded
+                .as_ref()
+                .is_some_and(|it| it.called == called) =>
+            {
+                return Vec::new();
+            }
             None => Forward::new(&called, self.reason()),
         };
-        if target.party.trunk().is_some() { vec![forward] } else { forward.to_carrier(self.resources, trunk) }
+        if target.party.trunk().is_some() {
+            vec![forward]
+        } else {
+            forward.to_carrier(self.resources, trunk)
+        }
     }
 
     /// The number for which the server was called.
@@ -54,12 +77,18 @@ impl Redirection<'_> {
             .resources
             .number(&self.settings.identity.number(self.from.user()))
             .map(|it| it.e164.as_str());
-        own.or(self.from.forwarded.as_ref().map(|it| it.called.as_str())).unwrap_or(self.dialled).to_owned()
+        own.or(self.from.forwarded.as_ref().map(|it| it.called.as_str()))
+            .unwrap_or(self.dialled)
+            .to_owned()
     }
 
     fn reason(&self) -> &'static str {
         let contact = self.response.contact().ok().flatten();
         let cause = contact.and_then(|it| history::cause(&it.parse_uri().ok()?));
-        cause.unwrap_or(if self.has_rung { "deflection" } else { "unconditional" })
+        cause.unwrap_or(if self.has_rung {
+            "deflection"
+        } else {
+            "unconditional"
+        })
     }
 }

@@ -17,11 +17,20 @@ pub(crate) fn received(from: Option<&Settings>, message: &Message<'_>) -> Option
 }
 
 /// A message to a party, after its `out` rules.
-pub(crate) fn sent(to: Option<&Settings>, bytes: Vec<u8>, placeholders: Placeholders<'_>) -> Vec<u8> {
-    let Some(rules) = to.map(|it| &it.headers.rule).filter(|it| !it.is_empty()) else { return bytes };
+pub(crate) fn sent(
+    to: Option<&Settings>,
+    bytes: Vec<u8>,
+    placeholders: Placeholders<'_>,
+) -> Vec<u8> {
+    let Some(rules) = to.map(|it| &it.headers.rule).filter(|it| !it.is_empty()) else {
+        return bytes;
+    };
     let message = Message::parse(&bytes, Framing::Datagram).ok();
-    let changed = message.and_then(|message| apply(rules, RuleDirection::Out, &message, placeholders));
-    changed.filter(|it| Message::parse(it, Framing::Datagram).is_ok()).unwrap_or(bytes)
+    let changed =
+        message.and_then(|message| apply(rules, RuleDirection::Out, &message, placeholders));
+    changed
+        .filter(|it| Message::parse(it, Framing::Datagram).is_ok())
+        .unwrap_or(bytes)
 }
 
 fn apply(
@@ -91,14 +100,24 @@ impl<'a> Fields<'a> {
     fn of(message: &Message<'a>) -> Fields<'a> {
         let text = String::from_utf8_lossy;
         let headers = message.headers().filter(|it| it.id != Name::ContentLength);
-        let lines = headers.map(|it| Line { name: text(it.name), value: text(it.value), raw: Some(it.line) });
-        Fields { uri: message.uri().map(text), lines: lines.collect(), room: WRITTEN_BYTES_MAX }
+        let lines = headers.map(|it| Line {
+            name: text(it.name),
+            value: text(it.value),
+            raw: Some(it.line),
+        });
+        Fields {
+            uri: message.uri().map(text),
+            lines: lines.collect(),
+            room: WRITTEN_BYTES_MAX,
+        }
     }
 
     fn apply(&mut self, rule: &'a HeaderRule, placeholders: Placeholders<'_>) {
         let is_its = |line: &Line<'_>| is_same_header(&line.name, &rule.header);
         match (rule.action, &rule.from, &rule.matches) {
-            (RuleAction::Remove, None, _) => self.lines.retain(|it| !(is_its(it) && rule.selects(&it.value))),
+            (RuleAction::Remove, None, _) => self
+                .lines
+                .retain(|it| !(is_its(it) && rule.selects(&it.value))),
             (RuleAction::Remove, Some(_), _) => {
                 if self.read(rule).any(|it| rule.selects(it)) {
                     self.lines.retain(|it| !is_its(it));
@@ -107,20 +126,31 @@ impl<'a> Fields<'a> {
             (RuleAction::Set, None, Some(_)) => {
                 for line in self.lines.iter_mut().filter(|it| is_its(it)) {
                     let value = rule.written(&line.value, placeholders);
-                    if let Some(new) = value.and_then(|value| Line::new(rule, value, &mut self.room)) {
+                    if let Some(new) =
+                        value.and_then(|value| Line::new(rule, value, &mut self.room))
+                    {
                         *line = new;
                     }
                 }
             }
             (action, from, matches) => {
-                let count = if action == RuleAction::Copy { COPIED_MAX } else { 1 };
+                let count = if action == RuleAction::Copy {
+                    COPIED_MAX
+                } else {
+                    1
+                };
                 let values: Vec<String> = if from.is_none() && matches.is_none() {
                     rule.written("", placeholders).into_iter().collect()
                 } else {
-                    self.read(rule).filter_map(|it| rule.written(it, placeholders)).take(count).collect()
+                    self.read(rule)
+                        .filter_map(|it| rule.written(it, placeholders))
+                        .take(count)
+                        .collect()
                 };
-                let new: Vec<_> =
-                    values.into_iter().filter_map(|it| Line::new(rule, it, &mut self.room)).collect();
+                let new: Vec<_> = values
+                    .into_iter()
+                    .filter_map(|it| Line::new(rule, it, &mut self.room))
+                    .collect();
                 if action != RuleAction::Add && !new.is_empty() {
                     self.lines.retain(|it| !is_its(it));
                 }
@@ -132,8 +162,14 @@ impl<'a> Fields<'a> {
     /// The values that a rule reads.
     fn read(&self, rule: &HeaderRule) -> impl Iterator<Item = &str> {
         let name = rule.from.as_deref().unwrap_or(&rule.header);
-        let uri = self.uri.as_deref().filter(|_| name.eq_ignore_ascii_case("Request-URI"));
-        let lines = self.lines.iter().filter(move |it| is_same_header(&it.name, name));
+        let uri = self
+            .uri
+            .as_deref()
+            .filter(|_| name.eq_ignore_ascii_case("Request-URI"));
+        let lines = self
+            .lines
+            .iter()
+            .filter(move |it| is_same_header(&it.name, name));
         uri.into_iter().chain(lines.map(|it| &*it.value))
     }
 }
@@ -141,10 +177,14 @@ impl<'a> Fields<'a> {
 impl<'a> Line<'a> {
     /// A line of a rule, unless it is empty or larger than `room`.
     fn new(rule: &'a HeaderRule, value: String, room: &mut usize) -> Option<Line<'a>> {
-        let value =
-            Some(value.replace(char::is_control, " ").trim().to_owned()).filter(|it| !it.is_empty())?;
+        let value = Some(value.replace(char::is_control, " ").trim().to_owned())
+            .filter(|it| !it.is_empty())?;
         *room = room.checked_sub(rule.header.len() + value.len() + 4)?;
-        Some(Line { name: Cow::Borrowed(&rule.header), value: value.into(), raw: None })
+        Some(Line {
+            name: Cow::Borrowed(&rule.header),
+            value: value.into(),
+            raw: None,
+        })
     }
 }
 

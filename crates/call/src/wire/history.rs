@@ -48,7 +48,9 @@ impl<'a> Sender<'a> {
             Some(settings) => settings.identity.number(&written),
             None => Identity::default().number(&written),
         };
-        self.dial_plan.and_then(|plan| plan.canonical(&number)).unwrap_or_else(|| number.into_owned())
+        self.dial_plan
+            .and_then(|plan| plan.canonical(&number))
+            .unwrap_or_else(|| number.into_owned())
     }
 }
 
@@ -56,9 +58,15 @@ impl<'a> Sender<'a> {
 pub(crate) fn read(message: &Message<'_>, from: Sender<'_>) -> Vec<Entry> {
     let all = |name: Name| {
         let is_heard = may_hear(from.settings, name.as_str());
-        message.addresses(name).filter_map(Result::ok).filter(move |_| is_heard).take(READ_MAX)
+        message
+            .addresses(name)
+            .filter_map(Result::ok)
+            .filter(move |_| is_heard)
+            .take(READ_MAX)
     };
-    let mut entries: Vec<Entry> = all(Name::Diversion).filter_map(|it| of_diversion(&it, from)).collect();
+    let mut entries: Vec<Entry> = all(Name::Diversion)
+        .filter_map(|it| of_diversion(&it, from))
+        .collect();
     entries.reverse();
     if entries.is_empty() {
         let history: Vec<NameAddr<'_>> = all(Name::HistoryInfo).collect();
@@ -73,22 +81,47 @@ fn entry(address: &NameAddr<'_>, reason: &str, private: bool, from: Sender<'_>) 
     let number = from.number(address);
     let is_converted = number.starts_with('+') && !named(address).starts_with(&number);
     let host = str::from_utf8(address.parse_uri().ok()?.host).ok();
-    let host = host.filter(|it| !it.is_empty() && !trunk::is_number(&number)).map(str::to_owned);
-    let display = String::from_utf8(address.display_text().into_owned()).ok().filter(|it| !it.is_empty());
-    let reason = if is_token(reason) { reason.to_ascii_lowercase() } else { UNKNOWN.to_owned() };
-    let forward = Some(Forward { number, reason, private }).filter(|it| !it.number.is_empty())?;
-    Some(Entry { display, host, is_converted, ..Entry::of(forward) })
+    let host = host
+        .filter(|it| !it.is_empty() && !trunk::is_number(&number))
+        .map(str::to_owned);
+    let display = String::from_utf8(address.display_text().into_owned())
+        .ok()
+        .filter(|it| !it.is_empty());
+    let reason = if is_token(reason) {
+        reason.to_ascii_lowercase()
+    } else {
+        UNKNOWN.to_owned()
+    };
+    let forward = Some(Forward {
+        number,
+        reason,
+        private,
+    })
+    .filter(|it| !it.number.is_empty())?;
+    Some(Entry {
+        display,
+        host,
+        is_converted,
+        ..Entry::of(forward)
+    })
 }
 
 fn of_diversion(address: &NameAddr<'_>, from: Sender<'_>) -> Option<Entry> {
     let value = |name: &str| {
-        let value = str::from_utf8(address.params.get(name.as_bytes())?).ok()?.trim_matches('"');
+        let value = str::from_utf8(address.params.get(name.as_bytes())?)
+            .ok()?
+            .trim_matches('"');
         is_token(value).then(|| value.to_ascii_lowercase())
     };
     let private = value("privacy").is_some_and(|it| it != "off");
     let kept = ["counter", "limit", "privacy", "screen"].into_iter();
-    let parameters = kept.filter_map(|name| Some(format!(";{name}={}", value(name)?))).collect();
-    Some(Entry { parameters, ..entry(address, &value("reason").unwrap_or_default(), private, from)? })
+    let parameters = kept
+        .filter_map(|name| Some(format!(";{name}={}", value(name)?)))
+        .collect();
+    Some(Entry {
+        parameters,
+        ..entry(address, &value("reason").unwrap_or_default(), private, from)?
+    })
 }
 
 /// An entry is a forwarder if the next one has a `cause` (RFC 4458) or another user, or if it has a Reason of its own.
@@ -99,15 +132,24 @@ fn of_history(
     from: Sender<'_>,
 ) -> Option<Entry> {
     let uri = address.parse_uri().ok()?;
-    let embedded = String::from_utf8_lossy(&decode(uri.headers.unwrap_or_default())).to_ascii_lowercase();
-    let own_cause = embedded.split_once("reason=sip;cause=").and_then(|(_, rest)| reason_of(rest.get(..3)?));
-    let is_same = |next: &NameAddr<'_>| next.params.has(b"rc") || from.number(next) == from.number(address);
+    let embedded =
+        String::from_utf8_lossy(&decode(uri.headers.unwrap_or_default())).to_ascii_lowercase();
+    let own_cause = embedded
+        .split_once("reason=sip;cause=")
+        .and_then(|(_, rest)| reason_of(rest.get(..3)?));
+    let is_same =
+        |next: &NameAddr<'_>| next.params.has(b"rc") || from.number(next) == from.number(address);
     let reason = match next.and_then(|next| cause(&next.parse_uri().ok()?)) {
         Some(reason) => reason,
         None if next.is_some_and(is_same) => return None,
         None => own_cause.or(next.map(|_| UNKNOWN))?,
     };
-    entry(address, reason, is_private || embedded.contains("privacy=history"), from)
+    entry(
+        address,
+        reason,
+        is_private || embedded.contains("privacy=history"),
+        from,
+    )
 }
 
 /// The `reason` for the `cause` of a URI.
@@ -116,7 +158,10 @@ pub(crate) fn cause(uri: &Uri<'_>) -> Option<&'static str> {
 }
 
 fn reason_of(cause: &str) -> Option<&'static str> {
-    CAUSES.iter().find(|(known, _)| *known == cause).map(|(_, reason)| *reason)
+    CAUSES
+        .iter()
+        .find(|(known, _)| *known == cause)
+        .map(|(_, reason)| *reason)
 }
 
 fn is_token(text: &str) -> bool {
@@ -125,8 +170,19 @@ fn is_token(text: &str) -> bool {
 
 impl Entry {
     fn of(forward: Forward) -> Entry {
-        let parameters = if forward.private { ";counter=1;privacy=full" } else { ";counter=1" }.to_owned();
-        Entry { forward, display: None, host: None, parameters, is_converted: false }
+        let parameters = if forward.private {
+            ";counter=1;privacy=full"
+        } else {
+            ";counter=1"
+        }
+        .to_owned();
+        Entry {
+            forward,
+            display: None,
+            host: None,
+            parameters,
+            is_converted: false,
+        }
     }
 }
 
@@ -154,7 +210,10 @@ impl<'a> History<'a> {
         }
         let (outbound, mut entries) = (&to.outbound, read(invite, from));
         if to.identity.number_format == NumberFormat::PlusE164 {
-            for entry in entries.iter_mut().filter(|entry| !entry.forward.number.starts_with('+')) {
+            for entry in entries
+                .iter_mut()
+                .filter(|entry| !entry.forward.number.starts_with('+'))
+            {
                 if let Some(number) = trunk::international(&entry.forward.number) {
                     entry.forward.number = number.into_owned();
                     entry.is_converted = true;
@@ -173,7 +232,8 @@ impl<'a> History<'a> {
         }
         entries.extend(own.iter().cloned().map(Entry::of));
         if passage.hides_caller() {
-            entries.retain(|it| !it.forward.private && !passage.reveals(it.forward.number.as_bytes()));
+            entries
+                .retain(|it| !it.forward.private && !passage.reveals(it.forward.number.as_bytes()));
             entries.iter_mut().for_each(|it| it.display = None);
         }
         entries.drain(..entries.len().saturating_sub(Forward::CHAIN_MAX));
@@ -186,44 +246,75 @@ impl<'a> History<'a> {
         };
         let diversion = diversion && may_hear(Some(to), "Diversion");
         let history_info = history_info && may_hear(Some(to), "History-Info");
-        Some(History { entries, diversion, history_info, outbound, is_carrier })
+        Some(History {
+            entries,
+            diversion,
+            history_info,
+            outbound,
+            is_carrier,
+        })
     }
 
     /// Writes the lines. `called` is the URI in To.
     pub fn write(&self, writer: &mut Writer<'_>, addresses: Addresses<'_>, called: &str) {
         for entry in self.entries.iter().rev().filter(|_| self.diversion) {
-            let (reason, parameters) = (entry.forward.reason.as_bytes(), entry.parameters.as_bytes());
+            let (reason, parameters) =
+                (entry.forward.reason.as_bytes(), entry.parameters.as_bytes());
             writer.header(
                 Name::Diversion,
-                &[&self.address(entry, addresses, ""), b";reason=", reason, parameters],
+                &[
+                    &self.address(entry, addresses, ""),
+                    b";reason=",
+                    reason,
+                    parameters,
+                ],
             );
         }
         if !self.history_info || self.entries.is_empty() {
             return;
         }
         // Each entry has the cause of the forwarding that led to it (RFC 7544 §5).
-        let (mut index, mut parameters, mut cause) = ("1".to_owned(), ";index=1".to_owned(), String::new());
+        let (mut index, mut parameters, mut cause) =
+            ("1".to_owned(), ";index=1".to_owned(), String::new());
         for entry in &self.entries {
-            let privacy = if entry.forward.private && self.is_carrier { "?Privacy=history" } else { "" };
+            let privacy = if entry.forward.private && self.is_carrier {
+                "?Privacy=history"
+            } else {
+                ""
+            };
             let address = self.address(entry, addresses, &format!("{cause}{privacy}"));
             writer.header(Name::HistoryInfo, &[&address, parameters.as_bytes()]);
-            let known = CAUSES.iter().find(|(_, reason)| *reason == entry.forward.reason);
+            let known = CAUSES
+                .iter()
+                .find(|(_, reason)| *reason == entry.forward.reason);
             cause = format!(";cause={}", known.map_or("404", |(cause, _)| *cause));
             parameters = format!(";index={index}.1;mp={index}");
             index += ".1";
         }
-        let cause =
-            if called.contains(";cause=") || trunk::split_uri(called).is_none() { "" } else { &cause };
-        writer.header(Name::HistoryInfo, &[format!("<{called}{cause}>{parameters}").as_bytes()]);
+        let cause = if called.contains(";cause=") || trunk::split_uri(called).is_none() {
+            ""
+        } else {
+            &cause
+        };
+        writer.header(
+            Name::HistoryInfo,
+            &[format!("<{called}{cause}>{parameters}").as_bytes()],
+        );
     }
 
     fn address(&self, entry: &Entry, addresses: Addresses<'_>, rest: &str) -> Vec<u8> {
         if entry.forward.private && !self.is_carrier {
             return format!("<{ANONYMOUS}{rest}>").into_bytes();
         }
-        let addresses = Addresses { domain: entry.host.as_deref().unwrap_or(addresses.domain), ..addresses };
-        let (mut out, number) =
-            (Vec::new(), self.outbound.number(NumberIn::Forwarder, &entry.forward.number));
+        let addresses = Addresses {
+            domain: entry.host.as_deref().unwrap_or(addresses.domain),
+            ..addresses
+        };
+        let (mut out, number) = (
+            Vec::new(),
+            self.outbound
+                .number(NumberIn::Forwarder, &entry.forward.number),
+        );
         addresses.push(&mut out, entry.display.as_deref(), &number, rest);
         out
     }
@@ -231,11 +322,21 @@ impl<'a> History<'a> {
 
 /// Whether a line of either field has a forwarder that withholds its identity.
 fn names_private(invite: &Message<'_>) -> bool {
-    let marks = ["privacy=full", "privacy=uri", "privacy=name", "privacy=history"];
-    invite.all(Name::Diversion).chain(invite.all(Name::HistoryInfo)).any(|value| {
-        let text = String::from_utf8_lossy(&decode(value)).to_ascii_lowercase().replace(['"', ' '], "");
-        marks.iter().any(|it| text.contains(it))
-    })
+    let marks = [
+        "privacy=full",
+        "privacy=uri",
+        "privacy=name",
+        "privacy=history",
+    ];
+    invite
+        .all(Name::Diversion)
+        .chain(invite.all(Name::HistoryInfo))
+        .any(|value| {
+            let text = String::from_utf8_lossy(&decode(value))
+                .to_ascii_lowercase()
+                .replace(['"', ' '], "");
+            marks.iter().any(|it| text.contains(it))
+        })
 }
 
 const UNKNOWN: &str = "unknown";

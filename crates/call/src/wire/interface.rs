@@ -45,7 +45,9 @@ impl Interface {
     }
 
     fn is_local(&self, peer: IpAddr) -> bool {
-        self.local_networks.iter().any(|network| network.contains(&peer.to_canonical()))
+        self.local_networks
+            .iter()
+            .any(|network| network.contains(&peer.to_canonical()))
     }
 
     /// The address in the SDP for peers outside the local networks.
@@ -65,7 +67,10 @@ impl Context {
     /// Whether calls of this home can send from a local address.
     pub fn has_socket(&self, transport: Transport, local: SocketAddr) -> bool {
         self.addresses.contains(&(transport, local))
-            || self.fallback.as_ref().is_some_and(|it| it.has_socket(transport, local))
+            || self
+                .fallback
+                .as_ref()
+                .is_some_and(|it| it.has_socket(transport, local))
     }
 
     fn interface_at(&self, local: IpAddr) -> Option<&Interface> {
@@ -78,8 +83,9 @@ impl Context {
         transport: Transport,
         peer: SocketAddr,
     ) -> impl Iterator<Item = SocketAddr> + Clone {
-        let fits =
-            move |(over, at): &&(Transport, SocketAddr)| *over == transport && at.is_ipv4() == peer.is_ipv4();
+        let fits = move |(over, at): &&(Transport, SocketAddr)| {
+            *over == transport && at.is_ipv4() == peer.is_ipv4()
+        };
         self.addresses.iter().filter(fits).map(|(_, at)| *at)
     }
 
@@ -91,12 +97,15 @@ impl Context {
         if sockets.clone().all(|at| at.ip() == first.ip()) {
             return Some(first);
         }
-        let local =
-            sockets.clone().find(|at| self.interface_at(at.ip()).is_some_and(|it| it.is_local(peer.ip())));
+        let local = sockets.clone().find(|at| {
+            self.interface_at(at.ip())
+                .is_some_and(|it| it.is_local(peer.ip()))
+        });
         let routed = || {
             let source = self.bindings.source_towards(peer)?;
             let near = sockets.filter_map(|at| Some((shared_prefix(at.ip(), source)?, at)));
-            near.min_by_key(|(length, _)| std::cmp::Reverse(*length)).map(|(_, at)| at)
+            near.min_by_key(|(length, _)| std::cmp::Reverse(*length))
+                .map(|(_, at)| at)
         };
         local.or_else(routed).or(Some(first))
     }
@@ -109,23 +118,33 @@ impl Context {
         peer: SocketAddr,
     ) -> Option<SocketAddr> {
         let mut sockets = self.sockets_for(transport, peer);
-        let named =
-            settings(&self.resources, party).and_then(|it| it.access.interface.as_ref()).and_then(|name| {
-                sockets
-                    .clone()
-                    .find(|at| self.interface_at(at.ip()).is_some_and(|it| it.name.as_ref() == Some(name)))
+        let named = settings(&self.resources, party)
+            .and_then(|it| it.access.interface.as_ref())
+            .and_then(|name| {
+                sockets.clone().find(|at| {
+                    self.interface_at(at.ip())
+                        .is_some_and(|it| it.name.as_ref() == Some(name))
+                })
             });
         let published = || {
-            party.region(&self.resources).and_then(|it| sockets.find(|at| it.signalling.contains(&at.ip())))
+            party
+                .region(&self.resources)
+                .and_then(|it| sockets.find(|at| it.signalling.contains(&at.ip())))
         };
-        named.or_else(published).or_else(|| self.address(transport, peer))
+        named
+            .or_else(published)
+            .or_else(|| self.address(transport, peer))
     }
 
     /// Writes our host and port as the peer of a flow is to use them.
     pub(crate) fn push_address(&self, out: &mut Vec<u8>, flow: &Flow) {
-        let interface = self.interface_at(flow.local.ip()).or(self.interfaces.first());
+        let interface = self
+            .interface_at(flow.local.ip())
+            .or(self.interfaces.first());
         let public = interface.filter(|interface| !interface.is_local(flow.remote.ip()));
-        if push_name(out, flow.transport, flow.local, || public?.tls_name.as_deref()) {
+        if push_name(out, flow.transport, flow.local, || {
+            public?.tls_name.as_deref()
+        }) {
             return;
         }
         let Some(host) = public.and_then(|interface| interface.advertise.as_ref()) else {
@@ -141,23 +160,45 @@ impl Context {
     /// The media address for the peer of a flow: that of the flow's interface, in the family of the peer's SDP.
     pub(crate) fn media_place(&self, flow: Flow, signalled: Option<IpAddr>) -> MediaPlace {
         let at = |local: SocketAddr| self.interfaces.iter().position(|it| it.bound == local.ip());
-        let index = at(flow.local).or_else(|| at(self.address(flow.transport, flow.remote)?)).unwrap_or(0);
+        let index = at(flow.local)
+            .or_else(|| at(self.address(flow.transport, flow.remote)?))
+            .unwrap_or(0);
         // The far end of an internal leg is a node of this cluster.
-        let peer = |it: &Interface| if flow.is_internal() { it.media } else { flow.remote.ip() };
-        let is_local = self.interfaces.get(index).is_some_and(|it| it.is_local(peer(it)));
-        let place = MediaPlace { interface: u8::try_from(index).unwrap_or(0), is_local };
-        signalled.filter(|it| !it.is_unspecified()).map_or(place, |it| self.with_family(place, it))
+        let peer = |it: &Interface| {
+            if flow.is_internal() {
+                it.media
+            } else {
+                flow.remote.ip()
+            }
+        };
+        let is_local = self
+            .interfaces
+            .get(index)
+            .is_some_and(|it| it.is_local(peer(it)));
+        let place = MediaPlace {
+            interface: u8::try_from(index).unwrap_or(0),
+            is_local,
+        };
+        signalled
+            .filter(|it| !it.is_unspecified())
+            .map_or(place, |it| self.with_family(place, it))
     }
 
     /// That media address if it has a peer's family; else another that has, of the same `[[interface]]` if possible.
     pub(crate) fn with_family(&self, place: MediaPlace, peer: IpAddr) -> MediaPlace {
-        let name = self.interfaces.get(usize::from(place.interface)).map(|it| &it.name);
-        let fitting =
-            (0..=u8::MAX).zip(&self.interfaces).filter(|(_, it)| it.media.is_ipv4() == peer.is_ipv4());
-        match fitting.min_by_key(|(index, it)| (*index != place.interface, Some(&it.name) != name)) {
-            Some((interface, it)) if interface != place.interface => {
-                MediaPlace { interface, is_local: it.is_local(peer) }
-            }
+        let name = self
+            .interfaces
+            .get(usize::from(place.interface))
+            .map(|it| &it.name);
+        let fitting = (0..=u8::MAX)
+            .zip(&self.interfaces)
+            .filter(|(_, it)| it.media.is_ipv4() == peer.is_ipv4());
+        match fitting.min_by_key(|(index, it)| (*index != place.interface, Some(&it.name) != name))
+        {
+            Some((interface, it)) if interface != place.interface => MediaPlace {
+                interface,
+                is_local: it.is_local(peer),
+            },
             _ => place,
         }
     }
@@ -165,14 +206,25 @@ impl Context {
     /// The address that a leg's RTP sockets are bound to, and the one in its SDP.
     pub(crate) fn media_addresses(&self, place: MediaPlace) -> (IpAddr, IpAddr) {
         let unspecified = IpAddr::from([0; 4]);
-        self.interfaces.get(usize::from(place.interface)).map_or((unspecified, unspecified), |it| {
-            (it.media, if place.is_local { it.media } else { it.public_media() })
-        })
+        self.interfaces
+            .get(usize::from(place.interface))
+            .map_or((unspecified, unspecified), |it| {
+                (
+                    it.media,
+                    if place.is_local {
+                        it.media
+                    } else {
+                        it.public_media()
+                    },
+                )
+            })
     }
 
     /// Whether the relay has an address of a peer's family.
     pub(crate) fn can_relay(&self, peer: IpAddr) -> bool {
-        self.interfaces.iter().any(|it| it.media.is_ipv4() == peer.to_canonical().is_ipv4())
+        self.interfaces
+            .iter()
+            .any(|it| it.media.is_ipv4() == peer.to_canonical().is_ipv4())
     }
 }
 
@@ -180,9 +232,10 @@ impl Context {
 /// the machine's primary one there, which a virtual IP never is.
 fn shared_prefix(ours: IpAddr, source: IpAddr) -> Option<u32> {
     let (shared, least) = match (ours, source) {
-        (IpAddr::V4(a), IpAddr::V4(b)) => {
-            ((a.to_bits() ^ b.to_bits()).leading_zeros(), if a.is_loopback() { 32 } else { 16 })
-        }
+        (IpAddr::V4(a), IpAddr::V4(b)) => (
+            (a.to_bits() ^ b.to_bits()).leading_zeros(),
+            if a.is_loopback() { 32 } else { 16 },
+        ),
         (IpAddr::V6(a), IpAddr::V6(b)) => ((a.to_bits() ^ b.to_bits()).leading_zeros(), 48),
         _ => return None,
     };

@@ -28,38 +28,62 @@ pub struct Heard {
 impl Heard {
     /// Pairs a party's NAT setting with `flow`, which carried its last message.
     pub(crate) fn of(context: &Context, party: Option<&Party>, flow: Flow) -> Heard {
-        Heard::with(party.and_then(|party| settings(&context.resources, party)), flow)
+        Heard::with(
+            party.and_then(|party| settings(&context.resources, party)),
+            flow,
+        )
     }
 
     /// As [`Heard::of`], with the party's settings.
     pub(crate) fn with(settings: Option<&trunk::Settings>, flow: Flow) -> Heard {
-        Heard { flow, nat: settings.map_or(Nat::Auto, |settings| settings.media.nat) }
+        Heard {
+            flow,
+            nat: settings.map_or(Nat::Auto, |settings| settings.media.nat),
+        }
     }
 
     /// The next hop of a request whose first Route, or else target, is `uri`. `found` is the DNS result for a name in
     /// it. Until that is known, and for an unresolvable URI, the request goes to the peer's last source address.
     pub fn request(self, context: &Context, uri: &Uri<'_>, found: Option<Hop>) -> Flow {
-        let hop = self.literal(uri).or(found).filter(|_| !self.flow.is_internal());
-        let Some(Hop { transport, address }) = hop else { return self.flow };
+        let hop = self
+            .literal(uri)
+            .or(found)
+            .filter(|_| !self.flow.is_internal());
+        let Some(Hop { transport, address }) = hop else {
+            return self.flow;
+        };
         let ours = context.has_socket(transport, address);
         // The transport finds an address in the request by itself once the connection is gone, but not the host of a name.
         let is_lost = || self.literal(uri).is_none() && self.has_lost_connection(context);
         if ours || self.is_behind_nat(address.ip()) || (self.has_connection() && !is_lost()) {
             return self.flow;
         }
-        let is_here = transport == self.flow.transport && address.is_ipv4() == self.flow.local.is_ipv4();
-        let local = Some(self.flow.local).filter(|_| is_here).or_else(|| context.address(transport, address));
-        local.map_or(self.flow, |local| Flow { transport, local, remote: address, ..self.flow })
+        let is_here =
+            transport == self.flow.transport && address.is_ipv4() == self.flow.local.is_ipv4();
+        let local = Some(self.flow.local)
+            .filter(|_| is_here)
+            .or_else(|| context.address(transport, address));
+        local.map_or(self.flow, |local| Flow {
+            transport,
+            local,
+            remote: address,
+            ..self.flow
+        })
     }
 
     /// The next hop of the response to a request that arrived on this flow, by its topmost Via. `maddr` is not followed
     /// (D-009).
     pub fn answer(self, request: &Message<'_>) -> Flow {
-        request.top_via().map_or(self.flow, |via| self.answer_to(&via))
+        request
+            .top_via()
+            .map_or(self.flow, |via| self.answer_to(&via))
     }
 
     fn answer_to(self, via: &Via<'_>) -> Flow {
-        let hidden = || via.host_address().is_some_and(|said| self.is_behind_nat(said));
+        let hidden = || {
+            via.host_address()
+                .is_some_and(|said| self.is_behind_nat(said))
+        };
         let by_sent_by = self.flow.transport == Transport::Udp && via.rport == Rport::Absent;
         if planted("answer-to-the-source-port") {
             return self.flow;
@@ -67,7 +91,10 @@ impl Heard {
         if !by_sent_by || self.nat == Nat::Always || hidden() {
             return self.flow;
         }
-        Flow { remote: SocketAddr::new(self.flow.remote.ip(), via.port_or_default()), ..self.flow }
+        Flow {
+            remote: SocketAddr::new(self.flow.remote.ip(), via.port_or_default()),
+            ..self.flow
+        }
     }
 
     /// The address to dial for a message whose stream connection is gone: the peer's listening address. For a response
@@ -78,16 +105,24 @@ impl Heard {
             return seen;
         }
         if !message.is_request() {
-            return message.top_via().map_or(seen, |via| SocketAddr::new(seen.ip(), via.port_or_default()));
+            return message.top_via().map_or(seen, |via| {
+                SocketAddr::new(seen.ip(), via.port_or_default())
+            });
         }
         if !message.to().is_ok_and(|to| to.tag().is_some()) {
             return seen;
         }
-        let route = message.routes().next().and_then(|route| Uri::parse(route.ok()?.uri).ok());
+        let route = message
+            .routes()
+            .next()
+            .and_then(|route| Uri::parse(route.ok()?.uri).ok());
         // A strict router stands in the Request-URI (RFC 3261 §12.2.1.1).
-        let uri = route.filter(|route| route.param(b"lr").is_some()).or_else(|| message.request_uri().ok());
+        let uri = route
+            .filter(|route| route.param(b"lr").is_some())
+            .or_else(|| message.request_uri().ok());
         let hop = uri.and_then(|uri| self.literal(&uri));
-        hop.filter(|hop| !self.is_behind_nat(hop.address.ip())).map_or(seen, |hop| hop.address)
+        hop.filter(|hop| !self.is_behind_nat(hop.address.ip()))
+            .map_or(seen, |hop| hop.address)
     }
 
     /// Exception: a peer behind NAT is reached at its source address, not at the one that it signals. `Nat::Auto`
@@ -104,10 +139,19 @@ impl Heard {
     /// Whether a message has an address in its Contact or SDP that is unreachable from the network of its source.
     pub(crate) fn names_a_hidden_address(self, message: &Message<'_>) -> bool {
         let contact = || message.contact().ok()??.parse_uri().ok()?.socket_address(0);
-        let said = [contact().map(|at| at.ip()), description(message).and_then(c_address)];
-        let by_itself = Heard { nat: Nat::Auto, ..self };
+        let said = [
+            contact().map(|at| at.ip()),
+            description(message).and_then(c_address),
+        ];
+        let by_itself = Heard {
+            nat: Nat::Auto,
+            ..self
+        };
         // An unspecified address in SDP means hold.
-        let mut said = said.into_iter().flatten().filter(|said| Realm::of(*said) != Realm::Nowhere);
+        let mut said = said
+            .into_iter()
+            .flatten()
+            .filter(|said| Realm::of(*said) != Realm::Nowhere);
         !self.flow.is_internal() && said.any(|said| by_itself.is_behind_nat(said))
     }
 
@@ -119,7 +163,12 @@ impl Heard {
 
     /// Whether the connection was one of this node, and is closed.
     fn has_lost_connection(self, context: &Context) -> bool {
-        let Flow { transport, local, connection, .. } = self.flow;
+        let Flow {
+            transport,
+            local,
+            connection,
+            ..
+        } = self.flow;
         connection != Flow::CAME
             && context.has_socket(transport, local)
             && !context.bindings.is_open(connection)
@@ -128,16 +177,26 @@ impl Heard {
     /// The hop that a URI names by its address (RFC 3263 §4.1, §4.2).
     fn literal(self, uri: &Uri<'_>) -> Option<Hop> {
         let said = transport_of(uri);
-        let usual = || if self.is_at(uri) { self.flow.transport } else { Transport::Udp };
+        let usual = || {
+            if self.is_at(uri) {
+                self.flow.transport
+            } else {
+                Transport::Udp
+            }
+        };
         let transport = match self.flow.transport {
             Transport::Tls => Transport::Tls,
             _ => said.unwrap_or_else(usual),
         };
-        Some(Hop { transport, address: uri.socket_address(transport.default_port())? })
+        Some(Hop {
+            transport,
+            address: uri.socket_address(transport.default_port())?,
+        })
     }
 
     fn is_at(self, uri: &Uri<'_>) -> bool {
-        uri.socket_address(0).is_some_and(|at| at.ip() == self.flow.remote.ip())
+        uri.socket_address(0)
+            .is_some_and(|at| at.ip() == self.flow.remote.ip())
     }
 
     /// The DNS query for a URI with a host name.
@@ -146,15 +205,28 @@ impl Heard {
             return None;
         };
         let secure = uri.scheme == Scheme::Sips || self.flow.transport == Transport::Tls;
-        let transport = if secure { Some(Transport::Tls) } else { transport_of(uri) };
+        let transport = if secure {
+            Some(Transport::Tls)
+        } else {
+            transport_of(uri)
+        };
         let host = std::str::from_utf8(host).ok()?.to_ascii_lowercase();
-        Some(Wanted { host, port: uri.port, transport, secure })
+        Some(Wanted {
+            host,
+            port: uri.port,
+            transport,
+            secure,
+        })
     }
 
     /// Chooses among a name's hosts, preferring the source of the peer's last message.
     pub fn choose(self, context: &Context, hops: &[Hop]) -> Option<Hop> {
-        let Flow { transport, remote, .. } = self.flow;
-        let usable = hops.iter().filter(|hop| context.address(hop.transport, hop.address).is_some());
+        let Flow {
+            transport, remote, ..
+        } = self.flow;
+        let usable = hops
+            .iter()
+            .filter(|hop| context.address(hop.transport, hop.address).is_some());
         let rank = |hop: &&Hop| (hop.address.ip() != remote.ip(), hop.transport != transport);
         usable.min_by_key(rank).copied()
     }
@@ -167,7 +239,8 @@ pub(crate) fn transport_of(uri: &Uri<'_>) -> Option<Transport> {
     }
     let word = uri.param(b"transport")?;
     let all = [Transport::Udp, Transport::Tcp, Transport::Tls];
-    all.into_iter().find(|transport| word.eq_ignore_ascii_case(transport.word().as_bytes()))
+    all.into_iter()
+        .find(|transport| word.eq_ignore_ascii_case(transport.word().as_bytes()))
 }
 
 /// Networks that can reach each other only through NAT (RFC 6890).
@@ -197,7 +270,9 @@ impl Realm {
         match address.octets() {
             [0, ..] | [224..=255, ..] => Realm::Nowhere,
             [127, ..] => Realm::Loopback,
-            [first @ 10, ..] | [first @ 172, 16..32, ..] | [first @ 192, 168, ..] => Realm::Private(first),
+            [first @ 10, ..] | [first @ 172, 16..32, ..] | [first @ 192, 168, ..] => {
+                Realm::Private(first)
+            }
             // Carrier-grade NAT (RFC 6598) and link-local addresses.
             [first @ 100, 64..128, ..] | [first @ 169, 254, ..] => Realm::Private(first),
             _ => Realm::World,
@@ -206,7 +281,8 @@ impl Realm {
 
     /// Whether a peer whose packets come from this realm can have an address in `there`.
     fn reaches(self, there: Realm) -> bool {
-        there != Realm::Nowhere && (self == there || (there == Realm::World && self != Realm::Loopback))
+        there != Realm::Nowhere
+            && (self == there || (there == Realm::World && self != Realm::Loopback))
     }
 }
 
@@ -228,15 +304,28 @@ pub(crate) fn aim(dialog: &DialogState) -> &Arc<str> {
 pub(crate) fn routes<'a>(settings: Option<&Settings>, target: &'a Target) -> Cow<'a, [String]> {
     let registered = target.registered.as_ref().map_or(&[][..], |it| &it.route);
     let proxy = settings.and_then(|it| it.outbound.proxy_of(target));
-    proxy.map_or(registered.into(), |proxy| proxy.route_before(registered).into())
+    proxy.map_or(registered.into(), |proxy| {
+        proxy.route_before(registered).into()
+    })
 }
 
 /// The hop of a ringing callee. The transport is the target's, or the dialog's where DNS chose it (RFC 3263 §4.1).
-pub(crate) fn rings_at(resources: &Resources, dialog: &DialogState, target: &Target) -> Option<Hop> {
-    let given = resources.wanted(target).is_none_or(|wanted| wanted.transport.is_some());
+pub(crate) fn rings_at(
+    resources: &Resources,
+    dialog: &DialogState,
+    target: &Target,
+) -> Option<Hop> {
+    let given = resources
+        .wanted(target)
+        .is_none_or(|wanted| wanted.transport.is_some());
     let uri = sip::Uri::parse(dialog.next_hop()).ok()?;
-    let transport = transport_of(&uri).filter(|_| !given).unwrap_or(target.transport);
-    Some(Hop { transport, address: uri.socket_address(transport.default_port())? })
+    let transport = transport_of(&uri)
+        .filter(|_| !given)
+        .unwrap_or(target.transport);
+    Some(Hop {
+        transport,
+        address: uri.socket_address(transport.default_port())?,
+    })
 }
 
 /// The socket address of a target whose host is an IP address. The port defaults to the transport's.
@@ -247,15 +336,26 @@ pub(crate) fn target_address(target: &trunk::Target) -> Option<SocketAddr> {
 
 /// The address of a target. A device that has registered over TCP may have lost the connection that a plan names; then it
 /// is at its new connection, or at its Contact.
-pub(crate) fn current_address(bindings: &dyn trunk::Bindings, target: &trunk::Target) -> Option<SocketAddr> {
+pub(crate) fn current_address(
+    bindings: &dyn trunk::Bindings,
+    target: &trunk::Target,
+) -> Option<SocketAddr> {
     let planned = target_address(target)?;
-    let (trunk::Party::Trunk { name, account: Some(account) }, Transport::Tcp) =
-        (&target.party, target.transport)
+    let (
+        trunk::Party::Trunk {
+            name,
+            account: Some(account),
+        },
+        Transport::Tcp,
+    ) = (&target.party, target.transport)
     else {
         return Some(planned);
     };
-    let address_of =
-        |uri: &str| Uri::parse(uri.as_bytes()).ok()?.socket_address(Transport::Tcp.default_port());
+    let address_of = |uri: &str| {
+        Uri::parse(uri.as_bytes())
+            .ok()?
+            .socket_address(Transport::Tcp.default_port())
+    };
     let mut current = None;
     for (_, binding) in bindings.all_of(name, *account) {
         let port = binding.port.unwrap_or(Transport::Tcp.default_port());
@@ -295,9 +395,22 @@ mod tests {
              Call-ID: c\r\nCSeq: 2 BYE\r\nMax-Forwards: 70\r\nContent-Length: 0\r\n\r\n"
         );
         let message = Message::parse(text.as_bytes(), Framing::Stream).expect("good SIP");
-        let (local, remote) = (([203, 0, 113, 1], 5060).into(), ([192, 0, 2, 9], 40_000).into());
-        let flow = Flow { transport, local, remote, connection: 7 };
-        Heard { flow, nat: Nat::Auto }.dialled(&message).to_string()
+        let (local, remote) = (
+            ([203, 0, 113, 1], 5060).into(),
+            ([192, 0, 2, 9], 40_000).into(),
+        );
+        let flow = Flow {
+            transport,
+            local,
+            remote,
+            connection: 7,
+        };
+        Heard {
+            flow,
+            nat: Nat::Auto,
+        }
+        .dialled(&message)
+        .to_string()
     }
 
     const TO: &str = "To: <sip:b@x>;tag=2\r\n";
@@ -305,30 +418,64 @@ mod tests {
     #[test]
     fn a_request_inside_a_dialog_finds_its_way_without_its_connection() {
         // RFC 3261 §12.2.1.1, §19.1.2: the first Route, or the target; 5060, and 5061 for TLS.
-        let bye =
-            |uri: &str, lines: &str, transport| dialled(&format!("BYE {uri} SIP/2.0"), lines, transport);
+        let bye = |uri: &str, lines: &str, transport| {
+            dialled(&format!("BYE {uri} SIP/2.0"), lines, transport)
+        };
         let loose = format!("{TO}Route: <sip:192.0.2.2:5070;lr>, <sip:192.0.2.3;lr>\r\n");
         let strict = format!("{TO}Route: <sip:b@192.0.2.1:5080>\r\n");
-        assert_eq!(bye("sip:b@192.0.2.1:5080", TO, Transport::Tcp), "192.0.2.1:5080");
+        assert_eq!(
+            bye("sip:b@192.0.2.1:5080", TO, Transport::Tcp),
+            "192.0.2.1:5080"
+        );
         assert_eq!(bye("sip:b@192.0.2.1", TO, Transport::Tcp), "192.0.2.1:5060");
-        assert_eq!(bye("sip:b@[2001:db8::1]", TO, Transport::Tls), "[2001:db8::1]:5061");
-        assert_eq!(bye("sip:b@192.0.2.1", &loose, Transport::Tcp), "192.0.2.2:5070");
-        assert_eq!(bye("sip:192.0.2.2", &strict, Transport::Tcp), "192.0.2.2:5060");
+        assert_eq!(
+            bye("sip:b@[2001:db8::1]", TO, Transport::Tls),
+            "[2001:db8::1]:5061"
+        );
+        assert_eq!(
+            bye("sip:b@192.0.2.1", &loose, Transport::Tcp),
+            "192.0.2.2:5070"
+        );
+        assert_eq!(
+            bye("sip:192.0.2.2", &strict, Transport::Tcp),
+            "192.0.2.2:5060"
+        );
     }
 
     #[test]
     fn any_other_request_goes_where_it_was_to_go() {
         let seen = "192.0.2.9:40000";
-        assert_eq!(dialled("BYE sip:b@pbx.example.net SIP/2.0", TO, Transport::Tcp), seen, "a name");
-        assert_eq!(dialled("BYE sip:b@192.0.2.1 SIP/2.0", "To: <sip:b@x>\r\n", Transport::Tcp), seen);
-        assert_eq!(dialled("BYE tel:+31201234567 SIP/2.0", TO, Transport::Tcp), seen);
-        assert_eq!(dialled("BYE sip:b@10.0.0.1 SIP/2.0", TO, Transport::Tcp), seen, "behind NAT");
+        assert_eq!(
+            dialled("BYE sip:b@pbx.example.net SIP/2.0", TO, Transport::Tcp),
+            seen,
+            "a name"
+        );
+        assert_eq!(
+            dialled(
+                "BYE sip:b@192.0.2.1 SIP/2.0",
+                "To: <sip:b@x>\r\n",
+                Transport::Tcp
+            ),
+            seen
+        );
+        assert_eq!(
+            dialled("BYE tel:+31201234567 SIP/2.0", TO, Transport::Tcp),
+            seen
+        );
+        assert_eq!(
+            dialled("BYE sip:b@10.0.0.1 SIP/2.0", TO, Transport::Tcp),
+            seen,
+            "behind NAT"
+        );
     }
 
     #[test]
     fn an_answer_whose_connection_is_gone_goes_to_the_port_of_its_via() {
         // RFC 3261 §18.2.2.
-        assert_eq!(dialled("SIP/2.0 200 OK", TO, Transport::Tcp), "192.0.2.9:5090");
+        assert_eq!(
+            dialled("SIP/2.0 200 OK", TO, Transport::Tcp),
+            "192.0.2.9:5090"
+        );
     }
 
     #[test]
@@ -338,8 +485,11 @@ mod tests {
             let of = |text: &str| Realm::of(text.parse().expect("an address"));
             of(from).reaches(of(to))
         };
-        for (from, to) in [("10.1.1.1", "10.2.2.2"), ("192.168.1.1", "198.51.100.1"), ("fc00::1", "fd00::2")]
-        {
+        for (from, to) in [
+            ("10.1.1.1", "10.2.2.2"),
+            ("192.168.1.1", "198.51.100.1"),
+            ("fc00::1", "fd00::2"),
+        ] {
             assert!(reaches(from, to), "{from} {to}");
         }
         for (from, to) in [

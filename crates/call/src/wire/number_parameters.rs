@@ -15,22 +15,35 @@ pub(crate) fn pass_called(resources: &Resources, sender: &Party, written: &str, 
     let trunk = sender.trunk().and_then(|name| resources.trunks.get(name));
     let canonical = trunk.and_then(|trunk| DialPlan::new(resources, trunk).canonical(&plan.called));
     for target in &mut plan.targets {
-        let Some(to) = settings(resources, &target.party) else { continue };
+        let Some(to) = settings(resources, &target.party) else {
+            continue;
+        };
         let number = trunk::split_uri(&target.uri).and_then(|(_, user, _)| user.split(';').next());
         let mut forms = [&plan.called].into_iter().chain(&canonical);
         if forms.any(|form| number == Some(&trunk::escaped(&to.identity.sent(form)))) {
-            to.outbound.pass_parameters(of_trunk(resources, sender), written, target);
+            to.outbound
+                .pass_parameters(of_trunk(resources, sender), written, target);
         }
     }
 }
 
 /// `;cpc=…` for the caller of an INVITE from `sender`, or nothing.
-pub(crate) fn category(resources: &Resources, sender: &Party, invite: &Message<'_>, to: &Outbound) -> String {
+pub(crate) fn category(
+    resources: &Resources,
+    sender: &Party,
+    invite: &Message<'_>,
+    to: &Outbound,
+) -> String {
     if to.cpc.is_none() && to.number_parameters.is_empty() {
         return String::new();
     }
-    let addresses = invite.addresses(Name::PAssertedIdentity).chain([invite.from()]).filter_map(Result::ok);
-    let written = addresses.map(|it| named(&it)).find(|it| it.to_ascii_lowercase().contains(";cpc="));
+    let addresses = invite
+        .addresses(Name::PAssertedIdentity)
+        .chain([invite.from()])
+        .filter_map(Result::ok);
+    let written = addresses
+        .map(|it| named(&it))
+        .find(|it| it.to_ascii_lowercase().contains(";cpc="));
     to.category(of_trunk(resources, sender), &written.unwrap_or_default())
 }
 

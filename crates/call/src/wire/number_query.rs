@@ -27,10 +27,20 @@ impl NumberInvite<'_> {
     /// The ACK of a final response, or the BYE that ends the dialog of a 2xx (§13.2.2.4, §17.1.1.3).
     pub fn after(&self, method: Method<'_>, response: &Message<'_>) -> Bytes {
         let is_dialog = response.status().is_some_and(|status| status < 300);
-        let uri = first_contact(response).filter(|_| is_dialog).map_or_else(|| self.uri(), str::to_owned);
-        let mut route: Vec<&[u8]> = response.values(Name::RecordRoute).filter(|_| is_dialog).collect();
+        let uri = first_contact(response)
+            .filter(|_| is_dialog)
+            .map_or_else(|| self.uri(), str::to_owned);
+        let mut route: Vec<&[u8]> = response
+            .values(Name::RecordRoute)
+            .filter(|_| is_dialog)
+            .collect();
         route.reverse();
-        self.write(method, &uri, response.get(Name::To).unwrap_or_default(), &route)
+        self.write(
+            method,
+            &uri,
+            response.get(Name::To).unwrap_or_default(),
+            &route,
+        )
     }
 
     fn uri(&self) -> String {
@@ -44,7 +54,11 @@ impl NumberInvite<'_> {
         for entry in route {
             writer.header(Name::Route, &[entry]);
         }
-        let from = format!("<sip:{USER}@{}>;tag={}", request.context.domain, request.tag());
+        let from = format!(
+            "<sip:{USER}@{}>;tag={}",
+            request.context.domain,
+            request.tag()
+        );
         writer.header(Name::From, &[from.as_bytes()]);
         writer.header(Name::To, &[to]);
         writer.header(Name::CallId, &[request.call_id().as_bytes()]);
@@ -52,7 +66,11 @@ impl NumberInvite<'_> {
         if method == Method::Invite {
             writer.header(
                 Name::Contact,
-                &[b"<", contact(request.context, USER, request.flow).as_bytes(), b">"],
+                &[
+                    b"<",
+                    contact(request.context, USER, request.flow).as_bytes(),
+                    b">",
+                ],
             );
         }
         writer.end();
@@ -83,7 +101,12 @@ fn redirect_target(response: &Message<'_>) -> Option<String> {
     }
     // It has no brackets, or a parameter that the grammar forbids, such as an empty `rn=`.
     let written = str::from_utf8(response.values(Name::Contact).next()?).ok()?;
-    Some(written.split_once('<').map_or(written, |(_, rest)| rest).replacen('>', ";", 1))
+    Some(
+        written
+            .split_once('<')
+            .map_or(written, |(_, rest)| rest)
+            .replacen('>', ";", 1),
+    )
 }
 
 /// The URI of the first Contact. Without angle brackets its parameters are the field's, but servers mean the URI's.
@@ -93,7 +116,9 @@ fn first_contact<'a>(response: &Message<'a>) -> Option<&'a str> {
         Ok(Contact::Address(address)) if address.bracketed => address.uri,
         _ => written,
     };
-    str::from_utf8(uri).ok().filter(|uri| !uri.contains(char::is_whitespace))
+    str::from_utf8(uri)
+        .ok()
+        .filter(|uri| !uri.contains(char::is_whitespace))
 }
 
 /// The user in From and Contact.
@@ -112,28 +137,44 @@ mod tests {
              From: <sip:lookup@a.example>;tag=1\r\nTo: <sip:+12025331234@h>;tag=2\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\n\
              Contact: {contact}\r\nContent-Length: 0\r\n\r\n"
         );
-        listing("+12025331234", &Message::parse(response.as_bytes(), Framing::Datagram).expect("a response"))
-            .ok()
+        listing(
+            "+12025331234",
+            &Message::parse(response.as_bytes(), Framing::Datagram).expect("a response"),
+        )
+        .ok()
     }
 
     #[test]
     fn parameters_count_wherever_they_stand_in_the_contact() {
-        let ported = || Some(Listing::Ported(RoutingNumber::Full("+12025440000".to_owned())));
+        let ported = || {
+            Some(Listing::Ported(RoutingNumber::Full(
+                "+12025440000".to_owned(),
+            )))
+        };
         for (contact, expected) in [
             ("<sip:12025331234;npdi;rn=2025440000@h>", ported()),
             ("<sip:12025331234@h;npdi;rn=2025440000>;q=0.5", ported()),
             ("<sip:12025331234@h>;npdi;rn=2025440000", ported()),
             ("<sip:12025331234;npdi@h>;rn=+1-202-544-0000", ported()),
             ("<tel:+12025331234>;rn=2025440000;rn-context=+1", ported()),
-            ("\"LRN <1>\" <sip:12025331234@h> ; npdi ; rn = \"2025440000\"", ported()),
+            (
+                "\"LRN <1>\" <sip:12025331234@h> ; npdi ; rn = \"2025440000\"",
+                ported(),
+            ),
             ("Transfer <sip:12025331234@h>;npdi=;rn=2025440000", ported()),
             ("sip:12025331234@h;npdi;rn=2025440000", ported()),
             ("sip:12025331234@h; npdi; rn=2025440000", ported()),
-            ("<sip:12025331234@h>;rn=2025440000, <sip:12025331234@i>;rn=2025550000", ported()),
+            (
+                "<sip:12025331234@h>;rn=2025440000, <sip:12025331234@i>;rn=2025550000",
+                ported(),
+            ),
             ("<sip:12025331234@h>;npdi", Some(Listing::NotPorted)),
             ("<sip:12025331234@h>;npdi;rn=", Some(Listing::NotPorted)),
             ("<sip:12025331234@h>;npdi=no", Some(Listing::Unlisted)),
-            ("<sip:12025331234@h>;cic=+1-6789", Some(Listing::CarrierCode)),
+            (
+                "<sip:12025331234@h>;cic=+1-6789",
+                Some(Listing::CarrierCode),
+            ),
             ("<sip:12025331234@h>;npdi;rn=unknown", None),
             ("*", None),
             ("<", None),

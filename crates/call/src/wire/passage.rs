@@ -27,9 +27,21 @@ impl<'a> Passage<'a> {
         let mut secrets = SmallVec::new();
         if withheld && !to_carrier {
             let named = [Name::PAssertedIdentity, Name::RemotePartyId, Name::From];
-            secrets.extend(named.into_iter().filter_map(|name| number_of(message.get(name)?)));
+            secrets.extend(
+                named
+                    .into_iter()
+                    .filter_map(|name| number_of(message.get(name)?)),
+            );
         }
-        Passage { from, to, way: Way { to_carrier, withheld }, secrets }
+        Passage {
+            from,
+            to,
+            way: Way {
+                to_carrier,
+                withheld,
+            },
+            secrets,
+        }
     }
 
     /// Whether the sender withholds its number from the recipient.
@@ -39,18 +51,25 @@ impl<'a> Passage<'a> {
 
     /// Whether a text has a number that is withheld from the recipient.
     pub(crate) fn reveals(&self, text: &[u8]) -> bool {
-        self.secrets.iter().any(|digits| text.windows(digits.len()).any(|it| it == &digits[..]))
+        self.secrets
+            .iter()
+            .any(|digits| text.windows(digits.len()).any(|it| it == &digits[..]))
     }
 
     /// Whether a header field goes on.
     pub(crate) fn lets(&self, header: &Header<'_>) -> bool {
         // Most header fields are per-leg ones, recognised by id without comparing names.
         if is_ours(header)
-            || header.name.get(..INTERNAL.len()).is_some_and(|it| it.eq_ignore_ascii_case(INTERNAL))
+            || header
+                .name
+                .get(..INTERNAL.len())
+                .is_some_and(|it| it.eq_ignore_ascii_case(INTERNAL))
         {
             return false;
         }
-        let Ok(name) = std::str::from_utf8(header.name) else { return false };
+        let Ok(name) = std::str::from_utf8(header.name) else {
+            return false;
+        };
         trunk::fate(name, self.way) == Fate::Passes
             && may_hear(self.from, name)
             && may_hear(self.to, name)
@@ -60,11 +79,22 @@ impl<'a> Passage<'a> {
     /// Whether a line reveals withheld data: it has the number itself, or is marked for carriers only (RFC 5806 §4, RFC
     /// 7044 §10.1).
     fn gives_away(&self, header: &Header<'_>) -> bool {
-        let holds = |part: &[u8]| header.line.windows(part.len()).any(|it| it.eq_ignore_ascii_case(part));
-        let is_forwarder = header.id == Name::Diversion || header.name.eq_ignore_ascii_case(b"History-Info");
+        let holds = |part: &[u8]| {
+            header
+                .line
+                .windows(part.len())
+                .any(|it| it.eq_ignore_ascii_case(part))
+        };
+        let is_forwarder =
+            header.id == Name::Diversion || header.name.eq_ignore_ascii_case(b"History-Info");
         let hides_itself = || {
-            let asks: [&[u8]; 5] =
-                [b"privacy=full", b"privacy=uri", b"privacy=name", b"privacy=history", b"privacy%3dhistory"];
+            let asks: [&[u8]; 5] = [
+                b"privacy=full",
+                b"privacy=uri",
+                b"privacy=name",
+                b"privacy=history",
+                b"privacy%3dhistory",
+            ];
             is_forwarder && asks.iter().any(|it| holds(it))
         };
         self.reveals(header.line) || hides_itself()
@@ -73,17 +103,34 @@ impl<'a> Passage<'a> {
 
 /// Whether a message asks for privacy of one of these kinds (RFC 3323 §4.2, RFC 3325 §9.3).
 pub(crate) fn asks(message: &Message<'_>, kinds: &[&str]) -> bool {
-    let Some(value) = message.get(Name::Privacy) else { return false };
-    let words = value.split(|byte| matches!(byte, b';' | b',')).map(<[u8]>::trim_ascii);
-    words.into_iter().any(|word| kinds.iter().any(|kind| word.eq_ignore_ascii_case(kind.as_bytes())))
+    let Some(value) = message.get(Name::Privacy) else {
+        return false;
+    };
+    let words = value
+        .split(|byte| matches!(byte, b';' | b','))
+        .map(<[u8]>::trim_ascii);
+    words.into_iter().any(|word| {
+        kinds
+            .iter()
+            .any(|kind| word.eq_ignore_ascii_case(kind.as_bytes()))
+    })
 }
 
 /// The last digits of an address's number, which all of its spellings have in common.
 fn number_of(address: &[u8]) -> Option<SmallVec<[u8; SECRET]>> {
     let uri = sip::NameAddr::parse(address)?;
     let uri = uri.parse_uri().ok()?;
-    let digits: SmallVec<[u8; 32]> = uri.user?.iter().copied().filter(u8::is_ascii_digit).collect();
-    digits.len().checked_sub(SECRET).and_then(|from| digits.get(from..)).map(SmallVec::from_slice)
+    let digits: SmallVec<[u8; 32]> = uri
+        .user?
+        .iter()
+        .copied()
+        .filter(u8::is_ascii_digit)
+        .collect();
+    digits
+        .len()
+        .checked_sub(SECRET)
+        .and_then(|from| digits.get(from..))
+        .map(SmallVec::from_slice)
 }
 
 /// The number of trailing digits that identify a phone number.
@@ -117,7 +164,8 @@ fn is_ours(header: &Header<'_>) -> bool {
 pub(crate) fn may_hear(settings: Option<&Settings>, name: &str) -> bool {
     settings.is_none_or(|settings| {
         let names_tenant = settings.access.account_header.as_deref();
-        settings.headers.lets(name) && !names_tenant.is_some_and(|it| trunk::is_same_header(it, name))
+        settings.headers.lets(name)
+            && !names_tenant.is_some_and(|it| trunk::is_same_header(it, name))
     })
 }
 

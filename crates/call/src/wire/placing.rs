@@ -37,28 +37,61 @@ pub struct Placing {
 impl Placing {
     /// Its INVITE, at a home.
     pub fn invite(&self, context: &Context) -> Option<Bytes> {
-        let digest = context.secret.digest(&[b"placed", self.party.name().as_bytes(), self.key.as_bytes()]);
-        let (call_id, domain, [first, second]) = (format!("{digest:032x}"), &context.domain, &self.targets);
-        let user = if let TargetSpec::Number(number) = first { number } else { "placed" };
+        let digest =
+            context
+                .secret
+                .digest(&[b"placed", self.party.name().as_bytes(), self.key.as_bytes()]);
+        let (call_id, domain, [first, second]) =
+            (format!("{digest:032x}"), &context.domain, &self.targets);
+        let user = if let TargetSpec::Number(number) = first {
+            number
+        } else {
+            "placed"
+        };
         let (uri, mut out) = (format!("sip:{user}@{domain}"), Vec::with_capacity(1_024));
-        let from =
-            if self.caller_id.is_empty() { "anonymous".into() } else { trunk::escaped(&self.caller_id) };
+        let from = if self.caller_id.is_empty() {
+            "anonymous".into()
+        } else {
+            trunk::escaped(&self.caller_id)
+        };
         let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
         let mut branch = branch(&context.secret, call_id.as_bytes());
         if let Some(fingerprint) = self.fingerprint {
             branch = (branch >> 64 << 64) | u128::from(fingerprint.within(branch as u64));
         }
         let via = format!("SIP/2.0/UDP {HOST};branch=z9hG4bK{branch:032x}");
-        writer.header(Name::Via, &[via.as_bytes()]).number(Name::MaxForwards, 70);
-        writer.header(Name::From, &[format!("<sip:{from}@{domain}>;tag=placed").as_bytes()]);
-        writer.header(Name::PAssertedIdentity, &[format!("<sip:{from}@{domain}>").as_bytes()]);
-        writer.header(Name::To, &[b"<", uri.as_bytes(), b">"]).header(Name::CallId, &[call_id.as_bytes()]);
-        writer.cseq(1, Method::Invite).header(Name::Contact, &[b"<sip:", HOST.as_bytes(), b">"]);
-        writer.buffer().extend(target_line(first, self.is_restricted).bytes());
-        writer.named(CONNECT.as_bytes(), &[written(second, self.is_restricted).as_bytes()]);
-        writer.body(b"application/sdp", offer(context.interfaces.first()?.media).as_bytes());
-        let invite = Voucher::new(self.party.clone(), None)
-            .attach(&context.secret, &Message::parse(&out, Framing::Datagram).ok()?)?;
+        writer
+            .header(Name::Via, &[via.as_bytes()])
+            .number(Name::MaxForwards, 70);
+        writer.header(
+            Name::From,
+            &[format!("<sip:{from}@{domain}>;tag=placed").as_bytes()],
+        );
+        writer.header(
+            Name::PAssertedIdentity,
+            &[format!("<sip:{from}@{domain}>").as_bytes()],
+        );
+        writer
+            .header(Name::To, &[b"<", uri.as_bytes(), b">"])
+            .header(Name::CallId, &[call_id.as_bytes()]);
+        writer
+            .cseq(1, Method::Invite)
+            .header(Name::Contact, &[b"<sip:", HOST.as_bytes(), b">"]);
+        writer
+            .buffer()
+            .extend(target_line(first, self.is_restricted).bytes());
+        writer.named(
+            CONNECT.as_bytes(),
+            &[written(second, self.is_restricted).as_bytes()],
+        );
+        writer.body(
+            b"application/sdp",
+            offer(context.interfaces.first()?.media).as_bytes(),
+        );
+        let invite = Voucher::new(self.party.clone(), None).attach(
+            &context.secret,
+            &Message::parse(&out, Framing::Datagram).ok()?,
+        )?;
         Some(invite.bytes().clone())
     }
 }
@@ -82,16 +115,23 @@ pub(crate) fn key_branch(secret: &Secret, via: &sip::Via<'_>, call_id: &[u8]) ->
         return None;
     }
     let digits = std::str::from_utf8(via.branch?.strip_prefix(b"z9hG4bK")?).ok()?;
-    let (found, plain) = (u128::from_str_radix(digits, 16).ok()?, branch(secret, call_id));
+    let (found, plain) = (
+        u128::from_str_radix(digits, 16).ok()?,
+        branch(secret, call_id),
+    );
     if found == plain {
         return Some(InviteKey::PLACED);
     }
-    let is_ours = found >> 64 == plain >> 64 && Fingerprint::is_same_key(found as u64, plain as u64);
+    let is_ours =
+        found >> 64 == plain >> 64 && Fingerprint::is_same_key(found as u64, plain as u64);
     is_ours.then(|| Fingerprint::of(found as u64).within(InviteKey::PLACED))
 }
 
 fn written(spec: &TargetSpec, is_restricted: bool) -> String {
-    format!("{} {spec}", if is_restricted { "restricted" } else { "free" })
+    format!(
+        "{} {spec}",
+        if is_restricted { "restricted" } else { "free" }
+    )
 }
 
 /// Reads a target of one of these fields, and whether it is restricted.

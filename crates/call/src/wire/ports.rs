@@ -26,5 +26,8 @@ pub(crate) fn ranges(
     is_emergency: bool,
 ) -> Ranges {
     let of = |party: &Party| settings(resources, party).and_then(|settings| settings.media.ports);
-    Ranges { sides: [of(caller), callee.and_then(of)], is_emergency }
+    Ranges {
+        sides: [of(caller), callee.and_then(of)],
+        is_emergency,
+    }
 }

@@ -7,10 +7,13 @@ use trunk::{Host, Offered, Transport, Word as _, is_hidden};
 
 /// The Contacts that can be called at all. `is_proxied`: requests to them go through an outbound proxy.
 pub(crate) fn offered(response: &Message<'_>, is_proxied: bool) -> Vec<Offered> {
-    let contacts = response.contacts().take(CONTACTS_MAX).filter_map(|contact| match contact.ok()? {
-        Contact::Address(address) => read(&address, is_proxied),
-        Contact::All => None,
-    });
+    let contacts = response
+        .contacts()
+        .take(CONTACTS_MAX)
+        .filter_map(|contact| match contact.ok()? {
+            Contact::Address(address) => read(&address, is_proxied),
+            Contact::All => None,
+        });
     contacts.collect()
 }
 
@@ -21,7 +24,11 @@ fn read(contact: &NameAddr<'_>, is_proxied: bool) -> Option<Offered> {
     let maddr = uri.param(b"maddr").map(decode);
     let destination = str::from_utf8(maddr.as_deref().unwrap_or(uri.host)).ok()?;
     // A proxy may ignore `maddr`, and must still send the request to the host that is judged.
-    let host = if is_proxied { destination } else { str::from_utf8(uri.host).ok()? };
+    let host = if is_proxied {
+        destination
+    } else {
+        str::from_utf8(uri.host).ok()?
+    };
     let secure = uri.scheme == sip::Scheme::Sips;
     let transport = match uri.param(b"transport") {
         Some(word) => Transport::from_word(&str::from_utf8(word).ok()?.to_ascii_lowercase())?,
@@ -79,16 +86,23 @@ pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
     let text = |escaped: &str| String::from_utf8(decode(escaped.as_bytes()).into_owned()).ok();
     let (mut embedded, mut bytes) = (Embedded::default(), 0);
     for field in String::from_utf8_lossy(uri.headers.unwrap_or_default()).split('&') {
-        let Some((name, value)) = field.split_once('=') else { continue };
+        let Some((name, value)) = field.split_once('=') else {
+            continue;
+        };
         let is_token = |name: &String| {
             !name.is_empty()
-                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+                && name
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
         };
-        let Some(name) = text(name).filter(is_token) else { continue };
+        let Some(name) = text(name).filter(is_token) else {
+            continue;
+        };
         // `body` stands for the message's body, which is the caller's.
         let is_allowed = !is_hidden(&name) && !name.eq_ignore_ascii_case("body");
         let fits = |value: &str| {
-            embedded.fields.len() < EMBEDDED_MAX && bytes + name.len() + value.len() <= EMBEDDED_BYTES_MAX
+            embedded.fields.len() < EMBEDDED_MAX
+                && bytes + name.len() + value.len() <= EMBEDDED_BYTES_MAX
         };
         match text(value) {
             Some(value) if is_allowed && fits(&value) && !value.contains(char::is_control) => {
@@ -103,8 +117,12 @@ pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
 
 /// `q=`, in thousandths; what can't be read counts as absent (RFC 3261 §20.10).
 fn preference(contact: &NameAddr<'_>) -> u16 {
-    let q = contact.params.get(b"q").and_then(|q| str::from_utf8(q).ok()?.trim().parse::<f32>().ok());
-    q.filter(|q| (0.0..=1.0).contains(q)).map_or(1_000, |q| (q * 1_000.0).round() as u16)
+    let q = contact
+        .params
+        .get(b"q")
+        .and_then(|q| str::from_utf8(q).ok()?.trim().parse::<f32>().ok());
+    q.filter(|q| (0.0..=1.0).contains(q))
+        .map_or(1_000, |q| (q * 1_000.0).round() as u16)
 }
 
 /// Most Contacts of one response that are looked at.
@@ -138,7 +156,9 @@ mod tests {
              {lines}Content-Length: 0\r\n\r\n"
         );
         offered(
-            &sip::OwnedMessage::parse(text.into_bytes().into(), Framing::Datagram).unwrap().view(),
+            &sip::OwnedMessage::parse(text.into_bytes().into(), Framing::Datagram)
+                .unwrap()
+                .view(),
             is_proxied,
         )
     }
@@ -149,21 +169,33 @@ mod tests {
             "Contact: \"PBX\" <sip:12035554433@193.148.210.22:5070;transport=TCP;user=phone>;q=0.7;expires=60, \
              <sip:+31201234567@pbx.example.com>\r\n",
         );
-        let seen: Vec<_> = found.iter().map(|it| (it.uri.as_str(), it.port, it.transport, it.q)).collect();
+        let seen: Vec<_> = found
+            .iter()
+            .map(|it| (it.uri.as_str(), it.port, it.transport, it.q))
+            .collect();
         let tcp = "sip:12035554433@193.148.210.22:5070;transport=TCP;user=phone";
         assert_eq!(
             seen,
             [
                 (tcp, Some(5070), Transport::Tcp, 700),
-                ("sip:+31201234567@pbx.example.com", None, Transport::Udp, 1_000)
+                (
+                    "sip:+31201234567@pbx.example.com",
+                    None,
+                    Transport::Udp,
+                    1_000
+                )
             ]
         );
-        assert_eq!(found.last().map(|it| it.host.to_string()).as_deref(), Some("pbx.example.com"));
+        assert_eq!(
+            found.last().map(|it| it.host.to_string()).as_deref(),
+            Some("pbx.example.com")
+        );
     }
 
     #[test]
     fn ps15_embedded_header_fields_and_a_method_are_no_part_of_the_request_uri() {
-        let found = contacts("Contact: <sip:1@192.0.2.9;method=REFER;user=phone?Route=%3Csip:evil%3E>\r\n");
+        let found =
+            contacts("Contact: <sip:1@192.0.2.9;method=REFER;user=phone?Route=%3Csip:evil%3E>\r\n");
         assert_eq!(
             found.iter().map(|it| it.uri.as_str()).collect::<Vec<_>>(),
             ["sip:1@192.0.2.9;user=phone"]
@@ -176,10 +208,23 @@ mod tests {
         let fields = "Subject=sales%20team&Route=%3Csip:evil%3E&v=x&From=sip:bank&P-Asserted-Identity=sip:bank\
                       &body=v%3D0&X-Queue=7&X-Split=a%0D%0ARoute:%20b&=x&no&X%20Y=1";
         let found = contacts(&format!("Contact: <sip:1@192.0.2.9?{fields}>\r\n"));
-        let headers: Vec<_> =
-            found.iter().flat_map(|it| &it.headers).map(|(n, v)| (n.as_str(), v.as_str())).collect();
+        let headers: Vec<_> = found
+            .iter()
+            .flat_map(|it| &it.headers)
+            .map(|(n, v)| (n.as_str(), v.as_str()))
+            .collect();
         assert_eq!(headers, [("Subject", "sales team"), ("X-Queue", "7")]);
-        assert_eq!(found[0].dropped, ["Route", "v", "From", "P-Asserted-Identity", "body", "X-Split"]);
+        assert_eq!(
+            found[0].dropped,
+            [
+                "Route",
+                "v",
+                "From",
+                "P-Asserted-Identity",
+                "body",
+                "X-Split"
+            ]
+        );
     }
 
     #[test]
@@ -188,7 +233,11 @@ mod tests {
         let found = contacts(&format!(
             "Contact: <sip:1@192.0.2.9?Identity={passport}&Identity={passport}&X-More={rest}&X-Last=1>\r\n"
         ));
-        let names: Vec<_> = found[0].headers.iter().map(|(name, _)| name.as_str()).collect();
+        let names: Vec<_> = found[0]
+            .headers
+            .iter()
+            .map(|(name, _)| name.as_str())
+            .collect();
         assert_eq!(names, ["Identity", "Identity", "X-Last"]);
         assert_eq!(found[0].dropped, ["X-More"]);
     }
@@ -196,12 +245,22 @@ mod tests {
     /// RFC 3261 §19.1.1.
     #[test]
     fn maddr_is_the_destination_and_stays_in_the_request_uri() {
-        for (maddr, host) in
-            [("192.0.2.7", "192.0.2.7"), ("PBX.example", "pbx.example"), ("[2001:db8::1]", "[2001:db8::1]")]
-        {
-            let found = contacts(&format!("Contact: <sip:1@carrier.example:5070;MADDR={maddr}>\r\n"));
-            assert_eq!(found[0].uri, format!("sip:1@carrier.example:5070;MADDR={maddr}"));
-            assert_eq!((Some(found[0].host.clone()), found[0].port), (Host::parse(host), Some(5070)));
+        for (maddr, host) in [
+            ("192.0.2.7", "192.0.2.7"),
+            ("PBX.example", "pbx.example"),
+            ("[2001:db8::1]", "[2001:db8::1]"),
+        ] {
+            let found = contacts(&format!(
+                "Contact: <sip:1@carrier.example:5070;MADDR={maddr}>\r\n"
+            ));
+            assert_eq!(
+                found[0].uri,
+                format!("sip:1@carrier.example:5070;MADDR={maddr}")
+            );
+            assert_eq!(
+                (Some(found[0].host.clone()), found[0].port),
+                (Host::parse(host), Some(5070))
+            );
         }
     }
 

@@ -18,8 +18,11 @@ pub(crate) fn keep_to(
         return Ok(Vec::new());
     }
     if !context.keeps_regions {
-        let parties = std::iter::once(caller).chain(plan.targets.iter().map(|target| &target.party));
-        return Ok(parties.filter_map(|party| context.outside_region(party, is_anchored)).collect());
+        let parties =
+            std::iter::once(caller).chain(plan.targets.iter().map(|target| &target.party));
+        return Ok(parties
+            .filter_map(|party| context.outside_region(party, is_anchored))
+            .collect());
     }
     let mut why = context.outside_region(caller, is_anchored);
     if why.is_none() {
@@ -42,7 +45,9 @@ pub(crate) fn keep_to(
 /// if there are no regions, or for an emergency call.
 pub fn concerned(caller: &Party, called: &str, resources: &Resources) -> [Option<Party>; 2] {
     if resources.regions.is_empty()
-        || caller.trunk().is_some_and(|trunk| trunk::DialPlan::is_emergency(resources, trunk, called))
+        || caller
+            .trunk()
+            .is_some_and(|trunk| trunk::DialPlan::is_emergency(resources, trunk, called))
     {
         return [None, None];
     }

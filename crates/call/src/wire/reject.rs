@@ -57,8 +57,17 @@ impl Answer {
 
 impl From<limit::Refusal> for Answer {
     fn from(refusal: limit::Refusal) -> Answer {
-        let limit::Refusal { status, text, retry_after_s, q850 } = refusal;
-        Answer { retry_after_s, q850, ..Answer::new(status, text) }
+        let limit::Refusal {
+            status,
+            text,
+            retry_after_s,
+            q850,
+        } = refusal;
+        Answer {
+            retry_after_s,
+            q850,
+            ..Answer::new(status, text)
+        }
     }
 }
 
@@ -136,7 +145,10 @@ pub fn unreached(status: u16) -> Answer {
 
 /// The answer to a caller whose digest was used before (RFC 7616 §3.3: `stale`).
 pub fn replayed(challenge: Vec<u8>) -> Answer {
-    Answer { challenge, ..Answer::new(407, "") }
+    Answer {
+        challenge,
+        ..Answer::new(407, "")
+    }
 }
 
 /// The answer to a caller whose callee asks for credentials that this node has not, or does not take them. Its challenge
@@ -145,7 +157,9 @@ pub fn challenged(who: &str, has_account: bool) -> Answer {
     Answer::new(
         403,
         match has_account {
-            true => format!("account: {who} does not take the credentials that this node has for it"),
+            true => {
+                format!("account: {who} does not take the credentials that this node has for it")
+            }
             false => format!("account: {who} asks for credentials, and this node has none for it"),
         },
     )
@@ -174,14 +188,31 @@ pub fn merged() -> Answer {
 
 /// None of the codecs that a side has is allowed on both.
 pub fn no_common_codec(theirs: &sdp::Session<'_>) -> Answer {
-    let codecs =
-        theirs.media().iter().flat_map(sdp::Media::codecs).filter(|codec| !codec.is_telephone_event());
+    let codecs = theirs
+        .media()
+        .iter()
+        .flat_map(sdp::Media::codecs)
+        .filter(|codec| !codec.is_telephone_event());
     let is_plain = |name: &&str| {
-        !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
+        !name.is_empty()
+            && name
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     };
-    let names: Vec<&str> = codecs.map(|codec| codec.name).filter(is_plain).take(CODECS_NAMED).collect();
-    let among = if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
-    Answer { warning: 305, ..Answer::new(488, format!("media.codecs: no common codec{among}")) }
+    let names: Vec<&str> = codecs
+        .map(|codec| codec.name)
+        .filter(is_plain)
+        .take(CODECS_NAMED)
+        .collect();
+    let among = if names.is_empty() {
+        String::new()
+    } else {
+        format!(" among {}", names.join(", "))
+    };
+    Answer {
+        warning: 305,
+        ..Answer::new(488, format!("media.codecs: no common codec{among}"))
+    }
 }
 
 /// The most codecs named in the reason text.
@@ -189,7 +220,10 @@ const CODECS_NAMED: usize = 8;
 
 /// The media in the SDP is not supported.
 pub fn media(text: impl Into<String>) -> Answer {
-    Answer { warning: 304, ..Answer::new(488, text) }
+    Answer {
+        warning: 304,
+        ..Answer::new(488, text)
+    }
 }
 
 /// The SDP is malformed.
@@ -210,17 +244,24 @@ pub fn session(reject: &dialog::Reject) -> Answer {
 
 /// The node's budget for G.722 and Opus is used up.
 pub fn no_codec_capacity() -> Answer {
-    Answer::new(503, "media.transcoded_calls: this node transcodes no more calls")
+    Answer::new(
+        503,
+        "media.transcoded_calls: this node transcodes no more calls",
+    )
 }
 
 /// The call's tenant holds its share of the pool that a setting bounds.
 pub fn share_used(setting: &str) -> Answer {
-    Answer::new(503, format!("{setting}: the tenant's share is in use")).retry_after(5).cause(34)
+    Answer::new(503, format!("{setting}: the tenant's share is in use"))
+        .retry_after(5)
+        .cause(34)
 }
 
 /// The home has no RTP ports left.
 pub fn no_ports() -> Answer {
-    Answer::new(503, "media.ports: none is free").retry_after(5).cause(34)
+    Answer::new(503, "media.ports: none is free")
+        .retry_after(5)
+        .cause(34)
 }
 
 /// The commit that the caller waits for did not come. `draw` spreads the callers that come again.
@@ -274,10 +315,18 @@ mod tests {
         let mut carrier = trunk::Gateway::new(name("carrier"));
         carrier.targets = vec![trunk::SipTarget::parse("sip:198.51.100.1").expect("a target")];
         carrier.settings.answers = answers.clone();
-        let set = vec![trunk::Resource::Trunk(Box::new(easy)), trunk::Resource::Gateway(Box::new(carrier))];
+        let set = vec![
+            trunk::Resource::Trunk(Box::new(easy)),
+            trunk::Resource::Gateway(Box::new(carrier)),
+        ];
         resources.apply(set).expect("good resources");
-        let hit =
-            Limited { kind: LimitedBy::Concurrent, scope: name(scope), limit: 30, egress, retry_after_s: 0 };
+        let hit = Limited {
+            kind: LimitedBy::Concurrent,
+            scope: name(scope),
+            limit: 30,
+            egress,
+            retry_after_s: 0,
+        };
         limited(&hit, &resources, &plan())
     }
 
@@ -286,18 +335,31 @@ mod tests {
         // A call to a full party gets 486 with cause 17, a call from it 503 with cause 34; neither has Retry-After.
         let usual = Answers::default();
         let (to, from) = (full("carrier", true, &usual), full("easy", false, &usual));
-        assert_eq!((to.status, to.q850, to.retry_after_s), (486, Some(17), None));
-        assert_eq!((from.status, from.q850, from.retry_after_s), (503, Some(34), None));
+        assert_eq!(
+            (to.status, to.q850, to.retry_after_s),
+            (486, Some(17), None)
+        );
+        assert_eq!(
+            (from.status, from.q850, from.retry_after_s),
+            (503, Some(34), None)
+        );
         assert!(from.text.contains("easy carries 30 calls"));
     }
 
     #[test]
     fn the_owner_of_a_limit_chooses_its_answer() {
         // `[trunk.answers]` overrides the defaults, for the trunk and for the gateway that has it.
-        let own = Answers { concurrent: Some(480), retry_after: true };
+        let own = Answers {
+            concurrent: Some(480),
+            retry_after: true,
+        };
         for (scope, egress) in [("carrier", true), ("easy", false)] {
             let answer = full(scope, egress, &own);
-            assert_eq!((answer.status, answer.retry_after_s), (480, Some(FULL_RETRY_AFTER_S)), "{scope}");
+            assert_eq!(
+                (answer.status, answer.retry_after_s),
+                (480, Some(FULL_RETRY_AFTER_S)),
+                "{scope}"
+            );
         }
         // Not another's: no slot of this call is counted there.
         assert_eq!(full("carrier", false, &own).status, 503);
@@ -309,28 +371,71 @@ mod tests {
                 answers: answers.clone(),
             })
         };
-        assert_eq!((reject(&own).status, reject(&Answers::default()).status), (480, 486));
+        assert_eq!(
+            (reject(&own).status, reject(&Answers::default()).status),
+            (480, 486)
+        );
     }
 
     #[test]
     fn ex9_the_minute_says_when_and_the_day_says_never_mind() {
         let over = |kind| {
-            let hit = Limited { kind, scope: name("t"), limit: 2, egress: false, retry_after_s: 90 };
+            let hit = Limited {
+                kind,
+                scope: name("t"),
+                limit: 2,
+                egress: false,
+                retry_after_s: 90,
+            };
             limited(&hit, &Resources::default(), &plan())
         };
-        assert_eq!((over(LimitedBy::Minute).status, over(LimitedBy::Minute).retry_after_s), (503, Some(60)));
-        assert_eq!((over(LimitedBy::Day).status, over(LimitedBy::Day).retry_after_s), (403, None));
+        assert_eq!(
+            (
+                over(LimitedBy::Minute).status,
+                over(LimitedBy::Minute).retry_after_s
+            ),
+            (503, Some(60))
+        );
+        assert_eq!(
+            (
+                over(LimitedBy::Day).status,
+                over(LimitedBy::Day).retry_after_s
+            ),
+            (403, None)
+        );
     }
 
     #[test]
     fn who_has_no_money_hears_402() {
         let over = |kind| {
-            let hit = Limited { kind, scope: name("t"), limit: 0, egress: false, retry_after_s: 0 };
+            let hit = Limited {
+                kind,
+                scope: name("t"),
+                limit: 0,
+                egress: false,
+                retry_after_s: 0,
+            };
             // If another tenant forwards the call, the response does not mention its balance.
-            assert!(kind != LimitedBy::Credit || limited(&hit, &Resources::default(), &plan()).status == 480);
-            limited(&hit, &Resources::default(), &Plan { tenant: Some(name("t")), ..plan() })
+            assert!(
+                kind != LimitedBy::Credit
+                    || limited(&hit, &Resources::default(), &plan()).status == 480
+            );
+            limited(
+                &hit,
+                &Resources::default(),
+                &Plan {
+                    tenant: Some(name("t")),
+                    ..plan()
+                },
+            )
         };
-        assert_eq!((over(LimitedBy::Credit).status, over(LimitedBy::Credit).retry_after_s), (402, None));
+        assert_eq!(
+            (
+                over(LimitedBy::Credit).status,
+                over(LimitedBy::Credit).retry_after_s
+            ),
+            (402, None)
+        );
         assert_eq!(over(LimitedBy::Unpriced).status, 403);
     }
 
@@ -341,12 +446,18 @@ mod tests {
                     a=rtpmap:101 telephone-event/8000\r\n";
         let session = sdp::Session::parse(body.as_bytes()).expect("a description");
         // Payload type 4 is G723 (RFC 3551 §6).
-        assert_eq!(no_common_codec(&session).text, "media.codecs: no common codec among iLBC, G723");
+        assert_eq!(
+            no_common_codec(&session).text,
+            "media.codecs: no common codec among iLBC, G723"
+        );
     }
 
     #[test]
     fn a_peers_503_becomes_500_and_its_486_stays() {
-        assert_eq!((relayed(503), relayed(486), relayed(603), relayed(302)), (500, 486, 603, 480));
+        assert_eq!(
+            (relayed(503), relayed(486), relayed(603), relayed(302)),
+            (500, 486, 603, 480)
+        );
         assert_eq!((relayed(401), relayed(407), relayed(403)), (403, 403, 403));
     }
 }

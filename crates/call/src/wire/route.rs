@@ -32,8 +32,12 @@ pub fn request(message: &Message<'_>) -> Option<CallId> {
 
 /// Whether a request carries the From tag of one of our outgoing INVITEs, which cannot be forged.
 pub fn is_from_a_callee(secret: &Secret, message: &Message<'_>) -> bool {
-    let Some(shown) = message.to_tag().ok().flatten() else { return false };
-    let Some((call, Side::Egress)) = call_of_tag(shown) else { return false };
+    let Some(shown) = message.to_tag().ok().flatten() else {
+        return false;
+    };
+    let Some((call, Side::Egress)) = call_of_tag(shown) else {
+        return false;
+    };
     (0..ATTEMPTS_KNOWN).any(|attempt| *shown == egress_tag(secret, call, attempt))
 }
 
@@ -89,14 +93,24 @@ pub fn transaction_key(secret: &Secret, message: &Message<'_>) -> Option<u64> {
 /// The branch for an outgoing request. The same parts give the same branch on any node.
 pub fn branch(secret: &Secret, call: CallId, parts: &[&[u8]]) -> Branch {
     let mut out = [0; 40];
-    fill(&mut out, [BRANCH, &hex(call.0), &hex(keyed(secret, b"branch", call, parts))]);
+    fill(
+        &mut out,
+        [
+            BRANCH,
+            &hex(call.0),
+            &hex(keyed(secret, b"branch", call, parts)),
+        ],
+    );
     out
 }
 
 /// The branch for an outgoing request outside any call.
 pub fn errand_branch(secret: &Secret, id: CallId) -> Branch {
     let mut out = [0; 40];
-    fill(&mut out, [ERRAND, &hex(id.0), &hex(keyed(secret, b"errand", id, &[]))]);
+    fill(
+        &mut out,
+        [ERRAND, &hex(id.0), &hex(keyed(secret, b"errand", id, &[]))],
+    );
     out
 }
 
@@ -114,7 +128,10 @@ pub fn tag(secret: &Secret, call: CallId, side: Side, parts: &[&[u8]]) -> Tag {
         Side::Ingress => b"i",
         Side::Egress => b"e",
     };
-    fill(&mut out, [&hex(call.0), side, &hex(keyed(secret, b"tag", call, parts))]);
+    fill(
+        &mut out,
+        [&hex(call.0), side, &hex(keyed(secret, b"tag", call, parts))],
+    );
     out
 }
 
@@ -127,8 +144,10 @@ pub fn egress_tag(secret: &Secret, call: CallId, attempt: u16) -> Tag {
 pub fn call_id(secret: &Secret, call: CallId, seed: u64, attempt: u16) -> [u8; 32] {
     let mut out = [0; 32];
     let parts: [&[u8]; 2] = [&seed.to_be_bytes(), &attempt.to_be_bytes()];
-    let (first, second) =
-        (keyed(secret, b"call-id-1", call, &parts), keyed(secret, b"call-id-2", call, &parts));
+    let (first, second) = (
+        keyed(secret, b"call-id-1", call, &parts),
+        keyed(secret, b"call-id-2", call, &parts),
+    );
     fill(&mut out, [&hex(first), &hex(second), b""]);
     out
 }
@@ -179,7 +198,10 @@ mod tests {
         let found = |branch: &[u8]| {
             let branch = String::from_utf8_lossy(branch);
             let text = format!("SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP p;branch={branch}\r\n\r\n");
-            client_request(&secret, &Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP"))
+            client_request(
+                &secret,
+                &Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP"),
+            )
         };
         let branch = errand_branch(&secret, id);
         assert_eq!(found(&branch), Some(id));
@@ -193,9 +215,14 @@ mod tests {
     fn a_callee_is_known_by_our_tag_and_nobody_can_make_one_up() {
         let (secret, call) = (Secret::new([1; 16]), CallId(7));
         let is_known = |tag: Tag| {
-            let text =
-                format!("BYE sip:us SIP/2.0\r\nTo: <sip:a@a>;tag={}\r\n\r\n", String::from_utf8_lossy(&tag));
-            is_from_a_callee(&secret, &Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP"))
+            let text = format!(
+                "BYE sip:us SIP/2.0\r\nTo: <sip:a@a>;tag={}\r\n\r\n",
+                String::from_utf8_lossy(&tag)
+            );
+            is_from_a_callee(
+                &secret,
+                &Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP"),
+            )
         };
         assert!(is_known(egress_tag(&secret, call, 0)) && is_known(egress_tag(&secret, call, 31)));
         assert!(!is_known(egress_tag(&Secret::new([2; 16]), call, 0)));
@@ -212,6 +239,9 @@ mod tests {
         assert_eq!(call_of_tag(&tag), Some((call, Side::Egress)));
         assert!(branch(&secret, call, &[b"x"]).starts_with(b"z9hG4bKb0102030405060708"));
         assert!(errand_branch(&secret, call).starts_with(b"z9hG4bKr0102030405060708"));
-        assert_ne!(branch(&secret, call, &[b"x", b"y"]), branch(&secret, call, &[b"xy"]));
+        assert_ne!(
+            branch(&secret, call, &[b"x", b"y"]),
+            branch(&secret, call, &[b"xy"])
+        );
     }
 }

@@ -19,9 +19,16 @@ impl Shown {
     pub fn to(callee: &Settings, admit: &Admit, caller: &Caller, is_carrier: bool) -> Shown {
         let mut who = callee.identity.present(caller, is_carrier);
         let mut parameters = String::new();
-        if let Some(details) = admit.facts.details.as_ref().filter(|_| !is_carrier && !who.anonymous) {
+        if let Some(details) = admit
+            .facts
+            .details
+            .as_ref()
+            .filter(|_| !is_carrier && !who.anonymous)
+        {
             for (name, value) in [("isup-oli", &details.isup_oli), ("jip", &details.jip)] {
-                value.iter().for_each(|value| parameters += &format!(";{name}={value}"));
+                value
+                    .iter()
+                    .for_each(|value| parameters += &format!(";{name}={value}"));
             }
             if let Some(verstat) = crate::wire::verstat::shown(details, &callee.identity) {
                 // A parameter of the number, where that is asserted (3GPP TS 24.229 §7.2A.20); else in From.
@@ -29,6 +36,10 @@ impl Shown {
                 *number += &format!(";verstat={verstat}");
             }
         }
-        Shown { who, named: !is_carrier, parameters }
+        Shown {
+            who,
+            named: !is_carrier,
+            parameters,
+        }
     }
 }

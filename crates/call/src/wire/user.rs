@@ -6,7 +6,10 @@ use sip::{NameAddr, Scheme, Uri};
 
 /// The user in the URI of a name-addr.
 pub(crate) fn named<'a>(address: &NameAddr<'a>) -> Cow<'a, str> {
-    address.parse_uri().map(|uri| written(&uri)).unwrap_or_default()
+    address
+        .parse_uri()
+        .map(|uri| written(&uri))
+        .unwrap_or_default()
 }
 
 /// The user in a URI, in the form `trunk` expects: the user part of a sip URI or the number of a tel URI, each with its
@@ -18,7 +21,9 @@ pub(crate) fn written<'a>(uri: &Uri<'a>) -> Cow<'a, str> {
             let user = text(uri.user.unwrap_or_default());
             // `phone-context` belongs in the user part (RFC 3261 §19.1.6); some peers put it after the host.
             match uri.param(b"phone-context").map(text) {
-                Some(context) if !user.is_empty() => Cow::Owned(format!("{user};phone-context={context}")),
+                Some(context) if !user.is_empty() => {
+                    Cow::Owned(format!("{user};phone-context={context}"))
+                }
                 _ => Cow::Borrowed(user),
             }
         }

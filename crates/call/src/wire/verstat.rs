@@ -25,7 +25,9 @@ pub(crate) fn shown(details: &Details, callee: &Identity) -> Option<String> {
 
 /// The attestation level of a call that has passed.
 pub(crate) fn level(details: &Details) -> Option<Attestation> {
-    details.attestation.filter(|_| details.verstat == Some(Verstat::Passed))
+    details
+        .attestation
+        .filter(|_| details.verstat == Some(Verstat::Passed))
 }
 
 /// A carrier's result for the number `caller`. A result beside another number does not count.
@@ -34,23 +36,31 @@ pub(crate) fn received(
     gateway: &Identity,
     caller: &str,
 ) -> Option<(Verstat, Option<Attestation>)> {
-    let addresses = message.addresses(Name::PAssertedIdentity).filter_map(Result::ok).chain(message.from());
+    let addresses = message
+        .addresses(Name::PAssertedIdentity)
+        .filter_map(Result::ok)
+        .chain(message.from());
     let mut addresses = addresses.filter(|it| is_same_number(&gateway.number(&named(it)), caller));
     let value = addresses
         .find_map(|it| parameter(&it, &["verstat"]))
         .or_else(|| message.find(b"X-Twilio-VerStat"))?;
     let value = str::from_utf8(value).ok()?.trim().trim_matches('"');
-    let (verstat, suffix) =
-        [Verstat::Passed, Verstat::Failed, Verstat::Unchecked].into_iter().find_map(|it| {
+    let (verstat, suffix) = [Verstat::Passed, Verstat::Failed, Verstat::Unchecked]
+        .into_iter()
+        .find_map(|it| {
             let (word, suffix) = value.split_at_checked(it.word().len())?;
             (word.eq_ignore_ascii_case(it.word()) && (suffix.is_empty() || suffix.starts_with('-')))
                 .then_some((it, suffix))
         })?;
-    let in_header =
-        |name: &str| Attestation::from_word(str::from_utf8(message.find(name.as_bytes())?).ok()?.trim());
-    let level = suffix.split('-').find_map(|part| Attestation::from_word(&part.to_ascii_uppercase()));
-    let level =
-        level.or_else(|| in_header(ATTESTATION_INFO)).or_else(|| in_header("P-Attestation-Indicator"));
+    let in_header = |name: &str| {
+        Attestation::from_word(str::from_utf8(message.find(name.as_bytes())?).ok()?.trim())
+    };
+    let level = suffix
+        .split('-')
+        .find_map(|part| Attestation::from_word(&part.to_ascii_uppercase()));
+    let level = level
+        .or_else(|| in_header(ATTESTATION_INFO))
+        .or_else(|| in_header("P-Attestation-Indicator"));
     Some((verstat, level.filter(|_| verstat == Verstat::Passed)))
 }
 
@@ -58,12 +68,21 @@ pub(crate) fn received(
 pub(crate) fn parameter<'a>(address: &NameAddr<'a>, names: &[&str]) -> Option<&'a [u8]> {
     let uri = address.parse_uri().ok()?;
     let parts = [uri.params, uri.user.unwrap_or(uri.opaque)];
-    let mut all = parts.into_iter().flat_map(|part| part.split(|byte| *byte == b';'));
+    let mut all = parts
+        .into_iter()
+        .flat_map(|part| part.split(|byte| *byte == b';'));
     let in_uri = all.find_map(|parameter| {
         let (name, value) = str::from_utf8(parameter).ok()?.split_once('=')?;
-        names.iter().any(|known| known.eq_ignore_ascii_case(name)).then_some(value.as_bytes())
+        names
+            .iter()
+            .any(|known| known.eq_ignore_ascii_case(name))
+            .then_some(value.as_bytes())
     });
-    in_uri.or_else(|| names.iter().find_map(|name| address.params.get(name.as_bytes())))
+    in_uri.or_else(|| {
+        names
+            .iter()
+            .find_map(|name| address.params.get(name.as_bytes()))
+    })
 }
 
 #[cfg(test)]
@@ -86,32 +105,60 @@ mod tests {
             )
         };
         let asserted = |uri: &str, more: &str| {
-            read("<sip:+12065550100@a>", &format!("P-Asserted-Identity: <{uri}>\r\n{more}"))
+            read(
+                "<sip:+12065550100@a>",
+                &format!("P-Asserted-Identity: <{uri}>\r\n{more}"),
+            )
         };
         let passed = |level| Some((Verstat::Passed, level));
-        assert_eq!(asserted("sip:+12065550100;verstat=TN-Validation-Passed@a;user=phone", ""), passed(None));
+        assert_eq!(
+            asserted(
+                "sip:+12065550100;verstat=TN-Validation-Passed@a;user=phone",
+                ""
+            ),
+            passed(None)
+        );
         assert_eq!(
             asserted("sip:+12065550100@a;verstat=TN-Validation-Passed-B", ""),
             passed(Some(Attestation::B))
         );
         assert_eq!(
-            asserted("tel:+12065550100;verstat=tn-validation-passed", "Attestation-Info: C\r\n"),
+            asserted(
+                "tel:+12065550100;verstat=tn-validation-passed",
+                "Attestation-Info: C\r\n"
+            ),
             passed(Some(Attestation::C))
         );
         assert_eq!(
-            read("<sip:+12065550100;verstat=TN-Validation-Passed@a>", "P-Attestation-Indicator: A\r\n"),
+            read(
+                "<sip:+12065550100;verstat=TN-Validation-Passed@a>",
+                "P-Attestation-Indicator: A\r\n"
+            ),
             passed(Some(Attestation::A))
         );
         assert_eq!(
-            asserted("tel:+12065550100", "X-Twilio-VerStat: TN-Validation-Passed-A-Diverted\r\n"),
+            asserted(
+                "tel:+12065550100",
+                "X-Twilio-VerStat: TN-Validation-Passed-A-Diverted\r\n"
+            ),
             passed(Some(Attestation::A))
         );
         assert_eq!(
             asserted("tel:+12065550100;verstat=TN-Validation-Failed-A", ""),
             Some((Verstat::Failed, None))
         );
-        assert_eq!(asserted("tel:+12065550100;verstat=TN-Validation-Passedx", ""), None);
-        assert_eq!(asserted("tel:+12065550199;verstat=TN-Validation-Passed", ""), None, "another number");
-        assert_eq!(asserted("tel:+12065550100", "Attestation-Info: A\r\n"), None);
+        assert_eq!(
+            asserted("tel:+12065550100;verstat=TN-Validation-Passedx", ""),
+            None
+        );
+        assert_eq!(
+            asserted("tel:+12065550199;verstat=TN-Validation-Passed", ""),
+            None,
+            "another number"
+        );
+        assert_eq!(
+            asserted("tel:+12065550100", "Attestation-Info: A\r\n"),
+            None
+        );
     }
 }

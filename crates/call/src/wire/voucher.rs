@@ -28,7 +28,13 @@ pub struct Voucher {
 impl Voucher {
     /// The voucher of a party that has authenticated.
     pub const fn new(party: Party, proof: Option<auth::Use>) -> Voucher {
-        Voucher { party, proof, depth: 0, shows_transferee: false, names_call_only: false }
+        Voucher {
+            party,
+            proof,
+            depth: 0,
+            shows_transferee: false,
+            names_call_only: false,
+        }
     }
 
     /// A copy of a request with this voucher as its first header field.
@@ -37,8 +43,15 @@ impl Voucher {
             Party::Trunk { account, .. } => ("trunk", account.unwrap_or(0)),
             Party::Gateway { .. } => ("gateway", 0),
         };
-        let (issued, salt, nc) = self.proof.map_or((0, 0, 0), |it| (it.issued.0, it.salt, it.nc));
-        let flags = [self.shows_transferee, self.names_call_only, self.proof.is_some()].map(u8::from);
+        let (issued, salt, nc) = self
+            .proof
+            .map_or((0, 0, 0), |it| (it.issued.0, it.salt, it.nc));
+        let flags = [
+            self.shows_transferee,
+            self.names_call_only,
+            self.proof.is_some(),
+        ]
+        .map(u8::from);
         let [transferee, call_only, has_proof] = flags;
         let (depth, name) = (self.depth, self.party.name());
         let claim = format!(
@@ -46,14 +59,20 @@ impl Voucher {
         );
         let field = format!(": {:032x} {claim}\r\n", mac(secret, request, &claim)?);
         let bytes = request.bytes();
-        let (start, rest) = bytes.split_at_checked(bytes.iter().position(|byte| *byte == b'\n')? + 1)?;
-        OwnedMessage::parse(Bytes::from([start, VOUCHER, field.as_bytes(), rest].concat()), Framing::Datagram)
-            .ok()
+        let (start, rest) =
+            bytes.split_at_checked(bytes.iter().position(|byte| *byte == b'\n')? + 1)?;
+        OwnedMessage::parse(
+            Bytes::from([start, VOUCHER, field.as_bytes(), rest].concat()),
+            Framing::Datagram,
+        )
+        .ok()
     }
 
     /// The voucher of a request, if it has one with the right MAC.
     pub fn read(secret: &Secret, request: &Message<'_>) -> Option<Voucher> {
-        let (shown, claim) = std::str::from_utf8(request.find(VOUCHER)?).ok()?.split_once(' ')?;
+        let (shown, claim) = std::str::from_utf8(request.find(VOUCHER)?)
+            .ok()?
+            .split_once(' ')?;
         if u128::from_str_radix(shown, 16).ok()? != mac(secret, request, claim)? {
             return None;
         }
@@ -63,19 +82,34 @@ impl Voucher {
         let (account, depth) = (u8::try_from(number()?).ok()?, u8::try_from(number()?).ok()?);
         let [shows_transferee, names_call_only, has_proof] =
             [number()?, number()?, number()?].map(|it| it == 1);
-        let proof =
-            auth::Use { issued: ClusterTime(number()?), salt: number()?, nc: u32::try_from(number()?).ok()? };
+        let proof = auth::Use {
+            issued: ClusterTime(number()?),
+            salt: number()?,
+            nc: u32::try_from(number()?).ok()?,
+        };
         let name = Name::new(words.next()?).ok()?;
         let party = match kind {
-            "trunk" => Party::Trunk { name, account: (account > 0).then_some(account) },
+            "trunk" => Party::Trunk {
+                name,
+                account: (account > 0).then_some(account),
+            },
             _ => Party::Gateway { name },
         };
-        Some(Voucher { party, proof: has_proof.then_some(proof), depth, shows_transferee, names_call_only })
+        Some(Voucher {
+            party,
+            proof: has_proof.then_some(proof),
+            depth,
+            shows_transferee,
+            names_call_only,
+        })
     }
 }
 
 fn mac(secret: &Secret, request: &Message<'_>, claim: &str) -> Option<u128> {
-    let (call_id, replaces) = (request.call_id().ok()?, request.find(b"Replaces").unwrap_or_default());
+    let (call_id, replaces) = (
+        request.call_id().ok()?,
+        request.find(b"Replaces").unwrap_or_default(),
+    );
     Some(secret.digest(&[
         VOUCHER,
         claim.as_bytes(),
@@ -99,17 +133,31 @@ mod tests {
                 &Message::parse(text.as_bytes(), Framing::Datagram).unwrap(),
             )
         };
-        let party = Party::Trunk { name: Name::new("pbx").unwrap(), account: Some(2) };
+        let party = Party::Trunk {
+            name: Name::new("pbx").unwrap(),
+            account: Some(2),
+        };
         let voucher = Voucher {
             depth: 3,
-            ..Voucher::new(party, Some(auth::Use { issued: ClusterTime(5), salt: 6, nc: 7 }))
+            ..Voucher::new(
+                party,
+                Some(auth::Use {
+                    issued: ClusterTime(5),
+                    salt: 6,
+                    nc: 7,
+                }),
+            )
         };
         let message = Message::parse(invite.as_bytes(), Framing::Datagram).unwrap();
         let vouched = voucher.attach(&Secret::new([1; 16]), &message).unwrap();
         let text = std::str::from_utf8(vouched.bytes()).unwrap();
         assert_eq!(read(text, 1), Some(voucher));
         assert_eq!(read(text, 2), None);
-        for (old, new) in [(" pbx", " other"), ("Call-ID: one", "Call-ID: two"), ("to-tag=y", "to-tag=w")] {
+        for (old, new) in [
+            (" pbx", " other"),
+            ("Call-ID: one", "Call-ID: two"),
+            ("to-tag=y", "to-tag=w"),
+        ] {
             assert_eq!(read(&text.replace(old, new), 1), None, "{new}");
         }
     }

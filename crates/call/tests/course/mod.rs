@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use call::{
-    Arrival, Call, CallId, Context, Flow, Incarnation, Input, Outcome, Output, Ports, RelayChange, TakePorts,
+    Arrival, Call, CallId, Context, Flow, Incarnation, Input, Outcome, Output, Ports, RelayChange,
+    TakePorts,
 };
 use machine::{Instant, WallTime};
 use sip::{Framing, OwnedMessage};
@@ -34,7 +35,10 @@ struct TwoPorts;
 impl TakePorts for TwoPorts {
     fn take(&mut self, streams: usize, _: call::Ranges) -> Option<Ports> {
         let from = |first: u16| (0..streams as u16).map(|i| first + 2 * i).collect();
-        Some(Ports { ingress: from(10_000), egress: from(20_000) })
+        Some(Ports {
+            ingress: from(10_000),
+            egress: from(20_000),
+        })
     }
 
     fn keep(&mut self, _: &Ports) -> bool {
@@ -58,21 +62,36 @@ impl Course {
         let mut hear = |w: &mut World, from: &str, text: String| {
             steps.push(Step::Received(Box::new(parse(&text)), ladder::flow(from)));
             w.receive(from, &text);
-            w.proposed.iter().for_each(|_| steps.push(Step::Applied(Outcome::Done)));
+            w.proposed
+                .iter()
+                .for_each(|_| steps.push(Step::Applied(Outcome::Done)));
             w.commit_all();
             steps.len()
         };
         let invite = ladder::invited(&mut w);
         hear(&mut w, CALLEE, response(&invite, "100 Trying", "", "", ""));
-        hear(&mut w, CALLEE, response(&invite, "180 Ringing", "b1", CONTACT, ""));
-        hear(&mut w, CALLEE, response(&invite, "200 OK", "b1", CONTACT, ladder::ANSWER));
+        hear(
+            &mut w,
+            CALLEE,
+            response(&invite, "180 Ringing", "b1", CONTACT, ""),
+        );
+        hear(
+            &mut w,
+            CALLEE,
+            response(&invite, "200 OK", "b1", CONTACT, ladder::ANSWER),
+        );
         let ok = w.take("SIP/2.0 200").pop().expect("the caller's 200");
         let up = hear(&mut w, CALLER, from_caller(&ok, "ACK", 1, ""));
         hear(&mut w, CALLER, from_caller(&ok, "BYE", 2, ""));
         let bye = w.take("BYE").pop().expect("the callee's BYE");
         hear(&mut w, CALLEE, response(&bye, "200 OK", "", "", ""));
         assert!(w.ended, "the course is whole");
-        Course { context: w.context.clone(), invite: parse(&text), steps, up }
+        Course {
+            context: w.context.clone(),
+            invite: parse(&text),
+            steps,
+            up,
+        }
     }
 
     /// Plays it to its end. Gives how many messages were sent.
@@ -106,15 +125,24 @@ impl Course {
             findings: call::Findings::default(),
         };
         let id = CallId::new(Incarnation(1), 1);
-        let mut call =
-            Call::new(Instant::ZERO, WallTime(1_000_000), self.context.clone(), id, arrival, &mut TwoPorts);
+        let mut call = Call::new(
+            Instant::ZERO,
+            WallTime(1_000_000),
+            self.context.clone(),
+            id,
+            arrival,
+            &mut TwoPorts,
+        );
         let sent = drain(&mut call);
         (call, sent)
     }
 
     fn step(&self, call: &mut Call, step: &Step) -> usize {
         let input = match step {
-            Step::Received(message, flow) => Input::Received { message: (**message).clone(), flow: *flow },
+            Step::Received(message, flow) => Input::Received {
+                message: (**message).clone(),
+                flow: *flow,
+            },
             Step::Applied(outcome) => Input::Applied(outcome.clone()),
         };
         call.handle(Instant::ZERO, WallTime(1_000_000), input);
@@ -133,7 +161,14 @@ fn drain(call: &mut Call) -> usize {
     }
     std::hint::black_box(call.poll_timeout());
     if removed {
-        call.handle(Instant::ZERO, WallTime(1_000_000), Input::Quality { ingress: None, egress: None });
+        call.handle(
+            Instant::ZERO,
+            WallTime(1_000_000),
+            Input::Quality {
+                ingress: None,
+                egress: None,
+            },
+        );
         sent += drain(call);
     }
     sent

@@ -41,7 +41,11 @@ static ALLOCATOR: Counting = Counting;
 fn measured<T>(work: impl FnOnce() -> T) -> (T, usize, isize) {
     let (count, held) = (COUNT.with(Cell::get), HELD.with(Cell::get));
     let made = work();
-    (made, COUNT.with(Cell::get) - count, HELD.with(Cell::get) - held)
+    (
+        made,
+        COUNT.with(Cell::get) - count,
+        HELD.with(Cell::get) - held,
+    )
 }
 
 #[test]
@@ -62,7 +66,10 @@ fn a_call_that_is_up_is_small() {
     for mode in [MediaMode::Direct, MediaMode::Anchored] {
         let course = course::Course::new(mode);
         let (call, _, held) = measured(|| Box::new(course.hold()));
-        println!("{mode:?}: {} bytes inline, {held} in all", size_of_val(&*call));
+        println!(
+            "{mode:?}: {} bytes inline, {held} in all",
+            size_of_val(&*call)
+        );
         assert!(held <= BYTES_MAX, "{mode:?}: {held} bytes");
     }
 }

@@ -56,14 +56,26 @@ fn the_callee_sees_nothing_of_the_caller_but_what_policy_shows() {
     w.commit();
     w.expect(CALLER, "SIP/2.0 100");
     let invite = w.expect(CALLEE, "INVITE sip:+31301111111@198.51.100.1:5060 SIP/2.0");
-    assert!(!invite.text.contains("192.0.2.1"), "topology: {}", invite.text);
+    assert!(
+        !invite.text.contains("192.0.2.1"),
+        "topology: {}",
+        invite.text
+    );
     assert!(!invite.text.contains("call-a") && !invite.text.contains("tag=a1"));
-    assert!(invite.get("From").contains("<sip:+31201234567@sbc.example>"));
+    assert!(
+        invite
+            .get("From")
+            .contains("<sip:+31201234567@sbc.example>")
+    );
     assert_eq!(invite.get("Contact"), "<sip:203.0.113.1:5060>");
     assert!(
-        invite.body().contains("m=audio 20000 RTP/AVP") && invite.body().contains("c=IN IP4 203.0.113.1")
+        invite.body().contains("m=audio 20000 RTP/AVP")
+            && invite.body().contains("c=IN IP4 203.0.113.1")
     );
-    assert_eq!(w.relay.first().map(String::as_str), Some("0 Some(\"192.0.2.1:4000\") None"));
+    assert_eq!(
+        w.relay.first().map(String::as_str),
+        Some("0 Some(\"192.0.2.1:4000\") None")
+    );
 }
 
 #[test]
@@ -94,27 +106,43 @@ fn a_cancel_reaches_the_callee_at_once_and_its_200_waits_for_the_commit() {
     let cancel = crate::ladder::invite("", "").replace("INVITE", "CANCEL");
     w.receive(CALLER, &cancel);
     let sent = w.expect(CALLEE, "CANCEL");
-    assert_eq!(sent.get("Via"), invite.get("Via"), "RFC 3261 §9.1: the INVITE's own branch");
+    assert_eq!(
+        sent.get("Via"),
+        invite.get("Via"),
+        "RFC 3261 §9.1: the INVITE's own branch"
+    );
     w.expect_silence();
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 200"); // of the CANCEL
     w.receive(CALLEE, &response(&sent, "200 OK", "b1", "", ""));
-    w.receive(CALLEE, &response(&invite, "487 Request Terminated", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&invite, "487 Request Terminated", "b1", "", ""),
+    );
     w.expect_silence();
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let last = w.expect(CALLER, "SIP/2.0 487");
     assert!(last.get("To").contains(";tag="));
-    w.receive(CALLER, &from_caller(&last, "ACK", 1, "").replace("z9hG4bKACK1", "z9hG4bKa1"));
+    w.receive(
+        CALLER,
+        &from_caller(&last, "ACK", 1, "").replace("z9hG4bKACK1", "z9hG4bKa1"),
+    );
     assert!(w.ended);
-    assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status, w.cdrs[0].hangup_by), (1, 487, HangupBy::Caller));
+    assert_eq!(
+        (w.cdrs.len(), w.cdrs[0].sip_status, w.cdrs[0].hangup_by),
+        (1, 487, HangupBy::Caller)
+    );
 }
 
 #[test]
 fn a_caller_that_cancels_does_not_wait_for_a_silent_callee() {
     let mut w = World::new();
     let invite = ringing(&mut w);
-    w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+    w.receive(
+        CALLER,
+        &crate::ladder::invite("", "").replace("INVITE", "CANCEL"),
+    );
     w.commit_all();
     w.after(Duration::from_millis(250));
     w.commit_all();
@@ -131,14 +159,29 @@ fn a_cancel_that_crosses_a_refusal_is_answered_when_the_end_is_committed() {
     let mut w = World::new();
     let invite = ringing(&mut w);
     w.receive(CALLEE, &response(&invite, "486 Busy Here", "b1", "", ""));
-    w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+    w.receive(
+        CALLER,
+        &crate::ladder::invite("", "").replace("INVITE", "CANCEL"),
+    );
     w.expect_silence();
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let answers = w.take("SIP/2.0");
-    let told: Vec<_> = answers.iter().map(|it| (it.start().to_owned(), it.get("CSeq"))).collect();
-    let told: Vec<_> = told.iter().map(|(start, cseq)| (start.as_str(), cseq.as_str())).collect();
-    assert_eq!(told, [("SIP/2.0 486 Busy Here", "1 INVITE"), ("SIP/2.0 200 OK", "1 CANCEL")]);
+    let told: Vec<_> = answers
+        .iter()
+        .map(|it| (it.start().to_owned(), it.get("CSeq")))
+        .collect();
+    let told: Vec<_> = told
+        .iter()
+        .map(|(start, cseq)| (start.as_str(), cseq.as_str()))
+        .collect();
+    assert_eq!(
+        told,
+        [
+            ("SIP/2.0 486 Busy Here", "1 INVITE"),
+            ("SIP/2.0 200 OK", "1 CANCEL")
+        ]
+    );
     assert_eq!(w.cdrs.first().map(|cdr| cdr.sip_status), Some(486));
 }
 
@@ -151,7 +194,10 @@ fn a_cancel_that_crosses_the_answer_costs_the_callee_an_ack_and_a_bye() {
     let invite = w.expect(CALLEE, "INVITE");
     w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
     w.expect(CALLER, "SIP/2.0 180");
-    w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+    w.receive(
+        CALLER,
+        &crate::ladder::invite("", "").replace("INVITE", "CANCEL"),
+    );
     w.expect(CALLEE, "CANCEL");
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     w.expect_silence();
@@ -159,7 +205,11 @@ fn a_cancel_that_crosses_the_answer_costs_the_callee_an_ack_and_a_bye() {
     let mut starts: Vec<String> = w.sent.drain(..).map(|s| s.start().to_owned()).collect();
     starts.sort();
     let begins = |text: &str| starts.iter().filter(|s| s.starts_with(text)).count();
-    assert_eq!((begins("ACK"), begins("BYE"), begins("SIP/2.0 487")), (1, 1, 1), "{starts:?}");
+    assert_eq!(
+        (begins("ACK"), begins("BYE"), begins("SIP/2.0 487")),
+        (1, 1, 1),
+        "{starts:?}"
+    );
     assert!(w.cdrs[0].answered_at.is_none() && w.cdrs[0].sip_status == 487);
 }
 
@@ -191,7 +241,11 @@ fn a_target_that_is_given_up_gets_no_more_copies_of_its_invite() {
     w.expect(CALLER, "SIP/2.0 100");
     let first = w.expect(CALLEE, "INVITE");
     w.after(Duration::from_secs(4));
-    assert_eq!(w.take("INVITE").len(), 3, "after 0.5, 1.5 and 3.5 s (RFC 3261 section 17.1.1.2)");
+    assert_eq!(
+        w.take("INVITE").len(),
+        3,
+        "after 0.5, 1.5 and 3.5 s (RFC 3261 section 17.1.1.2)"
+    );
     w.commit_all();
     let second = w.expect(SECOND, "INVITE");
     w.receive(SECOND, &response(&second, "180 Ringing", "c1", CONTACT, ""));
@@ -223,11 +277,29 @@ fn a_5xx_goes_to_the_next_target_and_the_last_503_becomes_500() {
     w.commit();
     w.expect(CALLER, "SIP/2.0 100");
     let first = w.expect(CALLEE, "INVITE");
-    w.receive(CALLEE, &response(&first, "503 Service Unavailable", "b1", "Retry-After: 9\r\n", ""));
+    w.receive(
+        CALLEE,
+        &response(
+            &first,
+            "503 Service Unavailable",
+            "b1",
+            "Retry-After: 9\r\n",
+            "",
+        ),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let second = w.expect(SECOND, "INVITE");
-    w.receive(SECOND, &response(&second, "503 Service Unavailable", "c1", "Retry-After: 9\r\n", ""));
+    w.receive(
+        SECOND,
+        &response(
+            &second,
+            "503 Service Unavailable",
+            "c1",
+            "Retry-After: 9\r\n",
+            "",
+        ),
+    );
     w.commit_all();
     w.expect(SECOND, "ACK");
     let last = w.expect(CALLER, "SIP/2.0 500");
@@ -245,7 +317,11 @@ fn a_full_gateway_is_passed_over_and_all_full_is_refused() {
     w.free = vec![false, false];
     w.commit();
     let no = w.expect(CALLER, "SIP/2.0 486");
-    assert!(no.get("Warning").contains("limits.concurrent"), "{}", no.text);
+    assert!(
+        no.get("Warning").contains("limits.concurrent"),
+        "{}",
+        no.text
+    );
     assert_eq!(no.get("Reason"), "Q.850;cause=17");
     assert_eq!(w.cdrs.len(), 1);
 }
@@ -264,7 +340,11 @@ fn a_lost_ack_has_the_200_repeated_and_then_both_legs_ended() {
     w.expect(CALLER, "SIP/2.0 200");
     w.after(Duration::from_secs(32));
     w.commit_all();
-    let byes = w.sent.iter().filter(|s| s.start().starts_with("BYE")).count();
+    let byes = w
+        .sent
+        .iter()
+        .filter(|s| s.start().starts_with("BYE"))
+        .count();
     assert!(byes >= 2, "BYE to both sides (RFC 3261 §13.3.1.4)");
     assert_eq!((w.cdrs.len(), w.cdrs[0].reason.as_str()), (1, "no ACK"));
 }
@@ -291,7 +371,9 @@ fn a_reinvite_is_relayed_and_its_2xx_waits_for_the_commit() {
     w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
     w.after(Duration::from_secs(2));
     w.expect_silence();
-    let Some(Phase::Answered { confirm, .. }) = w.record.as_ref().map(|r| &r.phase) else { panic!() };
+    let Some(Phase::Answered { confirm, .. }) = w.record.as_ref().map(|r| &r.phase) else {
+        panic!()
+    };
     assert!(String::from_utf8_lossy(&confirm.ingress.remote_sdp).contains("a=sendonly"));
 }
 
@@ -300,11 +382,15 @@ fn fr28_a_refused_reinvite_is_passed_back_and_the_call_stays() {
     // lessons.md 62: a B2BUA must relay failures too.
     let mut w = World::new();
     let (_, ok) = answered(&mut w);
-    let t38 =
-        OFFER.replace("o=a 1 1", "o=a 1 2").replace("m=audio 4000 RTP/AVP 8 0 101", "m=image 4000 udptl t38");
+    let t38 = OFFER
+        .replace("o=a 1 1", "o=a 1 2")
+        .replace("m=audio 4000 RTP/AVP 8 0 101", "m=image 4000 udptl t38");
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &t38));
     let reinvite = w.expect_reinvite(CALLER, CALLEE);
-    w.receive(CALLEE, &response(&reinvite, "488 Not Acceptable Here", "", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&reinvite, "488 Not Acceptable Here", "", "", ""),
+    );
     w.commit_all();
     let starts: Vec<String> = w.sent.drain(..).map(|s| s.start().to_owned()).collect();
     assert!(

@@ -13,15 +13,19 @@ fn egress_invite(w: &mut World) -> Sent {
 #[test]
 fn fr38_direct_audio_shows_each_side_the_other_and_carries_nothing() {
     // Source document 001: with direct audio the media does not pass the platform. Twin: anchored.
-    let mut direct =
-        World::with(&invite(OFFER, ""), |trunk, _| trunk.settings.media.mode = MediaMode::Direct);
+    let mut direct = World::with(&invite(OFFER, ""), |trunk, _| {
+        trunk.settings.media.mode = MediaMode::Direct
+    });
     let asked = egress_invite(&mut direct);
     assert!(asked.body().contains("c=IN IP4 192.0.2.1") && asked.body().contains("m=audio 4000"));
     assert!(direct.relay.is_empty());
-    let mut anchored =
-        World::with(&invite(OFFER, ""), |trunk, _| trunk.settings.media.mode = MediaMode::Anchored);
+    let mut anchored = World::with(&invite(OFFER, ""), |trunk, _| {
+        trunk.settings.media.mode = MediaMode::Anchored
+    });
     let asked = egress_invite(&mut anchored);
-    assert!(asked.body().contains("c=IN IP4 203.0.113.1") && asked.body().contains("m=audio 20000"));
+    assert!(
+        asked.body().contains("c=IN IP4 203.0.113.1") && asked.body().contains("m=audio 20000")
+    );
     assert!(!anchored.relay.is_empty());
 }
 
@@ -29,16 +33,27 @@ fn fr38_direct_audio_shows_each_side_the_other_and_carries_nothing() {
 fn warnings(lines: &str, change: impl Fn(&mut trunk::Trunk)) -> Vec<String> {
     let mut w = World::with(&invite(OFFER, lines), |trunk, _| change(trunk));
     w.commit();
-    w.record.as_ref().expect("it goes on").admit.facts.warnings.clone()
+    w.record
+        .as_ref()
+        .expect("it goes on")
+        .admit
+        .facts
+        .warnings
+        .clone()
 }
 
 #[test]
 fn fr25_a_tag_that_is_cut_is_flagged_and_the_call_goes_on() {
     let tagged = |tag: &str| {
-        warnings(&format!("X-Tag: {tag}\r\n"), |trunk| trunk.settings.headers.tag = Some("X-Tag".into()))
+        warnings(&format!("X-Tag: {tag}\r\n"), |trunk| {
+            trunk.settings.headers.tag = Some("X-Tag".into())
+        })
     };
     assert_eq!(tagged(&"x".repeat(32)), Vec::<String>::new());
-    assert_eq!(tagged(&"x".repeat(33)), ["headers.tag: only 32 printable characters are kept"]);
+    assert_eq!(
+        tagged(&"x".repeat(33)),
+        ["headers.tag: only 32 printable characters are kept"]
+    );
 }
 
 #[test]
@@ -89,17 +104,33 @@ fn fr16_p_charge_info_says_who_pays_and_leaves_the_caller_id_as_it_is() {
         let mut resources = (*w.context.resources).clone();
         let mut payer = (*resources.trunks[party().name()]).clone();
         payer.tariff = Some(tariff.name.clone());
-        let priced = [trunk::Resource::Tariff(tariff.clone()), trunk::Resource::Trunk(Box::new(payer))];
+        let priced = [
+            trunk::Resource::Tariff(tariff.clone()),
+            trunk::Resource::Trunk(Box::new(payer)),
+        ];
         resources.apply(priced.into()).unwrap();
         cdr.rate(&resources);
-        assert_eq!(cdr.price.as_ref().unwrap().amount, Some(trunk::Money(10_000)), "one minute");
+        assert_eq!(
+            cdr.price.as_ref().unwrap().amount,
+            Some(trunk::Money(10_000)),
+            "one minute"
+        );
         let shown = [asked.get("From"), asked.get("P-Asserted-Identity")];
-        assert!(shown.iter().all(|it| it.contains("<sip:+18335550100@")), "{shown:?}");
+        assert!(
+            shown.iter().all(|it| it.contains("<sip:+18335550100@")),
+            "{shown:?}"
+        );
         assert_eq!(cdr.facts.presented.as_deref(), Some("+18335550100"));
         cdr.billing_number().unwrap().to_owned()
     };
-    assert_eq!(billed("P-Charge-Info: <sip:+12025550100@192.0.2.1>\r\n"), "+12025550100");
-    assert_eq!(billed("P-Charge-Info: <sip:anonymous@192.0.2.1>\r\n"), "+18335550100");
+    assert_eq!(
+        billed("P-Charge-Info: <sip:+12025550100@192.0.2.1>\r\n"),
+        "+12025550100"
+    );
+    assert_eq!(
+        billed("P-Charge-Info: <sip:anonymous@192.0.2.1>\r\n"),
+        "+18335550100"
+    );
     assert_eq!(billed(""), "+18335550100");
 }
 
@@ -109,22 +140,36 @@ fn served(caller: Option<&str>, callee: Option<&str>, called: &str) -> (String, 
     let name = |text: &str| trunk::Name::new(text).unwrap();
     let region = |text: &str, address: &str| {
         let published = vec![address.parse().unwrap()];
-        let region = trunk::Region { name: name(text), signalling: published.clone(), media: published };
+        let region = trunk::Region {
+            name: name(text),
+            signalling: published.clone(),
+            media: published,
+        };
         trunk::Resource::Region(region)
     };
     let trunk = |text: &str, region: Option<&str>| {
         let mut trunk = trunk::Trunk::new(name(text));
         trunk.caller_ids = vec!["+31201234567".into()];
         trunk.region = region.map(name);
-        trunk.settings.delivery.targets = vec![trunk::TargetSpec::parse("sip:198.51.100.9").unwrap()];
+        trunk.settings.delivery.targets =
+            vec![trunk::TargetSpec::parse("sip:198.51.100.9").unwrap()];
         trunk::Resource::Trunk(Box::new(trunk))
     };
     let number = |e164: &str, delivery: &[&str]| {
-        let delivery = delivery.iter().map(|it| trunk::TargetSpec::parse(it).unwrap()).collect();
+        let delivery = delivery
+            .iter()
+            .map(|it| trunk::TargetSpec::parse(it).unwrap())
+            .collect();
         let (e164, trunk) = (name(e164), name("desk"));
-        trunk::Resource::Number(trunk::Number { delivery, ..trunk::Number::new(e164, trunk) })
+        trunk::Resource::Number(trunk::Number {
+            delivery,
+            ..trunk::Number::new(e164, trunk)
+        })
     };
-    let emergency = trunk::Emergency { numbers: vec!["112".into()], gateways: vec![name("carrier-a")] };
+    let emergency = trunk::Emergency {
+        numbers: vec!["112".into()],
+        gateways: vec![name("carrier-a")],
+    };
     let more = vec![
         region("here", "203.0.113.1"),
         region("elsewhere", "203.0.113.2"),
@@ -136,8 +181,17 @@ fn served(caller: Option<&str>, callee: Option<&str>, called: &str) -> (String, 
     ];
     let mut w = World::of(&invite(OFFER, "").replacen("+31301111111", called, 1), more);
     w.commit_all();
-    let sent = w.sent.iter().find(|sent| !sent.start().contains("100 Trying")).expect("something is said");
-    let start = sent.start().split(' ').take(2).collect::<Vec<_>>().join(" ");
+    let sent = w
+        .sent
+        .iter()
+        .find(|sent| !sent.start().contains("100 Trying"))
+        .expect("something is said");
+    let start = sent
+        .start()
+        .split(' ')
+        .take(2)
+        .collect::<Vec<_>>()
+        .join(" ");
     (start, sent.get("Warning"))
 }
 
@@ -147,19 +201,48 @@ fn fl17_ex30_a_call_that_no_published_address_can_serve_is_refused() {
     let outside = "trunk.region: no signalling address of region elsewhere is held here";
     for (caller, callee, called, expected) in [
         (None, None, "+4930555", "INVITE sip:+4930555@198.51.100.1"),
-        (Some("here"), None, "+4930555", "INVITE sip:+4930555@198.51.100.1"),
+        (
+            Some("here"),
+            None,
+            "+4930555",
+            "INVITE sip:+4930555@198.51.100.1",
+        ),
         (Some("elsewhere"), None, "+4930555", "SIP/2.0 503"),
-        (Some("elsewhere"), None, "112", "INVITE sip:112@198.51.100.1"),
-        (None, Some("here"), "+31302222222", "INVITE sip:+31302222222@198.51.100.9"),
+        (
+            Some("elsewhere"),
+            None,
+            "112",
+            "INVITE sip:112@198.51.100.1",
+        ),
+        (
+            None,
+            Some("here"),
+            "+31302222222",
+            "INVITE sip:+31302222222@198.51.100.9",
+        ),
         (None, Some("elsewhere"), "+31302222222", "SIP/2.0 503"),
         // Its other target is a carrier.
-        (None, Some("here"), "+31303333333", "INVITE sip:+31303333333@198.51.100.9"),
-        (None, Some("elsewhere"), "+31303333333", "INVITE sip:+4930555@198.51.100.1"),
+        (
+            None,
+            Some("here"),
+            "+31303333333",
+            "INVITE sip:+31303333333@198.51.100.9",
+        ),
+        (
+            None,
+            Some("elsewhere"),
+            "+31303333333",
+            "INVITE sip:+4930555@198.51.100.1",
+        ),
     ] {
         let (start, warning) = served(caller, callee, called);
         let start = start.trim_end_matches(":5060");
         assert_eq!(start, expected, "{caller:?} calls {called} of {callee:?}");
-        assert_eq!(warning.contains(outside), start.ends_with("503"), "{warning}");
+        assert_eq!(
+            warning.contains(outside),
+            start.ends_with("503"),
+            "{warning}"
+        );
     }
 }
 
@@ -168,7 +251,9 @@ fn fr12_the_caller_id_comes_from_pai_then_rpid_then_from() {
     let extra = "P-Asserted-Identity: <sip:+31201234568@192.0.2.1>\r\n\
         Remote-Party-ID: <sip:+31201234569@192.0.2.1>;party=calling\r\n";
     let own = |trunk: &mut trunk::Trunk| {
-        trunk.caller_ids = ["+31201234567", "+31201234568", "+31201234569"].map(str::to_owned).to_vec();
+        trunk.caller_ids = ["+31201234567", "+31201234568", "+31201234569"]
+            .map(str::to_owned)
+            .to_vec();
     };
     let shown = |accept: Vec<IdentityHeader>| {
         let mut w = World::with(&invite(OFFER, extra), |trunk, _| {
@@ -177,7 +262,11 @@ fn fr12_the_caller_id_comes_from_pai_then_rpid_then_from() {
         });
         egress_invite(&mut w).get("From")
     };
-    let all = vec![IdentityHeader::Pai, IdentityHeader::Rpid, IdentityHeader::From];
+    let all = vec![
+        IdentityHeader::Pai,
+        IdentityHeader::Rpid,
+        IdentityHeader::From,
+    ];
     assert!(shown(all.clone()).contains("+31201234568"));
     assert!(shown(all[1..].to_vec()).contains("+31201234569"));
     assert!(shown(all[2..].to_vec()).contains("+31201234567"));
@@ -190,7 +279,11 @@ fn ex4_a_dropped_header_stays_here_and_an_added_one_is_ours() {
         let mut w = World::with(&invite(OFFER, extra), |_, gateway| {
             if drop {
                 gateway.settings.headers.drop = vec!["X-Exotel-CallSid".into()];
-                gateway.settings.headers.add.insert("X-Exotel-CallSid".into(), "{call.id}".into());
+                gateway
+                    .settings
+                    .headers
+                    .add
+                    .insert("X-Exotel-CallSid".into(), "{call.id}".into());
             }
         });
         egress_invite(&mut w)
@@ -213,7 +306,11 @@ fn the_answer_to_one_call_too_many_is_what_the_limits_owner_wants_said() {
         w.free = vec![false; 8];
         w.commit();
         let refusal = w.expect(CALLER, "SIP/2.0");
-        assert_eq!(refusal.start()[8..11].parse(), Ok(w.cdrs[0].sip_status), "the record says the same");
+        assert_eq!(
+            refusal.start()[8..11].parse(),
+            Ok(w.cdrs[0].sip_status),
+            "the record says the same"
+        );
         (w.cdrs[0].sip_status, !refusal.get("Retry-After").is_empty())
     };
     assert_eq!(refused(true), (503, true));
@@ -228,10 +325,18 @@ fn a_further_target_that_is_full_answers_as_its_owner_wants_too() {
         });
         let asked = egress_invite(&mut w);
         w.free = vec![false; 8];
-        w.receive(CALLEE, &response(&asked, "503 Service Unavailable", "b1", "", ""));
+        w.receive(
+            CALLEE,
+            &response(&asked, "503 Service Unavailable", "b1", "", ""),
+        );
         w.commit_all();
         w.take("ACK");
-        (w.sent.pop_front().map(|sent| sent.start()[8..11].to_owned()), w.cdrs[0].sip_status)
+        (
+            w.sent
+                .pop_front()
+                .map(|sent| sent.start()[8..11].to_owned()),
+            w.cdrs[0].sip_status,
+        )
     };
     assert_eq!(refused(true), (Some("480".to_owned()), 480));
     assert_eq!(refused(false), (Some("486".to_owned()), 486));
@@ -247,19 +352,32 @@ fn a_number_is_one_value_for_the_carrier_and_in_the_record() {
         "sip:0301111111@203.0.113.1;phone-context=+31;user=phone",
     ] {
         let asked = invite(OFFER, "Diversion: <tel:+31-20-123-4567>;reason=unknown\r\n");
-        let asked = asked.replacen("sip:+31301111111@203.0.113.1", uri, 1).replacen(
-            "sip:+31201234567@192.0.2.1",
-            "sip:+31-20-123-4567;postd=pp22@192.0.2.1",
-            1,
-        );
+        let asked = asked
+            .replacen("sip:+31301111111@203.0.113.1", uri, 1)
+            .replacen(
+                "sip:+31201234567@192.0.2.1",
+                "sip:+31-20-123-4567;postd=pp22@192.0.2.1",
+                1,
+            );
         let mut w = World::with(&asked, |_, _| {});
         let sent = egress_invite(&mut w);
-        assert_eq!(sent.start(), "INVITE sip:+31301111111@198.51.100.1:5060 SIP/2.0", "{uri}");
-        assert!(sent.get("From").contains("<sip:+31201234567@"), "{}", sent.get("From"));
+        assert_eq!(
+            sent.start(),
+            "INVITE sip:+31301111111@198.51.100.1:5060 SIP/2.0",
+            "{uri}"
+        );
+        assert!(
+            sent.get("From").contains("<sip:+31201234567@"),
+            "{}",
+            sent.get("From")
+        );
         w.receive(CALLEE, &response(&sent, "486 Busy Here", "b1", "", ""));
         w.commit_all();
         let facts = &w.cdrs[0].facts;
-        assert_eq!((facts.to.as_str(), facts.from.as_str()), ("+31301111111", "+31201234567"));
+        assert_eq!(
+            (facts.to.as_str(), facts.from.as_str()),
+            ("+31301111111", "+31201234567")
+        );
         assert_eq!(facts.diversion, ["+31201234567;unknown"]);
     }
 }
@@ -268,14 +386,23 @@ fn a_number_is_one_value_for_the_carrier_and_in_the_record() {
 fn what_cannot_be_called_is_refused_by_name_and_leaves_a_short_record() {
     let refused = |user: &str| {
         let uri = format!("sip:{user}203.0.113.1");
-        let mut w =
-            World::with(&invite(OFFER, "").replacen("sip:+31301111111@203.0.113.1", &uri, 1), |_, _| {});
+        let mut w = World::with(
+            &invite(OFFER, "").replacen("sip:+31301111111@203.0.113.1", &uri, 1),
+            |_, _| {},
+        );
         w.commit_all();
         let refusal = w.expect(CALLER, "SIP/2.0");
-        (w.cdrs[0].sip_status, refusal.get("Warning"), w.cdrs[0].facts.to.len())
+        (
+            w.cdrs[0].sip_status,
+            refusal.get("Warning"),
+            w.cdrs[0].facts.to.len(),
+        )
     };
     let (status, warning, _) = refused("+31abc@");
-    assert!(status == 484 && warning.contains("number: `+31abc` can't be called"), "{status} {warning}");
+    assert!(
+        status == 484 && warning.contains("number: `+31abc` can't be called"),
+        "{status} {warning}"
+    );
     assert_eq!(refused("").0, 484);
     let (status, _, kept) = refused(&format!("{}@", "9".repeat(8_100)));
     assert_eq!((status, kept), (513, 128));

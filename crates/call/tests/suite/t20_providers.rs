@@ -23,7 +23,11 @@ fn stand_in(w: &mut World) -> Sent {
 /// FL2: if the automation service fails for any reason, the queue gets the call and the caller sees no failure.
 #[test]
 fn fl2_a_call_that_the_service_cannot_take_goes_to_the_queue_unnoticed() {
-    for failure in ["500 Server Internal Error", "503 Service Unavailable", "silence"] {
+    for failure in [
+        "500 Server Internal Error",
+        "503 Service Unavailable",
+        "silence",
+    ] {
         let mut w = World::to_desk(&invite(OFFER, ""), |_| {});
         let first = invited(&mut w);
         if failure == "silence" {
@@ -36,8 +40,15 @@ fn fl2_a_call_that_the_service_cannot_take_goes_to_the_queue_unnoticed() {
             w.expect(CALLEE, "ACK");
         }
         let second = stand_in(&mut w);
-        assert!(second.get("From").contains("+31201234567"), "FL3: {}", second.text);
-        w.receive(SECOND, &response(&second, "200 OK", "q1", SECOND_CONTACT, ANSWER));
+        assert!(
+            second.get("From").contains("+31201234567"),
+            "FL3: {}",
+            second.text
+        );
+        w.receive(
+            SECOND,
+            &response(&second, "200 OK", "q1", SECOND_CONTACT, ANSWER),
+        );
         w.commit_all();
         w.expect(SECOND, "ACK");
         w.expect(CALLER, "SIP/2.0 200");
@@ -56,7 +67,10 @@ fn fl2_a_call_that_the_service_cannot_take_goes_to_the_queue_unnoticed() {
 /// where its region does not publish that home's address.
 #[test]
 fn fl18_after_a_failover_a_call_comes_from_published_addresses_or_is_flagged() {
-    for (adopted, from, events) in [(false, OURS, vec![]), (true, ELSEWHERE, vec!["outside-region"])] {
+    for (adopted, from, events) in [
+        (false, OURS, vec![]),
+        (true, ELSEWHERE, vec!["outside-region"]),
+    ] {
         let region = |trunk: &mut Trunk, _: &mut Gateway| {
             trunk.region = Some(trunk::Name::new("here").unwrap());
         };
@@ -72,7 +86,12 @@ fn fl18_after_a_failover_a_call_comes_from_published_addresses_or_is_flagged() {
         w.receive_by(from, CALLEE, &from_callee(&invite, "b1", "BYE", 1, ""));
         w.commit_all();
         let said = w.take("BYE");
-        assert_eq!(said.iter().map(|sent| sent.from.to_string()).collect::<Vec<_>>(), [from]);
+        assert_eq!(
+            said.iter()
+                .map(|sent| sent.from.to_string())
+                .collect::<Vec<_>>(),
+            [from]
+        );
         assert_eq!(w.cdrs[0].events, events);
     }
 }
@@ -80,12 +99,19 @@ fn fl18_after_a_failover_a_call_comes_from_published_addresses_or_is_flagged() {
 /// FL23: a call in and out on one trunk has one record, with the Call-IDs of both legs.
 #[test]
 fn fl23_the_record_of_a_hairpin_names_both_legs() {
-    let mut w = World::to_desk(&invite(OFFER, ""), |desk| desk.name = trunk::Name::new("pbx").unwrap());
+    let mut w = World::to_desk(&invite(OFFER, ""), |desk| {
+        desk.name = trunk::Name::new("pbx").unwrap()
+    });
     let (asked, ok) = connected(&mut w);
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
     w.commit_all();
-    let [cdr] = &w.cdrs[..] else { panic!("{:?}", w.cdrs) };
-    assert_eq!((cdr.call_id_a.as_str(), cdr.call_id_b.as_deref()), ("call-a", Some(&*asked.get("Call-ID"))));
+    let [cdr] = &w.cdrs[..] else {
+        panic!("{:?}", w.cdrs)
+    };
+    assert_eq!(
+        (cdr.call_id_a.as_str(), cdr.call_id_b.as_deref()),
+        ("call-a", Some(&*asked.get("Call-ID")))
+    );
     assert_eq!(cdr.trunk.as_deref(), Some("pbx"));
 }
 
@@ -93,12 +119,22 @@ fn fl23_the_record_of_a_hairpin_names_both_legs() {
 #[test]
 fn fl27_a_private_address_in_contact_or_description_is_in_the_record() {
     let private = |text: &str| text.replace("192.0.2.1", "192.168.7.1");
-    let contact = |invite: &str| invite.replace("<sip:al@192.0.2.1:5060>", "<sip:al@10.0.0.9:5060>");
+    let contact =
+        |invite: &str| invite.replace("<sip:al@192.0.2.1:5060>", "<sip:al@10.0.0.9:5060>");
     for (invite, events) in [
         (invite(OFFER, ""), vec![]),
-        (invite(&private(OFFER), ""), vec!["private-address-from-caller"]),
-        (contact(&invite(OFFER, "")), vec!["private-address-from-caller"]),
-        (invite(&OFFER.replace("c=IN IP4 192.0.2.1", "c=IN IP4 0.0.0.0"), ""), vec![]),
+        (
+            invite(&private(OFFER), ""),
+            vec!["private-address-from-caller"],
+        ),
+        (
+            contact(&invite(OFFER, "")),
+            vec!["private-address-from-caller"],
+        ),
+        (
+            invite(&OFFER.replace("c=IN IP4 192.0.2.1", "c=IN IP4 0.0.0.0"), ""),
+            vec![],
+        ),
     ] {
         let mut w = World::with(&invite, |_, _| {});
         let (_, ok) = connected(&mut w);
@@ -121,7 +157,11 @@ fn fl27_a_private_address_in_contact_or_description_is_in_the_record() {
 fn fl19_fr3_the_user_of_the_request_uri_is_called() {
     let forwarded = invite(OFFER, "").replace("To: <sip:+31301111111@", "To: <sip:+31309999999@");
     let mut w = World::with(&forwarded, |_, _| {});
-    assert!(invited(&mut w).start().starts_with("INVITE sip:+31301111111@198.51.100.1"));
+    assert!(
+        invited(&mut w)
+            .start()
+            .starts_with("INVITE sip:+31301111111@198.51.100.1")
+    );
 }
 
 /// FR10, KW20: telephone-events pass under the caller's own number, and INFO is refused where it is not served.
@@ -129,7 +169,13 @@ fn fl19_fr3_the_user_of_the_request_uri_is_called() {
 fn fr10_kw20_digits_travel_as_telephone_events_and_not_as_info() {
     let mut w = World::with(&invite(OFFER, ""), |trunk, _| plain(trunk));
     let asked = invited(&mut w);
-    assert!(asked.body().contains("101\r\na=rtpmap:101 telephone-event/8000"), "{}", asked.text);
+    assert!(
+        asked
+            .body()
+            .contains("101\r\na=rtpmap:101 telephone-event/8000"),
+        "{}",
+        asked.text
+    );
     w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, ANSWER));
     w.commit_all();
     w.expect(CALLEE, "ACK");
@@ -137,7 +183,10 @@ fn fr10_kw20_digits_travel_as_telephone_events_and_not_as_info() {
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     let digit = from_caller(&ok, "INFO", 2, "Signal=5\r\n");
-    w.receive(CALLER, &digit.replace("application/sdp", "application/dtmf-relay"));
+    w.receive(
+        CALLER,
+        &digit.replace("application/sdp", "application/dtmf-relay"),
+    );
     w.expect(CALLER, "SIP/2.0 405");
     w.expect_silence();
 }
@@ -147,12 +196,20 @@ fn fr10_kw20_digits_travel_as_telephone_events_and_not_as_info() {
 fn fr18_diversions_are_passed_on_and_recorded_in_their_order() {
     let lines = "Diversion: <sip:+31201110002@192.0.2.1>;reason=no-answer\r\n\
                  Diversion: <sip:+31201110001@192.0.2.1>;reason=user-busy\r\n";
-    for (lines, recorded) in [(lines, vec!["+31201110002;no-answer", "+31201110001;user-busy"]), ("", vec![])]
-    {
+    for (lines, recorded) in [
+        (
+            lines,
+            vec!["+31201110002;no-answer", "+31201110001;user-busy"],
+        ),
+        ("", vec![]),
+    ] {
         let mut w = World::with(&invite(OFFER, lines), |_, _| {});
         let asked = invited(&mut w);
-        let passed: String =
-            asked.text.split_inclusive("\r\n").filter(|line| line.starts_with("Diversion:")).collect();
+        let passed: String = asked
+            .text
+            .split_inclusive("\r\n")
+            .filter(|line| line.starts_with("Diversion:"))
+            .collect();
         assert_eq!(passed, lines);
         w.receive(CALLEE, &response(&asked, "486 Busy Here", "b1", "", ""));
         w.commit_all();
@@ -181,7 +238,10 @@ fn fr23_fr24_the_tags_of_caller_and_callee_are_in_the_record() {
         }
         w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
         w.commit_all();
-        let (caller, callee) = (w.cdrs[0].facts.tag.as_deref(), w.cdrs[0].facts.tag_answer.as_deref());
+        let (caller, callee) = (
+            w.cdrs[0].facts.tag.as_deref(),
+            w.cdrs[0].facts.tag_answer.as_deref(),
+        );
         (caller.map(str::to_owned), callee.map(str::to_owned))
     };
     let both = (Some("deal-7".to_owned()), Some("agent-9".to_owned()));
@@ -200,10 +260,29 @@ fn fr33_a_method_that_is_not_served_gets_405_inside_of_a_call() {
     let early = w.expect(CALLER, "SIP/2.0 180");
     w.commit_all();
     let refuse = |w: &mut World, dialog: &Sent, cseq: &mut u32| {
-        for method in ["PRACK", "SUBSCRIBE", "NOTIFY", "PUBLISH", "INFO", "REFER", "MESSAGE", "UPDATE"] {
-            w.receive(CALLER, &with_lines(&from_caller(dialog, method, *cseq, ""), "RAck: 1 1 INVITE\r\n"));
+        for method in [
+            "PRACK",
+            "SUBSCRIBE",
+            "NOTIFY",
+            "PUBLISH",
+            "INFO",
+            "REFER",
+            "MESSAGE",
+            "UPDATE",
+        ] {
+            w.receive(
+                CALLER,
+                &with_lines(
+                    &from_caller(dialog, method, *cseq, ""),
+                    "RAck: 1 1 INVITE\r\n",
+                ),
+            );
             let refusal = w.expect(CALLER, "SIP/2.0 405");
-            assert_eq!(refusal.get("Allow"), allow.replace("BYE, ", "BYE, REGISTER, "), "{method}");
+            assert_eq!(
+                refusal.get("Allow"),
+                allow.replace("BYE, ", "BYE, REGISTER, "),
+                "{method}"
+            );
             w.expect_silence();
             *cseq += 1;
         }
@@ -230,7 +309,10 @@ fn fr34_what_a_caller_merely_supports_is_passed_over() {
             }
         });
         let asked = invited(&mut w);
-        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", &reliable, ANSWER));
+        w.receive(
+            CALLEE,
+            &response(&asked, "183 Session Progress", "b1", &reliable, ANSWER),
+        );
         w.commit_all();
         w.expect(CALLEE, "PRACK");
         assert_eq!(w.expect(CALLER, "SIP/2.0 183").get("RSeq"), rseq);
@@ -240,19 +322,32 @@ fn fr34_what_a_caller_merely_supports_is_passed_over() {
 /// FR36: a 6xx ends the search, and the Retry-After of a 503 is reported for its host.
 #[test]
 fn fr36_a_6xx_ends_the_search_and_retry_after_is_told() {
-    for (status, goes_on) in [("604 Does Not Exist Anywhere", false), ("500 Server Internal Error", true)] {
+    for (status, goes_on) in [
+        ("604 Does Not Exist Anywhere", false),
+        ("500 Server Internal Error", true),
+    ] {
         let mut w = World::with(&invite(OFFER, ""), |_, _| {});
         let asked = invited(&mut w);
         w.receive(CALLEE, &response(&asked, status, "b1", "", ""));
         w.commit_all();
         w.expect(CALLEE, "ACK");
-        w.expect(if goes_on { SECOND } else { CALLER }, if goes_on { "INVITE" } else { "SIP/2.0 604" });
+        w.expect(
+            if goes_on { SECOND } else { CALLER },
+            if goes_on { "INVITE" } else { "SIP/2.0 604" },
+        );
     }
     for (lines, rests) in [("Retry-After: 30\r\n", true), ("", false)] {
         let mut w = World::with(&invite(OFFER, ""), |_, _| {});
         let asked = invited(&mut w);
-        w.receive(CALLEE, &response(&asked, "503 Service Unavailable", "b1", lines, ""));
-        assert_eq!(w.events.contains(&Event::Rests(CALLEE.parse().unwrap(), 30)), rests);
+        w.receive(
+            CALLEE,
+            &response(&asked, "503 Service Unavailable", "b1", lines, ""),
+        );
+        assert_eq!(
+            w.events
+                .contains(&Event::Rests(CALLEE.parse().unwrap(), 30)),
+            rests
+        );
     }
 }
 
@@ -262,18 +357,30 @@ fn ex5_call_leg_and_trunk_are_named_to_the_customer_and_keep_their_names() {
     let names = ["X-Exotel-CallSid", "X-Exotel-LegSid", "X-Exotel-TrunkSid"];
     let mut w = World::to_desk(&invite(OFFER, ""), |desk| {
         for (name, value) in names.iter().zip(["{call.id}", "{leg.id}", "{trunk.name}"]) {
-            desk.settings.headers.add.insert((*name).to_owned(), value.to_owned());
+            desk.settings
+                .headers
+                .add
+                .insert((*name).to_owned(), value.to_owned());
         }
     });
     let first = invited(&mut w);
     let said = |sent: &Sent| names.map(|name| sent.get(name));
-    assert_eq!(said(&first), ["0000010000000001", "0000010000000001-0", "desk"]);
+    assert_eq!(
+        said(&first),
+        ["0000010000000001", "0000010000000001-0", "desk"]
+    );
     w.take_over();
     assert_eq!(said(&w.expect(CALLEE, "INVITE")), said(&first));
-    w.receive(CALLEE, &response(&first, "503 Service Unavailable", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&first, "503 Service Unavailable", "b1", "", ""),
+    );
     w.commit();
     w.expect(CALLEE, "ACK");
-    assert_eq!(said(&stand_in(&mut w)), ["0000010000000001", "0000010000000001-1", "desk"]);
+    assert_eq!(
+        said(&stand_in(&mut w)),
+        ["0000010000000001", "0000010000000001-1", "desk"]
+    );
 }
 
 /// EX13, KW19, FL13: the party's own order counts, and what it does not list is left out.
@@ -291,7 +398,11 @@ fn fl13_ex13_kw19_codecs_are_offered_in_the_order_of_the_trunk() {
                 desk.settings.media.mode = mode;
             });
             let asked = invited(&mut w);
-            assert!(asked.body().contains(&format!("{told}\r\n")), "{}", asked.text);
+            assert!(
+                asked.body().contains(&format!("{told}\r\n")),
+                "{}",
+                asked.text
+            );
         }
     }
 }
@@ -306,7 +417,13 @@ fn ex23_ex24_a_peers_longer_lists_are_tolerated_and_ours_stay_as_they_are() {
         let asked = invited(&mut w);
         (asked.get("Supported"), asked.get("Allow"))
     };
-    assert_eq!(ours(lines), ("timer".to_owned(), "INVITE, ACK, CANCEL, BYE, OPTIONS".to_owned()));
+    assert_eq!(
+        ours(lines),
+        (
+            "timer".to_owned(),
+            "INVITE, ACK, CANCEL, BYE, OPTIONS".to_owned()
+        )
+    );
     assert_eq!(ours(lines), ours(""));
 }
 
@@ -315,12 +432,19 @@ fn ex23_ex24_a_peers_longer_lists_are_tolerated_and_ours_stay_as_they_are() {
 fn kw32_a_quirk_changes_its_own_trunk_and_no_other() {
     for (quirks, body, told) in [
         (vec!["ring-by-180".to_owned()], "", "SIP/2.0 180 Ringing"),
-        (vec!["ring-by-180".to_owned()], ANSWER, "SIP/2.0 183 Session Progress"),
+        (
+            vec!["ring-by-180".to_owned()],
+            ANSWER,
+            "SIP/2.0 183 Session Progress",
+        ),
         (vec![], "", "SIP/2.0 183 Session Progress"),
     ] {
         let mut w = World::with(&invite(OFFER, ""), |trunk, _| trunk.quirks = quirks.clone());
         let asked = invited(&mut w);
-        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", CONTACT, body));
+        w.receive(
+            CALLEE,
+            &response(&asked, "183 Session Progress", "b1", CONTACT, body),
+        );
         assert_eq!(w.expect(CALLER, "SIP/2.0 18").start(), told);
     }
 }
@@ -330,7 +454,9 @@ fn kw32_a_quirk_changes_its_own_trunk_and_no_other() {
 fn fr29_kw32_fax_is_slow_and_redundant_where_the_trunk_wants_it() {
     let head = OFFER.split("m=").next().unwrap();
     let fax = |rate: &str| {
-        format!("{head}m=image 4002 udptl t38\r\na=T38FaxVersion:0\r\n{rate}a=T38FaxUdpEC:t38UDPFEC\r\n")
+        format!(
+            "{head}m=image 4002 udptl t38\r\na=T38FaxVersion:0\r\n{rate}a=T38FaxUdpEC:t38UDPFEC\r\n"
+        )
     };
     let slow = "a=T38FaxVersion:0\r\na=T38MaxBitRate:9600\r\na=T38FaxUdpEC:t38UDPRedundancy\r\n";
     for mode in [MediaMode::Anchored, MediaMode::Direct] {
@@ -341,7 +467,11 @@ fn fr29_kw32_fax_is_slow_and_redundant_where_the_trunk_wants_it() {
         ] {
             for is_slow in [true, false] {
                 let mut w = World::with(&invite(OFFER, ""), |trunk, gateway| {
-                    trunk.quirks = if is_slow { vec!["t38-9600".to_owned()] } else { vec![] };
+                    trunk.quirks = if is_slow {
+                        vec!["t38-9600".to_owned()]
+                    } else {
+                        vec![]
+                    };
                     (trunk.settings.media.mode, gateway.settings.media.mode) = (mode, mode);
                 });
                 let (_, ok) = connected(&mut w);
@@ -367,11 +497,21 @@ fn ps11_the_trust_of_one_party_is_not_anothers() {
         gateway.settings.redirect.trusted =
             vec![trunk::settings::HostPattern::parse("198.51.100.9").unwrap()];
     };
-    let moved =
-        |sent: &Sent| response(sent, "302 Moved Temporarily", "r1", "Contact: <sip:1@198.51.100.9>\r\n", "");
+    let moved = |sent: &Sent| {
+        response(
+            sent,
+            "302 Moved Temporarily",
+            "r1",
+            "Contact: <sip:1@198.51.100.9>\r\n",
+            "",
+        )
+    };
     let mut w = World::with(&invite(OFFER, ""), trusting);
     let first = invited(&mut w);
-    w.receive(CALLEE, &response(&first, "503 Service Unavailable", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&first, "503 Service Unavailable", "b1", "", ""),
+    );
     w.commit();
     w.expect(CALLEE, "ACK");
     let second = w.expect(SECOND, "INVITE");
@@ -392,7 +532,9 @@ fn ps11_the_trust_of_one_party_is_not_anothers() {
 /// PS16: a redirect server that does not respond leads to the failover target.
 #[test]
 fn ps16_a_silent_redirect_server_leads_to_the_failover_target() {
-    let mut w = World::to_desk(&invite(OFFER, ""), |desk| desk.settings.redirect.follow = true);
+    let mut w = World::to_desk(&invite(OFFER, ""), |desk| {
+        desk.settings.redirect.follow = true
+    });
     let first = invited(&mut w);
     w.after(Duration::from_secs(5));
     w.take("INVITE sip:+31301111111");
@@ -401,7 +543,13 @@ fn ps16_a_silent_redirect_server_leads_to_the_failover_target() {
     // It redirects after all, and is too late.
     w.receive(
         CALLEE,
-        &response(&first, "302 Moved Temporarily", "r1", "Contact: <sip:1@198.51.100.9>\r\n", ""),
+        &response(
+            &first,
+            "302 Moved Temporarily",
+            "r1",
+            "Contact: <sip:1@198.51.100.9>\r\n",
+            "",
+        ),
     );
     w.input(Input::Silent(call::Side::Egress));
     assert_eq!(w.take("INVITE").len(), 0);

@@ -13,7 +13,10 @@ fn calling(offer: &str, lines: &str) -> World {
 
 /// The callee sends 183, reliably or not; it is committed, and its PRACK is answered.
 fn progress(w: &mut World, asked: &Sent, how: &str, body: &str) -> Sent {
-    w.receive(CALLEE, &response(asked, "183 Session Progress", "b1", how, body));
+    w.receive(
+        CALLEE,
+        &response(asked, "183 Session Progress", "b1", how, body),
+    );
     w.commit_all();
     for prack in w.take("PRACK") {
         w.receive(CALLEE, &response(&prack, "200 OK", "", "", ""));
@@ -43,14 +46,20 @@ fn answered_silently(w: &mut World, asked: &Sent) -> Sent {
 /// unreliably must find it in its 200.
 #[test]
 fn an_answer_in_an_18x_counts_though_the_200_has_none() {
-    for (lines, how, in_the_200) in
-        [("", RELIABLE, true), ("Supported: 100rel\r\n", RELIABLE, false), ("", CONTACT, true)]
-    {
+    for (lines, how, in_the_200) in [
+        ("", RELIABLE, true),
+        ("Supported: 100rel\r\n", RELIABLE, false),
+        ("", CONTACT, true),
+    ] {
         for dies in [false, true] {
             let mut w = calling(OFFER, lines);
             let asked = invited(&mut w);
             let early = progress(&mut w, &asked, how, ANSWER);
-            assert!(early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", early.text);
+            assert!(
+                early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+                "{}",
+                early.text
+            );
             if early.get("RSeq") == "9" {
                 w.receive(CALLER, &prack(&early, 2, ""));
                 w.expect(CALLER, "SIP/2.0 200");
@@ -59,7 +68,11 @@ fn an_answer_in_an_18x_counts_though_the_200_has_none() {
                 w.take_over();
             }
             let ok = answered_silently(&mut w, &asked);
-            let said = if in_the_200 || dies { early.body() } else { String::new() };
+            let said = if in_the_200 || dies {
+                early.body()
+            } else {
+                String::new()
+            };
             assert_eq!(ok.body(), said, "{lines} {how}");
             assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
             w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
@@ -79,7 +92,11 @@ fn a_late_offer_in_a_reliable_18x_is_answered_by_the_callers_prack() {
     w.receive(CALLEE, &offer);
     w.commit_all();
     let early = w.expect(CALLER, "SIP/2.0 183");
-    assert!(early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", early.text);
+    assert!(
+        early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+        "{}",
+        early.text
+    );
     // It comes again meanwhile, and waits for the caller's answer.
     w.receive(CALLEE, &offer);
     w.expect_silence();
@@ -87,7 +104,11 @@ fn a_late_offer_in_a_reliable_18x_is_answered_by_the_callers_prack() {
     w.expect_silence();
     w.commit_all();
     let answer = w.expect(CALLEE, "PRACK");
-    assert!(answer.body().contains("m=audio 20000 RTP/AVP 8 0\r\n"), "{}", answer.text);
+    assert!(
+        answer.body().contains("m=audio 20000 RTP/AVP 8 0\r\n"),
+        "{}",
+        answer.text
+    );
     w.expect(CALLER, "SIP/2.0 200");
     w.receive(CALLEE, &response(&answer, "200 OK", "", "", ""));
     let ok = answered_silently(&mut w, &asked);
@@ -100,12 +121,23 @@ fn a_late_offer_in_a_reliable_18x_is_answered_by_the_callers_prack() {
 fn a_late_offer_in_a_reliable_18x_is_answered_here_where_the_caller_has_no_prack() {
     let mut w = calling("", "");
     let asked = invited(&mut w);
-    w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+    );
     w.commit_all();
-    assert!(w.expect(CALLEE, "PRACK").body().contains("m=audio 20000 RTP/AVP 8\r\n"));
+    assert!(
+        w.expect(CALLEE, "PRACK")
+            .body()
+            .contains("m=audio 20000 RTP/AVP 8\r\n")
+    );
     w.expect(CALLER, "SIP/2.0 183");
     let ok = answered_silently(&mut w, &asked);
-    assert!(ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", ok.text);
+    assert!(
+        ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+        "{}",
+        ok.text
+    );
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, OFFER));
     w.commit_all();
     assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
@@ -118,7 +150,10 @@ fn a_late_offer_in_a_reliable_18x_is_answered_here_where_the_caller_has_no_prack
 fn what_the_callee_got_in_a_prack_keeps_its_version_over_two_takeovers() {
     let mut w = calling("", "Supported: 100rel\r\n");
     let asked = invited(&mut w);
-    w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+    );
     w.commit_all();
     let early = w.expect(CALLER, "SIP/2.0 183");
     w.receive(CALLER, &prack(&early, 2, OFFER));
@@ -131,17 +166,33 @@ fn what_the_callee_got_in_a_prack_keeps_its_version_over_two_takeovers() {
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     w.take_over();
-    w.receive(CALLER, &from_caller(&ok, "INVITE", 3, &OFFER.replace("4000", "4002")));
+    w.receive(
+        CALLER,
+        &from_caller(&ok, "INVITE", 3, &OFFER.replace("4000", "4002")),
+    );
     w.commit_all();
     let asked = w.expect_reinvite(CALLER, CALLEE);
-    assert!(version(&asked) > version(&answer), "{} {}", answer.text, asked.text);
+    assert!(
+        version(&asked) > version(&answer),
+        "{} {}",
+        answer.text,
+        asked.text
+    );
 }
 
 /// The version: the third field of the `o=` line.
 fn version(sent: &Sent) -> u64 {
     let body = sent.body();
-    let origin = body.lines().find(|line| line.starts_with("o=")).expect("a description");
-    origin.split(' ').nth(2).expect("a version").parse().expect("a number")
+    let origin = body
+        .lines()
+        .find(|line| line.starts_with("o="))
+        .expect("a description");
+    origin
+        .split(' ')
+        .nth(2)
+        .expect("a version")
+        .parse()
+        .expect("a number")
 }
 
 /// The caller has the callee's answer reliably, and acknowledged it.
@@ -161,13 +212,23 @@ fn an_offer_in_an_early_update_is_passed_on_and_so_is_its_answer() {
     let moved = ANSWER.replace("o=b 1 1", "o=b 1 2").replace("6000", "6300");
     w.receive(CALLEE, &from_callee(&asked, "b1", "UPDATE", 1, &moved));
     let update = w.expect(CALLER, "UPDATE");
-    assert!(update.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", update.text);
-    w.receive(CALLER, &response(&update, "200 OK", "", "", &OFFER.replace("4000", "4400")));
+    assert!(
+        update.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+        "{}",
+        update.text
+    );
+    w.receive(
+        CALLER,
+        &response(&update, "200 OK", "", "", &OFFER.replace("4000", "4400")),
+    );
     w.expect_silence();
     w.commit_all();
     let answer = w.expect(CALLEE, "SIP/2.0 200");
     assert!(answer.body().contains("m=audio 20000"), "{}", answer.text);
-    let now = [Some("198.51.100.1:6300".to_owned()), Some("192.0.2.1:4400".to_owned())];
+    let now = [
+        Some("198.51.100.1:6300".to_owned()),
+        Some("192.0.2.1:4400".to_owned()),
+    ];
     assert_eq!(remotes(&w), now);
     w.take_over();
     assert_eq!(remotes(&w), now);
@@ -186,7 +247,10 @@ fn an_offer_in_an_early_update_is_answered_here_where_the_far_side_takes_none() 
         w.receive(CALLEE, &from_callee(&asked, "b1", "UPDATE", 1, &moved));
         if allow.is_empty() {
             let update = w.expect(CALLER, "UPDATE");
-            w.receive(CALLER, &response(&update, "405 Method Not Allowed", "", "", ""));
+            w.receive(
+                CALLER,
+                &response(&update, "405 Method Not Allowed", "", "", ""),
+            );
         }
         w.commit_all();
         let answer = w.expect(CALLEE, "SIP/2.0 200").body();
@@ -208,7 +272,11 @@ fn a_new_offer_in_a_prack_gets_its_answer_in_the_200() {
     for takes_update in [true, false] {
         let mut w = calling(OFFER, "Supported: 100rel\r\n");
         let asked = invited(&mut w);
-        let allow = if takes_update { "" } else { "Allow: INVITE, PRACK\r\n" };
+        let allow = if takes_update {
+            ""
+        } else {
+            "Allow: INVITE, PRACK\r\n"
+        };
         let early = progress(&mut w, &asked, &format!("{RELIABLE}{allow}"), ANSWER);
         w.receive(CALLER, &prack(&early, 2, &OFFER.replace("4000", "4400")));
         // The callee's answer may come before that of its UPDATE.
@@ -218,9 +286,19 @@ fn a_new_offer_in_a_prack_gets_its_answer_in_the_200() {
             w.receive(CALLEE, &response(&update, "200 OK", "", "", ANSWER));
         }
         w.commit_all();
-        assert!(w.expect(CALLER, "SIP/2.0 200").body().contains("m=audio 10000 RTP/AVP 8 101\r\n"));
+        assert!(
+            w.expect(CALLER, "SIP/2.0 200")
+                .body()
+                .contains("m=audio 10000 RTP/AVP 8 101\r\n")
+        );
         answered_silently(&mut w, &asked);
-        assert_eq!(remotes(&w), [Some("198.51.100.1:6000".to_owned()), Some("192.0.2.1:4400".to_owned())]);
+        assert_eq!(
+            remotes(&w),
+            [
+                Some("198.51.100.1:6000".to_owned()),
+                Some("192.0.2.1:4400".to_owned())
+            ]
+        );
     }
 }
 
@@ -234,8 +312,17 @@ fn a_caller_that_requires_100rel_hears_every_18x_reliably() {
     w.expect_silence();
     w.commit_all();
     let ringing = w.expect(CALLER, "SIP/2.0 180");
-    assert_eq!((ringing.get("Require").as_str(), ringing.get("RSeq").as_str()), ("100rel", "1"));
-    w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", CONTACT, ANSWER));
+    assert_eq!(
+        (
+            ringing.get("Require").as_str(),
+            ringing.get("RSeq").as_str()
+        ),
+        ("100rel", "1")
+    );
+    w.receive(
+        CALLEE,
+        &response(&asked, "183 Session Progress", "b1", CONTACT, ANSWER),
+    );
     w.commit_all();
     w.expect_silence();
     w.receive(CALLER, &prack(&ringing, 2, ""));
@@ -260,29 +347,47 @@ fn a_description_among_other_parts_is_anchored_where_it_stands() {
         )
     };
     let mixed = |message: String| {
-        message.replace("application/sdp\r\nContent-L", "multipart/mixed;boundary=edge\r\nContent-L")
+        message.replace(
+            "application/sdp\r\nContent-L",
+            "multipart/mixed;boundary=edge\r\nContent-L",
+        )
     };
     let mut w = World::with(&mixed(invite(&parts(OFFER), "")), |_, _| {});
     let asked = invited(&mut w);
     assert_eq!(asked.get("Content-Type"), "multipart/mixed;boundary=edge");
-    assert!(asked.body().contains("c=IN IP4 203.0.113.1\r\n") && asked.body().contains("m=audio 20000"));
-    assert!(asked.body().ends_with("\u{1}\u{2}\r\n--edge--\r\n") && !asked.body().contains("192.0.2.1"));
+    assert!(
+        asked.body().contains("c=IN IP4 203.0.113.1\r\n") && asked.body().contains("m=audio 20000")
+    );
+    assert!(
+        asked.body().ends_with("\u{1}\u{2}\r\n--edge--\r\n") && !asked.body().contains("192.0.2.1")
+    );
     let answer = mixed(response(&asked, "200 OK", "b1", CONTACT, &parts(ANSWER)));
     w.receive(CALLEE, &answer);
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
-    assert!(ok.body().starts_with("--edge") && ok.body().contains("m=audio 10000"), "{}", ok.text);
+    assert!(
+        ok.body().starts_with("--edge") && ok.body().contains("m=audio 10000"),
+        "{}",
+        ok.text
+    );
     assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
     // A peer that neither sent a multipart body nor lists it in Accept gets only the SDP.
     let mut w = calling(OFFER, "");
     let asked = invited(&mut w);
-    w.receive(CALLEE, &mixed(response(&asked, "200 OK", "b1", CONTACT, &parts(ANSWER))));
+    w.receive(
+        CALLEE,
+        &mixed(response(&asked, "200 OK", "b1", CONTACT, &parts(ANSWER))),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
     assert_eq!(ok.get("Content-Type"), "application/sdp");
-    assert!(ok.body().starts_with("v=0") && !ok.body().contains("edge"), "{}", ok.text);
+    assert!(
+        ok.body().starts_with("v=0") && !ok.body().contains("edge"),
+        "{}",
+        ok.text
+    );
     // The trunk's rules hold for it, too.
     let refused = |offer: &str, required| {
         let mut w = World::with(&mixed(invite(&parts(offer), "")), |trunk, _| {
@@ -298,7 +403,8 @@ fn a_description_among_other_parts_is_anchored_where_it_stands() {
     assert_eq!(refused(&OFFER.replace("8 0 101", "0 101"), false), 1);
 }
 
-const KEY: &str = "a=crypto:8 AES_CM_128_HMAC_SHA1_80 inline:dEqpO7RgmMamQxQ8S8WFAVE5FOaOEsexwRz74Ql5\r\n";
+const KEY: &str =
+    "a=crypto:8 AES_CM_128_HMAC_SHA1_80 inline:dEqpO7RgmMamQxQ8S8WFAVE5FOaOEsexwRz74Ql5\r\n";
 
 /// RFC 3264 §6: each stream is taken or refused by itself, and a refused one has port 0.
 #[test]
@@ -306,16 +412,27 @@ fn a_stream_that_cant_be_had_is_refused_alone() {
     let head = OFFER.split("m=").next().unwrap();
     let offer = |more: &str| format!("{head}{more}m=audio 4000 RTP/AVP 8\r\n");
     for (more, line) in [
-        (format!("m=audio 4000 RTP/SAVP 8\r\n{KEY}"), "m=audio 0 RTP/SAVP 8"),
-        ("m=message 4002 TCP/MSRP *\r\na=path:msrp://192.0.2.1\r\n".to_owned(), "m=message 0 TCP/MSRP *"),
-        ("m=audio 4002 RTP/AVP 18\r\na=fmtp:18 annexb=no\r\n".to_owned(), "m=audio 0 RTP/AVP 18"),
+        (
+            format!("m=audio 4000 RTP/SAVP 8\r\n{KEY}"),
+            "m=audio 0 RTP/SAVP 8",
+        ),
+        (
+            "m=message 4002 TCP/MSRP *\r\na=path:msrp://192.0.2.1\r\n".to_owned(),
+            "m=message 0 TCP/MSRP *",
+        ),
+        (
+            "m=audio 4002 RTP/AVP 18\r\na=fmtp:18 annexb=no\r\n".to_owned(),
+            "m=audio 0 RTP/AVP 18",
+        ),
     ] {
         let mut w = World::with(&invite(&offer(&more), ""), |trunk, _| {
             trunk.settings.media.codecs = vec!["PCMA".into()];
         });
         let asked = invited(&mut w);
         assert!(
-            asked.body().contains(&format!("{line}\r\nm=audio 20002 RTP/AVP 8 101\r\n")),
+            asked
+                .body()
+                .contains(&format!("{line}\r\nm=audio 20002 RTP/AVP 8 101\r\n")),
             "{}",
             asked.text
         );
@@ -331,14 +448,21 @@ fn a_stream_that_cant_be_had_is_refused_alone() {
             w.commit_all();
             w.expect(CALLEE, "ACK");
             let ok = w.expect(CALLER, "SIP/2.0 200").body();
-            assert!(ok.contains(&format!("{line}\r\nm=audio 10002 RTP/AVP 8\r\n")), "{ok}");
+            assert!(
+                ok.contains(&format!("{line}\r\nm=audio 10002 RTP/AVP 8\r\n")),
+                "{ok}"
+            );
             assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
         }
     }
     // If it is the only stream, the call is refused with the reason.
     let mut w = calling(&format!("{head}m=audio 4000 RTP/SAVP 8\r\n{KEY}"), "");
     w.commit_all();
-    assert!(w.expect(CALLER, "SIP/2.0 488").get("Warning").contains("needs signalling over TLS"));
+    assert!(
+        w.expect(CALLER, "SIP/2.0 488")
+            .get("Warning")
+            .contains("needs signalling over TLS")
+    );
 }
 
 /// The caller changes its session; gives what the callee gets.
@@ -384,31 +508,60 @@ const FAX: &str = "m=image 4002 udptl t38\r\na=T38FaxVersion:0\r\n";
 /// RFC 3264 §8.1, §8.2: a stream is added behind one that is over, and speech comes back.
 #[test]
 fn fr27_a_fax_beside_a_stream_of_speech_that_is_over_gets_ports_of_its_own() {
-    let over =
-        |sdp: &str| sdp.replacen("m=audio 4000", "m=audio 0", 1).replacen("m=audio 6000", "m=audio 0", 1);
+    let over = |sdp: &str| {
+        sdp.replacen("m=audio 4000", "m=audio 0", 1)
+            .replacen("m=audio 6000", "m=audio 0", 1)
+    };
     let mut w = World::new();
     let (_, ok) = connected(&mut w);
-    w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &format!("{}{FAX}", over(OFFER))));
-    assert_eq!(w.starts(), Vec::<String>::new(), "the ports are recorded before anybody hears of them");
+    w.receive(
+        CALLER,
+        &from_caller(&ok, "INVITE", 2, &format!("{}{FAX}", over(OFFER))),
+    );
+    assert_eq!(
+        w.starts(),
+        Vec::<String>::new(),
+        "the ports are recorded before anybody hears of them"
+    );
     w.commit();
     assert_eq!(w.committed.last(), Some(&"Rehome"));
     let asked = w.expect_reinvite(CALLER, CALLEE);
-    assert!(asked.body().contains("m=audio 0 RTP/AVP") && asked.body().contains("m=image 20100 udptl t38"));
+    assert!(
+        asked.body().contains("m=audio 0 RTP/AVP")
+            && asked.body().contains("m=image 20100 udptl t38")
+    );
     let answer = format!("{}{}", over(ANSWER), FAX.replace("4002", "6002"));
     w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, &answer));
     w.commit_all();
     w.expect(CALLEE, "ACK");
-    assert!(w.expect(CALLER, "SIP/2.0 200").body().contains("m=image 10100 udptl t38"));
+    assert!(
+        w.expect(CALLER, "SIP/2.0 200")
+            .body()
+            .contains("m=image 10100 udptl t38")
+    );
     w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
-    let fax = [Some("198.51.100.1:6002".to_owned()), Some("192.0.2.1:4002".to_owned())];
+    let fax = [
+        Some("198.51.100.1:6002".to_owned()),
+        Some("192.0.2.1:4002".to_owned()),
+    ];
     assert_eq!(remotes(&w), fax);
     w.commit_all();
     w.take_over();
     w.commit_all();
     assert_eq!(remotes(&w), fax);
     // Back to speech; the caller leaves out the line of the fax, which the callee must still see.
-    let (asked, changed) = changed(&mut w, &ok, 3, OFFER, &format!("{ANSWER}m=image 0 udptl t38\r\n"));
-    assert!(asked.body().ends_with("m=image 0 udptl t38\r\n"), "{}", asked.text);
+    let (asked, changed) = changed(
+        &mut w,
+        &ok,
+        3,
+        OFFER,
+        &format!("{ANSWER}m=image 0 udptl t38\r\n"),
+    );
+    assert!(
+        asked.body().ends_with("m=image 0 udptl t38\r\n"),
+        "{}",
+        asked.text
+    );
     assert_eq!(changed.body().matches("m=").count(), 1, "{}", changed.text);
 }
 
@@ -418,12 +571,16 @@ fn fr28_kw21_fax_by_t38_is_refused_where_a_party_takes_none() {
     for (trunk_takes, gateway_takes) in [(false, true), (true, false)] {
         for mode in [MediaMode::Anchored, MediaMode::Direct] {
             let mut w = World::with(&invite(OFFER, ""), |trunk, gateway| {
-                (trunk.settings.media.t38, gateway.settings.media.t38) = (trunk_takes, gateway_takes);
+                (trunk.settings.media.t38, gateway.settings.media.t38) =
+                    (trunk_takes, gateway_takes);
                 (trunk.settings.media.mode, gateway.settings.media.mode) = (mode, mode);
             });
             let (_, ok) = connected(&mut w);
             let head = OFFER.split("m=").next().unwrap();
-            w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &format!("{head}{FAX}")));
+            w.receive(
+                CALLER,
+                &from_caller(&ok, "INVITE", 2, &format!("{head}{FAX}")),
+            );
             w.commit_all();
             let refusal = w.expect(CALLER, "SIP/2.0 488");
             assert!(refusal.text.contains("media.t38"), "{}", refusal.text);
@@ -431,10 +588,17 @@ fn fr28_kw21_fax_by_t38_is_refused_where_a_party_takes_none() {
             assert!(w.record.is_some() && w.cdrs.is_empty(), "the call is up");
             w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
             // Beside audio, its stream is refused alone.
-            w.receive(CALLER, &from_caller(&ok, "INVITE", 3, &format!("{OFFER}{FAX}")));
+            w.receive(
+                CALLER,
+                &from_caller(&ok, "INVITE", 3, &format!("{OFFER}{FAX}")),
+            );
             w.commit_all();
             let asked = w.expect_reinvite(CALLER, CALLEE);
-            assert!(asked.body().ends_with("m=image 0 udptl t38\r\n"), "{}", asked.text);
+            assert!(
+                asked.body().ends_with("m=image 0 udptl t38\r\n"),
+                "{}",
+                asked.text
+            );
         }
     }
 }
@@ -445,9 +609,22 @@ fn a_stream_that_is_added_where_no_port_is_free_is_refused_alone() {
     let (_, ok) = connected(&mut w);
     w.has_more_ports = false;
     let offer = format!("{OFFER}m=video 4002 RTP/AVP 31\r\n");
-    let (asked, changed) = changed(&mut w, &ok, 2, &offer, &format!("{ANSWER}m=video 0 RTP/AVP 31\r\n"));
-    assert!(asked.body().ends_with("m=video 0 RTP/AVP 31\r\n"), "{}", asked.text);
-    assert!(changed.body().contains("m=audio 10000") && changed.body().ends_with("m=video 0 RTP/AVP 31\r\n"));
+    let (asked, changed) = changed(
+        &mut w,
+        &ok,
+        2,
+        &offer,
+        &format!("{ANSWER}m=video 0 RTP/AVP 31\r\n"),
+    );
+    assert!(
+        asked.body().ends_with("m=video 0 RTP/AVP 31\r\n"),
+        "{}",
+        asked.text
+    );
+    assert!(
+        changed.body().contains("m=audio 10000")
+            && changed.body().ends_with("m=video 0 RTP/AVP 31\r\n")
+    );
 }
 
 /// RFC 3261 §13.3.1.3: what can't be understood is refused with a reason that names the line.
@@ -474,7 +651,10 @@ fn silence_is_reported_as_the_trunk_of_the_call_wants() {
             gateway.settings.media.silence = Duration::from_secs(gateway_s);
         });
         connected(&mut w);
-        assert_eq!(w.entry.as_ref().unwrap().silence, expected.map(Duration::from_secs));
+        assert_eq!(
+            w.entry.as_ref().unwrap().silence,
+            expected.map(Duration::from_secs)
+        );
     }
 }
 
@@ -483,15 +663,34 @@ fn silence_is_reported_as_the_trunk_of_the_call_wants() {
 fn an_answer_that_crosses_the_bye_is_still_one_of_ours() {
     let mut w = World::new();
     let (_, ok) = connected(&mut w);
-    w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &format!("{OFFER}a=sendonly\r\n")));
+    w.receive(
+        CALLER,
+        &from_caller(&ok, "INVITE", 2, &format!("{OFFER}a=sendonly\r\n")),
+    );
     w.commit_all();
     let asked = w.take("INVITE").pop().expect("the callee is asked");
     w.unmeasured = true; // The end waits for the relay's figures.
     w.receive(CALLER, &from_caller(&ok, "BYE", 3, ""));
-    w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, &format!("{ANSWER}a=recvonly\r\n")));
+    w.receive(
+        CALLEE,
+        &response(
+            &asked,
+            "200 OK",
+            "",
+            CONTACT,
+            &format!("{ANSWER}a=recvonly\r\n"),
+        ),
+    );
     w.commit_all();
-    let body =
-        w.take("SIP/2.0 200").iter().find(|it| it.get("CSeq") == "2 INVITE").expect("its answer").body();
-    assert!(body.contains(" 2 IN IP4 203.0.113.1\r\n") && !body.contains("198.51.100.1"), "{body}");
+    let body = w
+        .take("SIP/2.0 200")
+        .iter()
+        .find(|it| it.get("CSeq") == "2 INVITE")
+        .expect("its answer")
+        .body();
+    assert!(
+        body.contains(" 2 IN IP4 203.0.113.1\r\n") && !body.contains("198.51.100.1"),
+        "{body}"
+    );
     assert_eq!(w.relay.last().map(String::as_str), Some("remove"));
 }

@@ -8,8 +8,15 @@ use trunk::settings::{Dtmf, MediaMode};
 use crate::ladder::*;
 
 const EVENTS: &str = "a=rtpmap:101 telephone-event/8000\r\n";
-const AS_EVENTS: DigitsAs = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
-const AS_TONES: DigitsAs = DigitsAs::Tones { law: Law::A, relaxed: false };
+const AS_EVENTS: DigitsAs = DigitsAs::Events {
+    heard: 101,
+    said: 101,
+    clock_rate: 8_000,
+};
+const AS_TONES: DigitsAs = DigitsAs::Tones {
+    law: Law::A,
+    relaxed: false,
+};
 
 /// An SDP without telephone-event.
 fn plain(sdp: &str) -> String {
@@ -18,7 +25,10 @@ fn plain(sdp: &str) -> String {
 
 /// The callee's answer, with telephone-events.
 fn with_events() -> String {
-    format!("{}{EVENTS}", ANSWER.replace("RTP/AVP 8\r\n", "RTP/AVP 8 101\r\n"))
+    format!(
+        "{}{EVENTS}",
+        ANSWER.replace("RTP/AVP 8\r\n", "RTP/AVP 8 101\r\n")
+    )
 }
 
 /// The call is up between parties that want digits so. Gives what the callee is offered, and the caller's 200.
@@ -47,10 +57,21 @@ fn converted(w: &World) -> Option<Digits> {
 #[test]
 fn fl15_events_are_offered_even_where_the_caller_has_none() {
     let (mut w, asked, ok) = up(&plain(OFFER), &with_events(), [Dtmf::Rfc4733; 2]);
-    assert!(asked.body().contains("RTP/AVP 8 0 101\r\n") && asked.body().contains(EVENTS), "{}", asked.text);
+    assert!(
+        asked.body().contains("RTP/AVP 8 0 101\r\n") && asked.body().contains(EVENTS),
+        "{}",
+        asked.text
+    );
     // RFC 3264 §6.1: an answer has what was offered, and nothing else.
-    assert!(ok.body().contains("RTP/AVP 8\r\n") && !ok.body().contains("telephone-event"), "{}", ok.text);
-    let between = Some(Digits { ingress: AS_TONES, egress: AS_EVENTS });
+    assert!(
+        ok.body().contains("RTP/AVP 8\r\n") && !ok.body().contains("telephone-event"),
+        "{}",
+        ok.text
+    );
+    let between = Some(Digits {
+        ingress: AS_TONES,
+        egress: AS_EVENTS,
+    });
     assert_eq!(converted(&w), between);
     // A new owner sets up the same conversion.
     w.entry = None;
@@ -59,7 +80,10 @@ fn fl15_events_are_offered_even_where_the_caller_has_none() {
 
     // The twin: a callee that wants tones is offered none.
     let (w, asked, _) = up(&plain(OFFER), ANSWER, [Dtmf::Rfc4733, Dtmf::Inband]);
-    assert_eq!((asked.body().contains("telephone-event"), converted(&w)), (false, None));
+    assert_eq!(
+        (asked.body().contains("telephone-event"), converted(&w)),
+        (false, None)
+    );
 }
 
 /// FL16: where a party wants tones in the audio, no events are negotiated with it.
@@ -67,12 +91,32 @@ fn fl15_events_are_offered_even_where_the_caller_has_none() {
 fn fl16_no_events_are_negotiated_where_digits_go_in_band() {
     let (w, asked, ok) = up(OFFER, ANSWER, [Dtmf::Rfc4733, Dtmf::Inband]);
     assert!(!asked.body().contains("telephone-event"), "{}", asked.text);
-    assert!(ok.body().contains("RTP/AVP 8 101\r\n") && ok.body().contains(EVENTS), "{}", ok.text);
-    assert_eq!(converted(&w), Some(Digits { ingress: AS_EVENTS, egress: AS_TONES }));
+    assert!(
+        ok.body().contains("RTP/AVP 8 101\r\n") && ok.body().contains(EVENTS),
+        "{}",
+        ok.text
+    );
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress: AS_EVENTS,
+            egress: AS_TONES
+        })
+    );
 
     let (w, asked, ok) = up(OFFER, &with_events(), [Dtmf::Inband, Dtmf::Rfc4733]);
-    assert!(asked.body().contains(EVENTS) && !ok.body().contains("telephone-event"), "{}", ok.text);
-    assert_eq!(converted(&w), Some(Digits { ingress: AS_TONES, egress: AS_EVENTS }));
+    assert!(
+        asked.body().contains(EVENTS) && !ok.body().contains("telephone-event"),
+        "{}",
+        ok.text
+    );
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress: AS_TONES,
+            egress: AS_EVENTS
+        })
+    );
 
     for (codecs, told) in [
         (&["PCMA", "PCMU"][..], "RTP/AVP 8 0\r\n"),
@@ -84,7 +128,11 @@ fn fl16_no_events_are_negotiated_where_digits_go_in_band() {
             gateway.settings.media.codecs = codecs.iter().copied().map(String::from).collect();
         });
         let asked = invited(&mut w);
-        assert!(asked.body().contains(told) && !asked.body().contains("telephone-event"), "{}", asked.text);
+        assert!(
+            asked.body().contains(told) && !asked.body().contains("telephone-event"),
+            "{}",
+            asked.text
+        );
     }
 }
 
@@ -97,10 +145,22 @@ fn ex27_the_tones_of_a_trunk_are_heard_by_its_limits() {
             gateway.settings.media.dtmf_relaxed = !is_relaxed;
         });
         let asked = ringing(&mut w);
-        w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, &with_events()));
+        w.receive(
+            CALLEE,
+            &response(&asked, "200 OK", "b1", CONTACT, &with_events()),
+        );
         w.commit_all();
-        let ingress = DigitsAs::Tones { law: Law::A, relaxed: is_relaxed };
-        assert_eq!(converted(&w), Some(Digits { ingress, egress: AS_EVENTS }));
+        let ingress = DigitsAs::Tones {
+            law: Law::A,
+            relaxed: is_relaxed,
+        };
+        assert_eq!(
+            converted(&w),
+            Some(Digits {
+                ingress,
+                egress: AS_EVENTS
+            })
+        );
     }
 }
 
@@ -122,10 +182,20 @@ fn nothing_is_converted_where_both_sides_agree() {
 fn a_caller_keeps_its_events_where_the_callee_has_none() {
     let (w, _, ok) = up(OFFER, ANSWER, [Dtmf::Rfc4733; 2]);
     assert!(ok.body().contains("RTP/AVP 8 101\r\n"), "{}", ok.text);
-    assert_eq!(converted(&w), Some(Digits { ingress: AS_EVENTS, egress: AS_TONES }));
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress: AS_EVENTS,
+            egress: AS_TONES
+        })
+    );
     // Tones need G.711: with another codec both have what the callee has.
     let g729 = OFFER.replace("8 0 101", "18 8 101");
-    let (w, _, ok) = up(&g729, &ANSWER.replace("RTP/AVP 8", "RTP/AVP 18"), [Dtmf::Rfc4733; 2]);
+    let (w, _, ok) = up(
+        &g729,
+        &ANSWER.replace("RTP/AVP 8", "RTP/AVP 18"),
+        [Dtmf::Rfc4733; 2],
+    );
     assert!(ok.body().contains("RTP/AVP 18\r\n"), "{}", ok.text);
     assert_eq!(converted(&w), None);
 }
@@ -135,12 +205,31 @@ fn events_take_a_number_that_is_free_and_each_side_keeps_its_own() {
     let offer = plain(OFFER).replace("8 0\r\n", "8 0 101\r\na=rtpmap:101 opus/48000/2\r\n");
     let answer = with_events().replace("101", "97");
     let (w, asked, _) = up(&offer, &answer, [Dtmf::Rfc4733; 2]);
-    assert!(asked.body().contains("a=rtpmap:96 telephone-event/8000\r\n"), "{}", asked.text);
+    assert!(
+        asked
+            .body()
+            .contains("a=rtpmap:96 telephone-event/8000\r\n"),
+        "{}",
+        asked.text
+    );
     // The callee sends with the payload type in our SDP, and receives with that in its own (RFC 3264 §5.1).
-    let egress = DigitsAs::Events { heard: 96, said: 97, clock_rate: 8_000 };
-    assert_eq!(converted(&w), Some(Digits { ingress: AS_TONES, egress }));
+    let egress = DigitsAs::Events {
+        heard: 96,
+        said: 97,
+        clock_rate: 8_000,
+    };
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress: AS_TONES,
+            egress
+        })
+    );
     // An audio capture of the call masks both payload types.
-    assert_eq!(w.entry.as_ref().map(|entry| entry.tap.digits), Some(1 << 96 | 1 << 97));
+    assert_eq!(
+        w.entry.as_ref().map(|entry| entry.tap.digits),
+        Some(1 << 96 | 1 << 97)
+    );
 }
 
 /// The callee's SDP is unchanged, but the caller's offer is new.
@@ -148,15 +237,25 @@ fn events_take_a_number_that_is_free_and_each_side_keeps_its_own() {
 fn a_new_answer_names_what_the_new_offer_has() {
     let (mut w, _, ok) = up(OFFER, &with_events(), [Dtmf::Rfc4733; 2]);
     for (cseq, offer, has) in [(2, plain(OFFER), false), (3, OFFER.to_owned(), true)] {
-        let offer = offer.replace("o=a 1 1", &format!("o=a 1 {cseq}")).replace("4000", "4010");
+        let offer = offer
+            .replace("o=a 1 1", &format!("o=a 1 {cseq}"))
+            .replace("4000", "4010");
         w.receive(CALLER, &from_caller(&ok, "INVITE", cseq, &offer));
         let asked = w.expect_reinvite(CALLER, CALLEE);
         assert!(asked.body().contains(EVENTS), "{}", asked.text);
-        w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, &with_events()));
+        w.receive(
+            CALLEE,
+            &response(&asked, "200 OK", "", CONTACT, &with_events()),
+        );
         w.commit_all();
         w.expect(CALLEE, "ACK");
         let changed = w.expect(CALLER, "SIP/2.0 200");
-        assert_eq!(changed.body().contains("telephone-event"), has, "{}", changed.text);
+        assert_eq!(
+            changed.body().contains("telephone-event"),
+            has,
+            "{}",
+            changed.text
+        );
         assert_eq!(converted(&w).is_some(), !has);
         w.receive(CALLER, &from_caller(&ok, "ACK", cseq, ""));
         w.commit_all();
@@ -179,7 +278,13 @@ fn info(ok: &Sent, cseq: u32, body: &str) -> String {
 fn a_digit_by_info_becomes_what_the_far_side_takes() {
     let (mut w, asked, ok) = up(&plain(OFFER), &with_events(), [Dtmf::Info, Dtmf::Rfc4733]);
     assert!(asked.body().contains(EVENTS), "{}", asked.text);
-    assert_eq!(converted(&w), Some(Digits { ingress: DigitsAs::Info, egress: AS_EVENTS }));
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress: DigitsAs::Info,
+            egress: AS_EVENTS
+        })
+    );
     w.relay.clear();
     w.receive(CALLER, &info(&ok, 2, "Signal=5\r\nDuration=250\r\n"));
     w.expect(CALLER, "SIP/2.0 200");
@@ -199,7 +304,13 @@ fn a_digit_by_info_becomes_what_the_far_side_takes() {
 fn a_digit_for_a_side_that_takes_info_is_sent_so_one_after_the_other() {
     let (mut w, asked, _) = up(OFFER, ANSWER, [Dtmf::Rfc4733, Dtmf::Info]);
     assert!(!asked.body().contains("telephone-event"), "{}", asked.text);
-    assert_eq!(converted(&w), Some(Digits { ingress: AS_EVENTS, egress: DigitsAs::Info }));
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress: AS_EVENTS,
+            egress: DigitsAs::Info
+        })
+    );
     for digit in ['1', '#'] {
         w.input(Input::Typed(Ingress, digit, 120));
     }
@@ -211,7 +322,10 @@ fn a_digit_for_a_side_that_takes_info_is_sent_so_one_after_the_other() {
     let second = w.expect(CALLEE, "INFO");
     assert_eq!(second.body(), "Signal=#\r\nDuration=120\r\n");
     // A peer that knows none of it stays in the call.
-    w.receive(CALLEE, &response(&second, "415 Unsupported Media Type", "", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&second, "415 Unsupported Media Type", "", "", ""),
+    );
     w.expect_silence();
     w.input(Input::Typed(Egress, '2', 120));
     w.expect(CALLER, "INFO");
@@ -225,10 +339,28 @@ fn added_events_have_the_clock_rate_of_the_audio() {
     let offer = OFFER.replace("8 0 101\r\n", &format!("101 110 {opus}")) + wide;
     let answer = ANSWER.replace("AVP 8\r\n", &format!("AVP {opus}"));
     let (w, _, ok) = up(&offer, &answer, [Dtmf::Rfc4733, Dtmf::Info]);
-    assert!(ok.body().contains(wide) && !ok.body().contains("event/8000"), "{}", ok.text);
-    let ingress = DigitsAs::Events { heard: 110, said: 110, clock_rate: 48_000 };
-    assert_eq!(converted(&w), Some(Digits { ingress, egress: DigitsAs::Info }));
+    assert!(
+        ok.body().contains(wide) && !ok.body().contains("event/8000"),
+        "{}",
+        ok.text
+    );
+    let ingress = DigitsAs::Events {
+        heard: 110,
+        said: 110,
+        clock_rate: 48_000,
+    };
+    assert_eq!(
+        converted(&w),
+        Some(Digits {
+            ingress,
+            egress: DigitsAs::Info
+        })
+    );
 
-    let (_, asked, _) = up(&plain(OFFER).replace("8 0\r\n", opus), &answer, [Dtmf::Info, Dtmf::Rfc4733]);
+    let (_, asked, _) = up(
+        &plain(OFFER).replace("8 0\r\n", opus),
+        &answer,
+        [Dtmf::Info, Dtmf::Rfc4733],
+    );
     assert!(asked.body().contains(wide), "{}", asked.text);
 }

@@ -15,7 +15,12 @@ fn text(text: &str) -> FlowValue {
 }
 
 fn table(entries: &[(&str, FlowValue)]) -> FlowValue {
-    FlowValue::Table(entries.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect())
+    FlowValue::Table(
+        entries
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), value.clone()))
+            .collect(),
+    )
 }
 
 /// A call to a number whose trunk is `desk`, with a PBX at the callee's address, through a flow of these steps.
@@ -24,8 +29,10 @@ fn world(invite: &str, fallout: Option<&str>, steps: &[FlowValue]) -> World {
     let spec = |text| TargetSpec::parse(text).unwrap();
     let mut desk = Trunk::new(name("desk"));
     desk.settings.delivery.targets = vec![spec("sip:198.51.100.1:5060")];
-    let number =
-        Number { delivery: vec![spec("flow:menu")], ..Number::new(name("+31301111111"), name("desk")) };
+    let number = Number {
+        delivery: vec![spec("flow:menu")],
+        ..Number::new(name("+31301111111"), name("desk"))
+    };
     let flow = Flow {
         name: name("menu"),
         fallout: fallout.map(str::to_owned),
@@ -33,7 +40,14 @@ fn world(invite: &str, fallout: Option<&str>, steps: &[FlowValue]) -> World {
         steps: steps.to_vec(),
         ..Flow::default()
     };
-    World::of(invite, vec![Resource::Trunk(Box::new(desk)), Resource::Flow(flow), Resource::Number(number)])
+    World::of(
+        invite,
+        vec![
+            Resource::Trunk(Box::new(desk)),
+            Resource::Flow(flow),
+            Resource::Number(number),
+        ],
+    )
 }
 
 fn menu() -> World {
@@ -42,7 +56,10 @@ fn menu() -> World {
         ("2", text("sip:198.51.100.2:5060")),
         ("default", text("again")),
     ];
-    let steps = [table(&[("play", text("menu.wav"))]), table(&[("gather", table(&choices))])];
+    let steps = [
+        table(&[("play", text("menu.wav"))]),
+        table(&[("gather", table(&choices))]),
+    ];
     world(&invite(OFFER, ""), Some("MainQueue"), &steps)
 }
 
@@ -80,17 +97,32 @@ fn the_relay_gets_the_callers_parameters_for_opus() {
         wants_fec: true,
     };
     for (fmtp, expected) in [
-        ("111 maxplaybackrate=8000; MaxAverageBitrate = 12000;stereo=1;cbr=1;useinbandfec=1", all),
+        (
+            "111 maxplaybackrate=8000; MaxAverageBitrate = 12000;stereo=1;cbr=1;useinbandfec=1",
+            all,
+        ),
         ("111 maxplaybackrate=16000;cbr=0;useinbandfec=0", none),
-        ("111 maxaveragebitrate=1;maxplaybackrate=0;cbr;=;useinbandfec=99999999999", none),
+        (
+            "111 maxaveragebitrate=1;maxplaybackrate=0;cbr;=;useinbandfec=99999999999",
+            none,
+        ),
         ("11 cbr=1", none),
         ("111", none),
     ] {
-        let offer = OFFER
-            .replace("8 0 101\r\n", &format!("111 101\r\na=rtpmap:111 opus/48000/2\r\na=fmtp:{fmtp}\r\n"));
-        let mut w = world(&invite(&offer, ""), None, &[table(&[("play", text("menu.wav"))])]);
+        let offer = OFFER.replace(
+            "8 0 101\r\n",
+            &format!("111 101\r\na=rtpmap:111 opus/48000/2\r\na=fmtp:{fmtp}\r\n"),
+        );
+        let mut w = world(
+            &invite(&offer, ""),
+            None,
+            &[table(&[("play", text("menu.wav"))])],
+        );
         answered(&mut w);
-        let caller = w.entry.and_then(|entry| entry.audio?.ingress).expect("the caller's format");
+        let caller = w
+            .entry
+            .and_then(|entry| entry.audio?.ingress)
+            .expect("the caller's format");
         assert_eq!(caller.opus, expected, "{fmtp}");
     }
 }
@@ -99,12 +131,22 @@ fn the_relay_gets_the_callers_parameters_for_opus() {
 fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
     let mut w = menu();
     let ok = answered(&mut w);
-    assert!(ok.body().contains("m=audio 10000 RTP/AVP 8 101"), "{}", ok.body());
+    assert!(
+        ok.body().contains("m=audio 10000 RTP/AVP 8 101"),
+        "{}",
+        ok.body()
+    );
     assert_eq!(prompt(&w), Some(("menu.wav", 0)));
     let speech = last(&w).unwrap();
-    assert_eq!((speech.law, speech.events, speech.relaxed), (Law::A, Some(101), false));
+    assert_eq!(
+        (speech.law, speech.events, speech.relaxed),
+        (Law::A, Some(101), false)
+    );
     // The relay sends only to the caller.
-    assert_eq!(w.relay.last().map(String::as_str), Some("0 Some(\"192.0.2.1:4000\") None"));
+    assert_eq!(
+        w.relay.last().map(String::as_str),
+        Some("0 Some(\"192.0.2.1:4000\") None")
+    );
 
     w.input(Input::Said(speech.number, true));
     w.after(Duration::from_secs(2));
@@ -113,8 +155,15 @@ fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
     w.expect_silence();
     w.commit_all();
     let invite = w.expect(CALLEE, "INVITE sip:agent@198.51.100.1:5060");
-    assert!(invite.body().contains("m=audio 20000 RTP/AVP 8 101\r\n"), "{}", invite.body());
-    assert!(invite.get("From").contains("+31201234567"), "the original caller is shown");
+    assert!(
+        invite.body().contains("m=audio 20000 RTP/AVP 8 101\r\n"),
+        "{}",
+        invite.body()
+    );
+    assert!(
+        invite.get("From").contains("+31201234567"),
+        "the original caller is shown"
+    );
     w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
     w.expect_silence();
     w.after(Duration::from_secs(3));
@@ -134,11 +183,26 @@ fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 200");
     assert!(w.ended);
-    let [cdr] = &w.cdrs[..] else { panic!("{:?}", w.cdrs) };
+    let [cdr] = &w.cdrs[..] else {
+        panic!("{:?}", w.cdrs)
+    };
     // The call lasts from when the flow answered it.
-    assert_eq!((cdr.sip_status, cdr.hangup_by, cdr.duration_ms()), (200, HangupBy::Caller, 15_000));
-    let attempts: Vec<_> = cdr.attempts.iter().map(|it| (it.target.as_str(), it.status)).collect();
-    assert_eq!(attempts, [("flow:menu", Some(200)), ("sip:agent@198.51.100.1:5060", Some(200))]);
+    assert_eq!(
+        (cdr.sip_status, cdr.hangup_by, cdr.duration_ms()),
+        (200, HangupBy::Caller, 15_000)
+    );
+    let attempts: Vec<_> = cdr
+        .attempts
+        .iter()
+        .map(|it| (it.target.as_str(), it.status))
+        .collect();
+    assert_eq!(
+        attempts,
+        [
+            ("flow:menu", Some(200)),
+            ("sip:agent@198.51.100.1:5060", Some(200))
+        ]
+    );
 }
 
 #[test]
@@ -196,19 +260,33 @@ fn fl20_fl21_a_call_that_nobody_takes_is_handed_back_to_the_main_queue() {
     w.expect(SECOND, "ACK");
     let back = w.expect(CALLEE, "INVITE sip:Main.Queue-7@198.51.100.1:5060");
     assert_eq!(back.get("To"), "<sip:Main.Queue-7@198.51.100.1:5060>");
-    assert!(back.get("From").contains("<sip:+31201234567@"), "{}", back.get("From"));
+    assert!(
+        back.get("From").contains("<sip:+31201234567@"),
+        "{}",
+        back.get("From")
+    );
     w.receive(CALLEE, &response(&back, "200 OK", "b1", CONTACT, ANSWER));
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(CALLER, "SIP/2.0 200");
-    let attempts: Vec<_> =
-        w.record.as_ref().unwrap().attempts.iter().map(|it| it.ended.map(|end| end.status)).collect();
+    let attempts: Vec<_> = w
+        .record
+        .as_ref()
+        .unwrap()
+        .attempts
+        .iter()
+        .map(|it| it.ended.map(|end| end.status))
+        .collect();
     assert_eq!(attempts, [Some(302), Some(486), Some(200)]);
 }
 
 #[test]
 fn ex28_a_flow_that_places_nobody_refuses_the_call_before_it_is_answered() {
-    let mut w = world(&invite(OFFER, ""), None, &[table(&[("hangup", FlowValue::Number(486))])]);
+    let mut w = world(
+        &invite(OFFER, ""),
+        None,
+        &[table(&[("hangup", FlowValue::Number(486))])],
+    );
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 100");
     w.expect(CALLER, "SIP/2.0 486");
@@ -221,7 +299,10 @@ fn ex28_a_flow_that_places_nobody_refuses_the_call_before_it_is_answered() {
 
 #[test]
 fn an_answered_call_that_nobody_takes_ends_with_a_bye() {
-    let steps = [table(&[("answer", table(&[]))]), table(&[("connect", text("sip:198.51.100.2:5060"))])];
+    let steps = [
+        table(&[("answer", table(&[]))]),
+        table(&[("connect", text("sip:198.51.100.2:5060"))]),
+    ];
     let mut w = world(&invite(OFFER, ""), None, &steps);
     answered(&mut w);
     let busy = w.expect(SECOND, "INVITE");
@@ -233,7 +314,14 @@ fn an_answered_call_that_nobody_takes_ends_with_a_bye() {
     w.receive(CALLER, &response(&bye, "200 OK", "", "", ""));
     w.commit_all();
     assert!(w.ended);
-    assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status, w.cdrs[0].attempts[1].status), (1, 200, Some(486)));
+    assert_eq!(
+        (
+            w.cdrs.len(),
+            w.cdrs[0].sip_status,
+            w.cdrs[0].attempts[1].status
+        ),
+        (1, 200, Some(486))
+    );
 }
 
 #[test]
@@ -249,7 +337,10 @@ fn a_caller_that_leaves_while_somebody_rings_is_let_go_and_so_is_the_callee() {
     let cancel = w.expect(CALLEE, "CANCEL");
     w.expect(CALLER, "SIP/2.0 200");
     w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
-    w.receive(CALLEE, &response(&invite, "487 Request Terminated", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&invite, "487 Request Terminated", "b1", "", ""),
+    );
     w.expect(CALLEE, "ACK");
     assert!(w.ended);
     assert_eq!((w.cdrs.len(), w.cdrs[0].hangup_by), (1, HangupBy::Caller));
@@ -262,11 +353,18 @@ fn a_caller_that_offers_nothing_is_offered_g711() {
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 100");
     let ok = w.expect(CALLER, "SIP/2.0 200");
-    assert!(ok.body().contains("m=audio 10000 RTP/AVP 8 0 101"), "{}", ok.body());
+    assert!(
+        ok.body().contains("m=audio 10000 RTP/AVP 8 0 101"),
+        "{}",
+        ok.body()
+    );
     let answer = OFFER.replace("8 0 101", "0 101");
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, &answer));
     w.commit_all();
-    assert_eq!((last(&w).map(|it| it.law), prompt(&w)), (Some(Law::Mu), Some(("a.wav", 0))));
+    assert_eq!(
+        (last(&w).map(|it| it.law), prompt(&w)),
+        (Some(Law::Mu), Some(("a.wav", 0)))
+    );
 }
 
 #[test]
@@ -278,17 +376,26 @@ fn a_caller_may_hold_the_call_while_the_menu_is_read() {
     w.commit_all();
     let held = w.expect(CALLER, "SIP/2.0 200");
     assert!(held.body().contains("a=recvonly"), "{}", held.body());
-    assert!(w.entry.as_ref().is_some_and(|entry| !entry.ingress.receives));
+    assert!(
+        w.entry
+            .as_ref()
+            .is_some_and(|entry| !entry.ingress.receives)
+    );
 }
 
 /// Moves the call to another home; the caller gets the new address first.
 fn adopted(w: &mut World) {
     w.adopt_at(ELSEWHERE);
     w.commit_all();
-    assert!(w.speeches.is_empty(), "the caller does not know yet from where it is spoken to");
+    assert!(
+        w.speeches.is_empty(),
+        "the caller does not know yet from where it is spoken to"
+    );
     let again = w.expect(CALLER, "INVITE");
     let contact = "Contact: <sip:al@192.0.2.1:5060>\r\n";
-    let answer = OFFER.replace("o=a 1 1", "o=a 1 2").replace("8 0 101", "8 101");
+    let answer = OFFER
+        .replace("o=a 1 1", "o=a 1 2")
+        .replace("8 0 101", "8 101");
     w.receive(CALLER, &response(&again, "200 OK", "", contact, &answer));
     w.commit_all();
     w.expect(CALLER, "ACK");
@@ -309,7 +416,10 @@ fn a_flow_goes_on_in_another_home_once_the_caller_knows_it() {
 
 #[test]
 fn whom_a_flow_was_calling_from_a_lost_home_is_called_again() {
-    let steps = [table(&[("answer", table(&[]))]), table(&[("connect", text("sip:198.51.100.1:5060"))])];
+    let steps = [
+        table(&[("answer", table(&[]))]),
+        table(&[("connect", text("sip:198.51.100.1:5060"))]),
+    ];
     let mut w = world(&invite(OFFER, ""), None, &steps);
     answered(&mut w);
     let lost = w.expect(CALLEE, "INVITE");
@@ -321,7 +431,9 @@ fn whom_a_flow_was_calling_from_a_lost_home_is_called_again() {
     w.commit_all();
     let again = w.expect(CALLER, "INVITE");
     let contact = "Contact: <sip:al@192.0.2.1:5060>\r\n";
-    let answer = OFFER.replace("o=a 1 1", "o=a 1 2").replace("8 0 101", "8 101");
+    let answer = OFFER
+        .replace("o=a 1 1", "o=a 1 2")
+        .replace("8 0 101", "8 101");
     w.receive(CALLER, &response(&again, "200 OK", "", contact, &answer));
     w.commit_all();
     w.expect(CALLER, "ACK");
@@ -339,15 +451,22 @@ fn a_digit_may_come_by_info() {
     let mut resources = trunk::Resources::clone(&w.context.resources);
     let mut pbx = Trunk::clone(&resources.trunks["pbx"]);
     pbx.settings.access.methods.push("INFO".into());
-    resources.apply(vec![Resource::Trunk(Box::new(pbx))]).unwrap();
+    resources
+        .apply(vec![Resource::Trunk(Box::new(pbx))])
+        .unwrap();
     let ok = answered(&mut w);
     // It counts from the next life of the call on.
-    w.context =
-        Arc::new(call::Context { resources: Arc::new(resources), ..call::Context::clone(&w.context) });
+    w.context = Arc::new(call::Context {
+        resources: Arc::new(resources),
+        ..call::Context::clone(&w.context)
+    });
     w.take_over();
     w.commit_all();
     let info = from_caller(&ok, "INFO", 2, "Signal=1\r\nDuration=160\r\n");
-    w.receive(CALLER, &info.replace("application/sdp", "application/dtmf-relay"));
+    w.receive(
+        CALLER,
+        &info.replace("application/sdp", "application/dtmf-relay"),
+    );
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 200");
     w.expect(CALLEE, "INVITE sip:agent@198.51.100.1:5060");

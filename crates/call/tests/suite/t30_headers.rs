@@ -9,7 +9,10 @@ const LINES: &str = "Subject: sales\r\nReply-To: <sip:al@home.example>\r\nCall-I
     X-Caller: tel:+31-20-1234567 0201234567\r\nPriority: normal\r\n";
 
 fn names(message: &Sent, of: &[&str]) -> Vec<String> {
-    of.iter().filter(|name| !message.get(name).is_empty()).map(|name| (*name).to_owned()).collect()
+    of.iter()
+        .filter(|name| !message.get(name).is_empty())
+        .map(|name| (*name).to_owned())
+        .collect()
 }
 
 const ALL: &[&str] = &[
@@ -30,13 +33,30 @@ const ALL: &[&str] = &[
 fn what_tells_of_a_caller_stays_here_if_its_number_is_withheld() {
     let mut w = World::with(&invite(OFFER, LINES), |_, _| {});
     let open = invited(&mut w);
-    let all_but_agent: Vec<&str> = ALL.iter().copied().filter(|name| *name != "User-Agent").collect();
+    let all_but_agent: Vec<&str> = ALL
+        .iter()
+        .copied()
+        .filter(|name| *name != "User-Agent")
+        .collect();
     assert_eq!(names(&open, ALL), all_but_agent);
     let hidden = format!("{LINES}Privacy: user;critical\r\n");
     let mut w = World::with(&invite(OFFER, &hidden), |_, _| {});
     let withheld = invited(&mut w);
-    assert_eq!(names(&withheld, ALL), ["Identity", "P-Charge-Info", "X-Note", "X-Caller", "Priority"]);
-    assert!(withheld.get("From").contains("anonymous.invalid"), "{}", withheld.text);
+    assert_eq!(
+        names(&withheld, ALL),
+        [
+            "Identity",
+            "P-Charge-Info",
+            "X-Note",
+            "X-Caller",
+            "Priority"
+        ]
+    );
+    assert!(
+        withheld.get("From").contains("anonymous.invalid"),
+        "{}",
+        withheld.text
+    );
     // RFC 3323 §4.2: a server that cannot provide the privacy must reject the call.
     assert_eq!(withheld.get("Privacy"), "id;critical");
 }
@@ -48,7 +68,11 @@ fn allow_has_what_this_peer_may_use_in_this_call() {
     let usual = "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK, UPDATE";
     assert_eq!(allowed(&mut World::new()), usual);
     let mut without = World::with(&invite(OFFER, ""), |trunk, _| {
-        trunk.settings.access.methods.retain(|method| method != "UPDATE");
+        trunk
+            .settings
+            .access
+            .methods
+            .retain(|method| method != "UPDATE");
     });
     assert_eq!(allowed(&mut without), usual.trim_end_matches(", UPDATE"));
 }
@@ -68,17 +92,25 @@ fn ex4_the_account_header_goes_no_further() {
 #[test]
 fn kw17_a_cancel_says_why_and_so_does_the_bye_that_it_becomes() {
     const WHY: &str = "Reason: SIP;cause=200;text=\"Call completed elsewhere\"\r\n";
-    let cancel = invite("", WHY).replace("INVITE sip", "CANCEL sip").replace("1 INVITE", "1 CANCEL");
+    let cancel = invite("", WHY)
+        .replace("INVITE sip", "CANCEL sip")
+        .replace("1 INVITE", "1 CANCEL");
     let mut w = World::new();
     let ringing = ringing(&mut w);
     w.receive(CALLER, &cancel);
     let sent = w.expect(CALLEE, "CANCEL");
-    assert_eq!(sent.get("Reason"), "SIP;cause=200;text=\"Call completed elsewhere\"");
+    assert_eq!(
+        sent.get("Reason"),
+        "SIP;cause=200;text=\"Call completed elsewhere\""
+    );
     // It had answered already: ACK and BYE (RFC 3261 §9.1, §15).
     w.receive(CALLEE, &response(&ringing, "200 OK", "b1", CONTACT, ANSWER));
     w.commit_all();
     let bye = w.take("BYE");
-    assert_eq!(bye.first().map(|bye| bye.get("Reason")), Some(sent.get("Reason")));
+    assert_eq!(
+        bye.first().map(|bye| bye.get("Reason")),
+        Some(sent.get("Reason"))
+    );
 }
 
 /// The CDR has the status of each attempt, and the status sent to the caller.
@@ -86,22 +118,34 @@ fn kw17_a_cancel_says_why_and_so_does_the_bye_that_it_becomes() {
 fn each_attempt_has_its_own_status() {
     let statuses = |w: &World| {
         let cdr = w.cdrs.last().unwrap();
-        (cdr.sip_status, cdr.attempts.iter().map(|it| it.status).collect::<Vec<_>>())
+        (
+            cdr.sip_status,
+            cdr.attempts.iter().map(|it| it.status).collect::<Vec<_>>(),
+        )
     };
     let mut w = World::new();
     let first = invited(&mut w);
-    w.receive(CALLEE, &response(&first, "500 Server Internal Error", "c1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&first, "500 Server Internal Error", "c1", "", ""),
+    );
     w.commit();
     w.expect(CALLEE, "ACK");
     let second = w.expect(SECOND, "INVITE");
-    w.receive(SECOND, &response(&second, "503 Service Unavailable", "c2", "", ""));
+    w.receive(
+        SECOND,
+        &response(&second, "503 Service Unavailable", "c2", "", ""),
+    );
     w.commit_all();
     assert_eq!(statuses(&w), (500, vec![Some(500), Some(503)]));
     // The second carrier is full; the first attempt still ends with 503.
     let mut w = World::new();
     w.free = vec![true, false];
     let first = invited(&mut w);
-    w.receive(CALLEE, &response(&first, "503 Service Unavailable", "c1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&first, "503 Service Unavailable", "c1", "", ""),
+    );
     w.commit_all();
     assert_eq!(statuses(&w), (486, vec![Some(503)]));
 }

@@ -22,7 +22,10 @@ fn world() -> World {
 
 /// Delivers these hosts as the DNS result.
 fn located(w: &mut World, at: &[&str]) {
-    let hop = |at: &&str| Hop { transport: Transport::Udp, address: at.parse().unwrap() };
+    let hop = |at: &&str| Hop {
+        transport: Transport::Udp,
+        address: at.parse().unwrap(),
+    };
     w.input(Input::Located(at.iter().map(hop).collect()));
 }
 
@@ -35,7 +38,10 @@ fn unavailable(invite: &Sent) -> String {
 fn fr30_a_host_that_says_503_is_passed_over_within_the_call() {
     let mut w = world();
     located(&mut w, &[CALLEE, B]);
-    let first = w.expect(CALLEE, "INVITE sip:+31301111111@carrier.example.com SIP/2.0");
+    let first = w.expect(
+        CALLEE,
+        "INVITE sip:+31301111111@carrier.example.com SIP/2.0",
+    );
     w.receive(CALLEE, &unavailable(&first));
     w.commit();
     w.expect(CALLEE, "ACK");
@@ -147,9 +153,19 @@ fn a_large_invite_goes_by_tcp_where_the_target_takes_it() {
     let by = |sent: &Sent| sent.get("Via")[8..11].to_owned();
     let plain = "sip:198.51.100.1:5060";
     assert_eq!(by(&asked("", plain).1), "UDP");
-    assert_eq!(by(&asked(&large, "sip:198.51.100.1:5060;transport=udp").1), "UDP");
-    let tcp = call::Flow { transport: Transport::Tcp, ..flow(CALLEE) };
-    for failure in [Some(Input::Unreachable(tcp)), Some(Input::InviteLost(tcp)), None] {
+    assert_eq!(
+        by(&asked(&large, "sip:198.51.100.1:5060;transport=udp").1),
+        "UDP"
+    );
+    let tcp = call::Flow {
+        transport: Transport::Tcp,
+        ..flow(CALLEE)
+    };
+    for failure in [
+        Some(Input::Unreachable(tcp)),
+        Some(Input::InviteLost(tcp)),
+        None,
+    ] {
         let (mut w, first) = asked(&large, plain);
         assert_eq!(by(&first), "TCP");
         if let Some(failure) = failure {
@@ -160,7 +176,11 @@ fn a_large_invite_goes_by_tcp_where_the_target_takes_it() {
         let second = w.expect(CALLEE, "INVITE");
         assert_eq!(by(&second), "UDP");
         let branch = |sent: &Sent| sent.get("Via").split_once("branch=").unwrap().1.to_owned();
-        assert_eq!(branch(&second), branch(&first), "to a host that was only slow it is a copy");
+        assert_eq!(
+            branch(&second),
+            branch(&first),
+            "to a host that was only slow it is a copy"
+        );
         // From here on it is an attempt like any other: the next target's turn comes after `no_response`.
         w.receive(CALLEE, &response(&second, "200 OK", "x1", CONTACT, ANSWER));
         w.commit_all();
@@ -177,9 +197,15 @@ fn an_invite_that_was_given_up_with_its_connections_is_cancelled_if_it_rings() {
     w.commit();
     w.expect(CALLER, "SIP/2.0 100");
     let sent = w.expect(CALLEE, "INVITE");
-    w.input(Input::InviteLost(call::Flow { transport: Transport::Tcp, ..flow(CALLEE) }));
+    w.input(Input::InviteLost(call::Flow {
+        transport: Transport::Tcp,
+        ..flow(CALLEE)
+    }));
     w.commit_all();
-    assert!(w.take("CANCEL").is_empty(), "RFC 3261 §9.1: not before a provisional response");
+    assert!(
+        w.take("CANCEL").is_empty(),
+        "RFC 3261 §9.1: not before a provisional response"
+    );
     w.receive(CALLEE, &response(&sent, "180 Ringing", "x1", CONTACT, ""));
     assert_eq!(w.take("CANCEL").len(), 1);
 }
@@ -194,5 +220,8 @@ fn an_answer_that_arrives_while_a_successor_looks_up_its_target_is_not_hung_up_o
     located(&mut w, &[CALLEE]);
     w.receive(CALLEE, &ok);
     w.commit_all();
-    assert_eq!(["BYE", "ACK", "SIP/2.0 200"].map(|start| w.take(start).len()), [0, 1, 1]);
+    assert_eq!(
+        ["BYE", "ACK", "SIP/2.0 200"].map(|start| w.take(start).len()),
+        [0, 1, 1]
+    );
 }

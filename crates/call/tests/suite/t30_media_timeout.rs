@@ -24,12 +24,21 @@ fn world() -> World {
 fn ends_after(w: &mut World, time: u64) -> u64 {
     w.after(seconds(time) - Duration::from_millis(1));
     w.commit_all();
-    assert!(w.take("BYE").is_empty() && w.cdrs.is_empty(), "it has ended early");
+    assert!(
+        w.take("BYE").is_empty() && w.cdrs.is_empty(),
+        "it has ended early"
+    );
     w.after(Duration::from_millis(1));
     w.commit_all();
     let byes = w.take("BYE");
-    assert_eq!(byes.iter().map(|it| it.to.to_string()).collect::<Vec<_>>(), [CALLER, CALLEE]);
-    assert!(byes.iter().all(|it| it.get("Reason").contains("media.timeout")));
+    assert_eq!(
+        byes.iter().map(|it| it.to.to_string()).collect::<Vec<_>>(),
+        [CALLER, CALLEE]
+    );
+    assert!(
+        byes.iter()
+            .all(|it| it.get("Reason").contains("media.timeout"))
+    );
     w.cdrs[0].duration_ms()
 }
 
@@ -50,12 +59,17 @@ fn a_call_on_hold_stays_and_the_time_starts_when_it_is_resumed() {
         let mut w = world();
         let (_, ok) = connected(&mut w);
         let change = |w: &mut World, cseq: u32, offered: &str, answered: &str| {
-            let offer = OFFER.replace("a 1 1", &format!("a 1 {cseq}")) + &format!("a={offered}\r\n");
+            let offer =
+                OFFER.replace("a 1 1", &format!("a 1 {cseq}")) + &format!("a={offered}\r\n");
             w.receive(CALLER, &from_caller(&ok, "INVITE", cseq, &offer));
             w.commit_all();
-            let answer = ANSWER.replace("b 1 1", &format!("b 1 {cseq}")) + &format!("a={answered}\r\n");
+            let answer =
+                ANSWER.replace("b 1 1", &format!("b 1 {cseq}")) + &format!("a={answered}\r\n");
             let reinvite = w.take("INVITE").pop().unwrap();
-            w.receive(CALLEE, &response(&reinvite, "200 OK", "b1", CONTACT, &answer));
+            w.receive(
+                CALLEE,
+                &response(&reinvite, "200 OK", "b1", CONTACT, &answer),
+            );
             w.commit_all();
             w.receive(CALLER, &from_caller(&ok, "ACK", cseq, ""));
         };
@@ -75,7 +89,8 @@ fn ringing_and_direct_media_have_no_timeout() {
     assert!(w.proposed.is_empty() && w.sent.is_empty());
 
     let mut w = World::with(&invite(OFFER, ""), |trunk, _| {
-        (trunk.settings.media.timeout, trunk.settings.media.mode) = (Some(seconds(20)), MediaMode::Direct);
+        (trunk.settings.media.timeout, trunk.settings.media.mode) =
+            (Some(seconds(20)), MediaMode::Direct);
     });
     connected(&mut w);
     w.after(seconds(600));
@@ -102,6 +117,9 @@ fn after_a_takeover_the_time_does_not_run_until_both_peers_have_reached_the_succ
     w.after(seconds(30));
     assert!(w.take("BYE").is_empty() && w.proposed.is_empty());
     w.last_packet = Some(w.now);
-    w.input(Input::Counted { ingress: Some(w.now), egress: Some(w.now) });
+    w.input(Input::Counted {
+        ingress: Some(w.now),
+        egress: Some(w.now),
+    });
     assert_eq!(ends_after(&mut w, 20), 49_000);
 }

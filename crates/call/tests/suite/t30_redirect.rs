@@ -13,14 +13,21 @@ fn world() -> World {
     World::with(&invite(OFFER, ""), |_, gateway| {
         let redirect = &mut gateway.settings.redirect;
         redirect.follow = true;
-        redirect.trusted =
-            ["198.51.100.8/31", "pbx.example.com"].map(|it| HostPattern::parse(it).unwrap()).into();
+        redirect.trusted = ["198.51.100.8/31", "pbx.example.com"]
+            .map(|it| HostPattern::parse(it).unwrap())
+            .into();
         redirect.deny = vec![HostPattern::parse("10.0.0.0/8").unwrap()];
     })
 }
 
 fn moved(invite: &Sent, contacts: &str) -> String {
-    response(invite, "302 Moved Temporarily", "r1", &format!("Contact: {contacts}\r\n"), "")
+    response(
+        invite,
+        "302 Moved Temporarily",
+        "r1",
+        &format!("Contact: {contacts}\r\n"),
+        "",
+    )
 }
 
 /// PS2, PS8, I-9: acknowledged, committed, and only then is the PBX called, for the same callee.
@@ -30,13 +37,25 @@ fn ps7_ps8_ps19_a_trusted_contact_is_called_once_that_is_on_record() {
     let first = invited(&mut w);
     w.receive(CALLEE, &moved(&first, "<sip:12035554433@198.51.100.9>"));
     w.expect_silence();
-    assert!(matches!(w.proposed.front(), Some(CallCommand::Change(call::Change::Attempt(_)))));
+    assert!(matches!(
+        w.proposed.front(),
+        Some(CallCommand::Change(call::Change::Attempt(_)))
+    ));
     w.commit();
     w.expect(CALLEE, "ACK");
     let again = w.expect(PBX, "INVITE sip:12035554433@198.51.100.9 SIP/2.0");
     assert_eq!(again.get("To"), first.get("To"));
     assert_ne!(again.get("Call-ID"), first.get("Call-ID"));
-    w.receive(PBX, &response(&again, "200 OK", "b1", "Contact: <sip:bo@198.51.100.9>\r\n", ANSWER));
+    w.receive(
+        PBX,
+        &response(
+            &again,
+            "200 OK",
+            "b1",
+            "Contact: <sip:bo@198.51.100.9>\r\n",
+            ANSWER,
+        ),
+    );
     w.commit_all();
     w.expect(PBX, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
@@ -61,12 +80,18 @@ fn ps7_ps8_ps19_a_trusted_contact_is_called_once_that_is_on_record() {
 fn ps22_a_takeover_follows_the_redirect_exactly_once() {
     let mut w = world();
     let first = invited(&mut w);
-    w.receive(CALLEE, &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"));
+    w.receive(
+        CALLEE,
+        &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"),
+    );
     // The node dies after receiving the 302, before committing it.
     w.take_over_after(0);
     let asked = w.expect(CALLEE, "INVITE");
     assert_eq!(asked.text, first.text, "the server knows this request");
-    w.receive(CALLEE, &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"));
+    w.receive(
+        CALLEE,
+        &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"),
+    );
     w.commit();
     w.expect(CALLEE, "ACK");
     let before = w.expect(PBX, "INVITE sip:1@198.51.100.9");
@@ -75,7 +100,10 @@ fn ps22_a_takeover_follows_the_redirect_exactly_once() {
     assert_eq!(before.text, after.text);
     w.expect_silence();
     // The second Contact is known to the successor, too.
-    w.receive(PBX, &response(&after, "503 Service Unavailable", "b1", "", ""));
+    w.receive(
+        PBX,
+        &response(&after, "503 Service Unavailable", "b1", "", ""),
+    );
     w.commit();
     w.expect(PBX, "ACK");
     w.expect("198.51.100.8:5060", "INVITE sip:2@198.51.100.8");
@@ -99,7 +127,14 @@ fn ps22_a_redirect_that_is_repeated_to_a_successor_is_acknowledged() {
     for name in ["Via", "From", "To", "Call-ID", "CSeq"] {
         assert_eq!(ack.get(name), before.get(name), "{name}");
     }
-    let digest = first.get("Via").split_once("z9hG4bKb").unwrap().1.get(16..32).unwrap().to_owned();
+    let digest = first
+        .get("Via")
+        .split_once("z9hG4bKb")
+        .unwrap()
+        .1
+        .get(16..32)
+        .unwrap()
+        .to_owned();
     w.receive(CALLEE, &again.replace(&digest, "0123456789abcdef"));
     w.expect_silence();
 }
@@ -114,7 +149,10 @@ fn ps13_a_contact_that_waits_for_its_turn_is_not_called_twice() {
             redirect.trusted = vec![HostPattern::parse("198.51.100.8/31").unwrap()];
         });
         let first = invited(&mut w);
-        w.receive(CALLEE, &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"));
+        w.receive(
+            CALLEE,
+            &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"),
+        );
         w.commit();
         w.expect(CALLEE, "ACK");
         let second = w.expect(PBX, "INVITE sip:1@198.51.100.9");
@@ -126,7 +164,10 @@ fn ps13_a_contact_that_waits_for_its_turn_is_not_called_twice() {
         w.commit_all();
         w.expect(PBX, "ACK");
         let third = w.expect("198.51.100.8:5060", "INVITE sip:2@198.51.100.8");
-        w.receive("198.51.100.8:5060", &response(&third, "503 Service Unavailable", "b2", "", ""));
+        w.receive(
+            "198.51.100.8:5060",
+            &response(&third, "503 Service Unavailable", "b2", "", ""),
+        );
         w.commit();
         w.expect("198.51.100.8:5060", "ACK");
         w.expect(SECOND, "INVITE sip:+31301111111@198.51.100.2");
@@ -142,7 +183,10 @@ fn ps4_the_addresses_of_a_trusted_name_are_looked_at_too() {
         w.receive(CALLEE, &moved(&first, "<sip:1@pbx.example.com>"));
         w.commit();
         w.expect(CALLEE, "ACK");
-        let hop = trunk::Hop { transport: trunk::Transport::Udp, address: found.parse().unwrap() };
+        let hop = trunk::Hop {
+            transport: trunk::Transport::Udp,
+            address: found.parse().unwrap(),
+        };
         w.input(call::Input::Located(vec![hop]));
         w.commit_all();
         match called {
@@ -158,7 +202,10 @@ fn ps4_the_addresses_of_a_trusted_name_are_looked_at_too() {
 fn ps12_an_untrusted_contact_is_not_called() {
     let mut w = world();
     let first = invited(&mut w);
-    w.receive(CALLEE, &moved(&first, "<sip:1@203.0.113.66>, <sip:2@pbx.example.org>"));
+    w.receive(
+        CALLEE,
+        &moved(&first, "<sip:1@203.0.113.66>, <sip:2@pbx.example.org>"),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(SECOND, "INVITE sip:+31301111111@198.51.100.2");
@@ -184,15 +231,24 @@ fn ps5_a_call_that_is_forwarded_is_another_call() {
             continue;
         }
         let again = w.expect(CALLEE, "INVITE sip:+31302222222@198.51.100.1:5060 SIP/2.0");
-        assert_eq!(again.get("To"), "<sip:+31302222222@198.51.100.1:5060>", "it is for somebody else");
+        assert_eq!(
+            again.get("To"),
+            "<sip:+31302222222@198.51.100.1:5060>",
+            "it is for somebody else"
+        );
         w.receive(CALLEE, &response(&again, "486 Busy Here", "b1", "", ""));
         w.commit_all();
         w.expect(CALLEE, "ACK");
         w.expect(CALLER, "SIP/2.0 486");
-        let [called, forwarded] = &w.cdrs[..] else { panic!("{:?}", w.cdrs) };
+        let [called, forwarded] = &w.cdrs[..] else {
+            panic!("{:?}", w.cdrs)
+        };
         assert_eq!((forwarded.linked, called.linked), (Some(called.id), None));
         assert_ne!(forwarded.id, called.id);
-        assert_eq!((forwarded.direction, forwarded.facts.to.as_str()), (Direction::Forward, "+31302222222"));
+        assert_eq!(
+            (forwarded.direction, forwarded.facts.to.as_str()),
+            (Direction::Forward, "+31302222222")
+        );
         assert_eq!((called.attempts.len(), forwarded.attempts.len()), (2, 1));
         assert_eq!((called.sip_status, forwarded.sip_status), (486, 486));
     }
@@ -201,14 +257,23 @@ fn ps5_a_call_that_is_forwarded_is_another_call() {
 /// PS15: a header field inside the Contact replaces the caller's, where the trunk honours it.
 #[test]
 fn ps15_embedded_header_fields_are_honoured_or_dropped() {
-    for (embedded_headers, subject) in [(EmbeddedHeaders::Honour, "sales"), (EmbeddedHeaders::Drop, "mine")] {
+    for (embedded_headers, subject) in [
+        (EmbeddedHeaders::Honour, "sales"),
+        (EmbeddedHeaders::Drop, "mine"),
+    ] {
         let mut w = World::with(&invite(OFFER, "s: mine\r\n"), |_, gateway| {
             let redirect = &mut gateway.settings.redirect;
             (redirect.follow, redirect.embedded_headers) = (true, embedded_headers);
             redirect.trusted = vec![HostPattern::parse("198.51.100.9").unwrap()];
         });
         let first = invited(&mut w);
-        w.receive(CALLEE, &moved(&first, "<sip:1@198.51.100.9?Subject=sales&Route=%3Csip:evil%3E>"));
+        w.receive(
+            CALLEE,
+            &moved(
+                &first,
+                "<sip:1@198.51.100.9?Subject=sales&Route=%3Csip:evil%3E>",
+            ),
+        );
         w.commit_all();
         w.expect(CALLEE, "ACK");
         let again = w.expect(PBX, "INVITE sip:1@198.51.100.9 SIP/2.0");
@@ -218,14 +283,21 @@ fn ps15_embedded_header_fields_are_honoured_or_dropped() {
             .filter(|line| line.starts_with("Subject:") || line.starts_with("s:"))
             .collect();
         assert_eq!(subjects.len(), 1, "{}", again.text);
-        assert!(subjects[0].ends_with(subject) && again.get("Route").is_empty(), "{}", again.text);
+        assert!(
+            subjects[0].ends_with(subject) && again.get("Route").is_empty(),
+            "{}",
+            again.text
+        );
     }
 }
 
 /// FL3: a call that is handed back shows its caller's number, unless the trunk wants its own shown.
 #[test]
 fn fl3_a_call_that_is_handed_back_shows_the_original_caller_or_the_trunks_own_number() {
-    for (caller_id, shown) in [(HandBack::Original, "+31201234567"), (HandBack::Own, "+31207777777")] {
+    for (caller_id, shown) in [
+        (HandBack::Original, "+31201234567"),
+        (HandBack::Own, "+31207777777"),
+    ] {
         let mut w = World::with(&invite(OFFER, ""), |pbx, gateway| {
             let redirect = &mut gateway.settings.redirect;
             (redirect.follow, redirect.untrusted) = (true, Untrusted::Reauthorize);
@@ -234,11 +306,18 @@ fn fl3_a_call_that_is_handed_back_shows_the_original_caller_or_the_trunks_own_nu
             pbx.settings.delivery.caller_id = caller_id;
         });
         let first = invited(&mut w);
-        assert!(first.get("From").contains("sip:+31201234567@"), "its own call shows what it says");
+        assert!(
+            first.get("From").contains("sip:+31201234567@"),
+            "its own call shows what it says"
+        );
         w.receive(CALLEE, &moved(&first, "<sip:+31302222222@203.0.113.66>"));
         w.commit();
         w.expect(CALLEE, "ACK");
         let again = w.expect(CALLEE, "INVITE sip:+31302222222@198.51.100.1");
-        assert!(again.get("From").contains(&format!("sip:{shown}@")), "{}", again.text);
+        assert!(
+            again.get("From").contains(&format!("sip:{shown}@")),
+            "{}",
+            again.text
+        );
     }
 }

@@ -50,7 +50,11 @@ fn a_delayed_answer_that_never_comes_ends_both_legs_and_the_callee_is_acknowledg
         .filter(|s| s.to == CALLEE.parse().unwrap())
         .map(|s| s.start().split(' ').next().unwrap().to_owned())
         .collect();
-    assert_eq!(to_callee.get(..2), Some(&["ACK".to_owned(), "BYE".to_owned()][..]), "{to_callee:?}");
+    assert_eq!(
+        to_callee.get(..2),
+        Some(&["ACK".to_owned(), "BYE".to_owned()][..]),
+        "{to_callee:?}"
+    );
 }
 
 #[test]
@@ -58,7 +62,10 @@ fn a_fork_that_answers_while_another_rang_brings_its_own_tag_and_media() {
     // RFC 3261 §12.1: each To tag is a dialog; the caller sees a separate dialog for each.
     let mut w = World::new();
     let invite = invited(&mut w);
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", CONTACT, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", CONTACT, ANSWER),
+    );
     let ringing = w.expect(CALLER, "SIP/2.0 183");
     let other = ANSWER.replace("198.51.100.1", "198.51.100.7");
     w.receive(CALLEE, &response(&invite, "200 OK", "b2", CONTACT, &other));
@@ -67,12 +74,21 @@ fn a_fork_that_answers_while_another_rang_brings_its_own_tag_and_media() {
     assert!(ack.get("To").ends_with(";tag=b2"));
     let ok = w.expect(CALLER, "SIP/2.0 200");
     assert_ne!(ok.get("To"), ringing.get("To"));
-    assert!(w.relay.last().is_some_and(|relay| relay.contains("198.51.100.7:6000")), "{:?}", w.relay);
+    assert!(
+        w.relay
+            .last()
+            .is_some_and(|relay| relay.contains("198.51.100.7:6000")),
+        "{:?}",
+        w.relay
+    );
     // The first fork answers too late: ACK and BYE, in its own dialog (I-15). The winner receives nothing.
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     assert!(w.expect(CALLEE, "ACK").get("To").ends_with(";tag=b1"));
     let bye = w.expect(CALLEE, "BYE");
-    assert_eq!((bye.get("To").ends_with(";tag=b1"), bye.get("CSeq").as_str()), (true, "2 BYE"));
+    assert_eq!(
+        (bye.get("To").ends_with(";tag=b1"), bye.get("CSeq").as_str()),
+        (true, "2 BYE")
+    );
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     w.expect(CALLEE, "ACK");
     w.receive(CALLEE, &response(&bye, "200 OK", "", "", ""));
@@ -84,7 +100,10 @@ fn a_2xx_repeats_the_description_of_its_18x_exactly() {
     // RFC 3261 §13.2.1: "the same exact answer may also be placed in any provisional responses".
     let mut w = World::new();
     let invite = invited(&mut w);
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", CONTACT, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", CONTACT, ANSWER),
+    );
     let early = w.expect(CALLER, "SIP/2.0 183");
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     w.commit_all();
@@ -103,17 +122,26 @@ fn a_reliable_18x_is_acknowledged_after_its_commit_and_the_200_waits_for_the_cal
     // RFC 3262 §3: no 2xx while a reliable provisional with SDP is unacknowledged.
     let mut w = with_100rel();
     let invite = invited(&mut w);
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER),
+    );
     w.expect_silence();
     w.commit_all();
     let prack = w.expect(CALLEE, "PRACK");
     assert_eq!(prack.get("RAck"), "77 1 INVITE");
     w.receive(CALLEE, &response(&prack, "200 OK", "", "", ""));
     let early = w.expect(CALLER, "SIP/2.0 183");
-    assert_eq!((early.get("RSeq").as_str(), early.get("Require").as_str()), ("77", "100rel"));
+    assert_eq!(
+        (early.get("RSeq").as_str(), early.get("Require").as_str()),
+        ("77", "100rel")
+    );
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     assert!(w.proposed.is_empty(), "the caller's PRACK comes first");
-    let prack = with_lines(&from_caller(&early, "PRACK", 2, ""), "RAck: 77 1 INVITE\r\n");
+    let prack = with_lines(
+        &from_caller(&early, "PRACK", 2, ""),
+        "RAck: 77 1 INVITE\r\n",
+    );
     w.receive(CALLER, &prack);
     w.expect(CALLER, "SIP/2.0 200");
     w.commit_all();
@@ -126,7 +154,10 @@ fn a_caller_without_100rel_hears_the_18x_unreliably() {
     // The twin: the callee's PRACK is our affair alone.
     let mut w = World::new();
     let invite = invited(&mut w);
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER),
+    );
     w.commit_all();
     w.expect(CALLEE, "PRACK");
     assert_eq!(w.expect(CALLER, "SIP/2.0 183").get("RSeq"), "");
@@ -141,7 +172,10 @@ fn a_caller_that_never_sends_prack_gets_504_and_its_callee_is_let_go() {
     // RFC 3262 §3: after 64·T1 the request is rejected with a 5xx.
     let mut w = with_100rel();
     let invite = invited(&mut w);
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER),
+    );
     w.commit_all();
     let prack = w.expect(CALLEE, "PRACK");
     w.receive(CALLEE, &response(&prack, "200 OK", "", "", ""));
@@ -149,8 +183,11 @@ fn a_caller_that_never_sends_prack_gets_504_and_its_callee_is_let_go() {
     w.after(Duration::from_secs(33));
     w.commit_all();
     assert_eq!(w.take("SIP/2.0 504").len(), 1);
-    let begins: Vec<_> =
-        w.starts().into_iter().filter(|s| s.starts_with("ACK") || s.starts_with("BYE")).collect();
+    let begins: Vec<_> = w
+        .starts()
+        .into_iter()
+        .filter(|s| s.starts_with("ACK") || s.starts_with("BYE"))
+        .collect();
     assert_eq!(begins.len(), 2, "{begins:?}");
 }
 
@@ -204,7 +241,10 @@ fn a_bye_that_overtakes_the_commit_of_the_answer_has_the_invite_end_with_487() {
     w.commit_all();
     let mut statuses = w.starts();
     statuses.sort();
-    assert_eq!(statuses, ["SIP/2.0 200 OK", "SIP/2.0 487 Request Terminated"]);
+    assert_eq!(
+        statuses,
+        ["SIP/2.0 200 OK", "SIP/2.0 487 Request Terminated"]
+    );
     w.receive(CALLEE, &response(&bye, "200 OK", "", "", ""));
     w.receive(CALLER, &invite_ack());
     assert!(w.ended && w.cdrs.len() == 1);
@@ -212,7 +252,9 @@ fn a_bye_that_overtakes_the_commit_of_the_answer_has_the_invite_end_with_487() {
 
 /// The ACK of a refusal of the first INVITE.
 fn invite_ack() -> String {
-    invite("", "").replace("INVITE sip", "ACK sip").replace("1 INVITE", "1 ACK")
+    invite("", "")
+        .replace("INVITE sip", "ACK sip")
+        .replace("1 INVITE", "1 ACK")
 }
 
 #[test]
@@ -253,7 +295,14 @@ fn a_refresh_is_answered_here_after_its_commit() {
         w.expect_silence();
         w.commit_all();
         let refreshed = w.expect(CALLER, "SIP/2.0 200");
-        assert_eq!(refreshed.body(), if body.is_empty() { String::new() } else { ok.body() });
+        assert_eq!(
+            refreshed.body(),
+            if body.is_empty() {
+                String::new()
+            } else {
+                ok.body()
+            }
+        );
         w.expect_silence();
     }
 }
@@ -269,7 +318,10 @@ fn a_delayed_answer_to_a_reinvite_is_committed_before_the_far_side_gets_it() {
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 200");
     w.expect_silence();
-    w.receive(CALLER, &from_caller(&ok, "ACK", 2, &OFFER.replace("o=a 1 1", "o=a 1 2")));
+    w.receive(
+        CALLER,
+        &from_caller(&ok, "ACK", 2, &OFFER.replace("o=a 1 1", "o=a 1 2")),
+    );
     w.expect_silence();
     w.commit_all();
     assert!(w.expect(CALLEE, "ACK").body().contains("m=audio 20000"));
@@ -283,15 +335,37 @@ fn fr20_a_422_to_a_request_that_was_sent_on_is_followed_without_the_askers_knowl
     let held = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
     let first = w.expect_reinvite(CALLER, CALLEE);
-    assert!(first.get("Session-Expires").starts_with("1800"), "{}", first.text);
+    assert!(
+        first.get("Session-Expires").starts_with("1800"),
+        "{}",
+        first.text
+    );
     assert!(first.get("Supported").contains("timer"), "{}", first.text);
-    w.receive(CALLEE, &response(&first, "422 Session Interval Too Small", "", "Min-SE: 3600\r\n", ""));
+    w.receive(
+        CALLEE,
+        &response(
+            &first,
+            "422 Session Interval Too Small",
+            "",
+            "Min-SE: 3600\r\n",
+            "",
+        ),
+    );
     w.expect(CALLEE, "ACK");
     let again = w.expect(CALLEE, "INVITE");
     assert_eq!(again.get("Min-SE"), "3600");
     assert_ne!(again.get("CSeq"), first.get("CSeq"));
     assert_eq!(again.body(), first.body());
-    w.receive(CALLEE, &response(&again, "422 Session Interval Too Small", "", "Min-SE: 7200\r\n", ""));
+    w.receive(
+        CALLEE,
+        &response(
+            &again,
+            "422 Session Interval Too Small",
+            "",
+            "Min-SE: 7200\r\n",
+            "",
+        ),
+    );
     w.expect(CALLEE, "ACK");
     w.expect(CALLER, "SIP/2.0 422");
     w.expect_silence();
@@ -314,10 +388,31 @@ fn a_refresh_of_ours_goes_out_at_half_the_interval_and_follows_a_422_once() {
     w.after(Duration::from_secs(1));
     let first = w.expect(CALLEE, "UPDATE");
     assert_eq!(first.get("Session-Expires"), "600;refresher=uac");
-    w.receive(CALLEE, &response(&first, "422 Session Interval Too Small", "", "Min-SE: 900\r\n", ""));
+    w.receive(
+        CALLEE,
+        &response(
+            &first,
+            "422 Session Interval Too Small",
+            "",
+            "Min-SE: 900\r\n",
+            "",
+        ),
+    );
     let again = w.expect(CALLEE, "UPDATE");
-    assert_eq!((again.get("Min-SE").as_str(), again.get("CSeq").as_str()), ("900", "3 UPDATE"));
-    w.receive(CALLEE, &response(&again, "200 OK", "", "Session-Expires: 900;refresher=uac\r\n", ""));
+    assert_eq!(
+        (again.get("Min-SE").as_str(), again.get("CSeq").as_str()),
+        ("900", "3 UPDATE")
+    );
+    w.receive(
+        CALLEE,
+        &response(
+            &again,
+            "200 OK",
+            "",
+            "Session-Expires: 900;refresher=uac\r\n",
+            "",
+        ),
+    );
     w.commit_all();
     w.expect_silence();
     w.after(Duration::from_secs(460));
@@ -350,11 +445,25 @@ fn refreshed_by(taken_over: bool, change: fn(&mut Trunk, &mut Gateway)) -> [Stri
     let all = w.take("");
     assert_eq!(all.len(), 2);
     [(CALLER, ok.body()), (CALLEE, invite.body())].map(|(peer, described)| {
-        let sent = all.iter().find(|sent| sent.to == peer.parse().unwrap()).expect("a refresh");
+        let sent = all
+            .iter()
+            .find(|sent| sent.to == peer.parse().unwrap())
+            .expect("a refresh");
         let method = sent.start().split(' ').next().unwrap().to_owned();
         // RFC 4028 §7.4: an UPDATE needs no offer; a re-INVITE repeats the current SDP.
-        assert_eq!(sent.body(), if method == "INVITE" { described } else { String::new() });
-        assert!(sent.get("Session-Expires").starts_with("600;refresher=uac"), "{}", sent.text);
+        assert_eq!(
+            sent.body(),
+            if method == "INVITE" {
+                described
+            } else {
+                String::new()
+            }
+        );
+        assert!(
+            sent.get("Session-Expires").starts_with("600;refresher=uac"),
+            "{}",
+            sent.text
+        );
         method
     })
 }
@@ -364,9 +473,11 @@ fn fr21_fr35_a_party_that_excludes_update_is_refreshed_by_re_invite() {
     for taken_over in [false, true] {
         let refreshed_by = |change: fn(&mut Trunk, &mut Gateway)| refreshed_by(taken_over, change);
         assert_eq!(refreshed_by(|_, _| {}), ["UPDATE", "UPDATE"]);
-        let by_setting = refreshed_by(|_, gateway| gateway.settings.timers.refresh = Refresh::Reinvite);
+        let by_setting =
+            refreshed_by(|_, gateway| gateway.settings.timers.refresh = Refresh::Reinvite);
         assert_eq!(by_setting, ["UPDATE", "INVITE"]);
-        let by_methods = refreshed_by(|trunk, _| trunk.settings.access.methods.retain(|it| it != "UPDATE"));
+        let by_methods =
+            refreshed_by(|trunk, _| trunk.settings.access.methods.retain(|it| it != "UPDATE"));
         assert_eq!(by_methods, ["INVITE", "UPDATE"]);
     }
 }
@@ -392,17 +503,25 @@ fn an_info_is_sent_on_with_what_policy_lets_through_and_so_is_its_answer() {
         gateway.settings.access.methods.push("INFO".into());
     });
     let (_, ok) = connected(&mut w);
-    let info =
-        from_caller(&ok, "INFO", 2, "Signal=5\r\n").replace("application/sdp", "application/dtmf-relay");
+    let info = from_caller(&ok, "INFO", 2, "Signal=5\r\n")
+        .replace("application/sdp", "application/dtmf-relay");
     w.receive(CALLER, &with_lines(&info, "Info-Package: dtmf\r\n"));
-    let Some(sent) = w.sent.pop_front() else { panic!("nothing was sent") };
+    let Some(sent) = w.sent.pop_front() else {
+        panic!("nothing was sent")
+    };
     assert!(sent.start().starts_with("INFO"), "{}", sent.text);
     assert_eq!(
-        (sent.get("Info-Package").as_str(), sent.get("Content-Type").as_str()),
+        (
+            sent.get("Info-Package").as_str(),
+            sent.get("Content-Type").as_str()
+        ),
         ("dtmf", "application/dtmf-relay")
     );
     assert_eq!(sent.body(), "Signal=5\r\n");
-    w.receive(CALLEE, &response(&sent, "469 Bad Info Package", "", "Recv-Info: nil\r\n", ""));
+    w.receive(
+        CALLEE,
+        &response(&sent, "469 Bad Info Package", "", "Recv-Info: nil\r\n", ""),
+    );
     assert_eq!(w.expect(CALLER, "SIP/2.0 469").get("Recv-Info"), "nil");
 }
 
@@ -411,7 +530,9 @@ fn an_answer_that_does_not_fit_the_offer_is_nonsense_where_the_relay_goes_by_it(
     // RFC 3264 §6: an answer must use the offer's codecs. Otherwise the caller gets 502.
     let other_codec = ANSWER.replace("RTP/AVP 8", "RTP/AVP 18");
     let answered = |mode, answer: &str| {
-        let mut w = World::with(&invite(OFFER, ""), |trunk, _| trunk.settings.media.mode = mode);
+        let mut w = World::with(&invite(OFFER, ""), |trunk, _| {
+            trunk.settings.media.mode = mode
+        });
         let asked = ringing(&mut w);
         w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, answer));
         w.expect_silence();
@@ -421,7 +542,10 @@ fn an_answer_that_does_not_fit_the_offer_is_nonsense_where_the_relay_goes_by_it(
     };
     let (status, said) = answered(MediaMode::Anchored, &other_codec);
     assert_eq!(status, Some(502));
-    assert!(said.iter().any(|line| line.starts_with("SIP/2.0 502")), "{said:?}");
+    assert!(
+        said.iter().any(|line| line.starts_with("SIP/2.0 502")),
+        "{said:?}"
+    );
     assert!(said.iter().any(|line| line.starts_with("ACK")), "{said:?}");
     assert!(said.iter().any(|line| line.starts_with("BYE")), "{said:?}");
     // The twin: media that goes directly is the peers' own business.
@@ -460,7 +584,10 @@ fn an_invitation_ends_when_its_caller_said_so() {
     w.after(Duration::from_secs(1));
     w.commit_all();
     w.expect(CALLEE, "CANCEL");
-    w.receive(CALLEE, &response(&invite, "487 Request Terminated", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&invite, "487 Request Terminated", "b1", "", ""),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(CALLER, "SIP/2.0 487");
@@ -491,12 +618,18 @@ fn fr19_the_record_says_which_side_let_the_session_end() {
     w.after(Duration::from_secs(1));
     w.commit_all();
     assert_eq!(w.take("BYE").len(), 2);
-    assert_eq!(w.cdrs[0].reason, "session timer: no refresh with the callee");
+    assert_eq!(
+        w.cdrs[0].reason,
+        "session timer: no refresh with the callee"
+    );
 }
 
 #[test]
 fn the_record_says_whose_audio_did_not_come() {
-    for (side, event) in [(Side::Ingress, "no-audio-from-caller"), (Side::Egress, "no-audio-from-callee")] {
+    for (side, event) in [
+        (Side::Ingress, "no-audio-from-caller"),
+        (Side::Egress, "no-audio-from-callee"),
+    ] {
         let mut w = World::new();
         let (_, ok) = connected(&mut w);
         w.input(Input::Silent(side));

@@ -28,7 +28,10 @@ fn under_tls(offer: &str, caller: Srtp, callee: Srtp) -> World {
 /// The values of `a=crypto` in a message's body.
 fn cryptos(sent: &Sent) -> Vec<String> {
     let body = sent.body();
-    body.lines().filter_map(|line| line.strip_prefix("a=crypto:")).map(str::to_owned).collect()
+    body.lines()
+        .filter_map(|line| line.strip_prefix("a=crypto:"))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn keys(w: &World) -> [Option<SideKeys>; 2] {
@@ -52,21 +55,51 @@ fn ex11_each_leg_under_tls_has_keys_of_its_own() {
     let invite = invited(&mut w);
     // Ours: three suites, none of the caller's keys.
     let offered = cryptos(&invite);
-    assert!(invite.body().contains("m=audio 20000 RTP/SAVP 8 0 101\r\n"), "{}", invite.body());
-    let names: Vec<_> = offered.iter().map(|line| line.rsplit_once(' ').expect("words").0).collect();
-    assert_eq!(names, ["1 AES_CM_128_HMAC_SHA1_80", "2 AEAD_AES_256_GCM", "3 AEAD_AES_128_GCM"]);
+    assert!(
+        invite.body().contains("m=audio 20000 RTP/SAVP 8 0 101\r\n"),
+        "{}",
+        invite.body()
+    );
+    let names: Vec<_> = offered
+        .iter()
+        .map(|line| line.rsplit_once(' ').expect("words").0)
+        .collect();
+    assert_eq!(
+        names,
+        [
+            "1 AES_CM_128_HMAC_SHA1_80",
+            "2 AEAD_AES_256_GCM",
+            "3 AEAD_AES_128_GCM"
+        ]
+    );
     assert!(!invite.text.contains("PS1uQCVeeCFC"));
     let ok = answer(&mut w, &invite, ACCEPTED);
     // The answer has the caller's tag and our own key.
-    let [line] = &cryptos(&ok)[..] else { panic!("one key: {}", ok.body()) };
-    assert!(line.starts_with("5 AES_CM_128_HMAC_SHA1_32 inline:") && !line.contains("PS1u"), "{line}");
+    let [line] = &cryptos(&ok)[..] else {
+        panic!("one key: {}", ok.body())
+    };
+    assert!(
+        line.starts_with("5 AES_CM_128_HMAC_SHA1_32 inline:") && !line.contains("PS1u"),
+        "{line}"
+    );
     assert!(ok.body().contains("m=audio 10000 RTP/SAVP 8\r\n") && !ok.text.contains("WVNfX19z"));
-    let [Some(ingress), Some(egress)] = keys(&w) else { panic!("both are secured: {:?}", w.entry) };
-    let (theirs, ours) = (ingress.receive.expect("theirs"), ingress.send.expect("ours"));
-    assert_eq!((theirs.suite(), ours.suite()), (SrtpSuite::AesCm32, SrtpSuite::AesCm32));
+    let [Some(ingress), Some(egress)] = keys(&w) else {
+        panic!("both are secured: {:?}", w.entry)
+    };
+    let (theirs, ours) = (
+        ingress.receive.expect("theirs"),
+        ingress.send.expect("ours"),
+    );
+    assert_eq!(
+        (theirs.suite(), ours.suite()),
+        (SrtpSuite::AesCm32, SrtpSuite::AesCm32)
+    );
     assert_eq!(theirs.key_and_salt(), b"=-n@%^x!Bjufr9)?,#5h\\`=&]{qiPQ");
     let (theirs, ours) = (egress.receive.expect("theirs"), egress.send.expect("ours"));
-    assert_eq!((theirs.suite(), ours.suite()), (SrtpSuite::AesCm80, SrtpSuite::AesCm80));
+    assert_eq!(
+        (theirs.suite(), ours.suite()),
+        (SrtpSuite::AesCm80, SrtpSuite::AesCm80)
+    );
     assert_ne!(ingress.send, egress.send);
     assert!(!format!("{:?}", w.entry).contains("qiPQ"));
 }
@@ -83,20 +116,42 @@ fn ex11_one_leg_is_secured_and_the_other_in_clear() {
         "{}",
         ok.body()
     );
-    assert!(matches!(keys(&w), [None, Some(SideKeys { receive: Some(_), send: Some(_) })]));
+    assert!(matches!(
+        keys(&w),
+        [
+            None,
+            Some(SideKeys {
+                receive: Some(_),
+                send: Some(_)
+            })
+        ]
+    ));
     // Towards the caller.
     let mut w = under_tls(SECURED, Srtp::Required, Srtp::Off);
     let invite = invited(&mut w);
-    assert!(invite.body().contains("m=audio 20000 RTP/AVP 8 0 101\r\n") && cryptos(&invite).is_empty());
+    assert!(
+        invite.body().contains("m=audio 20000 RTP/AVP 8 0 101\r\n") && cryptos(&invite).is_empty()
+    );
     let ok = answer(&mut w, &invite, ANSWER);
     assert!(ok.body().contains("RTP/SAVP") && cryptos(&ok).len() == 1);
-    assert!(matches!(keys(&w), [Some(SideKeys { receive: Some(_), send: Some(_) }), None]));
+    assert!(matches!(
+        keys(&w),
+        [
+            Some(SideKeys {
+                receive: Some(_),
+                send: Some(_)
+            }),
+            None
+        ]
+    ));
 }
 
 #[test]
 fn what_is_required_and_not_offered_is_refused_and_what_is_off_is_not_taken() {
-    let unusable =
-        SECURED.replace("a=crypto:5 AES_CM_128_HMAC_SHA1_32", "a=crypto:5 AES_192_CM_HMAC_SHA1_80");
+    let unusable = SECURED.replace(
+        "a=crypto:5 AES_CM_128_HMAC_SHA1_32",
+        "a=crypto:5 AES_192_CM_HMAC_SHA1_80",
+    );
     for (offer, wish, refused) in [
         (OFFER, Srtp::Required, true),
         (OFFER, Srtp::Optional, false),
@@ -109,7 +164,11 @@ fn what_is_required_and_not_offered_is_refused_and_what_is_off_is_not_taken() {
         let mut w = under_tls(offer, wish, Srtp::Off);
         w.commit();
         let start = w.expect(CALLER, "SIP/2.0").text;
-        assert_eq!(start.starts_with("SIP/2.0 488"), refused, "{wish:?}: {start}");
+        assert_eq!(
+            start.starts_with("SIP/2.0 488"),
+            refused,
+            "{wish:?}: {start}"
+        );
         assert!(!refused || start.contains("media.srtp"), "{start}");
     }
 }
@@ -140,7 +199,10 @@ fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
     for wish in [Srtp::Optional, Srtp::Required] {
         let mut w = under_tls(OFFER, Srtp::Off, wish);
         let invite = invited(&mut w);
-        w.receive(CALLEE, &response(&invite, "488 Not Acceptable Here", "b1", "", ""));
+        w.receive(
+            CALLEE,
+            &response(&invite, "488 Not Acceptable Here", "b1", "", ""),
+        );
         w.commit();
         w.expect(CALLEE, "ACK");
         if wish == Srtp::Required {
@@ -148,11 +210,18 @@ fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
             continue;
         }
         let again = w.expect(CALLEE, "INVITE");
-        assert!(again.body().contains("RTP/AVP") && cryptos(&again).is_empty(), "{}", again.body());
+        assert!(
+            again.body().contains("RTP/AVP") && cryptos(&again).is_empty(),
+            "{}",
+            again.body()
+        );
         // A new owner sends the same INVITE.
         w.take_over();
         assert_eq!(w.expect(CALLEE, "INVITE").text, again.text);
-        w.receive(CALLEE, &response(&again, "488 Not Acceptable Here", "b2", "", ""));
+        w.receive(
+            CALLEE,
+            &response(&again, "488 Not Acceptable Here", "b2", "", ""),
+        );
         w.commit();
         w.expect(CALLEE, "ACK");
         refuse_further_codecs(&mut w, 0);
@@ -162,8 +231,15 @@ fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
 /// After its last 488 the callee is offered the codecs of transcoding, with keys as before. It refuses them too.
 fn refuse_further_codecs(w: &mut World, keys_min: usize) {
     let invite = w.expect(CALLEE, "INVITE");
-    assert!(invite.body().contains("G722") && cryptos(&invite).len().min(1) == keys_min, "{}", invite.body());
-    w.receive(CALLEE, &response(&invite, "488 Not Acceptable Here", "b3", "", ""));
+    assert!(
+        invite.body().contains("G722") && cryptos(&invite).len().min(1) == keys_min,
+        "{}",
+        invite.body()
+    );
+    w.receive(
+        CALLEE,
+        &response(&invite, "488 Not Acceptable Here", "b3", "", ""),
+    );
     w.commit();
     w.expect(CALLEE, "ACK");
     w.expect(CALLER, "SIP/2.0 488");
@@ -202,10 +278,16 @@ fn a_hold_and_a_successor_keep_the_keys() {
     let again = w.expect(CALLER, "SIP/2.0 200");
     assert_eq!(cryptos(&again), cryptos(&ok));
     assert_eq!(keys(&w), before);
-    assert_eq!(w.entry.as_ref().and_then(|entry| entry.resumed.clone()), None);
+    assert_eq!(
+        w.entry.as_ref().and_then(|entry| entry.resumed.clone()),
+        None
+    );
     w.take_over();
     assert_eq!(keys(&w), before);
-    assert_eq!(w.entry.as_ref().and_then(|entry| entry.resumed.clone()), Some(Vec::new()));
+    assert_eq!(
+        w.entry.as_ref().and_then(|entry| entry.resumed.clone()),
+        Some(Vec::new())
+    );
 }
 
 #[test]
@@ -214,7 +296,12 @@ fn a_mark_is_recorded_then_told_and_a_successor_has_it() {
     let invite = invited(&mut w);
     answer(&mut w, &invite, ACCEPTED);
     w.relay.clear();
-    let mark = Mark { side: Side::Egress, stream: 0, count: Count::Sent(7), value: 2 };
+    let mark = Mark {
+        side: Side::Egress,
+        stream: 0,
+        count: Count::Sent(7),
+        value: 2,
+    };
     w.input(Input::Mark(mark));
     w.input(Input::Mark(mark)); // Asked again meanwhile.
     assert!(w.relay.is_empty());
@@ -226,7 +313,13 @@ fn a_mark_is_recorded_then_told_and_a_successor_has_it() {
     w.commit();
     w.take_over();
     let resumed = w.entry.as_ref().and_then(|entry| entry.resumed.clone());
-    let told = (env::RelaySide::Egress, SrtpMark { count: SrtpCount::Sent(7), value: 2 });
+    let told = (
+        env::RelaySide::Egress,
+        SrtpMark {
+            count: SrtpCount::Sent(7),
+            value: 2,
+        },
+    );
     assert_eq!(resumed, Some(vec![told]));
 }
 
@@ -271,8 +364,10 @@ fn keys_that_are_offered_with_rtp_avp_are_accepted_where_srtp_may_be_used() {
             "{}",
             ok.body()
         );
-        let chosen: Vec<bool> =
-            cryptos(&ok).iter().map(|it| it.starts_with("5 AES_CM_128_HMAC_SHA1_32 ")).collect();
+        let chosen: Vec<bool> = cryptos(&ok)
+            .iter()
+            .map(|it| it.starts_with("5 AES_CM_128_HMAC_SHA1_32 "))
+            .collect();
         assert_eq!(chosen, vec![true; usize::from(is_secured)]);
         let before = keys(&w);
         assert_eq!(
@@ -286,7 +381,10 @@ fn keys_that_are_offered_with_rtp_avp_are_accepted_where_srtp_may_be_used() {
 
 fn offers_avp(wish: Srtp) -> (World, Sent) {
     let mut w = World::under_tls(&invite(OFFER, ""), |_, gateway| {
-        (gateway.settings.media.srtp, gateway.settings.media.srtp_as_avp) = (wish, true);
+        (
+            gateway.settings.media.srtp,
+            gateway.settings.media.srtp_as_avp,
+        ) = (wish, true);
     });
     let invite = invited(&mut w);
     assert!(
@@ -307,11 +405,20 @@ fn a_callee_that_is_offered_keys_with_rtp_avp_accepts_under_either_profile_or_de
         let (mut w, invite) = offers_avp(wish);
         let ok = answer(&mut w, &invite, &body);
         assert!(cryptos(&ok).is_empty());
-        assert_eq!(keys(&w)[1].is_some_and(|it| it.receive.is_some()), offered > 0, "{body}");
+        assert_eq!(
+            keys(&w)[1].is_some_and(|it| it.receive.is_some()),
+            offered > 0,
+            "{body}"
+        );
         // The next offer is as the stream is.
         w.receive(
             CALLER,
-            &from_caller(&ok, "INVITE", 2, &(OFFER.replace("a 1 1", "a 1 2") + "a=sendonly\r\n")),
+            &from_caller(
+                &ok,
+                "INVITE",
+                2,
+                &(OFFER.replace("a 1 1", "a 1 2") + "a=sendonly\r\n"),
+            ),
         );
         let reinvite = w.take("INVITE").pop().unwrap();
         assert!(
@@ -327,8 +434,15 @@ fn an_answer_with_rtp_avp_has_no_srtp_if_its_key_is_missing_unknown_or_a_copy_of
     let copy = |invite: &Sent| format!("{ANSWER}a=crypto:{}\r\n", cryptos(invite)[0]);
     for case in 0..3 {
         let (mut w, invite) = offers_avp(Srtp::Required);
-        let bodies = [ANSWER.to_owned(), as_avp(ACCEPTED).replace("crypto:1", "crypto:7"), copy(&invite)];
-        w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, &bodies[case]));
+        let bodies = [
+            ANSWER.to_owned(),
+            as_avp(ACCEPTED).replace("crypto:1", "crypto:7"),
+            copy(&invite),
+        ];
+        w.receive(
+            CALLEE,
+            &response(&invite, "200 OK", "b1", CONTACT, &bodies[case]),
+        );
         w.commit_all();
         assert_eq!(w.take("SIP/2.0 502").len(), 1, "{}", bodies[case]);
     }
@@ -359,7 +473,10 @@ fn keys_with_rtp_avp_are_declined_in_a_cluster_with_an_older_node() {
 
     let mut w = under_tls(&as_avp(SECURED), Srtp::Optional, Srtp::Off);
     let (bindings, modern) = (std::sync::Arc::new(Mixed), w.context.clone());
-    w.context = std::sync::Arc::new(call::Context { bindings, ..call::Context::clone(&modern) });
+    w.context = std::sync::Arc::new(call::Context {
+        bindings,
+        ..call::Context::clone(&modern)
+    });
     w.take_over_after(1);
     let invite = w.take("INVITE").pop().unwrap();
     w.sent.clear();

@@ -14,7 +14,9 @@ const PROXY: &str = "198.51.100.8:5060";
 
 /// A call whose callee answers with these header lines; `nat` is its gateway's setting. Returns the caller's 200.
 fn answered(nat: Nat, lines: &str) -> (World, Sent) {
-    let mut w = World::with(&invite(OFFER, ""), |_, gateway| gateway.settings.media.nat = nat);
+    let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
+        gateway.settings.media.nat = nat
+    });
     let invite = invited(&mut w);
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", lines, ANSWER));
     w.commit_all();
@@ -36,10 +38,19 @@ fn asked(nat: Nat, lines: &str) -> (String, Sent) {
 
 #[test]
 fn ex22_a_request_in_a_dialog_goes_to_the_contact_wherever_the_answer_came_from() {
-    assert_eq!(asked(Nat::Auto, "Contact: <sip:gw@198.51.100.9:5070>\r\n").0, GATEWAY);
+    assert_eq!(
+        asked(Nat::Auto, "Contact: <sip:gw@198.51.100.9:5070>\r\n").0,
+        GATEWAY
+    );
     // §19.1.2: a URI without a port means 5060. Another port of the same host is another place, too.
-    assert_eq!(asked(Nat::Auto, "Contact: <sip:gw@198.51.100.9>\r\n").0, "198.51.100.9:5060");
-    assert_eq!(asked(Nat::Auto, "Contact: <sip:gw@198.51.100.1:5099>\r\n").0, "198.51.100.1:5099");
+    assert_eq!(
+        asked(Nat::Auto, "Contact: <sip:gw@198.51.100.9>\r\n").0,
+        "198.51.100.9:5060"
+    );
+    assert_eq!(
+        asked(Nat::Auto, "Contact: <sip:gw@198.51.100.1:5099>\r\n").0,
+        "198.51.100.1:5099"
+    );
     // Without a Contact the target is the INVITE's own.
     assert_eq!(asked(Nat::Auto, "").0, CALLEE);
 }
@@ -47,43 +58,80 @@ fn ex22_a_request_in_a_dialog_goes_to_the_contact_wherever_the_answer_came_from(
 #[test]
 fn a_loose_route_is_the_next_hop_and_a_strict_one_stands_in_the_request_uri() {
     let contact = "Contact: <sip:gw@198.51.100.9:5070>\r\n";
-    let (to, bye) = asked(Nat::Auto, &format!("{contact}Record-Route: <sip:198.51.100.8;lr>\r\n"));
-    assert_eq!((to.as_str(), bye.start()), (PROXY, "BYE sip:gw@198.51.100.9:5070 SIP/2.0"));
+    let (to, bye) = asked(
+        Nat::Auto,
+        &format!("{contact}Record-Route: <sip:198.51.100.8;lr>\r\n"),
+    );
+    assert_eq!(
+        (to.as_str(), bye.start()),
+        (PROXY, "BYE sip:gw@198.51.100.9:5070 SIP/2.0")
+    );
     assert_eq!(bye.get("Route"), "<sip:198.51.100.8;lr>");
-    let (to, bye) = asked(Nat::Auto, &format!("{contact}Record-Route: <sip:198.51.100.8>\r\n"));
-    assert_eq!((to.as_str(), bye.start()), (PROXY, "BYE sip:198.51.100.8 SIP/2.0"));
+    let (to, bye) = asked(
+        Nat::Auto,
+        &format!("{contact}Record-Route: <sip:198.51.100.8>\r\n"),
+    );
+    assert_eq!(
+        (to.as_str(), bye.start()),
+        (PROXY, "BYE sip:198.51.100.8 SIP/2.0")
+    );
     assert_eq!(bye.get("Route"), "<sip:gw@198.51.100.9:5070>");
 }
 
 #[test]
 fn a_peer_behind_nat_is_asked_where_it_was_heard() {
     // RFC 6890: none of these leads anywhere from the public address that the answer came from.
-    for hidden in
-        ["10.0.0.5", "172.16.3.4:5070", "192.168.1.5", "100.64.0.9", "169.254.1.1", "127.0.0.1", "0.0.0.0"]
-    {
+    for hidden in [
+        "10.0.0.5",
+        "172.16.3.4:5070",
+        "192.168.1.5",
+        "100.64.0.9",
+        "169.254.1.1",
+        "127.0.0.1",
+        "0.0.0.0",
+    ] {
         let contact = format!("Contact: <sip:gw@{hidden}>\r\n");
         assert_eq!(asked(Nat::Auto, &contact).0, CALLEE, "{hidden}");
     }
     let private = "Contact: <sip:gw@10.0.0.5:5070>\r\n";
-    assert_eq!(asked(Nat::Never, private).0, "10.0.0.5:5070", "its settings say that it is believed");
+    assert_eq!(
+        asked(Nat::Never, private).0,
+        "10.0.0.5:5070",
+        "its settings say that it is believed"
+    );
     let public = "Contact: <sip:gw@198.51.100.9:5070>\r\n";
-    assert_eq!(asked(Nat::Always, public).0, CALLEE, "its settings say that it is not");
+    assert_eq!(
+        asked(Nat::Always, public).0,
+        CALLEE,
+        "its settings say that it is not"
+    );
 }
 
 #[test]
 fn a_name_in_contact_is_looked_up_and_the_peer_asked_where_it_was_heard_until_then() {
     let contact = "Contact: <sip:gw@gw.carrier.example:5070>\r\n";
-    let hop = |at: &str| Hop { transport: Transport::Udp, address: at.parse().unwrap() };
+    let hop = |at: &str| Hop {
+        transport: Transport::Udp,
+        address: at.parse().unwrap(),
+    };
     for (hosts, expected) in [
         (vec![hop(GATEWAY)], GATEWAY),
         // The host that has the call, where it is one of them.
-        (vec![hop(GATEWAY), hop("198.51.100.1:5070")], "198.51.100.1:5070"),
+        (
+            vec![hop(GATEWAY), hop("198.51.100.1:5070")],
+            "198.51.100.1:5070",
+        ),
         (vec![], CALLEE),
     ] {
         let (mut w, ok) = answered(Nat::Auto, contact);
         assert_eq!(w.take("ACK")[0].to, CALLEE.parse().unwrap());
-        let [(name, wanted)] = &w.sought[..] else { panic!("{:?}", w.sought) };
-        assert_eq!((wanted.host.as_str(), wanted.port), ("gw.carrier.example", Some(5070)));
+        let [(name, wanted)] = &w.sought[..] else {
+            panic!("{:?}", w.sought)
+        };
+        assert_eq!(
+            (wanted.host.as_str(), wanted.port),
+            ("gw.carrier.example", Some(5070))
+        );
         let located = Input::PeerLocated(name.clone(), hosts);
         w.input(located);
         w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
@@ -96,8 +144,13 @@ fn ex22_a_contact_that_asks_for_tcp_gets_it_where_we_have_it() {
     for (has_tcp, via) in [(true, "SIP/2.0/TCP "), (false, "SIP/2.0/UDP ")] {
         let mut w = World::new();
         if has_tcp {
-            let addresses = [Transport::Udp, Transport::Tcp].map(|it| (it, OURS.parse().unwrap())).to_vec();
-            w.context = Arc::new(Context { addresses, ..Context::clone(&w.context) });
+            let addresses = [Transport::Udp, Transport::Tcp]
+                .map(|it| (it, OURS.parse().unwrap()))
+                .to_vec();
+            w.context = Arc::new(Context {
+                addresses,
+                ..Context::clone(&w.context)
+            });
         }
         let invite = ringing(&mut w);
         w.take_over(); // A successor goes by the same rule.
@@ -126,7 +179,11 @@ fn a_request_that_comes_from_the_contacts_address_is_its_peers_and_a_strangers_i
         w.receive(from, &from_callee(&invite, "b1", "BYE", 1, ""));
         assert_eq!(w.take("BYE").len(), usize::from(heard));
         w.commit_all();
-        assert_eq!(w.take("SIP/2.0 200").len(), usize::from(heard), "a stranger learns nothing");
+        assert_eq!(
+            w.take("SIP/2.0 200").len(),
+            usize::from(heard),
+            "a stranger learns nothing"
+        );
     }
 }
 
@@ -149,15 +206,27 @@ const SENDER: &str = "192.0.2.1:40123";
 #[test]
 fn ex21_an_answer_goes_where_the_via_says() {
     // RFC 3261 §18.2.2: the source's address, and the port of sent-by, or 5060.
-    assert_eq!(answers("SIP/2.0/UDP 192.0.2.1:5070", Nat::Auto), "192.0.2.1:5070");
+    assert_eq!(
+        answers("SIP/2.0/UDP 192.0.2.1:5070", Nat::Auto),
+        "192.0.2.1:5070"
+    );
     assert_eq!(answers("SIP/2.0/UDP 192.0.2.1", Nat::Auto), CALLER);
     assert_eq!(answers("SIP/2.0/UDP pbx.example", Nat::Auto), CALLER);
-    assert_eq!(answers("SIP/2.0/UDP 203.0.113.99:5070", Nat::Auto), "192.0.2.1:5070");
+    assert_eq!(
+        answers("SIP/2.0/UDP 203.0.113.99:5070", Nat::Auto),
+        "192.0.2.1:5070"
+    );
     // RFC 3581 §4: the source port, where it is asked for.
-    assert_eq!(answers("SIP/2.0/UDP 192.0.2.1:5070;rport", Nat::Auto), SENDER);
+    assert_eq!(
+        answers("SIP/2.0/UDP 192.0.2.1:5070;rport", Nat::Auto),
+        SENDER
+    );
     // Behind NAT, the port in the Via is unreachable.
     assert_eq!(answers("SIP/2.0/UDP 10.0.0.5:5070", Nat::Auto), SENDER);
-    assert_eq!(answers("SIP/2.0/UDP 10.0.0.5:5070", Nat::Never), "192.0.2.1:5070");
+    assert_eq!(
+        answers("SIP/2.0/UDP 10.0.0.5:5070", Nat::Never),
+        "192.0.2.1:5070"
+    );
     assert_eq!(answers("SIP/2.0/UDP 192.0.2.1:5070", Nat::Always), SENDER);
 }
 
@@ -165,7 +234,8 @@ fn ex21_an_answer_goes_where_the_via_says() {
 fn a_bye_is_answered_by_its_own_via() {
     let mut w = World::new();
     let (_, ok) = connected(&mut w);
-    let bye = from_caller(&ok, "BYE", 2, "").replace("192.0.2.1:5060;branch", "192.0.2.1:5077;branch");
+    let bye =
+        from_caller(&ok, "BYE", 2, "").replace("192.0.2.1:5060;branch", "192.0.2.1:5077;branch");
     w.receive(SENDER, &bye);
     w.expect(CALLEE, "BYE");
     w.commit_all();

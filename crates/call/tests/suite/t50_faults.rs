@@ -26,7 +26,10 @@ fn a_cancel_before_any_response_has_the_caller_hear_487_at_once() {
     w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
     let sent = w.expect(CALLEE, "CANCEL");
     w.receive(CALLEE, &response(&sent, "200 OK", "b1", "", ""));
-    w.receive(CALLEE, &response(&invite, "487 Request Terminated", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&invite, "487 Request Terminated", "b1", "", ""),
+    );
     w.expect(CALLEE, "ACK");
     w.expect_silence();
 }
@@ -70,7 +73,10 @@ fn a_target_that_answers_after_it_was_given_up_gets_ack_and_bye_after_the_commit
     w.expect(CALLEE, "ACK");
     w.expect(CALLEE, "BYE");
     let second = w.expect(SECOND, "INVITE");
-    w.receive(SECOND, &response(&second, "200 OK", "c1", SECOND_CONTACT, ANSWER));
+    w.receive(
+        SECOND,
+        &response(&second, "200 OK", "c1", SECOND_CONTACT, ANSWER),
+    );
     w.commit_all();
     w.expect(SECOND, "ACK");
     w.expect(CALLER, "SIP/2.0 200");
@@ -110,7 +116,10 @@ fn an_operator_may_end_the_call_at_every_stage() {
     hangup(&mut w);
     w.expect_silence();
     w.commit_all();
-    assert_eq!(w.starts(), ["SIP/2.0 100 Trying", "SIP/2.0 503 Service Unavailable"]);
+    assert_eq!(
+        w.starts(),
+        ["SIP/2.0 100 Trying", "SIP/2.0 503 Service Unavailable"]
+    );
     assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status), (1, 503));
     // Ringing: the callee is cancelled at once.
     let mut w = World::new();
@@ -207,7 +216,14 @@ fn a_bye_that_a_later_request_overtook_is_refused_and_ends_the_call_all_the_same
 fn on_connection(w: &World, connection: u64, text: &str) -> Input {
     let message = sip::OwnedMessage::parse(text.to_owned().into(), sip::Framing::Datagram).unwrap();
     let local = w.context.addresses[0].1;
-    Input::Received { message, flow: call::Flow { local, connection, ..flow(CALLEE) } }
+    Input::Received {
+        message,
+        flow: call::Flow {
+            local,
+            connection,
+            ..flow(CALLEE)
+        },
+    }
 }
 
 #[test]
@@ -216,9 +232,17 @@ fn i19_a_peer_that_speaks_on_another_connection_is_asked_there() {
     // the peer had lost (OpenSIPS/opensips#3903).
     let mut w = World::new();
     let (invite, ok) = connected(&mut w);
-    w.input(on_connection(&w, 7, &response(&invite, "200 OK", "b1", CONTACT, ANSWER)));
+    w.input(on_connection(
+        &w,
+        7,
+        &response(&invite, "200 OK", "b1", CONTACT, ANSWER),
+    ));
     assert_eq!(w.expect(CALLEE, "ACK").connection, 7);
-    w.input(on_connection(&w, 8, &from_callee(&invite, "b1", "OPTIONS", 1, "")));
+    w.input(on_connection(
+        &w,
+        8,
+        &from_callee(&invite, "b1", "OPTIONS", 1, ""),
+    ));
     w.sent.clear();
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
     assert_eq!(w.expect(CALLEE, "BYE").connection, 8);

@@ -15,7 +15,10 @@ fn a_change_of_the_session_is_refused_and_the_call_goes_on() {
         let (_, ok) = connected(&mut w);
         let request = bytes::Bytes::from(from_caller(&ok, method, 2, body));
         let message = OwnedMessage::parse(request, Framing::Datagram).unwrap();
-        w.input(Input::ReceivedCutOff { message, flow: flow(CALLER) });
+        w.input(Input::ReceivedCutOff {
+            message,
+            flow: flow(CALLER),
+        });
         assert_eq!(w.expect(CALLER, "SIP/2.0 500").get("Retry-After"), "10");
         w.expect_silence();
         assert!(w.proposed.is_empty() && !w.call.has_ended());
@@ -25,8 +28,14 @@ fn a_change_of_the_session_is_refused_and_the_call_goes_on() {
 #[test]
 fn the_limit_on_the_duration_holds_while_timers_wait() {
     let limit = Duration::from_secs(60);
-    let mut w = World::with(&invite(OFFER, ""), |trunk, _| trunk.settings.delivery.max_duration = limit);
+    let mut w = World::with(&invite(OFFER, ""), |trunk, _| {
+        trunk.settings.delivery.max_duration = limit
+    });
     connected(&mut w);
-    assert!(!w.call.end_if_too_long(w.now + Duration::from_secs(59), w.wall) && !w.call.has_ended());
+    assert!(
+        !w.call
+            .end_if_too_long(w.now + Duration::from_secs(59), w.wall)
+            && !w.call.has_ended()
+    );
     assert!(w.call.end_if_too_long(w.now + limit, w.wall) && w.call.has_ended());
 }

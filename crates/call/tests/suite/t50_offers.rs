@@ -33,7 +33,11 @@ fn goes_on(w: &mut World, asked: &Sent, early: &Sent) {
     w.commit_all();
     let answer = w.expect(CALLEE, "PRACK");
     assert_eq!(answer.get("RAck"), "9 1 INVITE");
-    assert!(answer.body().contains("m=audio 20000 RTP/AVP 8 0\r\n"), "{}", answer.text);
+    assert!(
+        answer.body().contains("m=audio 20000 RTP/AVP 8 0\r\n"),
+        "{}",
+        answer.text
+    );
     assert_eq!(w.expect(CALLER, "SIP/2.0 200").get("CSeq"), "2 PRACK");
     w.receive(CALLEE, &response(&answer, "200 OK", "", "", ""));
     is_answered(w, asked);
@@ -54,8 +58,15 @@ fn is_answered(w: &mut World, asked: &Sent) -> Sent {
 #[track_caller]
 fn assert_two_way_audio(w: &World) {
     let entry = w.entry.as_ref().expect("the relay was told");
-    let remotes = [&entry.egress, &entry.ingress].map(|side| side.remote.map(|it| it.rtp.to_string()));
-    assert_eq!(remotes, [Some("198.51.100.1:6000".to_owned()), Some("192.0.2.1:4000".to_owned())]);
+    let remotes =
+        [&entry.egress, &entry.ingress].map(|side| side.remote.map(|it| it.rtp.to_string()));
+    assert_eq!(
+        remotes,
+        [
+            Some("198.51.100.1:6000".to_owned()),
+            Some("192.0.2.1:4000".to_owned())
+        ]
+    );
 }
 
 /// The callee awaits its answer in the PRACK, but the caller has not received the offer yet (RFC 3262 §5).
@@ -69,8 +80,15 @@ fn an_offer_in_an_18x_that_its_node_told_nobody_is_told_by_the_successor() {
         w.receive(CALLEE, &offer);
         w.commit_all();
         let early = w.expect(CALLER, "SIP/2.0 183");
-        assert_eq!((early.get("Require").as_str(), early.get("RSeq").as_str()), ("100rel", "9"));
-        assert!(early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", early.text);
+        assert_eq!(
+            (early.get("Require").as_str(), early.get("RSeq").as_str()),
+            ("100rel", "9")
+        );
+        assert!(
+            early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+            "{}",
+            early.text
+        );
         w.receive(CALLEE, &offer);
         w.expect_silence();
         goes_on(&mut w, &asked, &early);
@@ -92,7 +110,10 @@ fn an_answer_to_an_18x_of_the_dead_node_is_taken_by_the_successor() {
             // The caller sees a retransmission: the same RSeq and the same SDP (RFC 3262 §4).
             w.receive(CALLEE, &offer);
             let again = w.expect(CALLER, "SIP/2.0 183");
-            assert_eq!((again.get("RSeq"), again.get("To")), (early.get("RSeq"), early.get("To")));
+            assert_eq!(
+                (again.get("RSeq"), again.get("To")),
+                (early.get("RSeq"), early.get("To"))
+            );
         }
         goes_on(&mut w, &asked, &early);
         assert_two_way_audio(&w);
@@ -113,12 +134,19 @@ fn a_recorded_answer_reaches_the_callee_when_it_asks_again() {
     w.receive(CALLER, &prack(&early, 2, OFFER));
     w.commit_all();
     let ok = w.expect(CALLER, "SIP/2.0 200");
-    assert_eq!((ok.get("CSeq").as_str(), ok.body().as_str()), ("2 PRACK", ""));
+    assert_eq!(
+        (ok.get("CSeq").as_str(), ok.body().as_str()),
+        ("2 PRACK", "")
+    );
     w.expect_silence();
     w.receive(CALLEE, &offer);
     let answer = w.expect(CALLEE, "PRACK");
     assert_eq!(answer.get("RAck"), "9 1 INVITE");
-    assert!(answer.body().contains("m=audio 20000 RTP/AVP 8 0\r\n"), "{}", answer.text);
+    assert!(
+        answer.body().contains("m=audio 20000 RTP/AVP 8 0\r\n"),
+        "{}",
+        answer.text
+    );
     w.receive(CALLEE, &response(&answer, "200 OK", "", "", ""));
     is_answered(&mut w, &asked);
     assert_two_way_audio(&w);
@@ -133,11 +161,19 @@ fn an_offer_in_an_18x_is_answered_by_the_successor_where_the_caller_has_no_prack
     settled(&mut w);
     w.receive(CALLEE, &offer);
     let answer = w.expect(CALLEE, "PRACK");
-    assert!(answer.body().contains("m=audio 20000 RTP/AVP 8\r\n"), "{}", answer.text);
+    assert!(
+        answer.body().contains("m=audio 20000 RTP/AVP 8\r\n"),
+        "{}",
+        answer.text
+    );
     w.receive(CALLEE, &response(&answer, "200 OK", "", "", ""));
     w.sent.clear();
     let ok = is_answered(&mut w, &asked);
-    assert!(ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", ok.text);
+    assert!(
+        ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+        "{}",
+        ok.text
+    );
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, OFFER));
     w.commit_all();
     assert_two_way_audio(&w);
@@ -174,13 +210,20 @@ fn an_offer_in_a_second_18x_is_in_the_callers_first_reliable_response() {
             w.take_over();
             settled(&mut w);
         }
-        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+        w.receive(
+            CALLEE,
+            &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+        );
         w.commit_all();
         let early = w.expect(CALLER, "SIP/2.0 183");
         assert_eq!(early.get("RSeq"), "9");
         w.receive(CALLER, &prack(&early, 2, OFFER));
         w.commit_all();
-        assert!(w.expect(CALLEE, "PRACK").body().contains("m=audio 20000 RTP/AVP 8 0\r\n"));
+        assert!(
+            w.expect(CALLEE, "PRACK")
+                .body()
+                .contains("m=audio 20000 RTP/AVP 8 0\r\n")
+        );
     }
 }
 
@@ -190,7 +233,10 @@ fn an_offer_in_a_second_18x_is_in_the_callers_first_reliable_response() {
 fn a_caller_that_was_answered_by_the_dead_node_may_offer_anew() {
     for method in ["UPDATE", "PRACK"] {
         let (mut w, asked) = calling(OFFER, "Supported: 100rel\r\n");
-        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+        w.receive(
+            CALLEE,
+            &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+        );
         w.commit_all();
         let acknowledged = w.expect(CALLEE, "PRACK");
         w.receive(CALLEE, &response(&acknowledged, "200 OK", "", "", ""));
@@ -211,7 +257,11 @@ fn a_caller_that_was_answered_by_the_dead_node_may_offer_anew() {
         w.receive(CALLEE, &response(&update, "200 OK", "", "", ANSWER));
         w.commit_all();
         let ok = w.expect(CALLER, "SIP/2.0 200");
-        assert!(ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"), "{}", ok.text);
+        assert!(
+            ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
+            "{}",
+            ok.text
+        );
     }
 }
 
@@ -220,12 +270,24 @@ fn a_caller_that_was_answered_by_the_dead_node_may_offer_anew() {
 #[test]
 fn a_prack_that_nobody_waits_for_ends_no_call() {
     let (mut w, asked) = calling(OFFER, "");
-    w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+    );
     w.commit_all();
     let acknowledged = w.expect(CALLEE, "PRACK");
     w.expect(CALLER, "SIP/2.0 183");
     let ok = is_answered(&mut w, &asked);
-    w.receive(CALLEE, &response(&acknowledged, "481 Call/Transaction Does Not Exist", "", "", ""));
+    w.receive(
+        CALLEE,
+        &response(
+            &acknowledged,
+            "481 Call/Transaction Does Not Exist",
+            "",
+            "",
+            "",
+        ),
+    );
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     w.expect_silence();
@@ -235,7 +297,12 @@ fn a_prack_that_nobody_waits_for_ends_no_call() {
 /// RFC 3262 §3: 200 for the PRACK of an 18x that waits for one, 481 for any other. The record has the last number alone.
 #[test]
 fn the_prack_of_a_first_18x_is_taken_by_a_successor_that_knows_of_the_second() {
-    for (rack, status) in [("8 1 INVITE", 200), ("10 1 INVITE", 481), ("8 2 INVITE", 481), ("8 1 BYE", 481)] {
+    for (rack, status) in [
+        ("8 1 INVITE", 200),
+        ("10 1 INVITE", 481),
+        ("8 2 INVITE", 481),
+        ("8 1 BYE", 481),
+    ] {
         let (mut w, asked) = calling(OFFER, "Supported: 100rel\r\n");
         let first = RELIABLE.replace("RSeq: 9", "RSeq: 8");
         w.receive(CALLEE, &response(&asked, "180 Ringing", "b1", &first, ""));
@@ -243,11 +310,17 @@ fn the_prack_of_a_first_18x_is_taken_by_a_successor_that_knows_of_the_second() {
         let rung = w.expect(CALLEE, "PRACK");
         w.receive(CALLEE, &response(&rung, "200 OK", "", "", ""));
         let ringing = w.expect(CALLER, "SIP/2.0 180");
-        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+        w.receive(
+            CALLEE,
+            &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+        );
         w.take_over_after(1);
         settled(&mut w);
         w.receive(CALLER, &prack(&ringing, 2, "").replace("8 1 INVITE", rack));
-        assert_eq!(w.expect(CALLER, &format!("SIP/2.0 {status}")).get("CSeq"), "2 PRACK");
+        assert_eq!(
+            w.expect(CALLER, &format!("SIP/2.0 {status}")).get("CSeq"),
+            "2 PRACK"
+        );
         is_answered(&mut w, &asked);
     }
 }

@@ -25,7 +25,10 @@ fn answered_in_vain(w: &mut World) -> (Sent, String) {
 fn expect_503(w: &mut World) -> Sent {
     let refusal = w.expect(CALLER, "SIP/2.0 503");
     let retry_after: u32 = refusal.get("Retry-After").parse().unwrap();
-    assert!((2..=10).contains(&retry_after), "Retry-After: {retry_after}");
+    assert!(
+        (2..=10).contains(&retry_after),
+        "Retry-After: {retry_after}"
+    );
     assert!(refusal.get("Warning").contains("no quorum"));
     refusal
 }
@@ -56,7 +59,14 @@ fn a_caller_whose_answer_cannot_be_recorded_hears_503_and_rings_no_more() {
     assert_eq!(w.committed, ["Admit", "Progress", "Confirm", "End"]);
     assert!(w.ended);
     assert_eq!(w.cdrs.len(), 1);
-    assert_eq!((w.cdrs[0].sip_status, w.cdrs[0].answered_at, w.cdrs[0].duration_ms()), (503, None, 0));
+    assert_eq!(
+        (
+            w.cdrs[0].sip_status,
+            w.cdrs[0].answered_at,
+            w.cdrs[0].duration_ms()
+        ),
+        (503, None, 0)
+    );
 }
 
 #[test]
@@ -146,7 +156,10 @@ fn a_caller_whose_next_target_cannot_be_recorded_hears_503_and_no_further_callee
     w.receive(CALLER, &ack_of(&refusal));
     w.after(Duration::from_secs(60));
     w.commit_all();
-    assert!(w.take("INVITE").is_empty(), "nobody waits for the second callee");
+    assert!(
+        w.take("INVITE").is_empty(),
+        "nobody waits for the second callee"
+    );
     assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status), (1, 503));
     w.after(Duration::from_secs(60));
     assert!(w.ended);

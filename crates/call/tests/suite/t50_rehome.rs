@@ -25,11 +25,29 @@ fn reinvites(w: &mut World) -> (Sent, Sent) {
 
 /// Both peers accept.
 fn accept(w: &mut World, near: &Sent, far: &Sent) {
-    w.receive(CALLER, &response(near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
-    w.receive(CALLEE, &response(far, "200 OK", "", CONTACT, &version(ANSWER, "o=b 1 ", 2)));
+    w.receive(
+        CALLER,
+        &response(
+            near,
+            "200 OK",
+            "",
+            CALLER_CONTACT,
+            &version(OFFER, "o=a 1 ", 2),
+        ),
+    );
+    w.receive(
+        CALLEE,
+        &response(far, "200 OK", "", CONTACT, &version(ANSWER, "o=b 1 ", 2)),
+    );
     w.commit_all();
-    assert_eq!(w.expect(CALLER, "ACK").get("CSeq"), near.get("CSeq").replace("INVITE", "ACK"));
-    assert_eq!(w.expect(CALLEE, "ACK").get("CSeq"), far.get("CSeq").replace("INVITE", "ACK"));
+    assert_eq!(
+        w.expect(CALLER, "ACK").get("CSeq"),
+        near.get("CSeq").replace("INVITE", "ACK")
+    );
+    assert_eq!(
+        w.expect(CALLEE, "ACK").get("CSeq"),
+        far.get("CSeq").replace("INVITE", "ACK")
+    );
     w.expect_silence();
 }
 
@@ -42,7 +60,9 @@ fn cseq(sent: &Sent) -> u32 {
 }
 
 fn line<'a>(body: &'a str, start: &str) -> &'a str {
-    body.split("\r\n").find(|line| line.starts_with(start)).unwrap_or_default()
+    body.split("\r\n")
+        .find(|line| line.starts_with(start))
+        .unwrap_or_default()
 }
 
 const CALLER_CONTACT: &str = "Contact: <sip:al@192.0.2.1:5060>\r\n";
@@ -51,9 +71,18 @@ const CALLER_CONTACT: &str = "Contact: <sip:al@192.0.2.1:5060>\r\n";
 fn both_peers_are_told_by_an_offer_of_what_was_negotiated() {
     let mut w = World::new();
     let (invite, ok, near, far) = adopted(&mut w);
-    for (again, before, media) in [(&near, &ok, "10000 RTP/AVP 8 101"), (&far, &invite, "20000 RTP/AVP 8")] {
+    for (again, before, media) in [
+        (&near, &ok, "10000 RTP/AVP 8 101"),
+        (&far, &invite, "20000 RTP/AVP 8"),
+    ] {
         assert_eq!(again.from, ELSEWHERE.parse().unwrap());
-        assert!(again.get("Via").starts_with("SIP/2.0/UDP 203.0.113.2:5060;"), "{}", again.text);
+        assert!(
+            again
+                .get("Via")
+                .starts_with("SIP/2.0/UDP 203.0.113.2:5060;"),
+            "{}",
+            again.text
+        );
         assert_eq!(again.get("Contact"), "<sip:203.0.113.2:5060>");
         assert_eq!(again.get("Call-ID"), before.get("Call-ID"));
         // lessons.md 4: above the predecessor's block (RFC 3261 §12.2.1.1).
@@ -65,7 +94,11 @@ fn both_peers_are_told_by_an_offer_of_what_was_negotiated() {
         assert_eq!(line(&is, "c="), "c=IN IP4 203.0.113.2");
         assert_eq!(line(&is, "m="), format!("m=audio {media}"));
     }
-    assert!(w.relay.last().is_some_and(|r| r.contains("192.0.2.1:4000") && r.contains("198.51.100.1:6000")));
+    assert!(
+        w.relay
+            .last()
+            .is_some_and(|r| r.contains("192.0.2.1:4000") && r.contains("198.51.100.1:6000"))
+    );
     accept(&mut w, &near, &far);
     assert!(w.events.contains(&Event::Rehomed));
     // A further takeover needs no re-INVITE.
@@ -94,18 +127,36 @@ fn ports_that_the_home_does_not_have_are_drawn_anew_and_committed_first() {
     for keeps in [true, false] {
         let mut w = World::new();
         connected(&mut w);
-        w.ports = HomePorts { first: 30_000, keeps, awaits: false };
+        w.ports = HomePorts {
+            first: 30_000,
+            keeps,
+            awaits: false,
+        };
         w.adopt_at(ELSEWHERE);
         let first = w.proposed.front().map(name_of);
         w.commit_all();
         let (near, far) = reinvites(&mut w);
-        let (a, b) = if keeps { (10_000, 20_000) } else { (30_000, 40_000) };
+        let (a, b) = if keeps {
+            (10_000, 20_000)
+        } else {
+            (30_000, 40_000)
+        };
         assert_eq!(first, Some(if keeps { "Update" } else { "Rehome" }));
         assert!(
-            near.body().contains(&format!("m=audio {a} ")) && far.body().contains(&format!("m=audio {b} "))
+            near.body().contains(&format!("m=audio {a} "))
+                && far.body().contains(&format!("m=audio {b} "))
         );
         // A new owner of the same home keeps them, and continues with the leg that has not been moved.
-        w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+        w.receive(
+            CALLER,
+            &response(
+                &near,
+                "200 OK",
+                "",
+                CALLER_CONTACT,
+                &version(OFFER, "o=a 1 ", 2),
+            ),
+        );
         w.commit_all();
         w.take_over();
         w.commit_all();
@@ -120,7 +171,11 @@ fn ports_that_the_home_does_not_have_are_drawn_anew_and_committed_first() {
 fn in_a_home_that_awaits_calls_only_those_keep_their_ports_whose_peers_send_there() {
     let mut w = World::new();
     connected(&mut w);
-    w.ports = HomePorts { first: 30_000, keeps: true, awaits: true };
+    w.ports = HomePorts {
+        first: 30_000,
+        keeps: true,
+        awaits: true,
+    };
     w.take_over();
     w.commit_all();
     w.expect_silence();
@@ -130,7 +185,16 @@ fn in_a_home_that_awaits_calls_only_those_keep_their_ports_whose_peers_send_ther
     let (near, far) = reinvites(&mut w);
     assert!(near.body().contains("m=audio 30000 ") && far.body().contains("m=audio 40000 "));
 
-    w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+    w.receive(
+        CALLER,
+        &response(
+            &near,
+            "200 OK",
+            "",
+            CALLER_CONTACT,
+            &version(OFFER, "o=a 1 ", 2),
+        ),
+    );
     w.commit_all();
     w.ports.first = 32_000;
     w.take_over();
@@ -153,15 +217,28 @@ fn direct_media_stays_where_it_is() {
 
 #[test]
 fn ex25_a_peer_that_forbids_re_invites_gets_none_and_can_still_be_told_the_end() {
-    let never = |_: &mut trunk::Trunk, g: &mut trunk::Gateway| g.settings.media.reinvite = Reinvite::Never;
+    let never =
+        |_: &mut trunk::Trunk, g: &mut trunk::Gateway| g.settings.media.reinvite = Reinvite::Never;
     let mut w = World::with(&crate::ladder::invite(OFFER, ""), never);
     let (_, ok) = connected(&mut w);
     w.adopt_at(ELSEWHERE);
     w.commit_all();
     let near = w.expect(CALLER, "INVITE");
     w.expect_silence();
-    assert!(w.events.contains(&Event::NotRehomed(call::Side::Egress)) && !w.events.contains(&Event::Rehomed));
-    w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+    assert!(
+        w.events.contains(&Event::NotRehomed(call::Side::Egress))
+            && !w.events.contains(&Event::Rehomed)
+    );
+    w.receive(
+        CALLER,
+        &response(
+            &near,
+            "200 OK",
+            "",
+            CALLER_CONTACT,
+            &version(OFFER, "o=a 1 ", 2),
+        ),
+    );
     w.commit_all();
     w.expect(CALLER, "ACK");
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
@@ -169,7 +246,10 @@ fn ex25_a_peer_that_forbids_re_invites_gets_none_and_can_still_be_told_the_end()
     w.receive(CALLEE, &response(&bye, "200 OK", "", "", ""));
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 200");
-    assert_eq!(w.cdrs.first().map(|cdr| cdr.events.clone()), Some(vec!["not-rehomed".to_owned()]));
+    assert_eq!(
+        w.cdrs.first().map(|cdr| cdr.events.clone()),
+        Some(vec!["not-rehomed".to_owned()])
+    );
     assert!(w.ended);
 }
 
@@ -184,7 +264,11 @@ fn glare_waits_and_tries_again() {
     w.after(Duration::from_millis(2_050));
     let near = w.expect(CALLER, "INVITE");
     w.after(Duration::from_millis(1_960));
-    let far = w.take("INVITE").into_iter().find(|sent| sent.to == CALLEE.parse().unwrap()).unwrap();
+    let far = w
+        .take("INVITE")
+        .into_iter()
+        .find(|sent| sent.to == CALLEE.parse().unwrap())
+        .unwrap();
     w.take("INVITE");
     accept(&mut w, &near, &far);
     assert!(w.events.contains(&Event::Rehomed));
@@ -194,8 +278,20 @@ fn glare_waits_and_tries_again() {
 fn a_peer_that_asks_for_time_gets_it_and_one_that_refuses_is_left_alone() {
     let mut w = World::new();
     let (_, _, near, far) = adopted(&mut w);
-    w.receive(CALLER, &response(&near, "500 Server Internal Error", "", "Retry-After: 5\r\n", ""));
-    w.receive(CALLEE, &response(&far, "488 Not Acceptable Here", "", "", ""));
+    w.receive(
+        CALLER,
+        &response(
+            &near,
+            "500 Server Internal Error",
+            "",
+            "Retry-After: 5\r\n",
+            "",
+        ),
+    );
+    w.receive(
+        CALLEE,
+        &response(&far, "488 Not Acceptable Here", "", "", ""),
+    );
     assert_eq!(w.take("ACK").len(), 2);
     w.after(Duration::from_millis(4_900));
     w.expect_silence();
@@ -213,7 +309,10 @@ fn a_peer_that_knows_the_dialog_no_more_ends_the_call() {
         w.receive(CALLEE, &response(&far, status, "", "", ""));
         w.expect(CALLEE, "ACK");
         let bye = w.expect(CALLER, "BYE");
-        w.receive(CALLER, &response(&near, "487 Request Terminated", "", "", ""));
+        w.receive(
+            CALLER,
+            &response(&near, "487 Request Terminated", "", "", ""),
+        );
         w.receive(CALLER, &response(&bye, "200 OK", "", "", ""));
         w.commit_all();
         assert!(w.ended, "{status}");
@@ -226,10 +325,23 @@ fn a_peer_that_knows_the_dialog_no_more_ends_the_call() {
 fn a_peer_that_is_silent_ends_the_call() {
     let mut w = World::new();
     let (_, _, near, _) = adopted(&mut w);
-    w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+    w.receive(
+        CALLER,
+        &response(
+            &near,
+            "200 OK",
+            "",
+            CALLER_CONTACT,
+            &version(OFFER, "o=a 1 ", 2),
+        ),
+    );
     w.commit_all();
     w.after(Duration::from_secs(33)); // Timer B.
-    assert!(w.take("BYE").iter().any(|bye| bye.to == CALLER.parse().unwrap()));
+    assert!(
+        w.take("BYE")
+            .iter()
+            .any(|bye| bye.to == CALLER.parse().unwrap())
+    );
     w.commit_all();
     assert_eq!(w.cdrs.len(), 1);
 }
@@ -242,26 +354,51 @@ fn afterwards_either_side_holds_refreshes_and_hangs_up() {
         accept(&mut w, &near, &far);
         let ask = |method: &str, cseq: u32, body: &str| match from_the_caller {
             true => (CALLER, CALLEE, from_caller(&ok, method, cseq, body)),
-            false => (CALLEE, CALLER, from_callee(&invite, "b1", method, cseq, body)),
+            false => (
+                CALLEE,
+                CALLER,
+                from_callee(&invite, "b1", method, cseq, body),
+            ),
         };
-        let (offer, origin) = if from_the_caller { (OFFER, "o=a 1 ") } else { (ANSWER, "o=b 1 ") };
-        let (answer, theirs) = if from_the_caller { (ANSWER, "o=b 1 ") } else { (OFFER, "o=a 1 ") };
+        let (offer, origin) = if from_the_caller {
+            (OFFER, "o=a 1 ")
+        } else {
+            (ANSWER, "o=b 1 ")
+        };
+        let (answer, theirs) = if from_the_caller {
+            (ANSWER, "o=b 1 ")
+        } else {
+            (OFFER, "o=a 1 ")
+        };
 
         // Hold, through both legs, on the ports of this home.
         let held = format!("{}a=sendonly\r\n", version(offer, origin, 3));
         let (asker, other, hold) = ask("INVITE", 2, &held);
         w.receive(asker, &hold);
         let passed = w.expect_reinvite(asker, other);
-        assert!(passed.body().contains("c=IN IP4 203.0.113.2") && passed.body().contains("a=sendonly"));
+        assert!(
+            passed.body().contains("c=IN IP4 203.0.113.2") && passed.body().contains("a=sendonly")
+        );
         let answer = format!("{}a=recvonly\r\n", version(answer, theirs, 3));
-        let contact = if from_the_caller { CONTACT } else { CALLER_CONTACT };
+        let contact = if from_the_caller {
+            CONTACT
+        } else {
+            CALLER_CONTACT
+        };
         w.receive(other, &response(&passed, "200 OK", "", contact, &answer));
         w.commit_all();
         w.expect(other, "ACK");
         let held_ok = w.expect(asker, "SIP/2.0 200");
         // The session id stays; the version rises by one with each SDP.
-        let before = if from_the_caller { near.body() } else { far.body() };
-        assert_eq!(line(&held_ok.body(), "o="), line(&before, "o=").replace(" 2 IN", " 3 IN"));
+        let before = if from_the_caller {
+            near.body()
+        } else {
+            far.body()
+        };
+        assert_eq!(
+            line(&held_ok.body(), "o="),
+            line(&before, "o=").replace(" 2 IN", " 3 IN")
+        );
         w.receive(asker, &ask("ACK", 2, "").2);
 
         // A refresh is answered here.
@@ -278,7 +415,10 @@ fn afterwards_either_side_holds_refreshes_and_hangs_up() {
         w.commit_all();
         w.expect(asker, "SIP/2.0 200");
         assert!(w.ended);
-        assert_eq!(w.cdrs.first().map(|cdr| cdr.events.clone()), Some(vec!["rehomed".to_owned()]));
+        assert_eq!(
+            w.cdrs.first().map(|cdr| cdr.events.clone()),
+            Some(vec!["rehomed".to_owned()])
+        );
     }
 }
 
@@ -318,13 +458,25 @@ fn a_caller_whose_ack_is_lost_is_asked_by_re_invite() {
     assert!(ok.body().contains("c=IN IP4 203.0.113.2"));
     w.commit_all();
     let far = w.expect(CALLEE, "INVITE");
-    w.receive(CALLEE, &response(&far, "200 OK", "", CONTACT, &version(ANSWER, "o=b 1 ", 2)));
+    w.receive(
+        CALLEE,
+        &response(&far, "200 OK", "", CONTACT, &version(ANSWER, "o=b 1 ", 2)),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.after(Duration::from_millis(2_100));
     let near = w.take("INVITE").pop().expect("a re-INVITE after 4·T1");
     w.take("SIP/2.0 200");
-    w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+    w.receive(
+        CALLER,
+        &response(
+            &near,
+            "200 OK",
+            "",
+            CALLER_CONTACT,
+            &version(OFFER, "o=a 1 ", 2),
+        ),
+    );
     w.commit_all();
     w.expect(CALLER, "ACK");
     w.after(Duration::from_secs(40));
@@ -376,9 +528,14 @@ fn a_ringing_call_is_cancelled_where_it_was_and_rings_elsewhere() {
     w.expect_silence();
     w.commit_all();
     let next = w.expect(SECOND, "INVITE");
-    assert!(next.get("Via").contains("203.0.113.2") && next.body().contains("c=IN IP4 203.0.113.2"));
+    assert!(
+        next.get("Via").contains("203.0.113.2") && next.body().contains("c=IN IP4 203.0.113.2")
+    );
     w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
-    w.receive(SECOND, &response(&next, "200 OK", "b2", SECOND_CONTACT, ANSWER));
+    w.receive(
+        SECOND,
+        &response(&next, "200 OK", "b2", SECOND_CONTACT, ANSWER),
+    );
     w.commit_all();
     w.expect(SECOND, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
@@ -397,7 +554,10 @@ fn a_ringing_call_without_another_target_ends_with_503_and_a_cancelled_one_with_
         let mut w = World::new();
         ringing(&mut w);
         if cancelled {
-            w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+            w.receive(
+                CALLER,
+                &crate::ladder::invite("", "").replace("INVITE", "CANCEL"),
+            );
             w.commit_all();
         }
         w.adopt_at(ELSEWHERE);
@@ -405,7 +565,14 @@ fn a_ringing_call_without_another_target_ends_with_503_and_a_cancelled_one_with_
         w.expect_silence();
         w.commit_all();
         // after_progress = "stop": once it rang no other target is tried.
-        let said = w.expect(CALLER, if cancelled { "SIP/2.0 487" } else { "SIP/2.0 503" });
+        let said = w.expect(
+            CALLER,
+            if cancelled {
+                "SIP/2.0 487"
+            } else {
+                "SIP/2.0 503"
+            },
+        );
         assert_eq!(said.from, ELSEWHERE.parse().unwrap());
         assert_eq!(w.cdrs.len(), 1);
     }
@@ -417,13 +584,18 @@ fn a_reinvite_without_an_answer_is_repeated_until_the_bye_and_no_longer() {
         let mut w = World::new();
         let (_, _, near, far) = adopted(&mut w);
         if ends {
-            w.receive(CALLEE, &response(&far, "481 Call/Transaction Does Not Exist", "", "", ""));
+            w.receive(
+                CALLEE,
+                &response(&far, "481 Call/Transaction Does Not Exist", "", "", ""),
+            );
             w.expect(CALLEE, "ACK");
             w.expect(CALLER, "BYE");
         }
         w.after(Duration::from_millis(600)); // Timer A (RFC 3261 §17.1.1.2).
-        let again =
-            w.take("INVITE").into_iter().filter(|it| it.get("CSeq") == near.get("CSeq") && it.to == near.to);
+        let again = w
+            .take("INVITE")
+            .into_iter()
+            .filter(|it| it.get("CSeq") == near.get("CSeq") && it.to == near.to);
         assert_eq!(again.count(), usize::from(!ends));
     }
 }
@@ -453,7 +625,11 @@ fn an_answer_to_the_lost_home_that_comes_through_is_let_go() {
     w.adopt_at(ELSEWHERE);
     w.commit_all();
     w.sent.clear();
-    w.receive_by(OURS, CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.receive_by(
+        OURS,
+        CALLEE,
+        &response(&invite, "200 OK", "b1", CONTACT, ANSWER),
+    );
     assert_eq!(w.expect(CALLEE, "ACK").get("CSeq"), "1 ACK");
     w.expect(CALLEE, "BYE");
     w.expect_silence();
@@ -466,7 +642,10 @@ fn what_comes_by_the_lost_home_is_answered_with_the_new_one() {
     // The caller's own request was in flight: glare, then its turn.
     w.receive(CALLER, &response(&near, "491 Request Pending", "", "", ""));
     w.expect(CALLER, "ACK");
-    w.receive(CALLEE, &response(&far, "200 OK", "", CONTACT, &version(ANSWER, "o=b 1 ", 2)));
+    w.receive(
+        CALLEE,
+        &response(&far, "200 OK", "", CONTACT, &version(ANSWER, "o=b 1 ", 2)),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.receive_by(OURS, CALLER, &from_caller(&ok, "INVITE", 2, OFFER));
@@ -477,7 +656,10 @@ fn what_comes_by_the_lost_home_is_answered_with_the_new_one() {
     assert!(refreshed.body().contains("c=IN IP4 203.0.113.2"));
     w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
     w.after(Duration::from_secs(3));
-    assert_eq!(w.take("INVITE").first().map(|sent| sent.to), Some(CALLER.parse().unwrap()));
+    assert_eq!(
+        w.take("INVITE").first().map(|sent| sent.to),
+        Some(CALLER.parse().unwrap())
+    );
 }
 
 #[test]
@@ -485,11 +667,24 @@ fn a_call_that_comes_back_to_its_first_home_is_told_again() {
     let mut w = World::new();
     w.ports.keeps = false;
     let (_, _, near, _) = adopted(&mut w);
-    w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+    w.receive(
+        CALLER,
+        &response(
+            &near,
+            "200 OK",
+            "",
+            CALLER_CONTACT,
+            &version(OFFER, "o=a 1 ", 2),
+        ),
+    );
     w.commit_all();
     w.expect(CALLER, "ACK");
     // The callee never learned of the second home; the first has other ports for it now.
-    w.ports = HomePorts { first: 12_000, keeps: false, awaits: false };
+    w.ports = HomePorts {
+        first: 12_000,
+        keeps: false,
+        awaits: false,
+    };
     w.adopt_at(OURS);
     w.commit_all();
     let (near, far) = reinvites(&mut w);
@@ -526,7 +721,10 @@ fn homes_that_listen_on_every_address_are_told_apart_all_the_same() {
             // Its own process, restarted: nothing has changed.
             let context = call::Context::clone(&w.context);
             let addresses = vec![(trunk::Transport::Udp, all.parse().unwrap())];
-            w.context = std::sync::Arc::new(call::Context { addresses, ..context });
+            w.context = std::sync::Arc::new(call::Context {
+                addresses,
+                ..context
+            });
             w.take_over();
             w.commit_all();
             w.expect_silence();
@@ -553,9 +751,10 @@ fn a_peer_over_tcp_is_dialled_where_it_wants_requests() {
 #[test]
 fn a_dialog_of_sips_uris_is_told_a_sips_uri() {
     // RFC 3261 §8.1.1.8, §12.2.1.1: what follows in it must be secure, too.
-    for (secure, contact) in
-        [(true, "<sips:203.0.113.2:5060>"), (false, "<sip:203.0.113.2:5060;transport=tls>")]
-    {
+    for (secure, contact) in [
+        (true, "<sips:203.0.113.2:5060>"),
+        (false, "<sip:203.0.113.2:5060;transport=tls>"),
+    ] {
         let mut w = World::new();
         connected(&mut w);
         over(&mut w, |flow| flow.transport = trunk::Transport::Tls);
@@ -581,7 +780,11 @@ fn a_home_without_an_address_for_a_peer_ends_the_call_and_says_why() {
     }
     w.adopt_at(ELSEWHERE);
     w.commit_all();
-    assert!(w.take("BYE").iter().any(|bye| bye.to == CALLER.parse().unwrap()));
+    assert!(
+        w.take("BYE")
+            .iter()
+            .any(|bye| bye.to == CALLER.parse().unwrap())
+    );
     assert!(w.take("INVITE").is_empty());
     let reasons: Vec<_> = w.cdrs.iter().map(|cdr| cdr.reason.clone()).collect();
     assert_eq!(reasons, ["no address of the new home reaches the peer"]);
@@ -595,7 +798,10 @@ fn a_peer_that_takes_no_connection_is_asked_again_in_a_moment() {
     w.adopt_over(&[trunk::Transport::Udp, trunk::Transport::Tcp], ELSEWHERE);
     w.commit_all();
     let (near, _) = reinvites(&mut w);
-    w.input(call::Input::Unreachable(call::Flow { transport: trunk::Transport::Tcp, ..flow(CALLER) }));
+    w.input(call::Input::Unreachable(call::Flow {
+        transport: trunk::Transport::Tcp,
+        ..flow(CALLER)
+    }));
     w.expect_silence();
     w.after(Duration::from_secs(2));
     w.commit_all();

@@ -14,10 +14,18 @@ use crate::ladder::*;
 fn taken_over(transport: Transport) -> World {
     let mut w = World::new();
     connected(&mut w);
-    let addresses = [Transport::Udp, Transport::Tcp].map(|it| (it, OURS.parse().unwrap())).to_vec();
-    w.context = Arc::new(Context { addresses, ..Context::clone(&w.context) });
+    let addresses = [Transport::Udp, Transport::Tcp]
+        .map(|it| (it, OURS.parse().unwrap()))
+        .to_vec();
+    w.context = Arc::new(Context {
+        addresses,
+        ..Context::clone(&w.context)
+    });
     if let Phase::Answered { confirm, .. } = &mut w.record.as_mut().unwrap().phase {
-        (confirm.ingress.flow.transport, confirm.egress.flow.transport) = (transport, transport);
+        (
+            confirm.ingress.flow.transport,
+            confirm.egress.flow.transport,
+        ) = (transport, transport);
     }
     w.take_over();
     w.expect_silence();
@@ -31,12 +39,25 @@ fn a_peer_over_a_stream_is_asked_whether_it_is_still_there() {
     let (near, far) = (w.expect(CALLER, "OPTIONS"), w.expect(CALLEE, "OPTIONS"));
     for question in [&near, &far] {
         // I-12: above the predecessor's block of numbers; inside the dialog.
-        let cseq: u32 = question.get("CSeq").split(' ').next().unwrap().parse().unwrap();
-        assert!(cseq > 64 && question.get("To").contains(";tag="), "{}", question.text);
+        let cseq: u32 = question
+            .get("CSeq")
+            .split(' ')
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap();
+        assert!(
+            cseq > 64 && question.get("To").contains(";tag="),
+            "{}",
+            question.text
+        );
     }
     w.receive(CALLER, &response(&near, "200 OK", "", "", ""));
     // Whatever it thinks of OPTIONS, it has answered.
-    w.receive(CALLEE, &response(&far, "405 Method Not Allowed", "", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&far, "405 Method Not Allowed", "", "", ""),
+    );
     w.commit_all();
     w.expect_silence();
     assert!(w.cdrs.is_empty());
@@ -79,7 +100,10 @@ fn a_callee_that_answered_too_late_and_lost_its_connection_hears_ack_and_bye_aga
     for (transport, byes) in [(Transport::Tcp, 1), (Transport::Udp, 0)] {
         let mut w = World::new();
         let invite = ringing(&mut w);
-        w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+        w.receive(
+            CALLER,
+            &crate::ladder::invite("", "").replace("INVITE", "CANCEL"),
+        );
         w.commit_all();
         let late = response(&invite, "200 OK", "b1", CONTACT, ANSWER);
         w.receive(CALLEE, &late);
@@ -87,16 +111,32 @@ fn a_callee_that_answered_too_late_and_lost_its_connection_hears_ack_and_bye_aga
         w.sent.clear();
         let message = OwnedMessage::parse(late.into(), Framing::Stream).unwrap();
         // Over UDP the BYE is repeated by its own timer (Timer E).
-        w.input(Input::Received { message, flow: Flow { transport, connection: 7, ..flow(CALLEE) } });
-        assert_eq!((w.take("ACK").len(), w.take("BYE").len()), (1, byes), "{transport:?}");
+        w.input(Input::Received {
+            message,
+            flow: Flow {
+                transport,
+                connection: 7,
+                ..flow(CALLEE)
+            },
+        });
+        assert_eq!(
+            (w.take("ACK").len(), w.take("BYE").len()),
+            (1, byes),
+            "{transport:?}"
+        );
     }
 }
 
 /// A callee answers over TCP, on connection 5. Gives its 200, and ours.
 fn answered_over_tcp(w: &mut World) -> (String, Sent) {
-    let addresses = [Transport::Udp, Transport::Tcp].map(|it| (it, OURS.parse().unwrap())).to_vec();
+    let addresses = [Transport::Udp, Transport::Tcp]
+        .map(|it| (it, OURS.parse().unwrap()))
+        .to_vec();
     let (invite, ok) = picked_up(w);
-    w.context = Arc::new(Context { addresses, ..Context::clone(&w.context) });
+    w.context = Arc::new(Context {
+        addresses,
+        ..Context::clone(&w.context)
+    });
     if let Phase::Answered { confirm, .. } = &mut w.record.as_mut().unwrap().phase {
         confirm.egress.flow = over_tcp(5);
     }
@@ -109,7 +149,11 @@ fn answered_over_tcp(w: &mut World) -> (String, Sent) {
 }
 
 fn over_tcp(connection: u64) -> Flow {
-    Flow { transport: Transport::Tcp, connection, ..flow(CALLEE) }
+    Flow {
+        transport: Transport::Tcp,
+        connection,
+        ..flow(CALLEE)
+    }
 }
 
 #[test]
@@ -122,9 +166,18 @@ fn a_callee_that_repeats_its_answer_on_another_connection_hears_the_bye_there_on
     w.expect(CALLER, "SIP/2.0 200");
     for byes in [vec![(7, first.text)], Vec::new()] {
         let message = OwnedMessage::parse(answer.clone().into(), Framing::Stream).unwrap();
-        w.input(Input::Received { message, flow: over_tcp(7) });
+        w.input(Input::Received {
+            message,
+            flow: over_tcp(7),
+        });
         assert_eq!(w.expect(CALLEE, "ACK").connection, 7);
-        assert_eq!(w.take("BYE").into_iter().map(|it| (it.connection, it.text)).collect::<Vec<_>>(), byes);
+        assert_eq!(
+            w.take("BYE")
+                .into_iter()
+                .map(|it| (it.connection, it.text))
+                .collect::<Vec<_>>(),
+            byes
+        );
     }
 }
 

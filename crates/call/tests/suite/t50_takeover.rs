@@ -52,12 +52,18 @@ fn the_caller_keeps_its_to_tag_over_a_takeover() {
 fn a_cancel_recorded_before_the_death_is_carried_out_after_it() {
     let mut w = World::new();
     let invite = ringing(&mut w);
-    w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+    w.receive(
+        CALLER,
+        &crate::ladder::invite("", "").replace("INVITE", "CANCEL"),
+    );
     w.commit_all();
     w.take_over();
     let cancel = w.expect(CALLEE, "CANCEL");
     w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
-    w.receive(CALLEE, &response(&invite, "487 Request Terminated", "b1", "", ""));
+    w.receive(
+        CALLEE,
+        &response(&invite, "487 Request Terminated", "b1", "", ""),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(CALLER, "SIP/2.0 487");
@@ -77,7 +83,9 @@ fn an_answered_call_goes_on_without_a_word_and_ends_from_either_side() {
         w.expect_silence();
         w.commit();
         assert!(
-            w.relay.last().is_some_and(|r| r.contains("192.0.2.1:4000") && r.contains("198.51.100.1:6000"))
+            w.relay
+                .last()
+                .is_some_and(|r| r.contains("192.0.2.1:4000") && r.contains("198.51.100.1:6000"))
         );
         let (far, near) = if from_the_caller {
             w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
@@ -90,7 +98,10 @@ fn an_answered_call_goes_on_without_a_word_and_ends_from_either_side() {
         let bye = w.expect(far, "BYE");
         // lessons.md 4: CSeq leaves a gap and never goes back (I-12).
         let cseq: u32 = bye.get("CSeq").split(' ').next().unwrap().parse().unwrap();
-        assert!(cseq > 64, "a successor starts above the reserved block: {cseq}");
+        assert!(
+            cseq > 64,
+            "a successor starts above the reserved block: {cseq}"
+        );
         w.receive(far, &response(&bye, "200 OK", "", "", ""));
         w.commit_all();
         w.expect(near, "SIP/2.0 200");
@@ -275,15 +286,24 @@ fn a_prack_lost_with_the_node_is_sent_by_its_successor_under_a_new_number() {
     w.commit();
     w.expect(CALLER, "SIP/2.0 100");
     let invite = w.expect(CALLEE, "INVITE");
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", &reliable, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", &reliable, ANSWER),
+    );
     w.commit_all();
     assert_eq!(w.expect(CALLEE, "PRACK").get("CSeq"), "2 PRACK");
     w.take_over();
     w.sent.clear();
     w.commit_all();
-    w.receive(CALLEE, &response(&invite, "183 Session Progress", "b1", &reliable, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&invite, "183 Session Progress", "b1", &reliable, ANSWER),
+    );
     let prack = w.expect(CALLEE, "PRACK");
-    assert_eq!((prack.get("RAck").as_str(), prack.get("CSeq").as_str()), ("5 1 INVITE", "66 PRACK"));
+    assert_eq!(
+        (prack.get("RAck").as_str(), prack.get("CSeq").as_str()),
+        ("5 1 INVITE", "66 PRACK")
+    );
 }
 
 #[test]
@@ -296,12 +316,25 @@ fn numbers_that_were_reserved_stay_reserved_whatever_an_update_says() {
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 200");
     w.input(call::Input::Hangup("drain"));
-    let number = |sent: &Sent| sent.get("CSeq").split(' ').next().unwrap().parse::<u32>().unwrap();
+    let number = |sent: &Sent| {
+        sent.get("CSeq")
+            .split(' ')
+            .next()
+            .unwrap()
+            .parse::<u32>()
+            .unwrap()
+    };
     let first: Vec<u32> = w.take("BYE").iter().map(number).collect();
     w.take_over();
     w.commit_all();
     w.input(call::Input::Hangup("drain"));
     let second: Vec<u32> = w.take("BYE").iter().map(number).collect();
-    assert!(first.iter().zip(&second).all(|(first, second)| first < second), "{first:?} {second:?}");
+    assert!(
+        first
+            .iter()
+            .zip(&second)
+            .all(|(first, second)| first < second),
+        "{first:?} {second:?}"
+    );
     assert_eq!((first.len(), second.len()), (2, 2));
 }

@@ -17,17 +17,29 @@ fn other() -> String {
 
 fn version(sent: &Sent) -> u64 {
     let body = sent.body();
-    body.lines().find(|line| line.starts_with("o=")).unwrap().split(' ').nth(2).unwrap().parse().unwrap()
+    body.lines()
+        .find(|line| line.starts_with("o="))
+        .unwrap()
+        .split(' ')
+        .nth(2)
+        .unwrap()
+        .parse()
+        .unwrap()
 }
 
 /// A callee responds. Returns the response relayed to the caller; an 18x is not committed yet.
 #[track_caller]
 fn says(w: &mut World, asked: &Sent, status: &str, tag: &str, body: &str) -> Sent {
-    w.receive(&asked.to.to_string(), &response(asked, status, tag, CONTACT, body));
+    w.receive(
+        &asked.to.to_string(),
+        &response(asked, status, tag, CONTACT, body),
+    );
     if status == "200 OK" {
         w.commit_all();
     }
-    w.take(&format!("SIP/2.0 {status}")).pop().expect("the caller hears it")
+    w.take(&format!("SIP/2.0 {status}"))
+        .pop()
+        .expect("the caller hears it")
 }
 
 /// The node dies 300 ms later.
@@ -56,7 +68,10 @@ fn the_next_callee_of_an_adopted_call_is_described_under_a_higher_version() {
         assert_eq!(version(&says(&mut w, &next, EARLY, "b2", ANSWER)), 701);
         w.commit_all();
         dies(&mut w);
-        assert_eq!(version(&says(&mut w, &next, "200 OK", "b2", ANSWER)), 10_000_401);
+        assert_eq!(
+            version(&says(&mut w, &next, "200 OK", "b2", ANSWER)),
+            10_000_401
+        );
     }
 }
 
@@ -87,7 +102,11 @@ fn another_answer_has_a_higher_version_whether_the_first_is_on_record_or_not() {
 
 #[test]
 fn a_second_description_on_record_does_not_pass_for_the_first() {
-    for (tag, last, codec) in [("b1", other(), 0), ("b2", other(), 0), ("b1", ANSWER.to_owned(), 8)] {
+    for (tag, last, codec) in [
+        ("b1", other(), 0),
+        ("b2", other(), 0),
+        ("b1", ANSWER.to_owned(), 8),
+    ] {
         let mut w = World::new();
         let asked = invited(&mut w);
         says(&mut w, &asked, EARLY, "b1", ANSWER);
@@ -96,7 +115,12 @@ fn a_second_description_on_record_does_not_pass_for_the_first() {
         dies(&mut w);
         let ok = says(&mut w, &asked, "200 OK", tag, &last);
         assert_eq!(version(&ok), 301);
-        assert!(ok.body().contains(&format!("m=audio 10000 RTP/AVP {codec} ")), "{}", ok.text);
+        assert!(
+            ok.body()
+                .contains(&format!("m=audio 10000 RTP/AVP {codec} ")),
+            "{}",
+            ok.text
+        );
     }
 }
 

@@ -87,7 +87,11 @@ impl Sim {
     }
 
     fn count(&self, change: &str) -> usize {
-        self.w.committed.iter().filter(|name| **name == change).count()
+        self.w
+            .committed
+            .iter()
+            .filter(|name| **name == change)
+            .count()
     }
 
     // The call's outputs.
@@ -106,20 +110,41 @@ impl Sim {
             && let Some(tried) = record.attempts.last()
             && matches!(record.phase, Recorded::Ringing { .. })
         {
-            assert_eq!(record.slots, record.slots_for(tried.target), "the slots of another target");
+            assert_eq!(
+                record.slots,
+                record.slots_for(tried.target),
+                "the slots of another target"
+            );
         }
-        let ends = self.w.proposed.iter().filter(|command| name_of(command) == "End").count();
+        let ends = self
+            .w
+            .proposed
+            .iter()
+            .filter(|command| name_of(command) == "End")
+            .count();
         assert!(ends <= 1, "two Ends are proposed at once");
         self.ends_proposed = self.ends_proposed.max(ends);
         assert!(self.w.cdrs.len() <= 1, "two CDRs");
         assert!(self.w.endings <= 1, "it ended twice");
         let quiet = self.w.proposed.is_empty() && self.w.call.poll_timeout().is_none();
         if quiet && !self.w.ended {
-            let up = self.w.record.as_ref().is_some_and(|r| matches!(r.phase, Recorded::Answered { .. }));
-            assert!(up, "nothing will ever happen to a call that is not answered");
+            let up = self
+                .w
+                .record
+                .as_ref()
+                .is_some_and(|r| matches!(r.phase, Recorded::Answered { .. }));
+            assert!(
+                up,
+                "nothing will ever happen to a call that is not answered"
+            );
         }
         while let Some(sent) = self.w.sent.pop_front() {
-            self.story.push(format!("  > {} {} {}", sent.to, sent.start(), sent.get("CSeq")));
+            self.story.push(format!(
+                "  > {} {} {}",
+                sent.to,
+                sent.start(),
+                sent.get("CSeq")
+            ));
             self.check(&sent);
             self.to_peers.push_back(sent);
         }
@@ -128,7 +153,11 @@ impl Sim {
     /// Checks that no message is sent too early, or twice.
     fn check(&mut self, sent: &Sent) {
         let (_, home) = self.w.context.addresses[0];
-        assert!(sent.from == home || self.returned, "a word from a lost home: {}", sent.text);
+        assert!(
+            sent.from == home || self.returned,
+            "a word from a lost home: {}",
+            sent.text
+        );
         let cseq = sent.get("CSeq");
         let (number, method) = cseq.split_once(' ').expect("two parts");
         let number: u32 = number.parse().expect("a number");
@@ -138,7 +167,11 @@ impl Sim {
             self.check_response(sent, status, number, method, to_caller);
             return;
         }
-        let tag = sent.get("To").split_once(";tag=").map(|(_, tag)| tag.to_owned()).unwrap_or_default();
+        let tag = sent
+            .get("To")
+            .split_once(";tag=")
+            .map(|(_, tag)| tag.to_owned())
+            .unwrap_or_default();
         if method == "ACK" {
             return self.check_ack(sent, number, tag);
         }
@@ -146,9 +179,16 @@ impl Sim {
             return;
         }
         let leg = format!("{} {tag}", sent.get("Call-ID"));
-        let branch = format!("{} {method}", sent.get("Via").split_once(';').expect("a branch").1);
+        let branch = format!(
+            "{} {method}",
+            sent.get("Via").split_once(';').expect("a branch").1
+        );
         let (highest, known) = self.numbers.entry(leg).or_default();
-        assert!(number > *highest || known.contains(&branch), "CSeq {number} after {highest}: {}", sent.text);
+        assert!(
+            number > *highest || known.contains(&branch),
+            "CSeq {number} after {highest}: {}",
+            sent.text
+        );
         *highest = number.max(*highest);
         known.insert(branch);
     }
@@ -161,17 +201,32 @@ impl Sim {
         }
         // Of a 2xx to the INVITE: the answer is committed, or what makes it worthless is.
         let winner = is_winner(&self.winner, &sent.get("Call-ID"), &tag);
-        let settled = self.count("Confirm") > 0 || self.count("End") > 0 || self.count("Attempt") > 0;
+        let settled =
+            self.count("Confirm") > 0 || self.count("End") > 0 || self.count("Attempt") > 0;
         // After a move to another home, an unanswered attempt no longer matters.
         let settled = settled || self.moves > 0;
         assert!(settled, "ACK before the commit: {}", sent.text);
-        assert!(!winner || self.count("Confirm") > 0, "the winner's ACK before its commit");
+        assert!(
+            !winner || self.count("Confirm") > 0,
+            "the winner's ACK before its commit"
+        );
     }
 
-    fn check_response(&mut self, sent: &Sent, status: u16, number: u32, method: &str, to_caller: bool) {
+    fn check_response(
+        &mut self,
+        sent: &Sent,
+        status: u16,
+        number: u32,
+        method: &str,
+        to_caller: bool,
+    ) {
         if status >= 200 {
             let key = format!("{} {number} {method}", sent.get("Via"));
-            if self.acked_at.get(&key).is_some_and(|at| self.w.now >= *at + T4) {
+            if self
+                .acked_at
+                .get(&key)
+                .is_some_and(|at| self.w.now >= *at + T4)
+            {
                 self.finals.remove(&key);
             }
             let first = *self.finals.entry(key).or_insert(status);
@@ -187,18 +242,29 @@ impl Sim {
             }
             ("INVITE", 300..) if to_caller && number == 1 => {
                 let limited = self.w.record.is_none() && applied("Admit");
-                self.told_early |= self.waiting_since.is_some_and(|at| self.w.now >= at + OVERDUE);
-                assert!(over || limited || self.told_early, "{status} before its commit");
+                self.told_early |= self
+                    .waiting_since
+                    .is_some_and(|at| self.w.now >= at + OVERDUE);
+                assert!(
+                    over || limited || self.told_early,
+                    "{status} before its commit"
+                );
             }
             // Before an answer is recorded, a fork that leaves changes nothing while others ring.
             ("BYE", 200) if !to_caller && !applied("Confirm") => {}
-            ("BYE", 200) => assert!(over || applied("Cancel"), "200 to BYE before the end is committed"),
+            ("BYE", 200) => assert!(
+                over || applied("Cancel"),
+                "200 to BYE before the end is committed"
+            ),
             ("INVITE" | "UPDATE", 200..300) => {
                 let branch = sent.get("Via");
                 let branch = branch.split("branch=").nth(1).unwrap_or_default();
                 let branch = branch.split(';').next().unwrap_or_default();
                 let before = self.asked_at.get(branch).copied().unwrap_or_default();
-                assert!(self.count("Update") > before, "2xx to {method} before its commit");
+                assert!(
+                    self.count("Update") > before,
+                    "2xx to {method} before its commit"
+                );
             }
             _ => {}
         }
@@ -207,16 +273,23 @@ impl Sim {
     // The network.
 
     fn say(&mut self, from: &str, texts: impl IntoIterator<Item = String>) {
-        self.to_us.extend(texts.into_iter().map(|text| (from.to_owned(), text)));
+        self.to_us
+            .extend(texts.into_iter().map(|text| (from.to_owned(), text)));
     }
 
     fn deliver_to_us(&mut self, index: usize) {
-        let Some((from, text)) = self.to_us.remove(index) else { return };
+        let Some((from, text)) = self.to_us.remove(index) else {
+            return;
+        };
         let to = destination(&text);
         let (_, home) = self.w.context.addresses[0];
         let lost = to != home && !self.returned;
         let fate = if lost { " (lost)" } else { "" };
-        self.story.push(format!("{from} > {to} {} {}{fate}", first_line(&text), line_of(&text, "CSeq")));
+        self.story.push(format!(
+            "{from} > {to} {} {}{fate}",
+            first_line(&text),
+            line_of(&text, "CSeq")
+        ));
         if lost {
             return;
         }
@@ -224,20 +297,43 @@ impl Sim {
             return self.answer_without_call(&from, &text);
         }
         if text.starts_with("ACK") {
-            let (via, cseq) = (line_of(&text, "Via"), line_of(&text, "CSeq").replace("ACK", "INVITE"));
-            let key = format!("{} {}", via.trim_start_matches("Via: "), cseq.trim_start_matches("CSeq: "));
+            let (via, cseq) = (
+                line_of(&text, "Via"),
+                line_of(&text, "CSeq").replace("ACK", "INVITE"),
+            );
+            let key = format!(
+                "{} {}",
+                via.trim_start_matches("Via: "),
+                cseq.trim_start_matches("CSeq: ")
+            );
             self.acked_at.entry(key).or_insert(self.w.now);
         }
         if text.starts_with("INVITE") || text.starts_with("UPDATE") {
-            let branch = line_of(&text, "Via").split("branch=").nth(1).unwrap_or_default().to_owned();
+            let branch = line_of(&text, "Via")
+                .split("branch=")
+                .nth(1)
+                .unwrap_or_default()
+                .to_owned();
             let updates = self.count("Update");
             self.asked_at.entry(branch).or_insert(updates);
         }
-        if from != CALLER && text.starts_with("SIP/2.0") && line_of(&text, "CSeq") == "CSeq: 1 INVITE" {
-            let call_id = line_of(&text, "Call-ID").trim_start_matches("Call-ID: ").to_owned();
-            let tag = line_of(&text, "To").rsplit_once(";tag=").map_or("", |(_, tag)| tag).to_owned();
+        if from != CALLER
+            && text.starts_with("SIP/2.0")
+            && line_of(&text, "CSeq") == "CSeq: 1 INVITE"
+        {
+            let call_id = line_of(&text, "Call-ID")
+                .trim_start_matches("Call-ID: ")
+                .to_owned();
+            let tag = line_of(&text, "To")
+                .rsplit_once(";tag=")
+                .map_or("", |(_, tag)| tag)
+                .to_owned();
             // While another fork's answer is being committed, this one gets no ACK and retransmits.
-            let confirming = self.w.proposed.iter().any(|command| name_of(command) == "Confirm");
+            let confirming = self
+                .w
+                .proposed
+                .iter()
+                .any(|command| name_of(command) == "Confirm");
             if !text.starts_with("SIP/2.0 1") && !confirming {
                 self.heard.insert((call_id, tag));
             }
@@ -248,25 +344,41 @@ impl Sim {
 
     /// The call is gone: the node answers from what it left, or with 481.
     fn answer_without_call(&mut self, from: &str, text: &str) {
-        let message =
-            OwnedMessage::parse(bytes::Bytes::from(text.to_owned()), Framing::Datagram).expect("good SIP");
+        let message = OwnedMessage::parse(bytes::Bytes::from(text.to_owned()), Framing::Datagram)
+            .expect("good SIP");
         let key = route::transaction_key(&self.w.context.secret, &message.view());
-        let kept = self.w.remains.iter().find(|remains| Some(remains.key) == key);
-        let in_dialog = message.view().to_tag().ok().flatten().is_some() && message.view().is_request();
+        let kept = self
+            .w
+            .remains
+            .iter()
+            .find(|remains| Some(remains.key) == key);
+        let in_dialog =
+            message.view().to_tag().ok().flatten().is_some() && message.view().is_request();
         let bytes = match kept {
             Some(remains) => remains.bytes.clone(),
             None if in_dialog && !text.starts_with("ACK") => {
                 let mut out = Vec::new();
-                sip::response_to(&mut out, &message.view(), 481, b"", None, from.parse().unwrap()).end();
+                sip::response_to(
+                    &mut out,
+                    &message.view(),
+                    481,
+                    b"",
+                    None,
+                    from.parse().unwrap(),
+                )
+                .end();
                 out.into()
             }
             None => return,
         };
-        self.to_peers.push_back(Sent::of(from.parse().unwrap(), &bytes));
+        self.to_peers
+            .push_back(Sent::of(from.parse().unwrap(), &bytes));
     }
 
     fn deliver_to_peer(&mut self, index: usize) {
-        let Some(sent) = self.to_peers.remove(index) else { return };
+        let Some(sent) = self.to_peers.remove(index) else {
+            return;
+        };
         if sent.to == CALLER.parse().unwrap() {
             let answers = self.caller.hear(&sent);
             return self.say(CALLER, answers);
@@ -285,7 +397,8 @@ impl Sim {
 
     fn commit(&mut self) {
         if !self.w.proposed.is_empty() && !self.w.ended {
-            self.story.push(format!("commit {}", name_of(&self.w.proposed[0])));
+            self.story
+                .push(format!("commit {}", name_of(&self.w.proposed[0])));
             self.proposed_at.pop_front();
             self.w.commit();
             self.collect();
@@ -297,13 +410,22 @@ impl Sim {
             return;
         }
         // An End that is committed leaves nothing to take over.
-        let end = self.w.proposed.iter().position(|command| name_of(command) == "End");
+        let end = self
+            .w
+            .proposed
+            .iter()
+            .position(|command| name_of(command) == "End");
         self.orphaned |= end.is_some();
         let applied = first.min(end.unwrap_or(self.w.proposed.len()));
-        self.story.push(format!("take over after {applied} {home:?}"));
+        self.story
+            .push(format!("take over after {applied} {home:?}"));
         self.takeovers += 1;
         for (call_id, callee) in &self.callees {
-            for tag in callee.forks.keys().filter(|tag| !is_winner(&self.winner, call_id, tag)) {
+            for tag in callee
+                .forks
+                .keys()
+                .filter(|tag| !is_winner(&self.winner, call_id, tag))
+            {
                 self.excused.insert((call_id.clone(), *tag));
             }
         }
@@ -315,8 +437,11 @@ impl Sim {
             Some(home) => {
                 self.moves += 1;
                 // Each home has ports of its own.
-                self.w.ports =
-                    HomePorts { first: 10_000 + 100 * self.moves as u16, keeps: false, awaits: false };
+                self.w.ports = HomePorts {
+                    first: 10_000 + 100 * self.moves as u16,
+                    keeps: false,
+                    awaits: false,
+                };
                 self.w.adopt_after(applied, home);
             }
             None => self.w.take_over_after(applied),
@@ -327,7 +452,11 @@ impl Sim {
     /// The call's home is lost.
     fn move_away(&mut self, which: u8) {
         let (_, home) = self.w.context.addresses[0];
-        let away = if home == OURS.parse().unwrap() { ELSEWHERE } else { OURS };
+        let away = if home == OURS.parse().unwrap() {
+            ELSEWHERE
+        } else {
+            OURS
+        };
         let moves = self.moves;
         let back = std::mem::replace(&mut self.returned, which & 0x80 != 0);
         self.take_over(usize::from(which % 4), Some(away));
@@ -344,7 +473,11 @@ impl Sim {
             }
             let again = self.caller.tick();
             self.say(CALLER, again);
-            let callees: Vec<_> = self.callees.values_mut().map(|c| (c.address(), c.tick())).collect();
+            let callees: Vec<_> = self
+                .callees
+                .values_mut()
+                .map(|c| (c.address(), c.tick()))
+                .collect();
             for (from, again) in callees {
                 self.say(&from, again);
             }
@@ -396,13 +529,19 @@ impl Sim {
         }
         let told = OVERDUE + Duration::from_millis(1_000);
         for (command, at) in self.w.proposed.iter().zip(&self.proposed_at) {
-            let waits = matches!(name_of(command), "Confirm" | "Attempt" | "End") && self.w.now > *at + told;
-            assert!(!waits || self.caller.phase != Phase::Ringing, "it rings on without a commit");
+            let waits = matches!(name_of(command), "Confirm" | "Attempt" | "End")
+                && self.w.now > *at + told;
+            assert!(
+                !waits || self.caller.phase != Phase::Ringing,
+                "it rings on without a commit"
+            );
         }
     }
 
     fn callee_answers(&mut self, which: u8) {
-        let Some(callee) = self.callees.values_mut().next_back() else { return };
+        let Some(callee) = self.callees.values_mut().next_back() else {
+            return;
+        };
         let (from, text) = (callee.address(), callee.answer(which));
         self.say(&from, text);
     }
@@ -420,13 +559,22 @@ impl Sim {
     }
 
     fn may_reinvite(&self) -> bool {
-        !self.caller.pending.iter().any(|p| p.method == "INVITE" || p.method == "BYE")
+        !self
+            .caller
+            .pending
+            .iter()
+            .any(|p| p.method == "INVITE" || p.method == "BYE")
     }
 
     fn callee_acts(&mut self, which: u8) {
         let tag = TAGS[usize::from(which >> 7)];
-        let Some(callee) = self.callees.values_mut().next_back() else { return };
-        let busy = callee.forks.get(tag).is_none_or(|fork| !fork.pending.is_empty());
+        let Some(callee) = self.callees.values_mut().next_back() else {
+            return;
+        };
+        let busy = callee
+            .forks
+            .get(tag)
+            .is_none_or(|fork| !fork.pending.is_empty());
         let text = match which % 5 {
             0 => callee.ask(tag, "BYE", false),
             1 | 2 if !busy => callee.ask(tag, "INVITE", true),
@@ -439,10 +587,17 @@ impl Sim {
 
     /// False if it is gone, unknown to a successor (`orphaned`).
     fn winner_hangs_up(&mut self) -> bool {
-        let Some((call_id, winner)) = self.winner.clone() else { return false };
-        let Some(callee) = self.callees.get_mut(&call_id) else { return false };
+        let Some((call_id, winner)) = self.winner.clone() else {
+            return false;
+        };
+        let Some(callee) = self.callees.get_mut(&call_id) else {
+            return false;
+        };
         let tag = TAGS.into_iter().find(|tag| **tag == winner);
-        let (from, bye) = (callee.address(), tag.and_then(|tag| callee.ask(tag, "BYE", false)));
+        let (from, bye) = (
+            callee.address(),
+            tag.and_then(|tag| callee.ask(tag, "BYE", false)),
+        );
         let asked = bye.is_some();
         self.say(&from, bye);
         asked
@@ -493,10 +648,15 @@ impl Sim {
             let heard = |tag: &str| self.heard.contains(&(id.clone(), tag.to_owned()));
             for (tag, fork) in &callee.forks {
                 let excused = self.excused.contains(&(id.clone(), *tag));
-                assert!(!fork.abandoned || excused || !heard(tag), "a 2xx of {tag} got no ACK");
+                assert!(
+                    !fork.abandoned || excused || !heard(tag),
+                    "a 2xx of {tag} got no ACK"
+                );
             }
             let refused = callee.refused.as_ref().is_some_and(|text| {
-                let tag = line_of(text, "To").rsplit_once(";tag=").map_or("", |(_, tag)| tag);
+                let tag = line_of(text, "To")
+                    .rsplit_once(";tag=")
+                    .map_or("", |(_, tag)| tag);
                 heard(tag) && self.takeovers == 0
             });
             assert!(!refused || callee.refusal_acked, "a refusal got no ACK");
@@ -507,7 +667,12 @@ impl Sim {
         let up: Vec<_> = self
             .callees
             .iter()
-            .flat_map(|(id, callee)| callee.forks.iter().map(move |(tag, fork)| (id, *tag, fork.phase)))
+            .flat_map(|(id, callee)| {
+                callee
+                    .forks
+                    .iter()
+                    .map(move |(tag, fork)| (id, *tag, fork.phase))
+            })
             .filter(|(id, tag, phase)| {
                 let excused = self.excused.contains(&((*id).clone(), *tag));
                 *phase != ForkPhase::Done && (is_winner(&self.winner, id, tag) || !excused)
@@ -526,7 +691,11 @@ impl Sim {
             panic!("neither ended nor answered")
         };
         if !self.orphaned {
-            assert_eq!(self.caller.phase, Phase::Up, "the caller is gone, the call is not");
+            assert_eq!(
+                self.caller.phase,
+                Phase::Up,
+                "the caller is gone, the call is not"
+            );
             assert_eq!(up.len(), 1, "the callee is gone, or there are two");
         }
     }
@@ -538,7 +707,9 @@ const T4: Duration = Duration::from_secs(5);
 const OVERDUE: Duration = Duration::from_millis(31_500);
 
 fn is_winner(winner: &Option<(String, String)>, call_id: &str, tag: &str) -> bool {
-    winner.as_ref().is_some_and(|(id, winner)| id == call_id && winner == tag)
+    winner
+        .as_ref()
+        .is_some_and(|(id, winner)| id == call_id && winner == tag)
 }
 
 fn first_line(text: &str) -> &str {
@@ -550,14 +721,21 @@ fn destination(text: &str) -> SocketAddr {
     let words = if text.starts_with("SIP/2.0") {
         line_of(text, "Via").split([' ', ';']).nth(2)
     } else {
-        first_line(text).split(' ').nth(1).and_then(|uri| uri.rsplit(['@']).next())
+        first_line(text)
+            .split(' ')
+            .nth(1)
+            .and_then(|uri| uri.rsplit(['@']).next())
     };
     let host = words.unwrap_or_default().trim_start_matches("sip:");
-    host.parse().or_else(|_| format!("{host}:5060").parse()).expect("an address")
+    host.parse()
+        .or_else(|_| format!("{host}:5060").parse())
+        .expect("an address")
 }
 
 fn line_of<'a>(text: &'a str, name: &str) -> &'a str {
-    text.split("\r\n").find(|line| line.starts_with(name)).unwrap_or_default()
+    text.split("\r\n")
+        .find(|line| line.starts_with(name))
+        .unwrap_or_default()
 }
 
 /// Plays a course, lets the dust settle, and has the caller or the callee hang up.
@@ -578,7 +756,10 @@ fn play(sim: &mut Sim, steps: &[Step]) {
 
 /// The number of random runs; `COURSES` overrides it.
 fn courses() -> u32 {
-    std::env::var("COURSES").ok().and_then(|n| n.parse().ok()).unwrap_or(150)
+    std::env::var("COURSES")
+        .ok()
+        .and_then(|n| n.parse().ok())
+        .unwrap_or(150)
 }
 
 #[test]
@@ -594,8 +775,12 @@ fn whatever_happens_to_a_call_that_changes_homes_the_rules_hold_and_the_dust_set
 
 /// Runs courses of these kinds of steps, from such a beginning.
 fn run(kinds: u8, begin: fn() -> Sim) {
-    let config =
-        Config { cases: courses(), failure_persistence: None, max_shrink_iters: 3000, ..Config::default() };
+    let config = Config {
+        cases: courses(),
+        failure_persistence: None,
+        max_shrink_iters: 3000,
+        ..Config::default()
+    };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
     let mut runner = TestRunner::new_with_rng(config, rng);
     let steps = proptest::collection::vec((0u8..kinds, any::<u8>()), 10..160);
@@ -614,26 +799,47 @@ fn run(kinds: u8, begin: fn() -> Sim) {
 #[test]
 fn the_courses_reach_every_kind_of_change() {
     // Faults must bite: what is never reached is never tested.
-    let config = Config { failure_persistence: None, ..Config::default() };
-    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]));
+    let config = Config {
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let mut runner =
+        TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]));
     let steps = proptest::collection::vec((0u8..31, any::<u8>()), 10..160);
     let (mut seen, mut takeovers, mut told_early, mut rehomed) = (BTreeSet::new(), 0, 0, 0);
     for course in 0..150 {
         let tree = steps.new_tree(&mut runner).expect("a course");
-        let mut sim = if course % 3 == 0 { Sim::connected() } else { Sim::new() };
+        let mut sim = if course % 3 == 0 {
+            Sim::connected()
+        } else {
+            Sim::new()
+        };
         tree.current().iter().for_each(|step| sim.step(*step));
         seen.extend(sim.w.committed.iter().copied());
         takeovers += sim.takeovers - sim.moves;
         sim.settle();
-        rehomed += sim.w.events.iter().filter(|event| **event == call::Event::Rehomed).count();
+        rehomed += sim
+            .w
+            .events
+            .iter()
+            .filter(|event| **event == call::Event::Rehomed)
+            .count();
         told_early += usize::from(sim.told_early);
     }
-    let all =
-        ["Admit", "Attempt", "Progress", "Cancel", "Confirm", "Acked", "Update", "Advance", "End", "Rehome"];
+    let all = [
+        "Admit", "Attempt", "Progress", "Cancel", "Confirm", "Acked", "Update", "Advance", "End",
+        "Rehome",
+    ];
     for change in all {
         assert!(seen.contains(change), "no course commits {change}");
     }
-    assert!(rehomed > 10, "{rehomed} calls whose peers know their new home");
+    assert!(
+        rehomed > 10,
+        "{rehomed} calls whose peers know their new home"
+    );
     assert!(takeovers > 30, "{takeovers} takeovers");
-    assert!(told_early > 5, "{told_early} callers that were told before the commit");
+    assert!(
+        told_early > 5,
+        "{told_early} callers that were told before the commit"
+    );
 }

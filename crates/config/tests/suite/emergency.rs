@@ -8,15 +8,24 @@ fn warnings(trunk: &str, number: &str, rest: &str) -> Vec<String> {
          [[number]]\ne164 = '{number}'\ntrunk = 'pbx'\n\
          [[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1']\n{rest}"
     );
-    check(&[Source { path: "f".into(), text }]).problems.iter().map(ToString::to_string).collect()
+    check(&[Source {
+        path: "f".into(),
+        text,
+    }])
+    .problems
+    .iter()
+    .map(ToString::to_string)
+    .collect()
 }
 
 #[test]
 fn the_warning_names_the_numbers_of_the_trunks_country() {
     assert_eq!(
         warnings("", "+33142345678", "prefixes = ['112']"),
-        ["f:2:8: warning: trunk `pbx` can't make emergency calls to 15, 17, 18, 191, 196 \
-          (add [emergency] with these `numbers` and its `gateways`)"]
+        [
+            "f:2:8: warning: trunk `pbx` can't make emergency calls to 15, 17, 18, 191, 196 \
+          (add [emergency] with these `numbers` and its `gateways`)"
+        ]
     );
 }
 
@@ -29,7 +38,12 @@ fn it_comes_only_if_a_number_is_unreachable() {
         ("", NZ, "prefixes = ['+61']", 1),
         ("country = 'NZ'", NZ, "", 0),
         ("", NZ, "[emergency]\nnumbers = ['111']", 0),
-        ("", NZ, "[emergency]\nnumbers = ['112']\ngateways = ['carrier']", 0),
+        (
+            "",
+            NZ,
+            "[emergency]\nnumbers = ['112']\ngateways = ['carrier']",
+            0,
+        ),
         ("identity.number_format = '+e164'", NL, "", 0),
         ("", "+4930123456", "prefixes = ['112']", 1),
         ("", NL, "prefixes = ['+31']", 0),

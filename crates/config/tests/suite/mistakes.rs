@@ -3,7 +3,10 @@
 use config::{Notation, Passwords, Source, check, read_resources};
 
 fn sources(text: &str) -> Vec<Source> {
-    vec![Source { path: "r.toml".into(), text: text.into() }]
+    vec![Source {
+        path: "r.toml".into(),
+        text: text.into(),
+    }]
 }
 
 #[track_caller]
@@ -11,8 +14,15 @@ fn says(text: &str, expected: &[&str]) {
     // Without a gateway, each trunk would get the warning about emergency calls.
     let carrier = "[[gateway]]\nname = 'for-emergency-calls'\ntargets = ['sip:203.0.113.250']";
     let mut sources = sources(text);
-    sources.push(Source { path: "carrier.toml".into(), text: carrier.into() });
-    let found: Vec<String> = check(&sources).problems.iter().map(ToString::to_string).collect();
+    sources.push(Source {
+        path: "carrier.toml".into(),
+        text: carrier.into(),
+    });
+    let found: Vec<String> = check(&sources)
+        .problems
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     assert_eq!(found, expected, "\n{text}");
 }
 
@@ -33,7 +43,10 @@ fn a_gateway_that_forwards_calls_names_who_pays() {
            (add reauthorize_as = \"a trunk\")",
         ],
     );
-    says(&format!("{gateway}reauthorize_as = \"t\"\n[[trunk]]\nname = \"t\"\n"), &[]);
+    says(
+        &format!("{gateway}reauthorize_as = \"t\"\n[[trunk]]\nname = \"t\"\n"),
+        &[],
+    );
 }
 
 #[test]
@@ -48,10 +61,12 @@ fn a_certificate_url_that_verifiers_refuse_is_warned_of() {
 #[test]
 fn who_types_by_info_has_to_be_served_info() {
     let trunk = "[[trunk]]\nname = \"t\"\n[trunk.media]\ndtmf = \"info\"\n";
-    let warning =
-        "r.toml:4:8: warning: digits come by INFO, which access.methods does not name (add \"INFO\" to it)";
+    let warning = "r.toml:4:8: warning: digits come by INFO, which access.methods does not name (add \"INFO\" to it)";
     says(trunk, &[warning]);
-    says(&format!("{trunk}[trunk.access]\nmethods = [\"INVITE\", \"INFO\"]\n"), &[]);
+    says(
+        &format!("{trunk}[trunk.access]\nmethods = [\"INVITE\", \"INFO\"]\n"),
+        &[],
+    );
 }
 
 #[test]
@@ -79,7 +94,9 @@ fn an_unknown_key_is_named_with_its_nearest() {
     // Nothing is near: the nearest is named all the same.
     says(
         "[[tenant]]\nname = \"x\"\nzzzzzz = 1\n",
-        &["r.toml:3:1: unknown key `zzzzzz` in [tenant] (docs/reference/settings.md lists the keys)"],
+        &[
+            "r.toml:3:1: unknown key `zzzzzz` in [tenant] (docs/reference/settings.md lists the keys)",
+        ],
     );
 }
 
@@ -93,7 +110,10 @@ fn a_value_of_the_wrong_type_says_what_is_expected() {
         "[[trunk]]\nname = \"x\"\naccess = { networks = \"10.0.0.0/8\" }\n",
         &["r.toml:3:23: expected a list, found text (in square brackets)"],
     );
-    says("[[tenant]]\nname = 5\n", &["r.toml:2:8: expected a name, found a number (in quotes)"]);
+    says(
+        "[[tenant]]\nname = 5\n",
+        &["r.toml:2:8: expected a name, found a number (in quotes)"],
+    );
     says(
         "[[trunk]]\nname = \"x\"\nmedia = { t38 = \"true\" }\n",
         &["r.toml:3:17: expected true or false, found text (without quotes)"],
@@ -102,7 +122,10 @@ fn a_value_of_the_wrong_type_says_what_is_expected() {
         "[[trunk]]\nname = \"x\"\nlimits = 5\n",
         &["r.toml:3:10: expected a table, found a number ([trunk.limits])"],
     );
-    says("trunk = 5\n", &["r.toml:1:9: expected tables, found a number ([[trunk]])"]);
+    says(
+        "trunk = 5\n",
+        &["r.toml:1:9: expected tables, found a number ([[trunk]])"],
+    );
     says(
         "[[trunk]]\nname = \"x\"\nlimits = { concurrent = 2.5 }\n",
         &["r.toml:3:25: expected a number, found a decimal number"],
@@ -111,8 +134,9 @@ fn a_value_of_the_wrong_type_says_what_is_expected() {
 
 #[test]
 fn dial_prefixes_are_digits_and_what_they_stand_for() {
-    let trunk =
-        |prefixes: &str| format!("[[trunk]]\nname = \"x\"\n[trunk.identity]\ndial_prefixes = {prefixes}\n");
+    let trunk = |prefixes: &str| {
+        format!("[[trunk]]\nname = \"x\"\n[trunk.identity]\ndial_prefixes = {prefixes}\n")
+    };
     says(&trunk("{ \"00\" = \"+\", \"0\" = \"+31\" }"), &[]);
     says(&trunk("{}"), &[]);
     says(
@@ -126,7 +150,9 @@ fn dial_prefixes_are_digits_and_what_they_stand_for() {
     );
     says(
         &trunk("\"0\""),
-        &["r.toml:4:17: expected a table, found text (such as { \"00\" = \"+\", \"0\" = \"+31\" })"],
+        &[
+            "r.toml:4:17: expected a table, found text (such as { \"00\" = \"+\", \"0\" = \"+31\" })",
+        ],
     );
 }
 
@@ -138,7 +164,9 @@ fn one_bracket_too_few_is_recognised() {
     );
     says(
         "[[trunk]]\nname = \"x\"\n[trunk.account]\nusername = \"u\"\n",
-        &["r.toml:3:1: expected a list of tables, found a table ([[trunk.account]], in two brackets)"],
+        &[
+            "r.toml:3:1: expected a list of tables, found a table ([[trunk.account]], in two brackets)",
+        ],
     );
 }
 
@@ -147,11 +175,15 @@ fn a_bad_value_says_what_a_good_one_looks_like() {
     let trunk = |line: &str| format!("[[trunk]]\nname = \"x\"\n{line}\n");
     says(
         &trunk("access = { networks = [\"10.0.0.0/8\", \"10.0.0.300\"] }"),
-        &["r.toml:3:38: `10.0.0.300` is no network (such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32)"],
+        &[
+            "r.toml:3:38: `10.0.0.300` is no network (such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32)",
+        ],
     );
     says(
         &trunk("access = { networks = [\"10.0.0.1/8\"] }"),
-        &["r.toml:3:24: `10.0.0.1/8` has bits set beyond its prefix length (the network is 10.0.0.0/8)"],
+        &[
+            "r.toml:3:24: `10.0.0.1/8` has bits set beyond its prefix length (the network is 10.0.0.0/8)",
+        ],
     );
     says(
         &trunk("timers = { ring = \"60\" }"),
@@ -181,9 +213,18 @@ fn a_bad_value_says_what_a_good_one_looks_like() {
            `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`)",
         ],
     );
-    says(&trunk("limits = { hairpin = 3 }"), &["r.toml:3:22: hairpin = 3 is not from 1 to 2"]);
-    says(&trunk("limits = { concurrent = -1 }"), &["r.toml:3:25: -1 is not from 0 to 4294967295"]);
-    says(&trunk("access = { ports = [70000] }"), &["r.toml:3:21: 70000 is not from 0 to 65535"]);
+    says(
+        &trunk("limits = { hairpin = 3 }"),
+        &["r.toml:3:22: hairpin = 3 is not from 1 to 2"],
+    );
+    says(
+        &trunk("limits = { concurrent = -1 }"),
+        &["r.toml:3:25: -1 is not from 0 to 4294967295"],
+    );
+    says(
+        &trunk("access = { ports = [70000] }"),
+        &["r.toml:3:21: 70000 is not from 0 to 65535"],
+    );
 }
 
 #[test]
@@ -250,8 +291,14 @@ fn bad_names_and_numbers_are_refused() {
         "[[trunk]]\nname = \"x\"\ndelivery = { targets = [\"sip:pbx\"] }\n[[number]]\ne164 = \"0201234567\"\ntrunk = \"x\"\n",
         &["r.toml:5:8: `0201234567` is no number (+ and 3 to 15 digits, such as +31201234567)"],
     );
-    says("[[gateway]]\nname = \"g\"\n", &["r.toml:1:1: [gateway] needs `targets`"]);
-    says("[[gateway]]\nname = \"g\"\ntargets = []\n", &["r.toml:3:11: a gateway without a target"]);
+    says(
+        "[[gateway]]\nname = \"g\"\n",
+        &["r.toml:1:1: [gateway] needs `targets`"],
+    );
+    says(
+        "[[gateway]]\nname = \"g\"\ntargets = []\n",
+        &["r.toml:3:11: a gateway without a target"],
+    );
 }
 
 #[test]
@@ -270,10 +317,16 @@ fn several_mistakes_are_told_at_once_in_order() {
 
 #[test]
 fn toml_itself_has_a_place_too() {
-    says("[[tenant]]\nname = \"x\"\nname = \"y\"\n", &["r.toml:3:1: duplicate key"]);
+    says(
+        "[[tenant]]\nname = \"x\"\nname = \"y\"\n",
+        &["r.toml:3:1: duplicate key"],
+    );
     let found = check(&sources("[[tenant]\nname = \"x\"\n"));
     assert!(found.has_errors());
-    assert_eq!((found.problems[0].line, found.problems[0].path.as_str()), (1, "r.toml"));
+    assert_eq!(
+        (found.problems[0].line, found.problems[0].path.as_str()),
+        (1, "r.toml")
+    );
 }
 
 #[test]
@@ -291,11 +344,24 @@ fn columns_count_characters_not_bytes() {
 #[test]
 fn a_name_used_twice_points_at_the_first() {
     let files = [
-        Source { path: "a.toml".into(), text: "[[tenant]]\nname = \"x\"\n".into() },
-        Source { path: "b.toml".into(), text: "\n[[tenant]]\nname = \"x\"\n".into() },
+        Source {
+            path: "a.toml".into(),
+            text: "[[tenant]]\nname = \"x\"\n".into(),
+        },
+        Source {
+            path: "b.toml".into(),
+            text: "\n[[tenant]]\nname = \"x\"\n".into(),
+        },
     ];
-    let found: Vec<String> = check(&files).problems.iter().map(ToString::to_string).collect();
-    assert_eq!(found, ["b.toml:3:8: tenant `x` is there twice (first at a.toml:2:8)"]);
+    let found: Vec<String> = check(&files)
+        .problems
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    assert_eq!(
+        found,
+        ["b.toml:3:8: tenant `x` is there twice (first at a.toml:2:8)"]
+    );
     says(
         "[emergency]\nnumbers = [\"112\"]\n[[trunk]]\nname = \"a\"\naccount = [{ username = \"u\", password_stored = true }]\n\
          [[trunk]]\nname = \"b\"\naccount = [{ username = \"u\", password_stored = true }]\n",
@@ -325,21 +391,36 @@ fn a_reference_may_be_met_by_the_cluster_when_applying() {
     let text = "[[trunk]]\nname = \"x\"\ntenant = \"easycall\"\n";
     let set = read_resources(&sources(text), Notation::Toml, &Passwords::Refuse).unwrap();
     assert!(set.unresolved(|_, name| name == "easycall").is_empty());
-    let missing: Vec<String> = set.unresolved(|_, _| false).iter().map(ToString::to_string).collect();
-    assert_eq!(missing, ["r.toml:3:10: there is no tenant `easycall` (add a [[tenant]] of this name)"]);
+    let missing: Vec<String> = set
+        .unresolved(|_, _| false)
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    assert_eq!(
+        missing,
+        ["r.toml:3:10: there is no tenant `easycall` (add a [[tenant]] of this name)"]
+    );
 }
 
 #[test]
 fn a_step_that_no_flow_has_is_named_at_its_place() {
     let flow = |steps: &str| format!("[[flow]]\nname = \"x\"\nsteps = [ {steps} ]\n");
-    says(&flow("{ answer = {} }, { play = \"a.wav\" }, { hangup = 486 }"), &[]);
+    says(
+        &flow("{ answer = {} }, { play = \"a.wav\" }, { hangup = 486 }"),
+        &[],
+    );
     let known = "(one of answer, play, gather, connect, queue, fallout, hangup)";
-    says(&flow("{ pley = \"a.wav\" }"), &[&format!("r.toml:3:20: there is no step `pley` {known}")]);
+    says(
+        &flow("{ pley = \"a.wav\" }"),
+        &[&format!("r.toml:3:20: there is no step `pley` {known}")],
+    );
     says(&flow("{ connect = \"number:+31205550101\" }"), &[]);
     let hint = "(write its digits, or `trunk:NAME:USER` for a user of a trunk)";
     says(
         &flow("{ connect = \"number:020555O101\" }"),
-        &[&format!("r.toml:3:23: warning: `020555O101` is no telephone number {hint}")],
+        &[&format!(
+            "r.toml:3:23: warning: `020555O101` is no telephone number {hint}"
+        )],
     );
     says(
         &flow("{ gather = { \"1\" = \"flow:gone\" } }"),
@@ -357,8 +438,10 @@ fn a_mistake_in_a_step_is_an_error_unless_the_stored_flow_has_it() {
     stored.apply(read("{ pley = 'a.wav' }").resources).unwrap();
     let new = read("{ pley = 'a.wav' }, { connect = ['flow:y', 'numbr:112', 'flow:z'] }");
     let found = new.flow_mistakes(&stored, |_, _, name| name.as_str() == "y");
-    let found: Vec<_> =
-        found.iter().map(|problem| (problem.column, problem.severity, &*problem.message)).collect();
+    let found: Vec<_> = found
+        .iter()
+        .map(|problem| (problem.column, problem.severity, &*problem.message))
+        .collect();
     let expected = [
         (19, config::Severity::Warning, "there is no step `pley`"),
         (53, config::Severity::Error, "`numbr:112` is no target"),
@@ -372,14 +455,17 @@ fn a_tenants_flow_is_for_its_own_numbers() {
     says(
         "[[tenant]]\nname = 'a'\n[[flow]]\nname = 'x'\ntenant = 'a'\nsteps = [{ hangup = {} }]\n\
          [[trunk]]\nname = 't'\ndelivery.targets = ['flow:x']\n",
-        &["r.toml:9:21: flow `x` belongs to tenant `a` (it takes only the calls of that tenant's trunks)"],
+        &[
+            "r.toml:9:21: flow `x` belongs to tenant `a` (it takes only the calls of that tenant's trunks)",
+        ],
     );
 }
 
 #[test]
 fn passwords_have_one_form_each() {
-    let account =
-        |line: &str| format!("[[trunk]]\nname = \"x\"\n[[trunk.account]]\nusername = \"u\"\n{line}\n");
+    let account = |line: &str| {
+        format!("[[trunk]]\nname = \"x\"\n[[trunk.account]]\nusername = \"u\"\n{line}\n")
+    };
     says(
         &account(""),
         &["r.toml:3:1: the account has no password (one of password, password_env, password_file)"],
@@ -401,8 +487,18 @@ fn passwords_have_one_form_each() {
     );
     let env = |_: &str| None;
     let file = |_: &str| Err("no such file".to_owned());
-    let unset = read_resources(&sources(&text), Notation::Toml, &Passwords::Read { env: &env, file: &file });
-    assert_eq!(unset.unwrap_err()[0].to_string(), "r.toml:5:16: the variable UNSET_HERE is not set");
+    let unset = read_resources(
+        &sources(&text),
+        Notation::Toml,
+        &Passwords::Read {
+            env: &env,
+            file: &file,
+        },
+    );
+    assert_eq!(
+        unset.unwrap_err()[0].to_string(),
+        "r.toml:5:16: the variable UNSET_HERE is not set"
+    );
 }
 
 /// FL4: less than twice the expected peak is warned of; the twin has enough.
@@ -411,7 +507,9 @@ fn fl4_a_limit_below_twice_the_peak_is_warned_of() {
     let trunk = |limits: &str| format!("[[trunk]]\nname = \"x\"\n[trunk.limits]\n{limits}\n");
     says(
         &trunk("concurrent = 29\nexpected_peak = 15"),
-        &["r.toml:4:14: warning: concurrent = 29 is less than twice the expected peak of 15 (30 or more)"],
+        &[
+            "r.toml:4:14: warning: concurrent = 29 is less than twice the expected peak of 15 (30 or more)",
+        ],
     );
     says(&trunk("concurrent = 30\nexpected_peak = 15"), &[]);
 }
@@ -433,7 +531,9 @@ fn a_credit_without_a_price_is_warned_of() {
 #[test]
 fn numbers_without_a_target_are_warned_of() {
     let text = |delivery: &str| {
-        format!("[[trunk]]\nname = \"x\"\n{delivery}\n[[number]]\ne164 = \"+31201234567\"\ntrunk = \"x\"\n")
+        format!(
+            "[[trunk]]\nname = \"x\"\n{delivery}\n[[number]]\ne164 = \"+31201234567\"\ntrunk = \"x\"\n"
+        )
     };
     says(
         &text(""),
@@ -461,28 +561,48 @@ fn trunks_that_an_address_cannot_tell_apart_are_warned_of() {
     };
     says(
         &two(""),
-        &["r.toml:6:24: warning: 10.0.0.0/8 is also trunk `a`: an address alone can't tell them apart \
-           (the other is at r.toml:3:24)"],
+        &[
+            "r.toml:6:24: warning: 10.0.0.0/8 is also trunk `a`: an address alone can't tell them apart \
+           (the other is at r.toml:3:24)",
+        ],
     );
-    says(&two(", auth = [\"prefix\"], tech_prefix = \"12345678\""), &[]);
+    says(
+        &two(", auth = [\"prefix\"], tech_prefix = \"12345678\""),
+        &[],
+    );
 }
 
 /// A party that forbids re-INVITEs asks for a floating home; the twins have one, or allow it, or have one node.
 #[test]
 fn re_invites_forbidden_where_only_they_can_move_a_call_are_warned_of() {
-    let cluster = "[cluster]\nsecret_file = \"k\"\npeers = [\"1@a:7000\", \"2@b:7000\", \"3@c:7000\"]\n";
+    let cluster =
+        "[cluster]\nsecret_file = \"k\"\npeers = [\"1@a:7000\", \"2@b:7000\", \"3@c:7000\"]\n";
     let home = "[[home]]\nname = \"h\"\naddress = \"192.0.2.10/32\"\n";
     let set = |cluster: &str, home: &str, reinvite: &str| {
         let node = format!("[node]\nid = 1\n{cluster}{home}");
         let trunk = format!("[[trunk]]\nname = \"x\"\n[trunk.media]\nreinvite = \"{reinvite}\"\n");
-        let files =
-            [Source { path: "n.toml".into(), text: node }, Source { path: "r.toml".into(), text: trunk }];
-        check(&files).problems.iter().map(ToString::to_string).collect::<Vec<_>>()
+        let files = [
+            Source {
+                path: "n.toml".into(),
+                text: node,
+            },
+            Source {
+                path: "r.toml".into(),
+                text: trunk,
+            },
+        ];
+        check(&files)
+            .problems
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
     };
     assert_eq!(
         set(cluster, "", "never"),
-        ["r.toml:4:12: warning: its calls can't leave node 1 without a re-INVITE, which `never` forbids \
-          (add a [[home]] that floats to the node files, or say `failover`)"]
+        [
+            "r.toml:4:12: warning: its calls can't leave node 1 without a re-INVITE, which `never` forbids \
+          (add a [[home]] that floats to the node files, or say `failover`)"
+        ]
     );
     assert_eq!(set(cluster, "", "failover"), Vec::<String>::new());
     assert_eq!(set(cluster, home, "never"), Vec::<String>::new());
@@ -498,9 +618,21 @@ fn a_region_that_no_node_serves_is_warned_of() {
             "[[region]]\nname = \"eu\"\nsignalling = [\"192.0.2.10\"]\nmedia = [\"{media}\"]\n\
              [[trunk]]\nname = \"x\"\nregion = \"eu\"\n"
         );
-        let files =
-            [Source { path: "n.toml".into(), text: node }, Source { path: "r.toml".into(), text: region }];
-        check(&files).problems.iter().map(ToString::to_string).collect::<Vec<_>>()
+        let files = [
+            Source {
+                path: "n.toml".into(),
+                text: node,
+            },
+            Source {
+                path: "r.toml".into(),
+                text: region,
+            },
+        ];
+        check(&files)
+            .problems
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
     };
     let warning = |list: &str| {
         format!(
@@ -512,9 +644,18 @@ fn a_region_that_no_node_serves_is_warned_of() {
     assert_eq!(set("", "192.0.2.11"), [warning("signalling")]);
     let own = "[sip]\nlisten = [\"udp://192.0.2.10:5060\"]\n";
     assert_eq!(set(own, "192.0.2.11"), [warning("media")]);
-    assert_eq!(set(&format!("{own}[media]\naddress = \"192.0.2.11\"\n"), "192.0.2.11"), Vec::<String>::new());
+    assert_eq!(
+        set(
+            &format!("{own}[media]\naddress = \"192.0.2.11\"\n"),
+            "192.0.2.11"
+        ),
+        Vec::<String>::new()
+    );
     let behind = "[media]\naddress = \"127.0.0.1\"\nadvertise = \"192.0.2.11\"\n";
-    assert_eq!(set(&format!("{own}{behind}"), "192.0.2.11"), Vec::<String>::new());
+    assert_eq!(
+        set(&format!("{own}{behind}"), "192.0.2.11"),
+        Vec::<String>::new()
+    );
     let home = "[cluster]\nsecret_file = \"k\"\npeers = [\"1@a:7000\", \"2@b:7000\", \"3@c:7000\"]\n\
                 [[home]]\nname = \"h\"\naddress = \"192.0.2.10/32\"\n";
     assert_eq!(set(home, "192.0.2.10"), Vec::<String>::new());
@@ -569,7 +710,9 @@ fn routes_that_leave_in_doubt_where_a_call_goes_are_refused() {
 fn carriers_charge_in_one_currency() {
     let text = |currency: &str| {
         let gateway = |name: &str, at: u8| {
-            format!("[[gateway]]\nname = \"{name}\"\ntargets = [\"sip:192.0.2.{at}\"]\ntariff = \"{name}\"\n")
+            format!(
+                "[[gateway]]\nname = \"{name}\"\ntargets = [\"sip:192.0.2.{at}\"]\ntariff = \"{name}\"\n"
+            )
         };
         let tariff = |name: &str, currency: &str| {
             format!("[[tariff]]\nname = \"{name}\"\ncurrency = \"{currency}\"\n")
@@ -588,12 +731,15 @@ fn carriers_charge_in_one_currency() {
 
 #[test]
 fn first_digits_that_no_number_has_are_refused() {
-    let text =
-        |pairs: &str| format!("[[trunk]]\nname = \"t\"\n[trunk.identity]\nsent_prefixes = {{ {pairs} }}\n");
+    let text = |pairs: &str| {
+        format!("[[trunk]]\nname = \"t\"\n[trunk.identity]\nsent_prefixes = {{ {pairs} }}\n")
+    };
     says(&text("\"+31\" = \"0\", \"\" = \"12345678*\""), &[]);
     says(
         &text("\"abc\" = \"0\""),
-        &["r.toml:4:19: no number begins with `abc` (such as +31; + for every other international number)"],
+        &[
+            "r.toml:4:19: no number begins with `abc` (such as +31; + for every other international number)",
+        ],
     );
     says(
         &text("\"+31\" = \"0 20\""),
@@ -608,11 +754,16 @@ fn first_digits_that_no_number_has_are_refused() {
 #[test]
 fn ex11_media_that_must_be_secured_wants_tls_on_every_way() {
     let gateway = |srtp: &str, target: &str| {
-        format!("[[gateway]]\nname = \"g\"\ntargets = [\"{target}\"]\n[gateway.media]\nsrtp = \"{srtp}\"\n")
+        format!(
+            "[[gateway]]\nname = \"g\"\ntargets = [\"{target}\"]\n[gateway.media]\nsrtp = \"{srtp}\"\n"
+        )
     };
     let bare = "media must be secured, and this target is not reached over TLS (add ;transport=tls, or say \
         media.srtp = \"optional\")";
-    says(&gateway("required", "sip:192.0.2.1"), &[&format!("r.toml:3:12: {bare}")]);
+    says(
+        &gateway("required", "sip:192.0.2.1"),
+        &[&format!("r.toml:3:12: {bare}")],
+    );
     for target in ["sip:192.0.2.1;transport=tls", "sips:192.0.2.1"] {
         says(&gateway("required", target), &[]);
     }
@@ -641,10 +792,20 @@ fn fl12_ex12_ports_outside_the_nodes_are_refused() {
         let node = "[node]\nid = 1\n[media]\nports = \"10000-20000\"\n";
         let trunk = format!("[[trunk]]\nname = \"x\"\n[trunk.media]\nports = \"{ports}\"\n");
         let files = [
-            Source { path: "n.toml".into(), text: node.into() },
-            Source { path: "t.toml".into(), text: trunk },
+            Source {
+                path: "n.toml".into(),
+                text: node.into(),
+            },
+            Source {
+                path: "t.toml".into(),
+                text: trunk,
+            },
         ];
-        check(&files).problems.iter().map(ToString::to_string).collect::<Vec<_>>()
+        check(&files)
+            .problems
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
     };
     assert_eq!(
         set("10000-40000"),
@@ -666,16 +827,24 @@ fn i39_no_password_is_in_what_is_printed_of_a_set() {
 
 #[test]
 fn a_node_table_in_a_resource_file_is_sent_where_it_belongs() {
-    says("[sip]\nlisten = []\n", &["r.toml:1:2: `sip` belongs into a node file (which has [node])"]);
+    says(
+        "[sip]\nlisten = []\n",
+        &["r.toml:1:2: `sip` belongs into a node file (which has [node])"],
+    );
     let node = "[node]\nid = 1\n";
     let refused = read_resources(&sources(node), Notation::Toml, &Passwords::Refuse).unwrap_err();
-    assert_eq!(refused[0].to_string(), "r.toml:1:2: a node file can't be applied (only resources can)");
+    assert_eq!(
+        refused[0].to_string(),
+        "r.toml:1:2: a node file can't be applied (only resources can)"
+    );
 }
 
 #[test]
 fn ex25_direct_media_without_re_invites_is_warned_of() {
     let trunk = |reinvite: &str| {
-        format!("[[trunk]]\nname = \"t\"\n[trunk.media]\nmode = \"direct\"\nreinvite = \"{reinvite}\"\n")
+        format!(
+            "[[trunk]]\nname = \"t\"\n[trunk.media]\nmode = \"direct\"\nreinvite = \"{reinvite}\"\n"
+        )
     };
     let warning = "r.toml:4:8: warning: media is anchored all the same, since media.reinvite is `failover` \
                    (say mode = \"anchored\", or reinvite = \"yes\")";
@@ -700,7 +869,10 @@ fn a_gateway_at_the_address_of_a_trunk_is_warned_of() {
 #[test]
 fn a_number_may_have_spaces_and_a_wrong_one_is_one_error() {
     let number = |keys: &str| format!("[[number]]\n{keys}\n");
-    let source = Source { path: "r.toml".to_owned(), text: number("e164 = '+31 20 555 0101'") };
+    let source = Source {
+        path: "r.toml".to_owned(),
+        text: number("e164 = '+31 20 555 0101'"),
+    };
     assert_eq!(check(&[source]).resources[0].name(), "+31205550101");
     says(
         &number("e164 = '020 555 0101'"),
@@ -730,9 +902,12 @@ fn a_weak_password_of_a_trunk_is_warned_of() {
 
 #[test]
 fn rates_that_would_price_a_call_wrongly_are_reported() {
-    let tariff = |rates: &str| format!("[[tariff]]\nname = 't'\ncurrency = 'EUR'\nrates = [\n{rates}]\n");
+    let tariff =
+        |rates: &str| format!("[[tariff]]\nname = 't'\ncurrency = 'EUR'\nrates = [\n{rates}]\n");
     says(
-        &tariff("{ prefix = '+316', per_minute = '0.02' },\n{ prefix = '+316', per_minute = '0.09' },\n"),
+        &tariff(
+            "{ prefix = '+316', per_minute = '0.02' },\n{ prefix = '+316', per_minute = '0.09' },\n",
+        ),
         &[
             "r.toml:6:12: the prefix +316 is there twice (first at r.toml:5:12; a later price needs `effective_from`)",
         ],

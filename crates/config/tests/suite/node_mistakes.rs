@@ -4,7 +4,10 @@ use config::{Source, check, read_node};
 
 #[track_caller]
 fn assert_node_errors(text: &str, expected: &[&str]) {
-    let source = Source { path: "n.toml".into(), text: text.into() };
+    let source = Source {
+        path: "n.toml".into(),
+        text: text.into(),
+    };
     let found = match read_node(&source) {
         Ok((_, warnings)) => warnings,
         Err(problems) => problems,
@@ -16,17 +19,25 @@ fn assert_node_errors(text: &str, expected: &[&str]) {
 #[test]
 fn a_collector_of_traces_is_an_address_without_secrets() {
     let trace = |key: &str| format!("[node]\nid = 1\n[trace]\n{key}\n");
-    for good in ["http://127.0.0.1:4318", "https://otel.example.net/v1/traces", "http://[::1]:4318/"] {
+    for good in [
+        "http://127.0.0.1:4318",
+        "https://otel.example.net/v1/traces",
+        "http://[::1]:4318/",
+    ] {
         assert_node_errors(&trace(&format!("otlp = \"{good}\"")), &[]);
     }
     assert_node_errors(
         &trace("otlp = \"127.0.0.1:4318\""),
-        &["n.toml:4:8: `127.0.0.1:4318` is no http or https address (such as http://127.0.0.1:4318)"],
+        &[
+            "n.toml:4:8: `127.0.0.1:4318` is no http or https address (such as http://127.0.0.1:4318)",
+        ],
     );
     assert_node_errors(
         &trace("otlp = \"http://u:canary@h:4318\""),
-        &["n.toml:4:8: the collector's address has a user name in it (put what it wants to see into the \
-           environment as OTEL_EXPORTER_OTLP_HEADERS)"],
+        &[
+            "n.toml:4:8: the collector's address has a user name in it (put what it wants to see into the \
+           environment as OTEL_EXPORTER_OTLP_HEADERS)",
+        ],
     );
 }
 
@@ -54,7 +65,10 @@ fn node_files_are_held_to_the_same() {
         "[node]\nid = 1\n[http]\nlisten = \"0.0.0.0:8080\"\n",
         &["n.toml:4:10: the API may not listen beyond loopback without a token (set token_file)"],
     );
-    assert_node_errors("[node]\nid = 1\n[http]\nlisten = \"0.0.0.0:8080\"\ntoken_file = \"t\"\n", &[]);
+    assert_node_errors(
+        "[node]\nid = 1\n[http]\nlisten = \"0.0.0.0:8080\"\ntoken_file = \"t\"\n",
+        &[],
+    );
     assert_node_errors(
         "[node]\nid = 1\n[sip]\nlisten = [\"udp://0.0.0.0:5060\"]\n",
         &["n.toml:4:11: 0.0.0.0 is no address that a peer can send to (set advertise)"],
@@ -86,7 +100,9 @@ fn node_files_are_held_to_the_same() {
 #[test]
 fn members_of_a_cluster_are_held_to_reason() {
     let cluster = |lines: &str| {
-        format!("[node]\nid = 1\n[cluster]\nlisten = \"127.0.0.1:7000\"\nsecret_file = \"k\"\n{lines}\n")
+        format!(
+            "[node]\nid = 1\n[cluster]\nlisten = \"127.0.0.1:7000\"\nsecret_file = \"k\"\n{lines}\n"
+        )
     };
     assert_node_errors(&cluster(""), &[]);
     assert_node_errors(
@@ -112,12 +128,16 @@ fn members_of_a_cluster_are_held_to_reason() {
     );
     assert_node_errors(
         &cluster("peers = [\"1@127.0.0.1:7000\", \"2@127.0.0.1:7001\"]"),
-        &["n.toml:6:9: warning: two nodes can do nothing without each other (three survive the loss of one)"],
+        &[
+            "n.toml:6:9: warning: two nodes can do nothing without each other (three survive the loss of one)",
+        ],
     );
     assert_node_errors(
         &cluster("peers = [\"1@127.0.0.1:7009\", \"2@127.0.0.1:7001\", \"3@127.0.0.1:7002\"]"),
-        &["n.toml:6:10: warning: node 1 listens on 127.0.0.1:7000, and is to be dialled here \
-           (the same, unless addresses are translated)"],
+        &[
+            "n.toml:6:10: warning: node 1 listens on 127.0.0.1:7000, and is to be dialled here \
+           (the same, unless addresses are translated)",
+        ],
     );
     assert_node_errors(
         &cluster("detect = \"99ms\""),
@@ -130,7 +150,10 @@ fn members_of_a_cluster_are_held_to_reason() {
             "n.toml:6:14: shard_size is not 0, 3 or 5 (3 outlive the death of one of them, 5 that of two; 0: no shards)",
         ],
     );
-    assert_node_errors(&cluster("detect = \"100ms\"\non_quorum_loss = \"keep\""), &[]);
+    assert_node_errors(
+        &cluster("detect = \"100ms\"\non_quorum_loss = \"keep\""),
+        &[],
+    );
     assert_node_errors(
         &cluster("keep_floating_for = \"25h\"\non_quorum_loss = \"keep-floating\""),
         &[
@@ -156,14 +179,19 @@ fn members_of_a_cluster_are_held_to_reason() {
 fn nodes_share_a_secret_and_may_have_certificates() {
     let cluster = |lines: &str| format!("[node]\nid = 1\n[cluster]\n{lines}\n");
     assert_node_errors(&cluster("secret_file = \"k\""), &[]);
-    assert_node_errors(&cluster("secret_file = \"k\"\ncertificate = \"c\"\nkey = \"k\"\nca = \"a\""), &[]);
+    assert_node_errors(
+        &cluster("secret_file = \"k\"\ncertificate = \"c\"\nkey = \"k\"\nca = \"a\""),
+        &[],
+    );
     assert_node_errors(
         &cluster(""),
         &["n.toml:3:1: nodes must know each other (set secret_file, the same on every node)"],
     );
     assert_node_errors(
         &cluster("certificate = \"c\"\nkey = \"k\"\nca = \"a\""),
-        &["n.toml:4:15: certificate without secret_file (nodes seal passwords and mark calls with it)"],
+        &[
+            "n.toml:4:15: certificate without secret_file (nodes seal passwords and mark calls with it)",
+        ],
     );
     assert_node_errors(
         &cluster("secret_file = \"k\"\nkey = \"k\""),
@@ -186,8 +214,14 @@ fn homes_are_held_to_reason() {
             "n.toml:3:1: warning: home `h` can be held by one node alone, and dies with it (list at least two)",
         ],
     );
-    assert_node_errors(&home("nodes = [1, 0]"), &["n.toml:6:13: id 0 is none (1 or more)"]);
-    assert_node_errors(&home("sip = []"), &["n.toml:6:7: home `h` has no port (udp:5060)"]);
+    assert_node_errors(
+        &home("nodes = [1, 0]"),
+        &["n.toml:6:13: id 0 is none (1 or more)"],
+    );
+    assert_node_errors(
+        &home("sip = []"),
+        &["n.toml:6:7: home `h` has no port (udp:5060)"],
+    );
     assert_node_errors(
         &home("sip = [\"udp:5060\", \"udp\", \"udp:0\"]"),
         &[
@@ -207,7 +241,10 @@ fn homes_are_held_to_reason() {
         &home("hook_timeout = \"500ms\""),
         &["n.toml:6:16: hook_timeout is not from 1s to 1h (each shipped hook names its own)"],
     );
-    assert_node_errors(&home("media_ports = \"10000-10002\""), &["n.toml:6:15: a call needs four ports"]);
+    assert_node_errors(
+        &home("media_ports = \"10000-10002\""),
+        &["n.toml:6:15: a call needs four ports"],
+    );
     assert_node_errors(
         &home("interface = \"eth0\"\nhook = \"move-it\""),
         &["n.toml:3:1: home `h` has both an interface and a hook"],
@@ -224,14 +261,19 @@ fn homes_are_held_to_reason() {
     );
     assert_node_errors(
         &home("[sip]\nlisten = [\"udp://192.0.2.10:5060\"]"),
-        &["n.toml:3:1: warning: udp://192.0.2.10:5060 is also in [sip] listen \
-           (a home has its sockets where it is held; take it out of listen)"],
+        &[
+            "n.toml:3:1: warning: udp://192.0.2.10:5060 is also in [sip] listen \
+           (a home has its sockets where it is held; take it out of listen)",
+        ],
     );
     assert_node_errors(
         "[node]\nid = 1\n[[home]]\nname = \"h\"\naddress = \"0.0.0.0/32\"\n",
         &["n.toml:5:11: 0.0.0.0 is no address that a peer can send to"],
     );
-    assert_node_errors("[node]\nid = 1\n[[home]]\nname = \"h\"\n", &["n.toml:3:1: [home] needs `address`"]);
+    assert_node_errors(
+        "[node]\nid = 1\n[[home]]\nname = \"h\"\n",
+        &["n.toml:3:1: [home] needs `address`"],
+    );
 }
 
 /// FL12: a trunk's ports lie within every home's too; the twin's do.
@@ -243,10 +285,20 @@ fn fl12_ports_outside_a_homes_are_refused() {
         );
         let trunk = "[[trunk]]\nname = \"x\"\n[trunk.media]\nports = \"20000-30000\"\n";
         let files = [
-            Source { path: "n.toml".into(), text: node },
-            Source { path: "t.toml".into(), text: trunk.into() },
+            Source {
+                path: "n.toml".into(),
+                text: node,
+            },
+            Source {
+                path: "t.toml".into(),
+                text: trunk.into(),
+            },
         ];
-        check(&files).problems.iter().map(ToString::to_string).collect::<Vec<_>>()
+        check(&files)
+            .problems
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
     };
     assert_eq!(
         set(""),
@@ -268,11 +320,26 @@ fn node_files_of_one_cluster_must_agree() {
     };
     let set = |second: String| {
         let first = file(1, "500ms", "3@c.example:7000", "192.0.2.10");
-        let files =
-            [Source { path: "a.toml".into(), text: first }, Source { path: "b.toml".into(), text: second }];
-        check(&files).problems.iter().map(ToString::to_string).collect::<Vec<_>>()
+        let files = [
+            Source {
+                path: "a.toml".into(),
+                text: first,
+            },
+            Source {
+                path: "b.toml".into(),
+                text: second,
+            },
+        ];
+        check(&files)
+            .problems
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
     };
-    assert_eq!(set(file(2, "500ms", "3@c.example:7000", "192.0.2.10")), Vec::<String>::new());
+    assert_eq!(
+        set(file(2, "500ms", "3@c.example:7000", "192.0.2.10")),
+        Vec::<String>::new()
+    );
     assert_eq!(
         set(file(1, "500ms", "3@c.example:7000", "192.0.2.10")),
         ["b.toml:2:6: node 1 is there twice (first at a.toml:2:6)"]
@@ -292,18 +359,28 @@ fn a_certificate_comes_from_files_or_from_an_authority() {
     let tls = |keys: &str| format!("[node]\nid = 1\n[sip.tls]\n{keys}\n");
     assert_node_errors(&tls("certificate = \"c\"\nkey = \"k\""), &[]);
     let or = "(or [sip.tls.acme], where an authority gives both)";
-    assert_node_errors(&tls("certificate = \"c\""), &[&format!("n.toml:3:1: [sip.tls] needs `key` {or}")]);
+    assert_node_errors(
+        &tls("certificate = \"c\""),
+        &[&format!("n.toml:3:1: [sip.tls] needs `key` {or}")],
+    );
 
     let acme = |keys: &str| format!("[node]\nid = 1\n[sip.tls.acme]\n{keys}\n");
     let directory = "directory = \"https://ca.test/dir\"";
     assert_node_errors(
-        &acme(&format!("{directory}\nnames = [\"sip.test\"]\ncontact = \"mailto:ops@sip.test\"")),
+        &acme(&format!(
+            "{directory}\nnames = [\"sip.test\"]\ncontact = \"mailto:ops@sip.test\""
+        )),
         &[],
     );
-    assert_node_errors(&acme("names = [\"sip.test\"]"), &["n.toml:3:1: [sip.tls.acme] needs `directory`"]);
+    assert_node_errors(
+        &acme("names = [\"sip.test\"]"),
+        &["n.toml:3:1: [sip.tls.acme] needs `directory`"],
+    );
     assert_node_errors(
         &acme(directory),
-        &["n.toml:3:1: [sip.tls.acme] needs `names` (the names by which peers and clients call the nodes)"],
+        &[
+            "n.toml:3:1: [sip.tls.acme] needs `names` (the names by which peers and clients call the nodes)",
+        ],
     );
     assert_node_errors(
         &acme("directory = \"http://ca.test/dir\"\nnames = [\"sip.test\"]"),
@@ -316,7 +393,9 @@ fn a_certificate_comes_from_files_or_from_an_authority() {
         &["n.toml:5:10: authorities check *.test in DNS alone (set hook, or name each host)"],
     );
     assert_node_errors(
-        &acme(&format!("{directory}\nnames = [\"*.test\", \"a b\"]\nhook = \"h\"\ncontact = \"ops\"")),
+        &acme(&format!(
+            "{directory}\nnames = [\"*.test\", \"a b\"]\nhook = \"h\"\ncontact = \"ops\""
+        )),
         &[
             "n.toml:5:20: `a b` is no DNS name",
             "n.toml:7:11: `ops` is no mail address (such as ops@example.net)",
@@ -325,5 +404,8 @@ fn a_certificate_comes_from_files_or_from_an_authority() {
     let both = format!(
         "[node]\nid = 1\n[sip.tls]\ncertificate = \"c\"\n[sip.tls.acme]\n{directory}\nnames = [\"a.test\"]\n"
     );
-    assert_node_errors(&both, &["n.toml:4:15: certificate beside [sip.tls.acme] (one or the other)"]);
+    assert_node_errors(
+        &both,
+        &["n.toml:4:15: certificate beside [sip.tls.acme] (one or the other)"],
+    );
 }

@@ -29,12 +29,19 @@ rates = [
 "#;
 
 fn deck() -> Tariff {
-    let source = Source { path: "deck.toml".into(), text: DECK.into() };
-    let set = read_resources(&[source], Notation::Toml, &Passwords::Refuse).expect("the deck is valid");
-    let mut tariffs = set
-        .resources
-        .into_iter()
-        .filter_map(|it| if let Resource::Tariff(it) = it { Some(it) } else { None });
+    let source = Source {
+        path: "deck.toml".into(),
+        text: DECK.into(),
+    };
+    let set =
+        read_resources(&[source], Notation::Toml, &Passwords::Refuse).expect("the deck is valid");
+    let mut tariffs = set.resources.into_iter().filter_map(|it| {
+        if let Resource::Tariff(it) = it {
+            Some(it)
+        } else {
+            None
+        }
+    });
     tariffs.next().expect("there is one")
 }
 
@@ -81,7 +88,11 @@ fn thirty_calls_cost_what_was_calculated_by_hand() {
         let [caller, to, at, ms] = call.split_whitespace().collect::<Vec<_>>()[..] else {
             unreachable!("{row}")
         };
-        let direction = if caller == "in" { Direction::In } else { Direction::Out };
+        let direction = if caller == "in" {
+            Direction::In
+        } else {
+            Direction::Out
+        };
         let call = Rated {
             direction,
             to,
@@ -97,15 +108,25 @@ fn thirty_calls_cost_what_was_calculated_by_hand() {
             price.amount.map(|it| it.to_string()),
             price.destination.map(String::from),
         ];
-        assert_eq!(found.map(|it| it.unwrap_or("-".to_owned())).join(" "), expected.trim(), "{row}");
+        assert_eq!(
+            found.map(|it| it.unwrap_or("-".to_owned())).join(" "),
+            expected.trim(),
+            "{row}"
+        );
     }
 }
 
 #[test]
 fn a_printed_deck_is_read_as_the_same() {
     let text: String = config::toml_parts(Resource::Tariff(deck())).collect();
-    let set =
-        read_resources(&[Source { path: "again.toml".into(), text }], Notation::Toml, &Passwords::Refuse)
-            .unwrap();
+    let set = read_resources(
+        &[Source {
+            path: "again.toml".into(),
+            text,
+        }],
+        Notation::Toml,
+        &Passwords::Refuse,
+    )
+    .unwrap();
     assert_eq!(set.resources, [Resource::Tariff(deck())]);
 }

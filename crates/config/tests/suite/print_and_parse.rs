@@ -20,8 +20,9 @@ fn every_resource_survives_printing_and_parsing() {
             assert_survives(kind, base);
             let mut resource = base.clone();
             for (count, (path, field)) in shuffled(keys.clone(), &mut rng).into_iter().enumerate() {
-                let mut changes =
-                    shuffled(values(&field), &mut rng).into_iter().map(|value| with(&resource, &path, value));
+                let mut changes = shuffled(values(&field), &mut rng)
+                    .into_iter()
+                    .map(|value| with(&resource, &path, value));
                 if let Some(changed) = changes.find(|changed| read(&file(kind, changed)).is_ok()) {
                     resource = changed;
                     set.insert(path);
@@ -33,14 +34,21 @@ fn every_resource_survives_printing_and_parsing() {
             assert_survives(kind, &resource);
         }
         never_set.extend(
-            keys.iter().filter(|(path, _)| !set.contains(path)).map(|(path, _)| format!("{kind}{path}")),
+            keys.iter()
+                .filter(|(path, _)| !set.contains(path))
+                .map(|(path, _)| format!("{kind}{path}")),
         );
     }
-    assert_eq!(Vec::from_iter(never_set), REFUSED, "add a value for each new key to `values` or `bases`");
+    assert_eq!(
+        Vec::from_iter(never_set),
+        REFUSED,
+        "add a value for each new key to `values` or `bases`"
+    );
 }
 
 fn assert_survives(kind: Kind, written: &Value) {
-    let set = read(&file(kind, written)).unwrap_or_else(|problem| unreachable!("{written}: {problem}"));
+    let set =
+        read(&file(kind, written)).unwrap_or_else(|problem| unreachable!("{written}: {problem}"));
     let resource: &Resource = &set.resources[0];
     for printed in [
         config::resource_to_toml(resource),
@@ -59,12 +67,19 @@ fn assert_survives(kind: Kind, written: &Value) {
 }
 
 fn file(kind: Kind, resource: &Value) -> String {
-    if kind.is_single() { json!({ kind.word(): resource }) } else { json!({ kind.word(): [resource] }) }
-        .to_string()
+    if kind.is_single() {
+        json!({ kind.word(): resource })
+    } else {
+        json!({ kind.word(): [resource] })
+    }
+    .to_string()
 }
 
 fn read(text: &str) -> Result<ResourceSet, String> {
-    let sources = [Source { path: "f".into(), text: text.into() }];
+    let sources = [Source {
+        path: "f".into(),
+        text: text.into(),
+    }];
     config::read_resources(&sources, Notation::Toml, &Passwords::Refuse)
         .map_err(|problems| problems[0].to_string())
 }
@@ -92,7 +107,11 @@ fn with(resource: &Value, path: &str, value: Value) -> Value {
         if key == "0" && place.is_null() {
             *place = json!([{}]);
         }
-        place = if key == "0" { &mut place[0] } else { &mut place[key] };
+        place = if key == "0" {
+            &mut place[0]
+        } else {
+            &mut place[key]
+        };
     }
     *place = value;
     changed
@@ -140,15 +159,26 @@ fn bases(kind: Kind) -> Vec<Value> {
 }
 
 fn values(field: &FormField) -> Vec<Value> {
-    let texts = || TEXTS.split('|').chain(field.choices.iter().map(String::as_str));
+    let texts = || {
+        TEXTS
+            .split('|')
+            .chain(field.choices.iter().map(String::as_str))
+    };
     let others = json!([{}, {"00": "+"}, {"+31": "0"}, {"X-A": "\"é\" {call.id}"}, {"sign": "off", "verify": false},
         [{"play": "a.wav"}, {"gather": {"1": ["account:1"], "#": "next"}}], [60, 1], [5060], 486, 1, true]);
     let mut values: Vec<Value> = match field.input {
         "boolean" => vec![json!(true), json!(false)],
-        "integer" => [0, 1, 2, 90, 486, 3_600, 4_000_000_000_u32].map(Value::from).into(),
-        "text" if !field.choices.is_empty() => field.choices.iter().map(|word| json!(word)).collect(),
+        "integer" => [0, 1, 2, 90, 486, 3_600, 4_000_000_000_u32]
+            .map(Value::from)
+            .into(),
+        "text" if !field.choices.is_empty() => {
+            field.choices.iter().map(|word| json!(word)).collect()
+        }
         "text" => texts().map(Value::from).collect(),
-        "texts" => texts().map(|text| json!([text])).chain([json!([])]).collect(),
+        "texts" => texts()
+            .map(|text| json!([text]))
+            .chain([json!([])])
+            .collect(),
         _ => serde_json::from_value(others).expect("a list"),
     };
     if !field.default.is_null() {

@@ -1,8 +1,8 @@
 //! Printed resources can be applied again, and are unchanged by the round trip.
 
 use config::{
-    NODE_TEMPLATE, Notation, Passwords, ResourceSet, Source, check, diff, read_node, read_resources,
-    resource_to_json, resource_to_toml, resources_to_toml,
+    NODE_TEMPLATE, Notation, Passwords, ResourceSet, Source, check, diff, read_node,
+    read_resources, resource_to_json, resource_to_toml, resources_to_toml,
 };
 use trunk::{Change, Kind, Resource, Resources};
 
@@ -71,19 +71,30 @@ add = { "X-Call \u0041" = "no" }
 "#;
 
 fn read(text: &str, notation: Notation) -> Result<Vec<Resource>, Vec<String>> {
-    let sources = [Source { path: "f".into(), text: text.into() }];
+    let sources = [Source {
+        path: "f".into(),
+        text: text.into(),
+    }];
     read_resources(&sources, notation, &Passwords::Refuse)
         .map(|set| set.resources)
         .map_err(|problems| problems.iter().map(ToString::to_string).collect())
 }
 
 fn wire(text: String) -> String {
-    let sources = [Source { path: "f".into(), text }];
-    read_resources(&sources, Notation::Toml, &Passwords::Refuse).expect("a valid file").to_wire_json()
+    let sources = [Source {
+        path: "f".into(),
+        text,
+    }];
+    read_resources(&sources, Notation::Toml, &Passwords::Refuse)
+        .expect("a valid file")
+        .to_wire_json()
 }
 
 fn full() -> Vec<Resource> {
-    let text = FULL.replace("\"X-Call \\u0041\" = \"no\"", "X-Call = \"id={call.id} \\\"quoted\\\"\"");
+    let text = FULL.replace(
+        "\"X-Call \\u0041\" = \"no\"",
+        "X-Call = \"id={call.id} \\\"quoted\\\"\"",
+    );
     let rest = r#"
 [trunk.limits]
 concurrent = 30
@@ -156,25 +167,44 @@ files = "/srv/records"
 #[test]
 fn a_header_name_with_a_blank_is_refused() {
     let refused = read(FULL, Notation::Toml).unwrap_err();
-    assert!(refused.iter().any(|line| line.ends_with("`X-Call A` can't name a header field")), "{refused:?}");
+    assert!(
+        refused
+            .iter()
+            .any(|line| line.ends_with("`X-Call A` can't name a header field")),
+        "{refused:?}"
+    );
 }
 
 #[test]
 fn the_sample_files_are_right() {
     let sources = [
-        Source { path: "node.toml".into(), text: NODE_TEMPLATE.into() },
-        Source { path: "resources.toml".into(), text: SAMPLE.into() },
+        Source {
+            path: "node.toml".into(),
+            text: NODE_TEMPLATE.into(),
+        },
+        Source {
+            path: "resources.toml".into(),
+            text: SAMPLE.into(),
+        },
     ];
     let checked = check(&sources);
     assert_eq!(checked.problems, []);
-    assert_eq!(checked.node, Some(config::NodeFile::new(1)), "the template states the defaults");
+    assert_eq!(
+        checked.node,
+        Some(config::NodeFile::new(1)),
+        "the template states the defaults"
+    );
 }
 
 #[test]
 fn printed_toml_applies_again_and_changes_nothing() {
     let mut resources = Resources::default();
     let first = resources.apply(full()).unwrap();
-    assert!(first.iter().all(|applied| applied.change == Change::Created));
+    assert!(
+        first
+            .iter()
+            .all(|applied| applied.change == Change::Created)
+    );
     let printed: Vec<Resource> = [
         Kind::Region,
         Kind::Tenant,
@@ -194,8 +224,15 @@ fn printed_toml_applies_again_and_changes_nothing() {
     .collect();
     let text = resources_to_toml(&printed);
     assert!(!text.contains("canary"), "{text}");
-    let again = resources.apply(read(&text, Notation::Toml).unwrap()).unwrap();
-    assert!(again.iter().all(|applied| applied.change == Change::Unchanged), "{again:?}\n{text}");
+    let again = resources
+        .apply(read(&text, Notation::Toml).unwrap())
+        .unwrap();
+    assert!(
+        again
+            .iter()
+            .all(|applied| applied.change == Change::Unchanged),
+        "{again:?}\n{text}"
+    );
     assert_eq!(again.len(), first.len());
     assert_eq!(resources.version, 1);
 }
@@ -230,8 +267,7 @@ fn json_for_reading_has_every_key_and_no_password() {
 
 #[test]
 fn only_what_differs_from_the_profile_is_printed() {
-    let text =
-        "[[trunk]]\nname = \"x\"\nprofile = \"kwebbl\"\n[trunk.timers]\nmin_se = 1800\nring = \"30s\"\n";
+    let text = "[[trunk]]\nname = \"x\"\nprofile = \"kwebbl\"\n[trunk.timers]\nmin_se = 1800\nring = \"30s\"\n";
     let set = read(text, Notation::Toml).unwrap();
     assert_eq!(
         resource_to_toml(&set[0]),
@@ -242,14 +278,22 @@ fn only_what_differs_from_the_profile_is_printed() {
 #[test]
 fn a_difference_names_its_key_and_both_values() {
     let one = |text: &str| read(text, Notation::Toml).unwrap().remove(0);
-    let old = one("[[trunk]]\nname = \"x\"\naccount = [{ username = \"u\", password = \"canary\" }]\n");
+    let old =
+        one("[[trunk]]\nname = \"x\"\naccount = [{ username = \"u\", password = \"canary\" }]\n");
     let new = one(
         "[[trunk]]\nname = \"x\"\nlimits = { concurrent = 30 }\naccount = [{ username = \"u\", password = \"other\" }]\n\
          media = { t38 = false }\n",
     );
     let found: Vec<String> = diff(Some(&old), &new)
         .iter()
-        .map(|d| format!("{}: {:?} -> {:?}", d.key, d.old.as_deref(), d.new.as_deref()))
+        .map(|d| {
+            format!(
+                "{}: {:?} -> {:?}",
+                d.key,
+                d.old.as_deref(),
+                d.new.as_deref()
+            )
+        })
         .collect();
     assert_eq!(
         found,
@@ -260,7 +304,11 @@ fn a_difference_names_its_key_and_both_values() {
         ]
     );
     assert_eq!(diff(Some(&new), &new), []);
-    assert!(diff(None, &new).iter().any(|d| d.key == "name" && d.new.as_deref() == Some("\"x\"")));
+    assert!(
+        diff(None, &new)
+            .iter()
+            .any(|d| d.key == "name" && d.new.as_deref() == Some("\"x\""))
+    );
 }
 
 #[test]
@@ -276,10 +324,17 @@ fn a_gateways_limits_stand_at_its_top_or_in_its_tables() {
 #[test]
 fn a_node_file_fills_in_what_is_not_written() {
     let text = "[node]\nid = 7\n[cluster]\nlisten = \"127.0.0.1:7001\"\nsecret_file = \"k\"\npeers = [\"7@node-7.example:7001\"]\n[[home]]\nname = \"h\"\naddress = \"127.0.0.50/32\"\nsip = [\"udp:5070\"]\n";
-    let (node, warnings) = read_node(&Source { path: "n".into(), text: text.into() }).unwrap();
+    let (node, warnings) = read_node(&Source {
+        path: "n".into(),
+        text: text.into(),
+    })
+    .unwrap();
     assert_eq!(warnings, []);
     assert_eq!(node.node.name.as_str(), "node-7");
-    assert_eq!(node.cluster.as_ref().map(|it| it.detect), Some(std::time::Duration::from_millis(500)));
+    assert_eq!(
+        node.cluster.as_ref().map(|it| it.detect),
+        Some(std::time::Duration::from_millis(500))
+    );
     assert_eq!(node.homes[0].media_ports.to_string(), "10000-20000");
     assert_eq!(node.sip, config::NodeFile::new(7).sip);
 }
@@ -304,7 +359,9 @@ fn no_bytes_make_the_reader_panic() {
 #[test]
 fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_something() {
     let sent = |lines: &str| {
-        let text = format!("[[trunk]]\nname = \"t\"\n[trunk.access]\nnetworks = [\"192.0.2.1/32\"]\n{lines}");
+        let text = format!(
+            "[[trunk]]\nname = \"t\"\n[trunk.access]\nnetworks = [\"192.0.2.1/32\"]\n{lines}"
+        );
         wire(text)
     };
     for key in ["\"qop\"", "\"dial_prefixes\"", "\"refresh\""] {
@@ -317,7 +374,12 @@ fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_somethi
         let file: serde_json::Value =
             serde_json::from_str(&wire(format!("[[{kind}]]\nname = \"x\"\n{more}"))).expect("JSON");
         let resource = &file[kind][0];
-        resource.as_object().expect("a table").keys().cloned().collect::<Vec<_>>()
+        resource
+            .as_object()
+            .expect("a table")
+            .keys()
+            .cloned()
+            .collect::<Vec<_>>()
     };
     assert_eq!(keys("tenant", ""), ["name"]);
     let gateway = "targets = [\"sip:192.0.2.1\"]\nnetworks = [\"192.0.2.1/32\"]\n";
@@ -327,7 +389,10 @@ fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_somethi
         keys("gateway", &format!("takes_extensions = false\n{gateway}"))
             .contains(&"takes_extensions".to_owned())
     );
-    assert_eq!(keys("tariff", "currency = 'EUR'"), ["name", "currency", "trunk_fee", "number_fee"]);
+    assert_eq!(
+        keys("tariff", "currency = 'EUR'"),
+        ["name", "currency", "trunk_fee", "number_fee"]
+    );
     assert!(keys("tariff", "currency = 'EUR'\nrates = []").contains(&"rates".to_owned()));
     assert!(keys("gateway", &format!("tenant = \"y\"\n{gateway}")).contains(&"tenant".to_owned()));
     assert!(keys("tenant", "credit = \"0\"\n").contains(&"credit".to_owned()));
@@ -336,19 +401,39 @@ fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_somethi
 #[test]
 fn json_is_read_with_the_same_places() {
     let read = |text: &str| {
-        let files = [Source { path: "body".into(), text: text.into() }];
+        let files = [Source {
+            path: "body".into(),
+            text: text.into(),
+        }];
         let read = read_resources(&files, Notation::Json, &Passwords::Refuse);
         read.map(|set| set.resources.len())
             .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>())
     };
-    assert_eq!(read("{\"tenant\": [{\"name\": \"x\", \"domain\": null}]}"), Ok(1));
+    assert_eq!(
+        read("{\"tenant\": [{\"name\": \"x\", \"domain\": null}]}"),
+        Ok(1)
+    );
     assert_eq!(
         read("{\"tenant\": [\n  {\"name\": \"x\", \"domian\": \"y\"}]}"),
-        Err(vec!["body:2:17: unknown key `domian` in [tenant] (did you mean `domain`?)".to_owned()])
+        Err(vec![
+            "body:2:17: unknown key `domian` in [tenant] (did you mean `domain`?)".to_owned()
+        ])
     );
-    assert_eq!(read("{\"tenant\": "), Err(vec!["body:1:12: expected a value".to_owned()]));
-    assert_eq!(read("{} {}"), Err(vec!["body:1:4: nothing may follow the document".to_owned()]));
-    assert_eq!(read("{\"a\": \"\\ud800\"}"), Err(vec!["body:1:8: no such character".to_owned()]));
+    assert_eq!(
+        read("{\"tenant\": "),
+        Err(vec!["body:1:12: expected a value".to_owned()])
+    );
+    assert_eq!(
+        read("{} {}"),
+        Err(vec!["body:1:4: nothing may follow the document".to_owned()])
+    );
+    assert_eq!(
+        read("{\"a\": \"\\ud800\"}"),
+        Err(vec!["body:1:8: no such character".to_owned()])
+    );
     let deep = "[".repeat(100_000);
-    assert_eq!(read(&deep), Err(vec!["body:1:34: nested too deeply".to_owned()]));
+    assert_eq!(
+        read(&deep),
+        Err(vec!["body:1:34: nested too deeply".to_owned()])
+    );
 }

@@ -5,7 +5,10 @@ use config::{Notation, Passwords, Problem, Source, check, read_resources, resour
 const GATEWAY: &str = "[[gateway]]\nname = 'g'\ntargets = ['sip:192.0.2.1']\n";
 
 fn sources(text: &str) -> [Source; 1] {
-    [Source { path: "r.toml".into(), text: text.into() }]
+    [Source {
+        path: "r.toml".into(),
+        text: text.into(),
+    }]
 }
 
 fn lines(problems: &[Problem]) -> Vec<String> {
@@ -29,9 +32,17 @@ fn a_key_without_effect_gets_a_warning_with_its_place_and_is_applied() {
     assert_eq!(lines(&set.warnings), expected);
 
     // The API gets the same set as JSON.
-    let sent = read_resources(&sources(&set.to_wire_json()), Notation::Json, &Passwords::Refuse).unwrap();
+    let sent = read_resources(
+        &sources(&set.to_wire_json()),
+        Notation::Json,
+        &Passwords::Refuse,
+    )
+    .unwrap();
     let messages = |problems: &[Problem]| -> Vec<String> {
-        problems.iter().map(|problem| problem.message.clone()).collect()
+        problems
+            .iter()
+            .map(|problem| problem.message.clone())
+            .collect()
     };
     let (mut from_json, mut from_toml) = (messages(&sent.warnings), messages(&set.warnings));
     from_json.sort();
@@ -47,13 +58,23 @@ fn printed_defaults_get_no_warning_with_any_profile() {
              access.networks = ['198.51.100.0/24']\naccount = [{{ username = 't', password = 'x7Kq2mVt9ZpR4wLc' }}]\n"
         );
         let set = read_resources(&sources(&text), Notation::Toml, &Passwords::Refuse).unwrap();
-        assert_eq!(check(&sources(&resources_to_toml(&set.resources))).problems, [], "{profile}");
+        assert_eq!(
+            check(&sources(&resources_to_toml(&set.resources))).problems,
+            [],
+            "{profile}"
+        );
         let [gateway, trunk] = [0, 1].map(|at| config::resource_to_json(&set.resources[at]));
         assert_eq!(gateway["destinations"]["pstn"], true);
         assert_eq!(trunk["identity"]["trust_verstat"], false);
-        let with_every_key = serde_json::json!({ "gateway": [gateway], "trunk": [trunk] }).to_string();
+        let with_every_key =
+            serde_json::json!({ "gateway": [gateway], "trunk": [trunk] }).to_string();
         assert_eq!(check(&sources(&with_every_key)).problems, [], "{profile}");
-        let sent = read_resources(&sources(&set.to_wire_json()), Notation::Json, &Passwords::Refuse).unwrap();
+        let sent = read_resources(
+            &sources(&set.to_wire_json()),
+            Notation::Json,
+            &Passwords::Refuse,
+        )
+        .unwrap();
         assert_eq!(sent.warnings, [], "{profile}");
     }
 }
@@ -61,8 +82,20 @@ fn printed_defaults_get_no_warning_with_any_profile() {
 #[test]
 fn the_reference_marks_the_keys_of_one_kind() {
     let page = config::settings_page();
-    let row = |key: &str| page.lines().find(|line| line.starts_with(&format!("| `{key}` |"))).unwrap();
-    assert!(row("hairpin").ends_with(". Trunks only. |"), "{}", row("hairpin"));
-    assert!(row("trust_verstat").ends_with(". Gateways only. |"), "{}", row("trust_verstat"));
+    let row = |key: &str| {
+        page.lines()
+            .find(|line| line.starts_with(&format!("| `{key}` |")))
+            .unwrap()
+    };
+    assert!(
+        row("hairpin").ends_with(". Trunks only. |"),
+        "{}",
+        row("hairpin")
+    );
+    assert!(
+        row("trust_verstat").ends_with(". Gateways only. |"),
+        "{}",
+        row("trust_verstat")
+    );
     assert!(!row("codecs").contains("only."), "{}", row("codecs"));
 }

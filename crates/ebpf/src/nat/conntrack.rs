@@ -29,7 +29,11 @@ impl Conntrack {
 
     /// The kernel finds an entry by the tuple of either direction, so it does not matter who has sent first.
     pub fn look_up(&mut self, local: SocketAddr, peer: SocketAddr) -> io::Result<Tracking> {
-        let [source, destination] = if local.is_ipv4() { CTA_IP_V4 } else { CTA_IP_V6 };
+        let [source, destination] = if local.is_ipv4() {
+            CTA_IP_V4
+        } else {
+            CTA_IP_V6
+        };
         let mut addresses = Vec::new();
         attribute(&mut addresses, source, &octets(local.ip()));
         attribute(&mut addresses, destination, &octets(peer.ip()));
@@ -48,9 +52,13 @@ impl Conntrack {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Tracking::Absent),
             Err(error) => return Err(error),
         };
-        let status =
-            find_number(entry.get(4..).unwrap_or_default(), CTA_STATUS).ok_or(io::ErrorKind::InvalidData)?;
-        Ok(if status & IPS_NAT_MASK == 0 { Tracking::Unchanged } else { Tracking::Translated })
+        let status = find_number(entry.get(4..).unwrap_or_default(), CTA_STATUS)
+            .ok_or(io::ErrorKind::InvalidData)?;
+        Ok(if status & IPS_NAT_MASK == 0 {
+            Tracking::Unchanged
+        } else {
+            Tracking::Translated
+        })
     }
 }
 

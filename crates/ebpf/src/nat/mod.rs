@@ -48,7 +48,11 @@ struct Flow {
 
 impl Nat {
     pub fn new(ruleset: Ruleset) -> Nat {
-        Nat { ruleset, conntrack: Conntrack::open(), flows: BTreeMap::new() }
+        Nat {
+            ruleset,
+            conntrack: Conntrack::open(),
+            flows: BTreeMap::new(),
+        }
     }
 
     /// Takes changed rules.
@@ -59,15 +63,21 @@ impl Nat {
 
     /// Forgets the flows of ended streams.
     pub fn expire(&mut self, now: Instant) {
-        self.flows.retain(|_, flow| now.since(flow.asked_at) < ASK_EVERY * 2);
+        self.flows
+            .retain(|_, flow| now.since(flow.asked_at) < ASK_EVERY * 2);
     }
 
     /// Examines both legs of a stream.
     pub fn check(&mut self, now: Instant, offload: &Offload) -> Verdict {
-        let legs = [(offload.receiver, offload.source), (offload.sender, offload.destination)];
+        let legs = [
+            (offload.receiver, offload.source),
+            (offload.sender, offload.destination),
+        ];
         let flows = legs.map(|(local, peer)| (local.ip(), self.flow(now, local, peer)));
         // If one leg has an entry, the other may be about to get one, from rules that can't be read.
-        let is_tracked = flows.iter().any(|(_, flow)| flow.tracking != Tracking::Absent);
+        let is_tracked = flows
+            .iter()
+            .any(|(_, flow)| flow.tracking != Tracking::Absent);
         let mut verdict = Verdict::Unchanged;
         for (local, flow) in flows {
             if flow.tracking == Tracking::Translated {
@@ -87,8 +97,10 @@ impl Nat {
     }
 
     fn flow(&mut self, now: Instant, local: SocketAddr, peer: SocketAddr) -> Flow {
-        let flow =
-            self.flows.entry((local, peer)).or_insert_with(|| Flow::new(now, &self.ruleset, local, peer));
+        let flow = self
+            .flows
+            .entry((local, peer))
+            .or_insert_with(|| Flow::new(now, &self.ruleset, local, peer));
         if flow.may_get_entry() || now.since(flow.asked_at) >= ASK_EVERY {
             flow.asked_at = now;
             // After an error, the last answer stays.
@@ -106,14 +118,24 @@ impl Flow {
     fn new(now: Instant, ruleset: &Ruleset, local: SocketAddr, peer: SocketAddr) -> Flow {
         let mut rewritten_in = None;
         let mut is_suspect = ruleset.has_legacy_table;
-        for rule in ruleset.rules.iter().filter(|rule| rule.may_translate(local, peer)) {
+        for rule in ruleset
+            .rules
+            .iter()
+            .filter(|rule| rule.may_translate(local, peer))
+        {
             if rule.is_tracked() {
                 is_suspect = true;
             } else {
                 rewritten_in = Some(rule.place.clone());
             }
         }
-        Flow { rewritten_in, is_suspect, tracking: Tracking::Absent, first_asked_at: now, asked_at: now }
+        Flow {
+            rewritten_in,
+            is_suspect,
+            tracking: Tracking::Absent,
+            first_asked_at: now,
+            asked_at: now,
+        }
     }
 
     fn may_get_entry(&self) -> bool {
@@ -136,7 +158,9 @@ pub(crate) fn octets(ip: IpAddr) -> Vec<u8> {
 
 /// The value of a 32-bit attribute, which netfilter has in network byte order.
 fn find_number(body: &[u8], kind: u16) -> Option<u32> {
-    find(body, kind)?.first_chunk().map(|bytes| u32::from_be_bytes(*bytes))
+    find(body, kind)?
+        .first_chunk()
+        .map(|bytes| u32::from_be_bytes(*bytes))
 }
 
 const IPPROTO_UDP: u8 = 17;

@@ -82,20 +82,32 @@ impl NatRule {
                 "bitwise" => loaded = previous.and_then(|previous| previous.masked(data)),
                 // A condition after a write does not prevent that write.
                 "cmp" | "range" if written.is_empty() => {
-                    conditions
-                        .extend(previous.clone().and_then(|loaded| Condition::read(&name, data, loaded)));
+                    conditions.extend(
+                        previous
+                            .clone()
+                            .and_then(|loaded| Condition::read(&name, data, loaded)),
+                    );
                     loaded = previous;
                 }
                 _ => {}
             }
         }
-        let action = if written.is_empty() { action? } else { Action::Write(written) };
+        let action = if written.is_empty() {
+            action?
+        } else {
+            Action::Write(written)
+        };
         if conditions.iter().any(Condition::excludes_udp) {
             return None;
         }
         let table = find_text(rest, NFTA_RULE_TABLE)?;
         let chain = find_text(rest, NFTA_RULE_CHAIN)?;
-        Some(NatRule { place: format!("chain {chain} of table {table}"), family, conditions, action })
+        Some(NatRule {
+            place: format!("chain {chain} of table {table}"),
+            family,
+            conditions,
+            action,
+        })
     }
 
     /// Whether connection tracking records its translations.
@@ -111,9 +123,13 @@ impl NatRule {
         };
         let changes_socket = match &self.action {
             Action::Track | Action::MapPrefix => true,
-            Action::Write(fields) => fields.iter().any(|field| field.overlaps_socket(local.is_ipv4())),
+            Action::Write(fields) => fields
+                .iter()
+                .any(|field| field.overlaps_socket(local.is_ipv4())),
         };
-        is_in_table && changes_socket && (self.may_match(local, peer) || self.may_match(peer, local))
+        is_in_table
+            && changes_socket
+            && (self.may_match(local, peer) || self.may_match(peer, local))
     }
 
     fn may_match(&self, source: SocketAddr, destination: SocketAddr) -> bool {
@@ -133,10 +149,15 @@ impl Field {
             Field::EtherType => Some(vec![0x86, 0xDD]),
             Field::Protocol => Some(vec![IPPROTO_UDP]),
             Field::Transport(range) => {
-                let ports = [source.port().to_be_bytes(), destination.port().to_be_bytes()];
+                let ports = [
+                    source.port().to_be_bytes(),
+                    destination.port().to_be_bytes(),
+                ];
                 ports.as_flattened().get(range.clone()).map(<[u8]>::to_vec)
             }
-            Field::Network(range) if *range == protocol_range(source.is_ipv4()) => Some(vec![IPPROTO_UDP]),
+            Field::Network(range) if *range == protocol_range(source.is_ipv4()) => {
+                Some(vec![IPPROTO_UDP])
+            }
             Field::Network(range) => {
                 let offset = address_range(source.is_ipv4()).start;
                 let addresses = [octets(source.ip()), octets(destination.ip())].concat();
@@ -148,8 +169,9 @@ impl Field {
     }
 
     fn overlaps_socket(&self, is_ipv4: bool) -> bool {
-        let overlap =
-            |one: &Range<usize>, other: Range<usize>| one.start < other.end && other.start < one.end;
+        let overlap = |one: &Range<usize>, other: Range<usize>| {
+            one.start < other.end && other.start < one.end
+        };
         match self {
             Field::Network(range) => overlap(range, address_range(is_ipv4)),
             Field::Transport(range) => overlap(range, PORTS),
@@ -166,11 +188,20 @@ impl Loaded {
     /// The register after a `bitwise` expression, if that only masks it.
     fn masked(self, data: &[u8]) -> Option<Loaded> {
         let mask = find_value(data, NFTA_BITWISE_MASK)?;
-        let only_masks = find_value(data, NFTA_BITWISE_XOR)?.iter().all(|byte| *byte == 0);
-        if !only_masks || self.mask.is_some() || find_number(data, NFTA_BITWISE_SREG)? != self.register {
+        let only_masks = find_value(data, NFTA_BITWISE_XOR)?
+            .iter()
+            .all(|byte| *byte == 0);
+        if !only_masks
+            || self.mask.is_some()
+            || find_number(data, NFTA_BITWISE_SREG)? != self.register
+        {
             return None;
         }
-        Some(Loaded { register: find_number(data, NFTA_BITWISE_DREG)?, field: self.field, mask: Some(mask) })
+        Some(Loaded {
+            register: find_number(data, NFTA_BITWISE_DREG)?,
+            field: self.field,
+            mask: Some(mask),
+        })
     }
 }
 
@@ -190,7 +221,12 @@ impl Condition {
             _ => return None,
         };
         let is_negated = matches!(operator, NFT_CMP_NEQ | NFT_CMP_GT | NFT_CMP_LT);
-        Some(Condition { loaded, first, last, is_negated })
+        Some(Condition {
+            loaded,
+            first,
+            last,
+            is_negated,
+        })
     }
 
     fn holds_for(&self, mut value: Vec<u8>) -> bool {
@@ -218,7 +254,11 @@ fn read_target(data: &[u8]) -> Option<Action> {
 }
 
 fn read_load(data: &[u8], field: Option<Field>) -> Option<Loaded> {
-    Some(Loaded { register: find_number(data, NFTA_LOAD_DREG)?, field: field?, mask: None })
+    Some(Loaded {
+        register: find_number(data, NFTA_LOAD_DREG)?,
+        field: field?,
+        mask: None,
+    })
 }
 
 fn read_payload_field(data: &[u8]) -> Option<Field> {

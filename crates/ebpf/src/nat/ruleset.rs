@@ -38,7 +38,11 @@ impl RulesetReader {
             tracing::debug!(%error, "nftables can't be read, so only tracked NAT is seen");
             netlink = None;
         }
-        RulesetReader { netlink, generation: None, ruleset: Ruleset::default() }
+        RulesetReader {
+            netlink,
+            generation: None,
+            ruleset: Ruleset::default(),
+        }
     }
 
     /// The rules at the last [`RulesetReader::refresh`].
@@ -51,7 +55,9 @@ impl RulesetReader {
         self.ruleset.has_legacy_table = LEGACY_TABLES.into_iter().any(|path| {
             std::fs::read_to_string(path).is_ok_and(|names| names.lines().any(|name| name == "nat"))
         });
-        let Some(netlink) = &mut self.netlink else { return Ok(Duration::ZERO) };
+        let Some(netlink) = &mut self.netlink else {
+            return Ok(Duration::ZERO);
+        };
         // It is read first, so that a change during the dump causes another one.
         let generation = Some(generation(netlink)?);
         if generation == self.generation {
@@ -65,13 +71,18 @@ impl RulesetReader {
 }
 
 fn generation(netlink: &mut Netlink) -> io::Result<u32> {
-    let answer = netlink.ask(NFT_MSG_GETGEN, 0, &ALL_FAMILIES)?.pop().unwrap_or_default();
+    let answer = netlink
+        .ask(NFT_MSG_GETGEN, 0, &ALL_FAMILIES)?
+        .pop()
+        .unwrap_or_default();
     let attributes = answer.get(ALL_FAMILIES.len()..).unwrap_or_default();
     find_number(attributes, NFTA_GEN_ID).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-const LEGACY_TABLES: [&str; 2] =
-    ["/proc/thread-self/net/ip_tables_names", "/proc/thread-self/net/ip6_tables_names"];
+const LEGACY_TABLES: [&str; 2] = [
+    "/proc/thread-self/net/ip_tables_names",
+    "/proc/thread-self/net/ip6_tables_names",
+];
 const PAUSE_PER_RULE: Duration = Duration::from_micros(100);
 
 /// An nfgenmsg.

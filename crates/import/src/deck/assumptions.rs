@@ -25,11 +25,17 @@ impl Assumptions<'_> {
     /// The currency that is expected before the rows are read.
     pub(super) fn likely_currency(&self) -> Option<String> {
         let table = self.table;
-        let in_column = table.column("currency").and_then(|at| money::currency(table.values(at).next()?));
+        let in_column = table
+            .column("currency")
+            .and_then(|at| money::currency(table.values(at).next()?));
         let in_file = money::currency(table.heading(table.column("per_minute")))
             .or(in_column)
             .or_else(|| Some(self.notes.currency()?.code));
-        let given = self.options.currency.as_deref().map(str::to_ascii_uppercase);
+        let given = self
+            .options
+            .currency
+            .as_deref()
+            .map(str::to_ascii_uppercase);
         given.or_else(|| in_file.or(self.tariffs_currency()).map(str::to_owned))
     }
 
@@ -40,14 +46,24 @@ impl Assumptions<'_> {
         findings: &Findings,
         reading: &mut Reading,
     ) -> Result<Option<String>> {
-        let given = self.options.currency.as_deref().map(str::to_ascii_uppercase);
+        let given = self
+            .options
+            .currency
+            .as_deref()
+            .map(str::to_ascii_uppercase);
         if let Some(given) = given.as_deref().filter(|code| !is_code(code)) {
-            return Err(format!("--currency {} is no code of ISO 4217, such as EUR", shown(given)));
+            return Err(format!(
+                "--currency {} is no code of ISO 4217, such as EUR",
+                shown(given)
+            ));
         }
         let noted = self.notes.currency();
-        let of_note = |noted: NotedCurrency| (noted.code.to_owned(), format!("line {}", noted.line));
+        let of_note =
+            |noted: NotedCurrency| (noted.code.to_owned(), format!("line {}", noted.line));
         let in_file = match (&findings.currency, noted) {
-            (Some((sign, _)), Some(noted)) if sign != noted.code && money::fits(sign, noted.code) => {
+            (Some((sign, _)), Some(noted))
+                if sign != noted.code && money::fits(sign, noted.code) =>
+            {
                 Some(of_note(noted))
             }
             (named, noted) => named.clone().or(noted.map(of_note)),
@@ -60,13 +76,21 @@ impl Assumptions<'_> {
                     "the file's prices are in {in_file}, and --currency is {given}: prices are not converted"
                 ));
             }
-            reading.warn(&format!("the file's title mentions {in_file}; its prices are taken as {given}"));
+            reading.warn(&format!(
+                "the file's title mentions {in_file}; its prices are taken as {given}"
+            ));
         }
-        let decided = given.map(|code| (code, "--currency".to_owned())).or(in_file);
+        let decided = given
+            .map(|code| (code, "--currency".to_owned()))
+            .or(in_file);
         deck.currency = decided.as_ref().map(|(code, _)| code.clone());
         let (code, source) = match (decided, self.tariffs_currency()) {
             (Some((code, source)), _) if code != "$" => (code, source),
-            (decided, Some(code)) if decided.as_ref().is_none_or(|(sign, _)| money::fits(sign, code)) => {
+            (decided, Some(code))
+                if decided
+                    .as_ref()
+                    .is_none_or(|(sign, _)| money::fits(sign, code)) =>
+            {
                 (code.to_owned(), "the tariff".to_owned())
             }
             _ => return Ok(None),
@@ -76,7 +100,11 @@ impl Assumptions<'_> {
     }
 
     pub(super) fn unit(&self, findings: &Findings, reading: &mut Reading) {
-        let amount = if findings.has_cents { "cents" } else { "whole units" };
+        let amount = if findings.has_cents {
+            "cents"
+        } else {
+            "whole units"
+        };
         let period = if self.table.column("unit").is_some() && findings.has_other_periods {
             "for the time or call in each row"
         } else if findings.has_other_periods {
@@ -98,18 +126,27 @@ impl Assumptions<'_> {
         let roles = ["increments", "first_increment", "next_increment"];
         let columns = roles.iter().filter_map(|role| self.table.column(role));
         let columns: Vec<String> = columns.map(|at| self.table.describe(at)).collect();
-        let rates = deck.entries.iter().filter(|entry| !entry.is_removal() && !entry.rate.blocked);
+        let rates = deck
+            .entries
+            .iter()
+            .filter(|entry| !entry.is_removal() && !entry.rate.blocked);
         let mut values: Vec<[u32; 2]> = Vec::new();
         let mut has_rates_without = false;
         for entry in rates {
             match entry.rate.increments {
-                Some(pair) if values.len() <= LISTED_MAX && !values.contains(&pair) => values.push(pair),
+                Some(pair) if values.len() <= LISTED_MAX && !values.contains(&pair) => {
+                    values.push(pair)
+                }
                 Some(_) => {}
                 None => has_rates_without = true,
             }
         }
         if !values.is_empty() {
-            let mut listed: Vec<String> = values.iter().take(LISTED_MAX).map(|pair| text(*pair)).collect();
+            let mut listed: Vec<String> = values
+                .iter()
+                .take(LISTED_MAX)
+                .map(|pair| text(*pair))
+                .collect();
             if values.len() > LISTED_MAX {
                 listed.push("…".to_owned());
             }
@@ -129,7 +166,11 @@ impl Assumptions<'_> {
             (None, Some(tariff)) => (tariff.increments, "the tariff"),
             (None, None) => ([1, 1], "the default; --increments changes it"),
         };
-        let rows = if values.is_empty() { "" } else { " in rows without any" };
+        let rows = if values.is_empty() {
+            ""
+        } else {
+            " in rows without any"
+        };
         reading.assume("increments", &format!("{}{rows}", text(pair)), source);
         match self.notes.about_increments_other_than(pair).first() {
             Some(note) if self.options.increments.is_none() => Err(format!(
@@ -164,7 +205,8 @@ impl Assumptions<'_> {
             if !findings.has_cents {
                 objections.extend(self.notes.about_cents());
             }
-            if !findings.has_other_periods && !unit::names_minutes(table.heading(table.column("per_minute")))
+            if !findings.has_other_periods
+                && !unit::names_minutes(table.heading(table.column("per_minute")))
             {
                 objections.extend(self.notes.about_seconds());
             }
@@ -179,9 +221,12 @@ impl Assumptions<'_> {
         }
         if self.options.time_zone.is_some() && table.column("effective_from").is_some() {
             for title in self.notes.titles() {
-                let Err(why) = notes::check_zone([title].into_iter()) else { continue };
-                let zones =
-                    title.split_whitespace().filter(|part| notes::check_zone([*part].into_iter()).is_err());
+                let Err(why) = notes::check_zone([title].into_iter()) else {
+                    continue;
+                };
+                let zones = title
+                    .split_whitespace()
+                    .filter(|part| notes::check_zone([*part].into_iter()).is_err());
                 let doubt = format!("zone {}", shown(&zones.collect::<Vec<_>>().join(" ")));
                 if !settled.settle(doubt, self.given.time_zone.is_some()) {
                     return Err(why);
@@ -196,13 +241,23 @@ impl Assumptions<'_> {
         let pair = increments::pair(self.options.increments.as_deref()?).ok()??;
         let price = self.table.column("per_minute");
         let columns = ["increments", "next_increment"].map(|role| self.table.column(role));
-        let mut rows = self.table.body().filter(|row| money::is_price(row.get(price)));
-        let is_used = rows.any(|row| columns.iter().all(|at| increments::pair(row.get(*at)) == Ok(None)));
+        let mut rows = self
+            .table
+            .body()
+            .filter(|row| money::is_price(row.get(price)));
+        let is_used = rows.any(|row| {
+            columns
+                .iter()
+                .all(|at| increments::pair(row.get(*at)) == Ok(None))
+        });
         is_used.then_some(pair)
     }
 
     fn tariffs_currency(&self) -> Option<&str> {
-        self.target.tariff.map(|tariff| tariff.currency.as_str()).filter(|code| !code.is_empty())
+        self.target
+            .tariff
+            .map(|tariff| tariff.currency.as_str())
+            .filter(|code| !code.is_empty())
     }
 }
 

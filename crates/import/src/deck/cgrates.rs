@@ -10,9 +10,11 @@ use crate::{Reserve, Result};
 
 /// Replaces the files of a tariff plan by a sheet for each of its rating plans. Other sheets are returned as they are.
 pub(super) fn join(sheets: Vec<Sheet>, reserve: Reserve<'_>) -> Result<Vec<Sheet>> {
-    let (Some(destinations), Some(rates), Some(bindings)) =
-        (file(&sheets, "destinations")?, file(&sheets, "rates")?, file(&sheets, "destinationrates")?)
-    else {
+    let (Some(destinations), Some(rates), Some(bindings)) = (
+        file(&sheets, "destinations")?,
+        file(&sheets, "rates")?,
+        file(&sheets, "destinationrates")?,
+    ) else {
         if sheets.iter().any(has_rates_without_prefixes) {
             return Err(
                 "this is the Rates.csv of CGRateS, which has no prefixes: import a zip archive that also has \
@@ -23,8 +25,11 @@ pub(super) fn join(sheets: Vec<Sheet>, reserve: Reserve<'_>) -> Result<Vec<Sheet
         return Ok(sheets);
     };
     reserve(INDEX_BYTES * sheets.iter().map(Sheet::len).sum::<usize>())?;
-    let mut plan =
-        TariffPlan { destinations: by_id(destinations), rates: by_id(rates), budget: Budget::new(reserve) };
+    let mut plan = TariffPlan {
+        destinations: by_id(destinations),
+        rates: by_id(rates),
+        budget: Budget::new(reserve),
+    };
     let Some(rating_plans) = file(&sheets, "ratingplans")? else {
         let mut sheet = plan.new_sheet("")?;
         for binding in data(bindings) {
@@ -38,7 +43,11 @@ pub(super) fn join(sheets: Vec<Sheet>, reserve: Reserve<'_>) -> Result<Vec<Sheet
         let mut sheet = plan.new_sheet(name)?;
         for entry in entries {
             let timing = entry.get(2);
-            let band = if is_in("*any always", &timing.to_lowercase()) { "" } else { timing };
+            let band = if is_in("*any always", &timing.to_lowercase()) {
+                ""
+            } else {
+                timing
+            };
             for binding in find(&bindings, entry.get(1), "DestinationRates.csv")? {
                 plan.add(&mut sheet, *binding, band)?;
             }
@@ -71,10 +80,16 @@ impl TariffPlan<'_> {
         let prices = prices(find(&self.rates, binding.get(2), "Rates.csv")?);
         let prefixes: Vec<&str> = match destination {
             "*any" => vec![destination],
-            id => find(&self.destinations, id, "Destinations.csv")?.iter().map(|row| row.get(1)).collect(),
+            id => find(&self.destinations, id, "Destinations.csv")?
+                .iter()
+                .map(|row| row.get(1))
+                .collect(),
         };
         for prefix in prefixes {
-            let cells = [prefix, destination].into_iter().chain(prices).chain([binding.get(5), time_band]);
+            let cells = [prefix, destination]
+                .into_iter()
+                .chain(prices)
+                .chain([binding.get(5), time_band]);
             sheet.push(binding.line(), cells, &mut self.budget)?;
         }
         Ok(())
@@ -87,23 +102,47 @@ fn prices<'a>(steps: &[Row<'a>]) -> [&'a str; 6] {
     let seconds = |step: &Row<'_>, column: usize| increments::seconds(step.get(column));
     let is_first = |step: &Row<'_>| seconds(step, 5) == Ok(None);
     match steps {
-        [only] if is_first(only) => {
-            [only.get(1), only.get(2), only.get(2), only.get(3), only.get(4), only.get(4)]
-        }
+        [only] if is_first(only) => [
+            only.get(1),
+            only.get(2),
+            only.get(2),
+            only.get(3),
+            only.get(4),
+            only.get(4),
+        ],
         [first, next]
             if is_first(first)
                 && seconds(first, 4) == seconds(next, 5)
                 && seconds(first, 3) == seconds(next, 3) =>
         {
-            [first.get(1), first.get(2), next.get(2), first.get(3), first.get(4), next.get(4)]
+            [
+                first.get(1),
+                first.get(2),
+                next.get(2),
+                first.get(3),
+                first.get(4),
+                next.get(4),
+            ]
         }
-        _ => ["", "steps beyond a first and a further increment", "", "", "", ""],
+        _ => [
+            "",
+            "steps beyond a first and a further increment",
+            "",
+            "",
+            "",
+            "",
+        ],
     }
 }
 
 fn file<'a>(sheets: &'a [Sheet], name: &str) -> Result<Option<&'a Sheet>> {
     let is_named = |sheet: &&Sheet| {
-        let last = sheet.name().rsplit('/').next().unwrap_or_default().to_lowercase();
+        let last = sheet
+            .name()
+            .rsplit('/')
+            .next()
+            .unwrap_or_default()
+            .to_lowercase();
         last.strip_suffix(".csv") == Some(name)
     };
     let mut found = sheets.iter().filter(is_named);
@@ -119,12 +158,16 @@ fn file<'a>(sheets: &'a [Sheet], name: &str) -> Result<Option<&'a Sheet>> {
 
 fn has_rates_without_prefixes(sheet: &Sheet) -> bool {
     let is_header = |row: Row<'_>| row.get(1) == "ConnectFee" && row.get(5) == "GroupIntervalStart";
-    sheet.row(0).is_some_and(|row| is_header(row) && row.get(0).starts_with('#') && row.width() == 6)
+    sheet
+        .row(0)
+        .is_some_and(|row| is_header(row) && row.get(0).starts_with('#') && row.width() == 6)
 }
 
 /// The rows that are neither comments nor headings.
 fn data(sheet: &Sheet) -> impl Iterator<Item = Row<'_>> {
-    sheet.rows(0).filter(|row| !row.get(0).starts_with('#') && !is_in("Id ID Tag", row.get(0)))
+    sheet
+        .rows(0)
+        .filter(|row| !row.get(0).starts_with('#') && !is_in("Id ID Tag", row.get(0)))
 }
 
 fn by_id(sheet: &Sheet) -> Index<'_> {
@@ -136,7 +179,10 @@ fn by_id(sheet: &Sheet) -> Index<'_> {
 }
 
 fn find<'i, 'a>(index: &'i Index<'a>, id: &str, file: &str) -> Result<&'i [Row<'a>]> {
-    index.get(id).map(Vec::as_slice).ok_or_else(|| format!("the tariff plan's {file} lacks {}", shown(id)))
+    index
+        .get(id)
+        .map(Vec::as_slice)
+        .ok_or_else(|| format!("the tariff plan's {file} lacks {}", shown(id)))
 }
 
 const FORMAT: &str = "CGRateS tariff plan, by the lines of DestinationRates.csv";

@@ -33,7 +33,10 @@ enum Form {
     /// One column with whole prefixes.
     Whole(usize),
     /// A country code, by a column or the option, and what follows it.
-    Split { code: Option<usize>, area: Option<usize> },
+    Split {
+        code: Option<usize>,
+        area: Option<usize>,
+    },
     /// North America: NPA and NXX in one column or in two.
     Exchange { npa: usize, nxx: Option<usize> },
 }
@@ -50,20 +53,31 @@ pub(super) enum Origins {
 impl Destinations {
     pub(super) fn new(table: &Table, options: &RateOptions) -> Result<Destinations> {
         let given = options.country_code.as_deref();
-        let code = given.filter(|it| *it != "none").map(|it| it.trim_start_matches(['+', '0']));
+        let code = given
+            .filter(|it| *it != "none")
+            .map(|it| it.trim_start_matches(['+', '0']));
         if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
-            return Err(format!("--country-code {} is no country code, such as 1 or 49", shown(code)));
+            return Err(format!(
+                "--country-code {} is no country code, such as 1 or 49",
+                shown(code)
+            ));
         }
         let mut groups = BTreeMap::new();
         for (name, list) in options::pairs("--origin-group", options.origin_groups.as_deref())? {
-            let list =
-                prefix::list(&list, Part::Origin).map_err(|why| format!("--origin-group {name}: {why}"))?;
+            let list = prefix::list(&list, Part::Origin)
+                .map_err(|why| format!("--origin-group {name}: {why}"))?;
             if groups.values().chain([&list]).map(Vec::len).sum::<usize>() > OF_A_ROW_MAX {
-                return Err(format!("--origin-group: the groups have more than {OF_A_ROW_MAX} prefixes"));
+                return Err(format!(
+                    "--origin-group: the groups have more than {OF_A_ROW_MAX} prefixes"
+                ));
             }
             groups.insert(cell::words(&name).concat(), list);
         }
-        let form = form(table, given.is_some() || table.column("exact_prefix").is_some(), code)?;
+        let form = form(
+            table,
+            given.is_some() || table.column("exact_prefix").is_some(),
+            code,
+        )?;
         Ok(Destinations {
             form,
             end: table.column("prefix_end"),
@@ -90,19 +104,29 @@ impl Destinations {
                 return Ok(vec![exact(row.get(at))?.into()]);
             }
             Form::Whole(at) if self.dash_joins && split_at_dash(row.get(at)).is_some() => {
-                prefix::list(&self.with_end(&row.get(at).replace('-', ""), row), Part::Whole)?
+                prefix::list(
+                    &self.with_end(&row.get(at).replace('-', ""), row),
+                    Part::Whole,
+                )?
             }
             Form::Whole(at) => prefix::list(&self.with_end(row.get(at), row), Part::Whole)?,
-            Form::Split { code, area } => self.joined(row.get(code), &self.with_end(row.get(area), row))?,
+            Form::Split { code, area } => {
+                self.joined(row.get(code), &self.with_end(row.get(area), row))?
+            }
             Form::Exchange { .. } if !is_blank(row.get(self.end)) => {
-                return Err("NPA-NXX codes can't have their range's end in another column".to_owned());
+                return Err(
+                    "NPA-NXX codes can't have their range's end in another column".to_owned(),
+                );
             }
             Form::Exchange { npa, nxx } => exchanges(row.get(npa), nxx.map(|at| row.get(at)))?,
         };
         if digits.is_empty() {
             return Err("the prefix is missing".to_owned());
         }
-        digits.iter().map(|digits| international(digits).map(SmolStr::from)).collect()
+        digits
+            .iter()
+            .map(|digits| international(digits).map(SmolStr::from))
+            .collect()
     }
 
     /// A prefix, as a range if the row has an end for it.
@@ -118,13 +142,20 @@ impl Destinations {
         if is_blank(text) || text == "*" {
             return Ok(Origins::Listed(Vec::new()));
         }
-        let name =
-            if text.contains(char::is_alphabetic) { cell::words(text).concat() } else { String::new() };
+        let name = if text.contains(char::is_alphabetic) {
+            cell::words(text).concat()
+        } else {
+            String::new()
+        };
         let mut origins = match self.groups.get(&name) {
-            Some(group) => group.iter().map(|it| international(it)).collect::<Result<Vec<_>>>()?,
-            None if cell::truth(row.get(self.exact))? => {
-                text.split(',').map(|it| exact(it.trim()).map(str::to_owned)).collect::<Result<_>>()?
-            }
+            Some(group) => group
+                .iter()
+                .map(|it| international(it))
+                .collect::<Result<Vec<_>>>()?,
+            None if cell::truth(row.get(self.exact))? => text
+                .split(',')
+                .map(|it| exact(it.trim()).map(str::to_owned))
+                .collect::<Result<_>>()?,
             None if name == "local" => return Ok(Origins::Local),
             None if is_in(ALL_CALLERS, &name) => Vec::new(),
             None if !text.contains(char::is_numeric) => {
@@ -134,9 +165,10 @@ impl Destinations {
                     cell::clipped(text)
                 ));
             }
-            None => {
-                prefix::list(text, Part::Origin)?.iter().map(|it| international(it)).collect::<Result<_>>()?
-            }
+            None => prefix::list(text, Part::Origin)?
+                .iter()
+                .map(|it| international(it))
+                .collect::<Result<_>>()?,
         };
         origins.sort();
         origins.dedup();
@@ -169,16 +201,28 @@ impl Destinations {
             Some(rest) if phone::drops_zero(code) => Ok(format!("{code}{rest}")),
             _ => Ok(format!("{code}{area}")),
         };
-        prefix::list(area, Part::Area)?.into_iter().map(joined).collect()
+        prefix::list(area, Part::Area)?
+            .into_iter()
+            .map(joined)
+            .collect()
     }
 }
 
 /// `is_decided`: the user or an export has said whether the prefixes have a country code.
 fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
-    let [prefix, country, area, npanxx, npa, nxx] =
-        ["prefix", "country_code", "area_code", "npanxx", "npa", "nxx"].map(|role| table.column(role));
+    let [prefix, country, area, npanxx, npa, nxx] = [
+        "prefix",
+        "country_code",
+        "area_code",
+        "npanxx",
+        "npa",
+        "nxx",
+    ]
+    .map(|role| table.column(role));
     match (prefix, npanxx, npa.or(area.filter(|_| nxx.is_some()))) {
-        (Some(at), ..) if table.is_given(at) || npanxx.is_none() => whole(table, at, is_decided, code),
+        (Some(at), ..) if table.is_given(at) || npanxx.is_none() => {
+            whole(table, at, is_decided, code)
+        }
         (_, Some(npa), _) => Ok(Form::Exchange { npa, nxx: None }),
         (_, _, Some(npa)) => Ok(Form::Exchange { npa, nxx }),
         _ => match (country, area) {
@@ -190,7 +234,10 @@ fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
                 "{} has area codes: give their country code with --country-code, or --country-code none if they include it",
                 table.describe(at)
             )),
-            _ => Ok(Form::Split { code: country, area }),
+            _ => Ok(Form::Split {
+                code: country,
+                area,
+            }),
         },
     }
 }
@@ -203,17 +250,25 @@ fn whole(table: &Table, at: usize, is_decided: bool, code: Option<&str>) -> Resu
         matches!(digits.as_bytes(), [b'2'..=b'9', _, _, b'2'..=b'9', _, _, ..] if digits.len() <= 7 && is_digits(&digits))
     };
     let has_states = table.column("intrastate").is_some();
-    let is_american =
-        |text: &str| is_exchange(text) || (has_states && (text.len() == 3 || text.starts_with('1')));
+    let is_american = |text: &str| {
+        is_exchange(text) || (has_states && (text.len() == 3 || text.starts_with('1')))
+    };
     match code {
         Some("1") => Ok(Form::Exchange { npa: at, nxx: None }),
-        Some(_) => Ok(Form::Split { code: None, area: Some(at) }),
+        Some(_) => Ok(Form::Split {
+            code: None,
+            area: Some(at),
+        }),
         None if is_decided || !numbers.clone().any(is_exchange) => Ok(Form::Whole(at)),
-        None if has_states && numbers.clone().all(is_american) => Ok(Form::Exchange { npa: at, nxx: None }),
-        None if has_states || (numbers.clone().nth(1).is_some() && numbers.all(is_american)) => Err(format!(
-            "{} may have NPA-NXX codes without their 1: decide with --country-code 1 or --country-code none",
-            table.describe(at)
-        )),
+        None if has_states && numbers.clone().all(is_american) => {
+            Ok(Form::Exchange { npa: at, nxx: None })
+        }
+        None if has_states || (numbers.clone().nth(1).is_some() && numbers.all(is_american)) => {
+            Err(format!(
+                "{} may have NPA-NXX codes without their 1: decide with --country-code 1 or --country-code none",
+                table.describe(at)
+            ))
+        }
         None => Ok(Form::Whole(at)),
     }
 }
@@ -227,7 +282,9 @@ fn split_at_dash(text: &str) -> Option<(&str, &str)> {
 
 /// Whether a column has a cell such as `93-70`, which can't be a range, and no cell that can only be a range.
 fn dash_joins(table: &Table, at: usize) -> bool {
-    let mut dashed = table.values(at).filter(|text| text.contains('-') && cell::is_numeric(text));
+    let mut dashed = table
+        .values(at)
+        .filter(|text| text.contains('-') && cell::is_numeric(text));
     // `1-242` is usual in any deck.
     let is_no_range = |(code, rest): (&str, &str)| {
         (2..=3).contains(&code.len()) && (code.len() != rest.len() || rest < code)
@@ -246,7 +303,10 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
     if npa.starts_with('+') && nxx.is_none() {
         return prefix::list(npa, Part::Whole);
     }
-    let exchanges = prefix::list(nxx.filter(|it| !is_blank(it)).unwrap_or_default(), Part::Area)?;
+    let exchanges = prefix::list(
+        nxx.filter(|it| !is_blank(it)).unwrap_or_default(),
+        Part::Area,
+    )?;
     let mut all = Vec::new();
     for first in prefix::list(npa, Part::Exchange)? {
         let national = first.strip_prefix('1').unwrap_or(&first);
@@ -268,7 +328,10 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
 fn international(digits: &str) -> Result<String> {
     match digits.len() <= DIGITS_MAX {
         true => Ok(["+", digits].concat()),
-        false => Err(format!("{} has more than {DIGITS_MAX} digits", shown(digits))),
+        false => Err(format!(
+            "{} has more than {DIGITS_MAX} digits",
+            shown(digits)
+        )),
     }
 }
 
@@ -282,5 +345,4 @@ fn exact(text: &str) -> Result<&str> {
 }
 
 const OF_A_ROW_MAX: usize = 100_000;
-const ALL_CALLERS: &str =
-    "all any default other others allother allothers row restofworld restoftheworld alle tous todos";
+const ALL_CALLERS: &str = "all any default other others allother allothers row restofworld restoftheworld alle tous todos";

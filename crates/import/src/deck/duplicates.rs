@@ -18,32 +18,53 @@ pub(super) enum Keep {
 pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mut Reading) {
     let key = |at: &usize| {
         let entry = &entries[*at];
-        (entry.rate.prefix.as_str(), entry.rate.incoming, entry.rate.effective_from, entry.is_removal())
+        (
+            entry.rate.prefix.as_str(),
+            entry.rate.incoming,
+            entry.rate.effective_from,
+            entry.is_removal(),
+        )
     };
     let mut order: Vec<usize> = (0..entries.len()).collect();
     order.sort_by_key(key);
     // The origins that each entry loses, and one conflict of each line.
     let (mut lost, mut conflicts) = (BTreeMap::<usize, Vec<String>>::new(), BTreeMap::new());
-    for group in order.chunk_by(|a, b| key(a) == key(b)).filter(|group| group.len() > 1) {
+    for group in order
+        .chunk_by(|a, b| key(a) == key(b))
+        .filter(|group| group.len() > 1)
+    {
         let mut holders: BTreeMap<&str, usize> = BTreeMap::new();
-        for (at, origin) in group.iter().flat_map(|at| origins(&entries[*at].rate).map(move |it| (*at, it))) {
+        for (at, origin) in group
+            .iter()
+            .flat_map(|at| origins(&entries[*at].rate).map(move |it| (*at, it)))
+        {
             let holder = holders.entry(origin).or_insert(at);
             if *holder == at {
                 continue;
             }
             let (first, second) = (&entries[*holder], &entries[at]);
             let second_wins = second_wins(first, second, keep).unwrap_or_else(|| {
-                conflicts.entry(second.line).or_insert_with(|| conflict(first, origin));
+                conflicts
+                    .entry(second.line)
+                    .or_insert_with(|| conflict(first, origin));
                 false
             });
-            let loser = if second_wins { std::mem::replace(holder, at) } else { at };
+            let loser = if second_wins {
+                std::mem::replace(holder, at)
+            } else {
+                at
+            };
             lost.entry(loser).or_default().push(origin.to_owned());
         }
     }
-    conflicts.iter().for_each(|(line, why)| reading.refuse(*line, why));
+    conflicts
+        .iter()
+        .for_each(|(line, why)| reading.refuse(*line, why));
     let mut indexes = 0..;
     entries.retain_mut(|entry| {
-        let Some(lost) = indexes.next().and_then(|at| lost.get(&at)) else { return true };
+        let Some(lost) = indexes.next().and_then(|at| lost.get(&at)) else {
+            return true;
+        };
         let lost: std::collections::BTreeSet<&String> = lost.iter().collect();
         entry.rate.origins.retain(|origin| !lost.contains(origin));
         !entry.rate.origins.is_empty()
@@ -54,7 +75,9 @@ pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mu
 fn second_wins(first: &Entry, second: &Entry, keep: Option<Keep>) -> Option<bool> {
     let price = |entry: &Entry| (entry.rate.blocked, entry.rate.per_minute, entry.rate.setup);
     match keep {
-        _ if first.kind != second.kind && !first.is_removal() => Some(second.kind == EntryKind::Local),
+        _ if first.kind != second.kind && !first.is_removal() => {
+            Some(second.kind == EntryKind::Local)
+        }
         _ if first.is_removal() || terms(&first.rate) == terms(&second.rate) => Some(false),
         Some(Keep::First) => Some(false),
         Some(Keep::Last) => Some(true),
@@ -65,7 +88,11 @@ fn second_wins(first: &Entry, second: &Entry, keep: Option<Keep>) -> Option<bool
 }
 
 fn conflict(first: &Entry, origin: &str) -> String {
-    let from = if origin.is_empty() { String::new() } else { format!(" from {origin}") };
+    let from = if origin.is_empty() {
+        String::new()
+    } else {
+        format!(" from {origin}")
+    };
     format!(
         "{}{from} has another rate in line {}: decide with --duplicates first, last, highest or lowest",
         first.rate.prefix, first.line

@@ -9,7 +9,13 @@ use crate::{Result, date, money};
 /// A table needs one of these roles.
 pub(super) const PREFIX_ROLES: &[&str] = &["prefix", "country_code", "area_code", "npanxx", "npa"];
 /// The roles that several columns may have.
-pub(super) const REPEATABLE_ROLES: &[&str] = &["destination", "country", "status", "comment", "free_seconds"];
+pub(super) const REPEATABLE_ROLES: &[&str] = &[
+    "destination",
+    "country",
+    "status",
+    "comment",
+    "free_seconds",
+];
 
 pub(super) fn vocabulary() -> Vocabulary<'static> {
     Vocabulary {
@@ -28,34 +34,52 @@ fn role_of(heading: &str) -> Option<(&'static str, u8)> {
     let without = |words: &[String], more: &str| -> String {
         let is_noise = |word: &str| is_in(NOISE, word) || is_in(more, word);
         let is_rare_code = |word: &str| {
-            money::any_currency_word(word).is_some_and(|code| money::currency(heading) == Some(code))
+            money::any_currency_word(word)
+                .is_some_and(|code| money::currency(heading) == Some(code))
         };
-        let is_unit =
-            |word: &str| money::currency_word(word).is_some() || is_rare_code(word) || money::is_cents(word);
-        words.iter().map(String::as_str).filter(|word| !is_noise(word) && !is_unit(word)).collect()
+        let is_unit = |word: &str| {
+            money::currency_word(word).is_some() || is_rare_code(word) || money::is_cents(word)
+        };
+        words
+            .iter()
+            .map(String::as_str)
+            .filter(|word| !is_noise(word) && !is_unit(word))
+            .collect()
     };
-    let is_price = |role: &str| is_in("per_minute next_per_minute setup intrastate indeterminate", role);
+    let is_price = |role: &str| {
+        is_in(
+            "per_minute next_per_minute setup intrastate indeterminate",
+            role,
+        )
+    };
     let exact = named(&all.concat()).or_else(|| named(&without(&all, "")));
     // What stands in brackets is a unit or a format, except behind a price: `Rate (peak)`.
     let before_bracket = words(heading.split(['(', '[']).next().unwrap_or_default());
-    let exact =
-        exact.or_else(|| named(&without(&before_bracket, SECONDS)).filter(|(role, _)| !is_price(role)));
+    let exact = exact
+        .or_else(|| named(&without(&before_bracket, SECONDS)).filter(|(role, _)| !is_price(role)));
     if exact.is_some() || all.len() > 5 || has(EARLIER_WORDS) {
         return exact;
     }
     let role = match () {
         () if has("intra intrastate") => "intrastate",
-        () if has("indeterminate indeterminated indeterminant indet undetermined ij") => "indeterminate",
+        () if has("indeterminate indeterminated indeterminant indet undetermined ij") => {
+            "indeterminate"
+        }
         () if has("inter interstate") => "per_minute",
-        () if matches!(all.as_slice(), [word] if money::currency_word(word).is_some()) => "per_minute",
+        () if matches!(all.as_slice(), [word] if money::currency_word(word).is_some()) => {
+            "per_minute"
+        }
         _ => return None,
     };
     Some((role, 1))
 }
 
 fn named(name: &str) -> Option<(&'static str, u8)> {
-    let rank = |first: &str, second: &str| [first, second].iter().position(|list| is_in(list, name));
-    HEADINGS.iter().find_map(|(role, first, second)| Some((*role, rank(first, second)? as u8)))
+    let rank =
+        |first: &str, second: &str| [first, second].iter().position(|list| is_in(list, name));
+    HEADINGS
+        .iter()
+        .find_map(|(role, first, second)| Some((*role, rank(first, second)? as u8)))
 }
 
 /// Headings such as `Destination` and `Country code` have different meanings in different decks; the values decide.
@@ -64,8 +88,12 @@ fn refine(table: &mut Table) -> Result<()> {
         headless::infer_roles(table);
     }
     price_columns(table);
-    let inferred =
-        |table: &Table, role: &str| table.all(role).filter(|at| !table.is_given(*at)).collect::<Vec<_>>();
+    let inferred = |table: &Table, role: &str| {
+        table
+            .all(role)
+            .filter(|at| !table.is_given(*at))
+            .collect::<Vec<_>>()
+    };
     let is_name = |text: &str| !text.contains(char::is_numeric);
     let has_names = |table: &Table, at: usize| table.mostly(at, is_name);
     for at in inferred(table, "country_code") {
@@ -75,7 +103,11 @@ fn refine(table: &mut Table) -> Result<()> {
     }
     for at in inferred(table, "origins") {
         // A column of origins' names beside that of their prefixes.
-        if has_names(table, at) && table.all("origins").any(|other| table.mostly(other, cell::is_numeric)) {
+        if has_names(table, at)
+            && table
+                .all("origins")
+                .any(|other| table.mostly(other, cell::is_numeric))
+        {
             table.set(at, None);
         }
     }
@@ -86,8 +118,11 @@ fn refine(table: &mut Table) -> Result<()> {
             }
         }
     }
-    let has_key =
-        |table: &Table| ["prefix", "area_code", "npanxx", "npa"].iter().any(|it| table.column(it).is_some());
+    let has_key = |table: &Table| {
+        ["prefix", "area_code", "npanxx", "npa"]
+            .iter()
+            .any(|it| table.column(it).is_some())
+    };
     for at in inferred(table, "destination") {
         if !has_key(table) && table.mostly(at, cell::is_numeric) {
             table.set(at, Some("prefix"));
@@ -98,9 +133,13 @@ fn refine(table: &mut Table) -> Result<()> {
             table.set(at, Some("increments"));
         }
     }
-    let has_increments =
-        ["increments", "first_increment", "next_increment"].iter().any(|it| table.column(it).is_some());
-    let pairs = table.unused().into_iter().find(|at| table.mostly(*at, increments::is_usual_pair));
+    let has_increments = ["increments", "first_increment", "next_increment"]
+        .iter()
+        .any(|it| table.column(it).is_some());
+    let pairs = table
+        .unused()
+        .into_iter()
+        .find(|at| table.mostly(*at, increments::is_usual_pair));
     if let Some(at) = pairs.filter(|_| !has_increments) {
         table.set(at, Some("increments"));
     }
@@ -110,7 +149,8 @@ fn refine(table: &mut Table) -> Result<()> {
 /// Corrects the roles that depend on which column has the price.
 fn price_columns(table: &mut Table) {
     let named = |table: &Table, names: &str| {
-        let is_named = |at: &usize| !table.is_given(*at) && is_in(names, &words(table.heading(*at)).concat());
+        let is_named =
+            |at: &usize| !table.is_given(*at) && is_in(names, &words(table.heading(*at)).concat());
         (0..table.width()).find(is_named)
     };
     // A2Billing has the customer's price and the operator's cost side by side, each with its increments.
@@ -133,8 +173,9 @@ fn price_columns(table: &mut Table) {
     }
     // Beside `Current rate`, `Next rate` is a future price.
     let is_for_first_increment = price.iter().any(|word| is_in("initial first 1", word));
-    if let Some(at) =
-        table.column("next_per_minute").filter(|at| !table.is_given(*at) && !is_for_first_increment)
+    if let Some(at) = table
+        .column("next_per_minute")
+        .filter(|at| !table.is_given(*at) && !is_for_first_increment)
     {
         table.set(at, None);
     }
@@ -155,9 +196,13 @@ fn price_columns(table: &mut Table) {
 
 /// Decides whether the prefix column repeats the country code, or follows it.
 fn codes(table: &mut Table) -> Result<()> {
-    let Some(code) = table.column("country_code") else { return Ok(()) };
+    let Some(code) = table.column("country_code") else {
+        return Ok(());
+    };
     let (prefix, area) = (table.column("prefix"), table.column("area_code"));
-    let Some(other) = prefix.or(area).filter(|at| !table.is_given(*at)) else { return Ok(()) };
+    let Some(other) = prefix.or(area).filter(|at| !table.is_given(*at)) else {
+        return Ok(());
+    };
     fn bare(text: &str) -> &str {
         text.trim_start_matches(['+', '0']).trim_end_matches(".0")
     }
@@ -198,7 +243,11 @@ const HEADINGS: [(&str, &str, &str); 33] = [
         "number numbers pattern numberrange nummer rufnummer nummerreeks numero prefixfrom codefrom prefixstart startprefix \
          rangestart firstprefix",
     ),
-    ("prefix_end", "prefixto codeto prefixend endprefix rangeend lastprefix", ""),
+    (
+        "prefix_end",
+        "prefixto codeto prefixend endprefix rangeend lastprefix",
+        "",
+    ),
     (
         "country_code",
         "countrycode countrycodes cc countryprefix countrydialcode countrycallingcode callingcode iddcode landervorwahl \
@@ -212,7 +261,11 @@ const HEADINGS: [(&str, &str, &str); 33] = [
          netnummer netnummers indicatifregional indicatifzone codezone codigoarea codigociudad",
         "",
     ),
-    ("npanxx", "npanxx 1npanxx npanxxx npanxxy npanxxcode lrn lrnprefix", ""),
+    (
+        "npanxx",
+        "npanxx 1npanxx npanxxx npanxxy npanxxcode lrn lrnprefix",
+        "",
+    ),
     ("npa", "npa", ""),
     ("nxx", "nxx", ""),
     (
@@ -234,9 +287,21 @@ const HEADINGS: [(&str, &str, &str); 33] = [
          ratesminute minutecharge chargeminute rateinitial sellingrate initialrate initialprice firstrate firstprice price1",
         "currentrate currentprice min minute minuut minuto ppm",
     ),
-    ("next_per_minute", "nextrate nextprice pricen subsequentrate", ""),
-    ("unit", "unit units per rateunit priceunit einheit eenheid unite unidad", ""),
-    ("intrastate", "intrastate intra intrarate intrastaterate rateintra", ""),
+    (
+        "next_per_minute",
+        "nextrate nextprice pricen subsequentrate",
+        "",
+    ),
+    (
+        "unit",
+        "unit units per rateunit priceunit einheit eenheid unite unidad",
+        "",
+    ),
+    (
+        "intrastate",
+        "intrastate intra intrarate intrastaterate rateintra",
+        "",
+    ),
     (
         "indeterminate",
         "indeterminate indeterminaterate indrate rateind ij ijrate nonjurisdictional nonjurisdictionalrate unknownrate",
@@ -315,8 +380,16 @@ const HEADINGS: [(&str, &str, &str); 33] = [
         "",
     ),
     ("removed", "discontinued deleted", ""),
-    ("enabled", "active isactive isenabled aktiv actief actif activo", ""),
-    ("direction", "direction incoming richtung richting sens sentido direccion", ""),
+    (
+        "enabled",
+        "active isactive isenabled aktiv actief actif activo",
+        "",
+    ),
+    (
+        "direction",
+        "direction incoming richtung richting sens sentido direccion",
+        "",
+    ),
     (
         "currency",
         "currency curr ccy currencycode currencyname wahrung waehrung valuta munt devise monnaie moneda divisa",

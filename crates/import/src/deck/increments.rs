@@ -5,12 +5,22 @@ use crate::cell::{self, shown};
 
 /// The increments of one cell: `60/1`, `60+1`, `30-6`, or `60` for both. `None` if it is empty or zero.
 pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>> {
-    let (first, next) = text.split_once(SEPARATORS).filter(|_| !cell::is_blank(text)).unwrap_or((text, text));
+    let (first, next) = text
+        .split_once(SEPARATORS)
+        .filter(|_| !cell::is_blank(text))
+        .unwrap_or((text, text));
     let wrong = |_| {
-        let cause = if crate::date::is_date(text) { "; a spreadsheet has made a date of them" } else { "" };
+        let cause = if crate::date::is_date(text) {
+            "; a spreadsheet has made a date of them"
+        } else {
+            ""
+        };
         format!("{} are no increments, such as 60/1{cause}", shown(text))
     };
-    match (seconds(first).map_err(wrong)?, seconds(next).map_err(wrong)?) {
+    match (
+        seconds(first).map_err(wrong)?,
+        seconds(next).map_err(wrong)?,
+    ) {
         (None, None) => Ok(None),
         (first, Some(next)) => Ok(Some([first.unwrap_or(next), next])),
         (Some(_), None) => Err(wrong(String::new())),
@@ -18,14 +28,21 @@ pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>> {
 }
 
 /// The increments of two cells. `default` supplies the further increment if only the first is there.
-pub(super) fn of_two(first: &str, next: &str, default: Option<[u32; 2]>) -> Result<Option<[u32; 2]>> {
+pub(super) fn of_two(
+    first: &str,
+    next: &str,
+    default: Option<[u32; 2]>,
+) -> Result<Option<[u32; 2]>> {
     if cell::is_blank(first) {
         return pair(next);
     }
     if cell::is_blank(next) && first.contains(SEPARATORS) {
         return pair(first);
     }
-    match (seconds(first)?, seconds(next)?.or(default.map(|[_, next]| next))) {
+    match (
+        seconds(first)?,
+        seconds(next)?.or(default.map(|[_, next]| next)),
+    ) {
         (None, None) => Ok(None),
         (first, Some(next)) => Ok(Some([first.unwrap_or(next), next])),
         (Some(first), None) => Err(format!(
@@ -36,14 +53,18 @@ pub(super) fn of_two(first: &str, next: &str, default: Option<[u32; 2]>) -> Resu
 
 /// Whether a cell is such as `60/60`, which hardly means anything else.
 pub(super) fn is_usual_pair(text: &str) -> bool {
-    text.split_once(['/', '+']).is_some_and(|(first, next)| is_usual(first) && is_usual(next))
+    text.split_once(['/', '+'])
+        .is_some_and(|(first, next)| is_usual(first) && is_usual(next))
 }
 
 /// Whether it is a number of seconds that carriers use as an increment.
 pub(super) fn is_usual(text: &str) -> bool {
     // With a leading zero, it is a part of a date.
     !text.starts_with('0')
-        && matches!(seconds(text), Ok(Some(1 | 6 | 10 | 12 | 15 | 18 | 20 | 30 | 60 | 120 | 180)))
+        && matches!(
+            seconds(text),
+            Ok(Some(1 | 6 | 10 | 12 | 15 | 18 | 20 | 30 | 60 | 120 | 180))
+        )
 }
 
 /// The seconds in a cell. `None` if it is empty or zero.
@@ -63,14 +84,22 @@ pub(super) fn seconds(text: &str) -> Result<Option<u32>> {
         .iter()
         .find_map(|unit| text.strip_suffix(unit))
         .unwrap_or(text);
-    let number = cell::whole(bare.trim()).ok().and_then(|it| it.parse::<u32>().ok());
+    let number = cell::whole(bare.trim())
+        .ok()
+        .and_then(|it| it.parse::<u32>().ok());
     let number = number.or_else(|| {
-        bare.parse::<f64>().ok().filter(|it| it.fract() == 0.0 && *it >= 0.0).map(|it| it as u32)
+        bare.parse::<f64>()
+            .ok()
+            .filter(|it| it.fract() == 0.0 && *it >= 0.0)
+            .map(|it| it as u32)
     });
     match number {
         Some(0) => Ok(None),
         Some(seconds) if seconds <= SECONDS_MAX => Ok(Some(seconds)),
-        _ => Err(format!("{} is no increment in seconds, from 1 to {SECONDS_MAX}", shown(text))),
+        _ => Err(format!(
+            "{} is no increment in seconds, from 1 to {SECONDS_MAX}",
+            shown(text)
+        )),
     }
 }
 

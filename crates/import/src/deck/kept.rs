@@ -29,7 +29,8 @@ pub(super) fn find_table(
     let vocabulary = headings::vocabulary();
     if let Some(kept) = kept {
         // The name of a sheet or an archive's member often has the deck's date in it.
-        let has_sheet = given.sheet.is_none() && kept.values.iter().any(|(name, _)| name == "sheet");
+        let has_sheet =
+            given.sheet.is_none() && kept.values.iter().any(|(name, _)| name == "sheet");
         let omissions: &[&str] = if has_sheet { &["", "sheet"] } else { &[""] };
         for omitted in omissions {
             let (options, used) = completed(given, kept, omitted)?;
@@ -42,7 +43,11 @@ pub(super) fn find_table(
                 }
                 let table = table?;
                 let kept = to_keep(&table, &options);
-                return Ok(Found { table, options, kept });
+                return Ok(Found {
+                    table,
+                    options,
+                    kept,
+                });
             }
         }
         *reading = Reading::default();
@@ -58,7 +63,11 @@ pub(super) fn find_table(
     }
     let table = table?;
     let kept = to_keep(&table, given).or_else(|| kept.cloned());
-    Ok(Found { table, options: given.clone(), kept })
+    Ok(Found {
+        table,
+        options: given.clone(),
+        kept,
+    })
 }
 
 /// The options that describe a carrier's files, and not one import.
@@ -87,7 +96,11 @@ fn completed(
     let mut options = given.clone();
     let mut used = Vec::new();
     for (name, option) in lasting(&mut options) {
-        let Some((_, value)) = kept.values.iter().find(|(key, _)| key == name && key != omitted) else {
+        let Some((_, value)) = kept
+            .values
+            .iter()
+            .find(|(key, _)| key == name && key != omitted)
+        else {
             continue;
         };
         match option {
@@ -117,9 +130,16 @@ fn completed(
 fn with_other_groups(given: &str, kept: &str) -> Result<String> {
     let mut groups = options::pairs("--origin-group", Some(kept))?;
     let given = options::pairs("--origin-group", Some(given))?;
-    groups.retain(|(name, _)| !given.iter().any(|(other, _)| cell::words(other) == cell::words(name)));
-    let pairs: Vec<String> =
-        groups.iter().chain(&given).map(|(name, list)| format!("{name}={list}")).collect();
+    groups.retain(|(name, _)| {
+        !given
+            .iter()
+            .any(|(other, _)| cell::words(other) == cell::words(name))
+    });
+    let pairs: Vec<String> = groups
+        .iter()
+        .chain(&given)
+        .map(|(name, list)| format!("{name}={list}"))
+        .collect();
     Ok(pairs.join(","))
 }
 
@@ -142,12 +162,23 @@ fn to_keep(table: &Table, options: &RateOptions) -> Option<DeckOptions> {
         // A heading finds its column again if the carrier inserts another one.
         let is_by_heading = is_unique && !heading.is_empty() && !heading.contains([',', '=']);
         if table.is_given(at) {
-            let column = if is_by_heading { heading.to_owned() } else { letter(at) };
-            values.push(("column".to_owned(), format!("{}={column}", table.role(at).unwrap_or("ignore"))));
+            let column = if is_by_heading {
+                heading.to_owned()
+            } else {
+                letter(at)
+            };
+            values.push((
+                "column".to_owned(),
+                format!("{}={column}", table.role(at).unwrap_or("ignore")),
+            ));
         }
         let is_filled = !heading.is_empty() || table.values(at).next().is_some();
         if is_filled && (table.role(at).is_some() || table.is_given(at) || !table.has_header()) {
-            let position = if is_by_heading { String::new() } else { letter(at) };
+            let position = if is_by_heading {
+                String::new()
+            } else {
+                letter(at)
+            };
             headings.push(mark(&position, &cell::clipped(heading)));
         }
     }
@@ -173,8 +204,17 @@ fn mark(letter: &str, heading: &str) -> String {
 
 fn as_flags(values: &[(String, String)]) -> String {
     let flag = |(name, value): &(String, String)| {
-        let quote = if value.contains([' ', '(', ';', '|']) { "'" } else { "" };
+        let quote = if value.contains([' ', '(', ';', '|']) {
+            "'"
+        } else {
+            ""
+        };
         format!("--{name} {quote}{}{quote}", cell::clipped(value))
     };
-    values.iter().filter(|(name, _)| name != settled::NAME).map(flag).collect::<Vec<_>>().join(" ")
+    values
+        .iter()
+        .filter(|(name, _)| name != settled::NAME)
+        .map(flag)
+        .collect::<Vec<_>>()
+        .join(" ")
 }

@@ -10,13 +10,19 @@ use crate::merge::predecessor;
 /// Stops if the median price of a minute is [`FACTOR`] times higher or lower than expected.
 pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<()> {
     let is_charged = |rate: &Rate| !rate.blocked && rate.per_minute.0 > 0;
-    let rates = deck.entries.iter().filter(|entry| !entry.is_removal()).map(|entry| &entry.rate);
+    let rates = deck
+        .entries
+        .iter()
+        .filter(|entry| !entry.is_removal())
+        .map(|entry| &entry.rate);
     let rates = rates.filter(|rate| is_charged(rate));
 
     let (mut new_prices, mut old_prices) = (Vec::new(), Vec::new());
     if let Some(tariff) = target.tariff.filter(|tariff| tariff.currency == currency) {
         for rate in rates.clone() {
-            if let Some(old) = predecessor(&tariff.rates, rate, target.now).filter(|old| is_charged(old)) {
+            if let Some(old) =
+                predecessor(&tariff.rates, rate, target.now).filter(|old| is_charged(old))
+            {
                 new_prices.push(rate.per_minute.0);
                 old_prices.push(old.per_minute.0);
             }
@@ -29,29 +35,47 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
         return Err(stop(
             new,
             currency,
-            &format!("that of the same prefixes in the tariff is {}", UnitPrice(old)),
+            &format!(
+                "that of the same prefixes in the tariff is {}",
+                UnitPrice(old)
+            ),
         ));
     }
 
-    let Some(scale) = units_in_a_euro(currency) else { return Ok(()) };
+    let Some(scale) = units_in_a_euro(currency) else {
+        return Ok(());
+    };
     let ordinary = rates.filter(|rate| !rate.incoming && is_ordinary(&rate.prefix));
     let count = ordinary.clone().count();
     let sample = ordinary.clone().step_by(count / SAMPLE_RATES + 1);
-    let american = sample.clone().filter(|rate| is_us_or_canada(&rate.prefix)).count();
+    let american = sample
+        .clone()
+        .filter(|rate| is_us_or_canada(&rate.prefix))
+        .count();
     let is_american = count >= AMERICAN_RATES_MIN && american * 10 >= sample.count() * 9;
     let [low, high] = if is_american { USUAL_AMERICAN } else { USUAL }.map(|price| price * scale);
     let is_domestic = scale == 1
         && count >= DOMESTIC_RATES_MIN
-        && ordinary.clone().filter(|rate| is_cheap_destination(&rate.prefix)).count() * 10 >= count * 9;
+        && ordinary
+            .clone()
+            .filter(|rate| is_cheap_destination(&rate.prefix))
+            .count()
+            * 10
+            >= count * 9;
     match median(ordinary.map(|rate| rate.per_minute.0).collect()) {
         Some(new) if is_domestic && new > DOMESTIC_MAX => Err(stop(
             new,
             currency,
-            &format!("these destinations hardly cost more than {}", UnitPrice(DOMESTIC_MAX)),
+            &format!(
+                "these destinations hardly cost more than {}",
+                UnitPrice(DOMESTIC_MAX)
+            ),
         )),
-        Some(new) if count > 1 && (new > high * FACTOR || new < low / FACTOR) => {
-            Err(stop(new, currency, &format!("{} to {} is usual", UnitPrice(low), UnitPrice(high))))
-        }
+        Some(new) if count > 1 && (new > high * FACTOR || new < low / FACTOR) => Err(stop(
+            new,
+            currency,
+            &format!("{} to {} is usual", UnitPrice(low), UnitPrice(high)),
+        )),
         _ => Ok(()),
     }
 }
@@ -73,7 +97,9 @@ fn median(mut prices: Vec<u64>) -> Option<u64> {
 /// Whether a prefix is international, and not that of a satellite or another network without a country.
 fn is_ordinary(prefix: &str) -> bool {
     prefix.starts_with('+')
-        && !["+87", "+881", "+882", "+883", "+979"].iter().any(|code| prefix.starts_with(code))
+        && !["+87", "+881", "+882", "+883", "+979"]
+            .iter()
+            .any(|code| prefix.starts_with(code))
 }
 
 /// Whether it is for fixed lines or mobiles of Germany, the UK, France, Spain or Italy, and not for service numbers.
@@ -81,7 +107,11 @@ fn is_cheap_destination(prefix: &str) -> bool {
     const RANGES: &str = "+4915 +4916 +4917 +492 +493 +494 +495 +496 +497 +498 +4991 +4992 +4993 +4994 +4995 +4996 +4997 \
         +4998 +4999 +441 +442 +4471 +4472 +4473 +4474 +4475 +4477 +4478 +4479 +331 +332 +333 +334 +335 +336 +337 +346 \
         +349 +390 +393";
-    let is_within = |ranges: &str| ranges.split_ascii_whitespace().any(|range| prefix.starts_with(range));
+    let is_within = |ranges: &str| {
+        ranges
+            .split_ascii_whitespace()
+            .any(|range| prefix.starts_with(range))
+    };
     is_in("+49 +44 +447 +33 +34 +39", prefix) || (is_within(RANGES) && !is_within("+49700 +3490"))
 }
 
@@ -99,7 +129,10 @@ fn units_in_a_euro(currency: &str) -> Option<u64> {
         (25, "CZK ZAR MXN THB"),
         (150, "INR RUB JPY KES HUF"),
     ];
-    SCALES.iter().find(|(_, codes)| is_in(codes, currency)).map(|(scale, _)| *scale)
+    SCALES
+        .iter()
+        .find(|(_, codes)| is_in(codes, currency))
+        .map(|(scale, _)| *scale)
 }
 
 const FACTOR: u64 = 20;

@@ -96,9 +96,17 @@ pub fn read_deck(
     reserve: Reserve<'_>,
 ) -> Result<Deck> {
     let stored = target.tariff.and_then(Tariff::deck_options);
-    let kept::Found { table, options, kept } = kept::find_table(bytes, given, stored, reading, reserve)?;
-    let keeps =
-        [("first", Keep::First), ("last", Keep::Last), ("highest", Keep::Highest), ("lowest", Keep::Lowest)];
+    let kept::Found {
+        table,
+        options,
+        kept,
+    } = kept::find_table(bytes, given, stored, reading, reserve)?;
+    let keeps = [
+        ("first", Keep::First),
+        ("last", Keep::Last),
+        ("highest", Keep::Highest),
+        ("lowest", Keep::Lowest),
+    ];
     let keep = options::word("--duplicates", options.duplicates.as_deref(), &keeps)?;
     let mut settled = Settled::new(stored);
     unused::check(&table, given, &options, &mut settled, reading)?;
@@ -109,12 +117,25 @@ pub fn read_deck(
         keys.iter().any(|at| cell::is_numeric(row.get(*at))) || money::is_price(row.get(price))
     };
     let notes = Notes::of(&table, has_data);
-    let assumptions = Assumptions { table: &table, notes: &notes, given, options: &options, target };
-    let units = Units::of(&table, &options, &notes, assumptions.likely_currency().as_deref())?;
+    let assumptions = Assumptions {
+        table: &table,
+        notes: &notes,
+        given,
+        options: &options,
+        target,
+    };
+    let units = Units::of(
+        &table,
+        &options,
+        &notes,
+        assumptions.likely_currency().as_deref(),
+    )?;
     let prices = PriceReader::new(&table, &options, units)?;
     let mut reader = RowReader::new(&table, &options, destinations, prices, reserve)?;
     reader.find_start(&table, &options, &notes, target.now, reading)?;
-    table.each_row(has_data, (reading, progress), |row, reading| reader.read(row, reading));
+    table.each_row(has_data, (reading, progress), |row, reading| {
+        reader.read(row, reading)
+    });
     let (mut deck, findings) = reader.finish()?;
     if reading.rows == 0 {
         return Err("the file has no rows with rates".to_owned());
@@ -170,14 +191,21 @@ impl Entry {
     pub(crate) fn has_origin(&self, origin: &str) -> bool {
         match origin {
             "" => self.rate.origins.is_empty(),
-            _ => self.rate.origins.binary_search_by(|it| it.as_str().cmp(origin)).is_ok(),
+            _ => self
+                .rate
+                .origins
+                .binary_search_by(|it| it.as_str().cmp(origin))
+                .is_ok(),
         }
     }
 }
 
 /// The origins of a rate, or the empty one that stands for all callers.
 pub(crate) fn origins(rate: &Rate) -> impl Iterator<Item = &str> {
-    rate.origins.iter().map(String::as_str).chain(rate.origins.is_empty().then_some(""))
+    rate.origins
+        .iter()
+        .map(String::as_str)
+        .chain(rate.origins.is_empty().then_some(""))
 }
 
 /// What a rate charges, for comparisons.

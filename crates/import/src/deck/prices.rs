@@ -61,7 +61,11 @@ struct RowUnit {
 }
 
 impl<'a> PriceReader<'a> {
-    pub(super) fn new(table: &'a Table, options: &RateOptions, units: Units) -> Result<PriceReader<'a>> {
+    pub(super) fn new(
+        table: &'a Table,
+        options: &RateOptions,
+        units: Units,
+    ) -> Result<PriceReader<'a>> {
         let columns = PRICE_ROLES.map(|role| table.column(role));
         let decimals = [("point", '.'), ("comma", ','), (".", '.'), (",", ',')];
         let decimal = options::word("--decimal", options.decimal.as_deref(), &decimals)?;
@@ -71,8 +75,17 @@ impl<'a> PriceReader<'a> {
             currency_column: table.column("currency"),
             unit_column: table.column("unit"),
             width: table.csv_width(),
-            prices: Prices::new(decimal, columns.into_iter().flatten().flat_map(|at| table.values(at))),
-            findings: Findings { unit_source: units.source.clone(), ..Findings::default() },
+            prices: Prices::new(
+                decimal,
+                columns
+                    .into_iter()
+                    .flatten()
+                    .flat_map(|at| table.values(at)),
+            ),
+            findings: Findings {
+                unit_source: units.source.clone(),
+                ..Findings::default()
+            },
             units,
             last_unit: None,
         };
@@ -87,7 +100,12 @@ impl<'a> PriceReader<'a> {
     }
 
     /// `is_priced`: the row is neither blocked nor removed. Otherwise its cells may have words in place of prices.
-    pub(super) fn read(&mut self, row: Row<'a>, is_priced: bool, reading: &mut Reading) -> Result<RowPrices> {
+    pub(super) fn read(
+        &mut self,
+        row: Row<'a>,
+        is_priced: bool,
+        reading: &mut Reading,
+    ) -> Result<RowPrices> {
         let unit = self.unit(row)?;
         let mut read = [None; 5];
         for (price, column) in read.iter_mut().zip(self.columns) {
@@ -99,12 +117,20 @@ impl<'a> PriceReader<'a> {
                 *price = Some(self.price(row, at, unit, reading)?);
             }
         }
-        let [per_minute, setup, intrastate, indeterminate, next_per_minute] = read;
+        let [
+            per_minute,
+            setup,
+            intrastate,
+            indeterminate,
+            next_per_minute,
+        ] = read;
         let setup = setup.unwrap_or_default();
         self.findings.has_other_periods |= unit.period != Period::MINUTE;
         let Period::Seconds(seconds) = unit.period else {
             if intrastate.or(indeterminate).or(next_per_minute).is_some() {
-                return Err("a price of a call can't depend on the jurisdiction or the duration".to_owned());
+                return Err(
+                    "a price of a call can't depend on the jurisdiction or the duration".to_owned(),
+                );
             }
             let setup = UnitPrice(setup.0.saturating_add(per_minute.unwrap_or_default().0));
             return Ok(RowPrices {
@@ -132,14 +158,18 @@ impl<'a> PriceReader<'a> {
         {
             return Ok(unit);
         }
-        let mut unit =
-            RowUnit { has_currency_in_cents: false, is_in_cents: false, period: self.units.period };
+        let mut unit = RowUnit {
+            has_currency_in_cents: false,
+            is_in_cents: false,
+            period: self.units.period,
+        };
         if let Some(at) = self.currency_column
             && !is_blank(cells.0)
         {
             unit.is_in_cents = money::names_hundredths(cells.0);
             unit.has_currency_in_cents = unit.is_in_cents;
-            let code = money::currency(cells.0).map_or_else(|| cells.0.to_ascii_uppercase(), str::to_owned);
+            let code = money::currency(cells.0)
+                .map_or_else(|| cells.0.to_ascii_uppercase(), str::to_owned);
             if code == "$" || (super::is_code(&code) && code != "CTS") {
                 self.note_currency(Some(&code), at)?;
             } else if !unit.is_in_cents {
@@ -162,7 +192,13 @@ impl<'a> PriceReader<'a> {
         Ok(unit)
     }
 
-    fn price(&mut self, row: Row<'_>, at: usize, unit: RowUnit, reading: &mut Reading) -> Result<UnitPrice> {
+    fn price(
+        &mut self,
+        row: Row<'_>,
+        at: usize,
+        unit: RowUnit,
+        reading: &mut Reading,
+    ) -> Result<UnitPrice> {
         let (text, behind) = (row.get(at), row.get(at + 1));
         let is_split = self.width.is_some_and(|width| row.width() > width) && cell::is_digits(text);
         if is_split && behind.len() > 2 && cell::is_digits(behind) {
@@ -215,7 +251,9 @@ impl<'a> PriceReader<'a> {
         match &self.findings.currency {
             Some((known, _)) if money::fits(named, known) => {}
             Some((known, _)) if !money::fits(known, named) => {
-                return Err(format!("this price is in {named}, and those before it are in {known}"));
+                return Err(format!(
+                    "this price is in {named}, and those before it are in {known}"
+                ));
             }
             _ => self.findings.currency = Some((named.to_owned(), self.table.describe(column))),
         }
@@ -226,14 +264,21 @@ impl<'a> PriceReader<'a> {
 impl RowPrices {
     /// Makes one price of those for the first and the further increments. Every answered call pays the first increment
     /// whole, so the difference in its price becomes a part of the setup charge.
-    pub(super) fn join_steps(&mut self, increments: Option<[u32; 2]>, reading: &mut Reading) -> Result<()> {
-        let (Some(first), Some(next)) = (self.per_minute, self.next_per_minute) else { return Ok(()) };
+    pub(super) fn join_steps(
+        &mut self,
+        increments: Option<[u32; 2]>,
+        reading: &mut Reading,
+    ) -> Result<()> {
+        let (Some(first), Some(next)) = (self.per_minute, self.next_per_minute) else {
+            return Ok(());
+        };
         if first == next {
             return Ok(());
         }
         let Some([seconds, _]) = increments else {
             return Err(
-                "the first increment has its own price, and no length: give it with --increments".to_owned()
+                "the first increment has its own price, and no length: give it with --increments"
+                    .to_owned(),
             );
         };
         let with_first = self.setup.0.saturating_add(scaled(first, seconds, 60)?.0);
@@ -255,5 +300,7 @@ impl RowPrices {
 fn scaled(price: UnitPrice, times: u32, divisor: u32) -> Result<UnitPrice> {
     let divisor = u128::from(divisor.max(1));
     let units = (u128::from(price.0) * u128::from(times) + divisor / 2) / divisor;
-    u64::try_from(units).map(UnitPrice).map_err(|_| format!("{price} is too large for a price"))
+    u64::try_from(units)
+        .map(UnitPrice)
+        .map_err(|_| format!("{price} is too large for a price"))
 }

@@ -69,7 +69,11 @@ impl<'a> RowReader<'a> {
         let columns = Columns::of(table);
         let orders = [("dmy", Order::DayFirst), ("mdy", Order::MonthFirst)];
         let order = options::word("--date-order", options.date_order.as_deref(), &orders)?;
-        let date_cells = columns.dates.into_iter().flatten().flat_map(|at| table.values(at));
+        let date_cells = columns
+            .dates
+            .into_iter()
+            .flatten()
+            .flat_map(|at| table.values(at));
         let increments = increments::pair(options.increments.as_deref().unwrap_or_default());
         Ok(RowReader {
             destinations,
@@ -82,7 +86,10 @@ impl<'a> RowReader<'a> {
             size: 0,
             reserve,
             room: Ok(()),
-            deck: Deck { is_export: super::is_export(table), ..Deck::default() },
+            deck: Deck {
+                is_export: super::is_export(table),
+                ..Deck::default()
+            },
             columns,
         })
     }
@@ -101,7 +108,10 @@ impl<'a> RowReader<'a> {
             notes::check_zone(notes.titles().chain([table.heading(at)]))?;
         }
         if let Some(given) = &options.effective {
-            self.deck.effective = self.dates.start(given).map_err(|why| format!("--effective: {why}"))?;
+            self.deck.effective = self
+                .dates
+                .start(given)
+                .map_err(|why| format!("--effective: {why}"))?;
         } else if date_column.is_none() {
             self.deck.effective = notes.effective(&self.dates)?;
             match self.deck.effective.map(crate::export::time) {
@@ -161,26 +171,46 @@ impl<'a> RowReader<'a> {
         if !self.make_room(prefixes.len() * directions.len(), origin_count) {
             return Ok(());
         }
-        for (prefix, incoming) in
-            prefixes.iter().flat_map(|prefix| directions.iter().map(move |it| (prefix, *it)))
+        for (prefix, incoming) in prefixes
+            .iter()
+            .flat_map(|prefix| directions.iter().map(move |it| (prefix, *it)))
         {
             let (origins, kind) = match &origins {
                 Origins::Listed(origins) => (origins.clone(), kind),
                 Origins::Local => {
-                    reading.warn("the origin `local` is taken as the country code of the destination");
+                    reading
+                        .warn("the origin `local` is taken as the country code of the destination");
                     let code = trunk::calling_code_of(&prefix[1..]).unwrap_or(&prefix[1..]);
-                    (vec![format!("+{code}")], if kind == EntryKind::Rate { EntryKind::Local } else { kind })
+                    (
+                        vec![format!("+{code}")],
+                        if kind == EntryKind::Rate {
+                            EntryKind::Local
+                        } else {
+                            kind
+                        },
+                    )
                 }
             };
             if !(incoming && rate.blocked) {
-                let rate = Rate { prefix: prefix.clone(), incoming, ..rate.with_origins(origins) };
-                self.deck.entries.push(Entry { line: row.line(), rate, kind });
+                let rate = Rate {
+                    prefix: prefix.clone(),
+                    incoming,
+                    ..rate.with_origins(origins)
+                };
+                self.deck.entries.push(Entry {
+                    line: row.line(),
+                    rate,
+                    kind,
+                });
             }
         }
         for prefix in prefixes.iter().filter(|it| it.starts_with('+')) {
             let start = prefix.get(..4).unwrap_or(prefix);
             if self.checked_starts.insert(start.into()) && !trunk::may_begin_a_number(start) {
-                reading.warn(&format!("line {}: no country code begins like {prefix}", row.line()));
+                reading.warn(&format!(
+                    "line {}: no country code begins like {prefix}",
+                    row.line()
+                ));
             }
         }
         let is_set = |text: &str| cell::truth(text) != Ok(false) && text.parse::<f64>() != Ok(0.0);
@@ -228,9 +258,17 @@ impl<'a> RowReader<'a> {
         };
         if state == State::Removed {
             rate.effective_from = rate.effective_until.take().or(effective_from);
-            return Ok((rate, EntryKind::Removal { has_price: prices.per_minute.is_some() }));
+            return Ok((
+                rate,
+                EntryKind::Removal {
+                    has_price: prices.per_minute.is_some(),
+                },
+            ));
         }
-        if effective_from.zip(effective_until).is_some_and(|(from, until)| until <= from) {
+        if effective_from
+            .zip(effective_until)
+            .is_some_and(|(from, until)| until <= from)
+        {
             return Err("the rate ends before it begins".to_owned());
         }
         Ok((rate, EntryKind::Rate))
@@ -268,11 +306,16 @@ impl<'a> RowReader<'a> {
     }
 
     fn name(&self, row: Row<'_>) -> SmolStr {
-        let (name, country) = (row.get(self.columns.destination), row.get(self.columns.country));
+        let (name, country) = (
+            row.get(self.columns.destination),
+            row.get(self.columns.country),
+        );
         let is_named = country.len() <= 2 || name.to_lowercase().contains(&country.to_lowercase());
         let joined = (!is_named).then(|| format!("{country} {name}"));
         let name = cell::one_line(joined.as_deref().unwrap_or(name));
-        name[..name.floor_char_boundary(NAME_BYTES_MAX)].trim().into()
+        name[..name.floor_char_boundary(NAME_BYTES_MAX)]
+            .trim()
+            .into()
     }
 }
 
@@ -281,14 +324,27 @@ impl Columns {
         let words = |at: Option<usize>| cell::words(table.heading(at));
         let destination = table.column("destination");
         let is_whole_name = words(destination).concat().starts_with("dest");
-        let free = table.all("free_seconds").map(|at| (at, "free seconds are charged like all others"));
-        let exact = table.unused().into_iter().filter(|at| words(Some(*at)).concat() == "exactmatch");
+        let free = table
+            .all("free_seconds")
+            .map(|at| (at, "free seconds are charged like all others"));
+        let exact = table
+            .unused()
+            .into_iter()
+            .filter(|at| words(Some(*at)).concat() == "exactmatch");
         let unsupported = free.chain(exact.map(|at| (at, "exact numbers are taken as prefixes")));
         Columns {
-            continues_by_the_second: words(table.column("first_increment")).concat().ends_with("initblock"),
-            increments: ["increments", "first_increment", "next_increment", "tariff_increments"]
-                .map(|it| table.column(it)),
-            dates: ["effective_from", "effective_time", "effective_until"].map(|role| table.column(role)),
+            continues_by_the_second: words(table.column("first_increment"))
+                .concat()
+                .ends_with("initblock"),
+            increments: [
+                "increments",
+                "first_increment",
+                "next_increment",
+                "tariff_increments",
+            ]
+            .map(|it| table.column(it)),
+            dates: ["effective_from", "effective_time", "effective_until"]
+                .map(|role| table.column(role)),
             has_exclusive_end: table.heading(table.column("effective_until")) == "effective_until",
             destination,
             country: table.column("country").filter(|_| !is_whole_name),

@@ -14,8 +14,14 @@ pub(super) struct Settled {
 impl Settled {
     pub(super) fn new(stored: Option<&DeckOptions>) -> Settled {
         let values = stored.into_iter().flat_map(|stored| &stored.values);
-        let earlier = values.filter(|(name, _)| name == NAME).map(|(_, doubt)| doubt.clone()).collect();
-        Settled { earlier, present: BTreeSet::new() }
+        let earlier = values
+            .filter(|(name, _)| name == NAME)
+            .map(|(_, doubt)| doubt.clone())
+            .collect();
+        Settled {
+            earlier,
+            present: BTreeSet::new(),
+        }
     }
 
     /// Whether an option settles a doubt. `is_given`: it is an option of this import, and not a kept one.

@@ -62,7 +62,10 @@ impl States {
             enabled: table.column("enabled"),
             price: table.column("per_minute"),
             statuses: table.all("status").collect(),
-            comments: table.all("comment").filter(|at| !table.is_given(*at)).collect(),
+            comments: table
+                .all("comment")
+                .filter(|at| !table.is_given(*at))
+                .collect(),
             known: BTreeMap::new(),
         }
     }
@@ -78,7 +81,12 @@ impl States {
         if flag(row.get(self.blocked), Status::Blocked)? {
             return Ok(State::Blocked);
         }
-        for &at in self.statuses.iter().chain(&self.comments).chain(&self.price) {
+        for &at in self
+            .statuses
+            .iter()
+            .chain(&self.comments)
+            .chain(&self.price)
+        {
             let text = row.get(at);
             let is_comment = self.comments.contains(&at);
             let status = match remembered(&mut self.known, text) {
@@ -100,7 +108,10 @@ impl States {
                     ));
                 }
                 Phrase::Mention if is_comment => {
-                    reading.warn(&format!("the remark {} neither blocks nor removes a rate", shown(text)));
+                    reading.warn(&format!(
+                        "the remark {} neither blocks nor removes a rate",
+                        shown(text)
+                    ));
                     Status::Priced
                 }
                 Phrase::Mention => Status::Priced,
@@ -110,7 +121,9 @@ impl States {
                 Status::Removed => return Ok(State::Removed),
                 Status::Unknown if self.statuses.contains(&at) => {
                     let text = shown(text);
-                    reading.warn(&format!("the status {text} is unknown: such rows are taken as priced"));
+                    reading.warn(&format!(
+                        "the status {text} is unknown: such rows are taken as priced"
+                    ));
                 }
                 Status::Priced | Status::Unknown => {}
             }
@@ -172,10 +185,16 @@ fn phrase(text: &str) -> Phrase {
     }
     let has = |words: &[String], list: &str| words.iter().any(|word| is_in(list, word));
     if has(&words, NEGATIONS) || !(has(&words, BLOCKED) || has(&words, REMOVED)) {
-        return Phrase::Whole(if has(&words, PRICED) { Status::Priced } else { Status::Unknown });
+        return Phrase::Whole(if has(&words, PRICED) {
+            Status::Priced
+        } else {
+            Status::Unknown
+        });
     }
     words.retain(|word| !is_in(FILLERS, word));
-    let Some((first, rest)) = words.split_first() else { return Phrase::Mention };
+    let Some((first, rest)) = words.split_first() else {
+        return Phrase::Mention;
+    };
     let (status, opposite) = if is_in(BLOCKED, first) {
         (Status::Blocked, REMOVED)
     } else if is_in(REMOVED, first) {
@@ -212,8 +231,13 @@ pub(super) fn directions(text: &str) -> Result<&'static [bool]> {
         {
             Ok(&[true])
         }
-        word if is_in("both inboundoutbound outboundinbound beide ambos", word) => Ok(&[false, true]),
-        _ => Err(format!("{} is no direction: write inbound or outbound", shown(text))),
+        word if is_in("both inboundoutbound outboundinbound beide ambos", word) => {
+            Ok(&[false, true])
+        }
+        _ => Err(format!(
+            "{} is no direction: write inbound or outbound",
+            shown(text)
+        )),
     }
 }
 

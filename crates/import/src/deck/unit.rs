@@ -49,9 +49,17 @@ impl Units {
         notes: &Notes,
         currency: Option<&str>,
     ) -> Result<Units> {
-        let words = [("whole", Given::Whole), ("cents", Given::Cents), ("per-second", Given::PerSecond)];
+        let words = [
+            ("whole", Given::Whole),
+            ("cents", Given::Cents),
+            ("per-second", Given::PerSecond),
+        ];
         let given = options::word("--unit", options.unit.as_deref(), &words)?;
-        let period = if given == Some(Given::PerSecond) { Period::Seconds(1) } else { Period::MINUTE };
+        let period = if given == Some(Given::PerSecond) {
+            Period::Seconds(1)
+        } else {
+            Period::MINUTE
+        };
         let mut units = Units {
             in_cents: Vec::new(),
             headed_in_cents: Vec::new(),
@@ -60,9 +68,18 @@ impl Units {
             period,
             source: None,
         };
-        let Some(main) = table.column("per_minute") else { return Ok(units) };
-        let labelled = if given.is_none() { notes.labelled_cents() } else { None };
-        let prices: Vec<usize> = PRICE_ROLES.iter().filter_map(|role| table.column(role)).collect();
+        let Some(main) = table.column("per_minute") else {
+            return Ok(units);
+        };
+        let labelled = if given.is_none() {
+            notes.labelled_cents()
+        } else {
+            None
+        };
+        let prices: Vec<usize> = PRICE_ROLES
+            .iter()
+            .filter_map(|role| table.column(role))
+            .collect();
         let is_in_pence = given.is_none() && currency == Some("GBP") && !is_ov500(table);
         for &at in &prices {
             let heading = table.heading(at);
@@ -74,9 +91,13 @@ impl Units {
                 units.with_own_unit.push(at);
             }
             if is_in_pence && has_p_as_unit(heading) && money::currency(heading).is_some() {
-                return Err(format!("{} may be in pence or in pounds: {CENTS}", table.describe(at)));
+                return Err(format!(
+                    "{} may be in pence or in pounds: {CENTS}",
+                    table.describe(at)
+                ));
             }
-            let source = if names_cents(heading, currency) || (is_in_pence && names_pence(heading)) {
+            let source = if names_cents(heading, currency) || (is_in_pence && names_pence(heading))
+            {
                 units.headed_in_cents.push(at);
                 Some(format!("the heading {}", shown(heading)))
             } else if has_own_unit || (given != Some(Given::Cents) && labelled.is_none()) {
@@ -101,7 +122,10 @@ impl Units {
         let words = cell::words(heading);
         let has_unit_column = table.column("unit").is_some();
         if words.iter().any(|word| is_in(SECOND, word)) && !has_unit_column {
-            return Err(format!("{} may have prices of a second: {PER_SECOND}", table.describe(main)));
+            return Err(format!(
+                "{} may have prices of a second: {PER_SECOND}",
+                table.describe(main)
+            ));
         }
         if !names_minutes(heading)
             && !has_unit_column
@@ -115,18 +139,30 @@ impl Units {
             let has_unit = |text: &str| money::currency(text).is_some();
             !self.is_in_cents(at)
                 && !has_unit(table.heading(at))
-                && table.values(at).any(|text| is_charged(text) && !has_unit(text))
+                && table
+                    .values(at)
+                    .any(|text| is_charged(text) && !has_unit(text))
         };
         if self.is_in_cents(main) {
             return match prices.iter().find(|at| is_plain(**at)) {
-                Some(at) => Err(format!("{} may be in cents like the price: {CENTS}", table.describe(*at))),
+                Some(at) => Err(format!(
+                    "{} may be in cents like the price: {CENTS}",
+                    table.describe(*at)
+                )),
                 None => Ok(()),
             };
         }
-        let names_cents =
-            |role: &str| table.column(role).is_some_and(|at| table.values(at).any(money::names_hundredths));
+        let names_cents = |role: &str| {
+            table
+                .column(role)
+                .is_some_and(|at| table.values(at).any(money::names_hundredths))
+        };
         match notes.about_cents().next() {
-            Some(note) if !names_cents("currency") && !names_cents("unit") && !names_cents("per_minute") => {
+            Some(note)
+                if !names_cents("currency")
+                    && !names_cents("unit")
+                    && !names_cents("per_minute") =>
+            {
                 Err(format!("{}: {CENTS}", note.text))
             }
             _ => Ok(()),
@@ -153,15 +189,24 @@ pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result
     let mut words = cell::words(text);
     let is_per = |word: &String| is_in("per pro par por", word);
     let has_per = text.contains('/') || words.iter().any(is_per);
-    words.retain(|word| !is_per(word) && !money::is_cents(word) && money::any_currency_word(word).is_none());
+    words.retain(|word| {
+        !is_per(word) && !money::is_cents(word) && money::any_currency_word(word).is_none()
+    });
     let rest = words.concat();
     let name = rest.trim_start_matches(|c: char| c.is_ascii_digit());
-    let count = rest.strip_suffix(name).and_then(|digits| digits.parse::<u16>().ok()).map(u32::from);
+    let count = rest
+        .strip_suffix(name)
+        .and_then(|digits| digits.parse::<u16>().ok())
+        .map(u32::from);
     let period = match (count, name) {
         (Some(0), _) => None,
         (None | Some(60), "") => Some(Period::MINUTE),
-        (count, name) if is_in(MINUTE, name) || name == "m" => Some(Period::Seconds(60 * count.unwrap_or(1))),
-        (None, name) if is_in("call anruf verbindung gesprek appel llamada", name) => Some(Period::Call),
+        (count, name) if is_in(MINUTE, name) || name == "m" => {
+            Some(Period::Seconds(60 * count.unwrap_or(1)))
+        }
+        (None, name) if is_in("call anruf verbindung gesprek appel llamada", name) => {
+            Some(Period::Call)
+        }
         // `Seconds` alone may be the unit of the increments.
         (count, name) if (is_in(SECOND, name) || name == "s") && (count.is_some() || has_per) => {
             Some(Period::Seconds(count.unwrap_or(1)))
@@ -188,7 +233,9 @@ pub(super) fn names_minutes(heading: &str) -> bool {
 fn names_cents(heading: &str, currency: Option<&str>) -> bool {
     let lower = heading.to_lowercase();
     let is_cents = |word: &String| match word.as_str() {
-        "c" => ["(c", "[c", "c/", "c)", "in c"].iter().any(|form| lower.contains(form)),
+        "c" => ["(c", "[c", "c/", "c)", "in c"]
+            .iter()
+            .any(|form| lower.contains(form)),
         "rp" => currency != Some("IDR"),
         "ppm" => false,
         word => money::is_cents(word),
@@ -198,24 +245,37 @@ fn names_cents(heading: &str, currency: Option<&str>) -> bool {
 
 /// In British decks, `p/min`, and pence per minute and per call.
 fn names_pence(heading: &str) -> bool {
-    has_p_as_unit(heading) || cell::words(heading).iter().any(|word| word == "ppm" || word == "ppc")
+    has_p_as_unit(heading)
+        || cell::words(heading)
+            .iter()
+            .any(|word| word == "ppm" || word == "ppc")
 }
 
 /// `Rate (p/min)`, but not `Rate P`, which may be the peak rate.
 fn has_p_as_unit(heading: &str) -> bool {
     let lower = heading.to_lowercase();
     cell::words(heading).iter().any(|word| word == "p")
-        && ["p/", "p /", "(p)", "[p]", "p per", "in p"].iter().any(|form| lower.contains(form))
+        && ["p/", "p /", "(p)", "[p]", "p per", "in p"]
+            .iter()
+            .any(|form| lower.contains(form))
 }
 
 /// OV500 has `ppm` for the price per minute, in any currency.
 fn is_ov500(table: &Table) -> bool {
-    table.heading(table.column("next_increment")).eq_ignore_ascii_case("resolution")
+    table
+        .heading(table.column("next_increment"))
+        .eq_ignore_ascii_case("resolution")
 }
 
-pub(super) const PRICE_ROLES: [&str; 5] =
-    ["per_minute", "setup", "intrastate", "indeterminate", "next_per_minute"];
-pub(super) const SECOND: &str = "sec secs second seconds sek sekunde sekunden seconde secondes segundo";
+pub(super) const PRICE_ROLES: [&str; 5] = [
+    "per_minute",
+    "setup",
+    "intrastate",
+    "indeterminate",
+    "next_per_minute",
+];
+pub(super) const SECOND: &str =
+    "sec secs second seconds sek sekunde sekunden seconde secondes segundo";
 const MINUTE: &str = "min mins minute minutes minuten minuut minuto";
 pub(super) const CENTS: &str = "decide with --unit cents or --unit whole";
 const PER_SECOND: &str = "decide with --unit per-second or --unit whole";

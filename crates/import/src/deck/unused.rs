@@ -28,10 +28,18 @@ pub(super) fn check(
         }
         if let Some((what, roles)) = column.doubt(given, options, settled, reading) {
             let letter = letter(at);
-            let choices: Vec<String> = roles.iter().map(|role| format!("{role}={letter}")).collect();
+            let choices: Vec<String> = roles
+                .iter()
+                .map(|role| format!("{role}={letter}"))
+                .collect();
             let choices = match choices.as_slice() {
-                [] => format!(", which a tariff can't have: leave it out with --column ignore={letter}"),
-                _ => format!(": say what they are with --column {} or ignore={letter}", choices.join(", ")),
+                [] => format!(
+                    ", which a tariff can't have: leave it out with --column ignore={letter}"
+                ),
+                _ => format!(
+                    ": say what they are with --column {} or ignore={letter}",
+                    choices.join(", ")
+                ),
             };
             return Err(format!("{} {what}{choices}", table.describe(at)));
         }
@@ -73,7 +81,13 @@ impl<'a> Column<'a> {
                 break;
             }
         }
-        Column { table, at, words: cell::words(table.heading(at)), values, has_empty_cells }
+        Column {
+            table,
+            at,
+            words: cell::words(table.heading(at)),
+            values,
+            has_empty_cells,
+        }
     }
 
     fn doubt(
@@ -87,7 +101,8 @@ impl<'a> Column<'a> {
         if table.mostly(self.at, date::is_date) {
             let has_start = table.column("effective_from").is_some() || options.effective.is_some();
             let may_be_end = table.column("effective_until").is_none() && self.has_word(ENDS);
-            let is_doubtful = (!has_start || may_be_end) && !self.has_word("created modified old previous");
+            let is_doubtful =
+                (!has_start || may_be_end) && !self.has_word("created modified old previous");
             return is_doubtful.then_some(("has dates", &["effective_from", "effective_until"]));
         }
         if self.has_word(FORMER) {
@@ -100,28 +115,47 @@ impl<'a> Column<'a> {
         }
         if self.may_hold_increments() {
             let values: Vec<&str> = self.distinct_values().take(SETTLED_VALUES_MAX).collect();
-            let doubt = format!("increments in {}: {}", self.name(), cell::clipped(&values.join(" ")));
+            let doubt = format!(
+                "increments in {}: {}",
+                self.name(),
+                cell::clipped(&values.join(" "))
+            );
             if options.increments.is_none() || !settled.settle(doubt, given.increments.is_some()) {
-                return Some(("may hold increments", &["first_increment", "next_increment", "increments"]));
+                return Some((
+                    "may hold increments",
+                    &["first_increment", "next_increment", "increments"],
+                ));
             }
         }
         let is_other_choice = self.settle_as_other_price(given, settled);
         if self.may_hold_prices() && self.may_be_charged() {
             if is_other_choice || is_in("buyrate rateinitial", &self.words.concat()) {
-                reading.warn(&format!("{} looks like a price, and is not used", table.describe(self.at)));
+                reading.warn(&format!(
+                    "{} looks like a price, and is not used",
+                    table.describe(self.at)
+                ));
                 return None;
             }
-            return Some(("may hold prices", &["per_minute", "setup", "intrastate", "indeterminate"]));
+            return Some((
+                "may hold prices",
+                &["per_minute", "setup", "intrastate", "indeterminate"],
+            ));
         }
         if self.may_hold_states() {
-            return Some(("may hold states", &["status", "blocked", "enabled", "removed"]));
+            return Some((
+                "may hold states",
+                &["status", "blocked", "enabled", "removed"],
+            ));
         }
         None
     }
 
     /// Whether the user has chosen another price of a minute in a file with this column.
     fn settle_as_other_price(&self, given: &RateOptions, settled: &mut Settled) -> bool {
-        let is_chosen = self.table.column("per_minute").is_some_and(|at| self.table.is_given(at));
+        let is_chosen = self
+            .table
+            .column("per_minute")
+            .is_some_and(|at| self.table.is_given(at));
         if !is_chosen || self.has_word(FEES) || !self.has_other_amounts() {
             return false;
         }
@@ -133,7 +167,9 @@ impl<'a> Column<'a> {
     /// Whether it may say how, when or for whom a price applies.
     fn doubt_about_rules(&self) -> Option<Doubt> {
         // Yeti can derive a customer's price from the carrier's.
-        if self.words.concat() == "ratepolicyname" && self.distinct_values().any(|text| text != "Fixed") {
+        if self.words.concat() == "ratepolicyname"
+            && self.distinct_values().any(|text| text != "Fixed")
+        {
             return Some(("may hold rules for prices", &[]));
         }
         if self.may_hold_origins() {
@@ -142,7 +178,10 @@ impl<'a> Column<'a> {
         if self.may_hold_time_bands() {
             return Some(("may hold times of day or days of the week", &[]));
         }
-        if self.distinct_values().any(|text| is_in("percall persecond", &cell::words(text).concat())) {
+        if self
+            .distinct_values()
+            .any(|text| is_in("percall persecond", &cell::words(text).concat()))
+        {
             return Some(("may hold the units of the prices", &["unit"]));
         }
         None
@@ -150,7 +189,11 @@ impl<'a> Column<'a> {
 
     /// What identifies it in the next deck.
     fn name(&self) -> String {
-        if self.words.is_empty() { letter(self.at) } else { cell::clipped(&self.words.join(" ")) }
+        if self.words.is_empty() {
+            letter(self.at)
+        } else {
+            cell::clipped(&self.words.join(" "))
+        }
     }
 
     /// Whether its heading is that of an identifier, routing data or a statistic. Their numbers alone raise no doubt.
@@ -191,11 +234,18 @@ impl<'a> Column<'a> {
         let heading = self.words.concat();
         // A2Billing counts the minutes of a week from 0 to 10079.
         let is_always = |text: &str| {
-            is_in("0 10079 0000 000000 2359 235959 2400 all any always flat", &cell::words(text).concat())
+            is_in(
+                "0 10079 0000 000000 2359 235959 2400 all any always flat",
+                &cell::words(text).concat(),
+            )
         };
         let is_band = |text: &str| is_in("peak offpeak weekend", &cell::words(text).concat());
-        let is_about_times = is_in("timeband timing timeofday schedulername starttime endtime", &heading);
-        (is_about_times && !self.distinct_values().all(is_always)) || self.distinct_values().any(is_band)
+        let is_about_times = is_in(
+            "timeband timing timeofday schedulername starttime endtime",
+            &heading,
+        );
+        (is_about_times && !self.distinct_values().all(is_always))
+            || self.distinct_values().any(is_band)
     }
 
     fn may_hold_increments(&self) -> bool {
@@ -210,7 +260,10 @@ impl<'a> Column<'a> {
             return false;
         }
         let is_zero = |text: &str| increments::pair(text) == Ok(None);
-        let mut values = self.distinct_values().filter(|text| !is_zero(text)).peekable();
+        let mut values = self
+            .distinct_values()
+            .filter(|text| !is_zero(text))
+            .peekable();
         if values.peek().is_none() {
             return false;
         }
@@ -228,7 +281,8 @@ impl<'a> Column<'a> {
 
     /// Whether it has amounts other than zero and the row's price.
     fn has_other_amounts(&self) -> bool {
-        let is_charged = |text: &str| money::is_price(text) && text.contains(|c| ('1'..='9').contains(&c));
+        let is_charged =
+            |text: &str| money::is_price(text) && text.contains(|c| ('1'..='9').contains(&c));
         self.distinct_values().any(is_charged) && !self.repeats_the_price()
     }
 
@@ -237,10 +291,13 @@ impl<'a> Column<'a> {
             return false;
         }
         if self.has_word("multiplier factor") {
-            return self.distinct_values().any(|text| text.parse::<f64>() != Ok(1.0));
+            return self
+                .distinct_values()
+                .any(|text| text.parse::<f64>() != Ok(1.0));
         }
-        let has_decimals =
-            self.distinct_values().any(|text| money::is_price(text) && money::has_decimals(text));
+        let has_decimals = self
+            .distinct_values()
+            .any(|text| money::is_price(text) && money::has_decimals(text));
         if has_decimals {
             return !self.distinct_values().any(|text| text.ends_with('%')) || self.has_word(FEES);
         }
@@ -249,21 +306,36 @@ impl<'a> Column<'a> {
 
     fn repeats_the_price(&self) -> bool {
         let price = self.table.column("per_minute");
-        let mut rows = self.table.body().filter(|row| money::is_price(row.get(self.at)));
+        let mut rows = self
+            .table
+            .body()
+            .filter(|row| money::is_price(row.get(self.at)));
         !self.has_word(FEES) && rows.all(|row| row.get(self.at) == row.get(price))
     }
 
     fn may_hold_states(&self) -> bool {
-        let is_state = |text: &str| matches!(status::of_whole_text(text), Status::Blocked | Status::Removed);
+        let is_state = |text: &str| {
+            matches!(
+                status::of_whole_text(text),
+                Status::Blocked | Status::Removed
+            )
+        };
         if self.distinct_values().any(is_state) {
             return true;
         }
-        if self.is_identifier() && self.distinct_values().any(|text| cell::truth(text).is_err()) {
+        if self.is_identifier()
+            && self
+                .distinct_values()
+                .any(|text| cell::truth(text).is_err())
+        {
             return false;
         }
         let has_other_flags =
             self.is_identifier() || self.has_word(COMPARISONS) || self.has_word(KINDS_OF_NUMBERS);
-        let has = |flag: bool| self.distinct_values().any(|text| cell::truth(text) == Ok(flag));
+        let has = |flag: bool| {
+            self.distinct_values()
+                .any(|text| cell::truth(text) == Ok(flag))
+        };
         (self.has_word(NEGATIVE_STATES) && has(true))
             || (self.has_word(POSITIVE_STATES) && has(false))
             || (!has_other_flags && self.has_both_flags())
@@ -271,7 +343,10 @@ impl<'a> Column<'a> {
 
     /// Whether it has yes in some rows, no in others, and nothing else.
     fn has_both_flags(&self) -> bool {
-        let has = |flag: bool| self.distinct_values().any(|text| cell::truth(text) == Ok(flag));
+        let has = |flag: bool| {
+            self.distinct_values()
+                .any(|text| cell::truth(text) == Ok(flag))
+        };
         self.distinct_values().all(|text| cell::truth(text).is_ok())
             && has(true)
             && (has(false) || self.has_empty_cells)
@@ -299,8 +374,7 @@ const OWN_COSTS: &str = "internalsurcharge buyrateinitblock buyrateincrement";
 /// Words in the headings of columns that number or group the rows, unless they have decimals.
 const LABELS: &str = "nr no iso tier zone group";
 const ENDS: &str = "end ends until till expires expiry expiration stop bis";
-const PRICES: &str =
-    "rate rates price prices cost charge preis tarief prijs prix tarif precio tarifa rateinitial buyrate";
+const PRICES: &str = "rate rates price prices cost charge preis tarief prijs prix tarif precio tarifa rateinitial buyrate";
 /// Words for what is charged beside the price of a minute.
 const FEES: &str = "fee fees surcharge surcharges setup connect connection conn call attempt minimum minimal max addition \
     multiplier factor margin disconnectcharge gebuhr zuschlag toeslag frais recargo";

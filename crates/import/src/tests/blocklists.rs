@@ -9,14 +9,20 @@ fn read_with(file: &[u8], options: &BlocklistOptions) -> String {
     let mut reading = Reading::default();
     match read_blocklist(file, options, &mut reading, &|_| Ok(())) {
         Ok(_) if reading.bad_rows > 0 => reading.problems.join("\n"),
-        Ok(entries) => entries.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
+        Ok(entries) => entries
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" "),
         Err(why) => why,
     }
 }
 
 fn read(file: &str, country_code: Option<&str>) -> String {
-    let options =
-        BlocklistOptions { country_code: country_code.and_then(some), ..BlocklistOptions::default() };
+    let options = BlocklistOptions {
+        country_code: country_code.and_then(some),
+        ..BlocklistOptions::default()
+    };
     read_with(file.as_bytes(), &options)
 }
 
@@ -24,8 +30,14 @@ fn read(file: &str, country_code: Option<&str>) -> String {
 fn files_are_read_as_people_save_them_or_refused_by_line() {
     let saved = "\u{feff}Number;Why\r\n# spam\r\n\"+31 (0)6 1234-5678\";\"calls, at night\"\r\n;\r\n00882*\r\n'+882*\r\n";
     assert_eq!(read(saved, None), "+31612345678 +882*");
-    assert_eq!(read("06-12345678\n0900*\n+4930123456", Some("+31")), "+31612345678 +31900* +4930123456");
-    assert_eq!(read("(206) 555-0100\n1-206-555-0101", Some("+1")), "+12065550100 +12065550101");
+    assert_eq!(
+        read("06-12345678\n0900*\n+4930123456", Some("+31")),
+        "+31612345678 +31900* +4930123456"
+    );
+    assert_eq!(
+        read("(206) 555-0100\n1-206-555-0101", Some("+1")),
+        "+12065550100 +12065550101"
+    );
     assert_eq!(read("0612345678", Some("+39")), "+390612345678");
     assert_eq!(read("31612345678", Some("+")), "+31612345678");
     for (row, cause) in [
@@ -40,7 +52,10 @@ fn files_are_read_as_people_save_them_or_refused_by_line() {
         ("2026-11-13", "is a date"),
     ] {
         let said = read(&format!("+882*\n\n{row}"), None);
-        assert!(said.starts_with("line 3: ") && said.contains(cause), "{said}");
+        assert!(
+            said.starts_with("line 3: ") && said.contains(cause),
+            "{said}"
+        );
     }
 }
 
@@ -52,18 +67,32 @@ fn the_numbers_are_found_behind_titles_and_in_any_column() {
         "sep=;\nBlocked callers, November 2026\n\nId;Caller\n1000001;2025550142\n1000002;3125550143\n",
         "2025550142 # robot\n# phone\n3125550143;survey, twice\n",
     ] {
-        assert_eq!(read(file, Some("+1")), "+12025550142 +13125550143", "{file}");
+        assert_eq!(
+            read(file, Some("+1")),
+            "+12025550142 +13125550143",
+            "{file}"
+        );
     }
     let packed = zipped(&[("list.txt", b"+12025550142\n")]);
-    assert_eq!(read_with(&packed, &BlocklistOptions::default()), "+12025550142");
+    assert_eq!(
+        read_with(&packed, &BlocklistOptions::default()),
+        "+12025550142"
+    );
     assert_eq!(read("", None), "");
 }
 
 #[test]
 fn two_columns_of_numbers_need_a_choice() {
     let file = "When,A,B\n2026-11-13,+12025550142,+13125550143\n";
-    assert!(read(file, None).ends_with("have numbers: choose with --column entry=B"), "{}", read(file, None));
-    let options = BlocklistOptions { columns: some("entry=C"), ..BlocklistOptions::default() };
+    assert!(
+        read(file, None).ends_with("have numbers: choose with --column entry=B"),
+        "{}",
+        read(file, None)
+    );
+    let options = BlocklistOptions {
+        columns: some("entry=C"),
+        ..BlocklistOptions::default()
+    };
     assert_eq!(read_with(file.as_bytes(), &options), "+13125550143");
 }
 
@@ -73,5 +102,8 @@ fn telephone_numbers_in_the_first_column_are_the_entries() {
         let file = format!("{heading},Destination\n2025550142,3125550100\n");
         assert_eq!(read(&file, Some("+1")), "+12025550142", "{heading}");
     }
-    assert_eq!(read("Timestamp,Caller\n1794528000,2025550142\n", Some("+1")), "+12025550142");
+    assert_eq!(
+        read("Timestamp,Caller\n1794528000,2025550142\n", Some("+1")),
+        "+12025550142"
+    );
 }

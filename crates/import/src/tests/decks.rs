@@ -4,7 +4,17 @@ use super::*;
 
 fn check(file: &str, expected: &str) {
     let currency = some(if file.contains('$') { "USD" } else { "EUR" });
-    assert_eq!(rates_with(file, &RateOptions { currency, ..options() }), expected, "{file}");
+    assert_eq!(
+        rates_with(
+            file,
+            &RateOptions {
+                currency,
+                ..options()
+            }
+        ),
+        expected,
+        "{file}"
+    );
 }
 
 /// The headings are those of the vendors' public files and manuals; the rows are made up.
@@ -33,7 +43,10 @@ fn the_layouts_of_carriers_and_billing_systems_are_read() {
             "Name,Dialcode,Rate (inter),Intrastate,Min Dur,Inc Dur\nNJ,201200,0.001,0.002,12,6\n",
             "+1201200 0.001 intra 0.002 12/6",
         ),
-        ("NPA,NXX,LATA,Inter Rate,Intra Rate\n201,200,224,$0.001,$0.002\n", "+1201200 0.001 intra 0.002"),
+        (
+            "NPA,NXX,LATA,Inter Rate,Intra Rate\n201,200,224,$0.001,$0.002\n",
+            "+1201200 0.001 intra 0.002",
+        ),
         ("NPA-NXX,Rate\n201-200,.004\n", "+1201200 0.004"),
         // ASTPP: its rows end with a separator.
         (
@@ -67,8 +80,14 @@ fn other_headings_and_languages_are_read() {
             "Destination,Country Code,Area Codes,Rate\nRome,39,06,0.01\nBerlin,0049,030,0.02\n",
             "+3906 0.01; +4930 0.02",
         ),
-        ("Country code,Prefix,Rate\n49,49,0.01\n49,49151,0.02\n", "+49 0.01; +49151 0.02"),
-        ("Country code,Destination,Rate\nDE,+49 151,0.02\n", "+49151 0.02"),
+        (
+            "Country code,Prefix,Rate\n49,49,0.01\n49,49151,0.02\n",
+            "+49 0.01; +49151 0.02",
+        ),
+        (
+            "Country code,Destination,Rate\nDE,+49 151,0.02\n",
+            "+49151 0.02",
+        ),
         (
             "Bestemming;Kengetal;Tarief per minuut;Starttarief;Ingangsdatum\nBelgië;0032;€ 0,02;€ 0,05;1 mrt 2027\n",
             "+32 0.02 setup 0.05 from 2027-03-01",
@@ -107,7 +126,9 @@ fn prefixes_are_read_in_their_usual_forms() {
         ("212,213", "+212 +213"),
     ] {
         assert_eq!(
-            rates(format!("Prefix\tRate\n{cell}\t0\n")).replace(" 0", "").replace(';', ""),
+            rates(format!("Prefix\tRate\n{cell}\t0\n"))
+                .replace(" 0", "")
+                .replace(';', ""),
             expected,
             "{cell}"
         );
@@ -117,7 +138,10 @@ fn prefixes_are_read_in_their_usual_forms() {
 #[test]
 fn dates_are_read_in_their_usual_forms() {
     // 46395 is 8 January 2027 in a spreadsheet. Berlin is an hour ahead of UTC in winter.
-    let berlin = RateOptions { time_zone: some("Europe/Berlin"), ..options() };
+    let berlin = RateOptions {
+        time_zone: some("Europe/Berlin"),
+        ..options()
+    };
     for cell in [
         "2027-01-08",
         "2027/1/8",
@@ -130,15 +154,26 @@ fn dates_are_read_in_their_usual_forms() {
     ] {
         let file = format!("Prefix\tRate\tValid from\n49\t1\t{cell}\n");
         assert_eq!(rates(&file), "+49 1 from 2027-01-08", "{cell}");
-        assert_eq!(rates_with(&file, &berlin), "+49 1 from 2027-01-07T23:00:00Z", "{cell}");
+        assert_eq!(
+            rates_with(&file, &berlin),
+            "+49 1 from 2027-01-07T23:00:00Z",
+            "{cell}"
+        );
     }
-    let file =
-        "Prefix,Rate,Valid from,Valid until\n49,1,8 Jan 2027 1:30 PM GMT+2,31.01.2027\n48,1,,9999-12-31\n";
-    assert_eq!(rates(file), "+49 1 from 2027-01-08T11:30:00Z until 2027-02-01; +48 1");
+    let file = "Prefix,Rate,Valid from,Valid until\n49,1,8 Jan 2027 1:30 PM GMT+2,31.01.2027\n48,1,,9999-12-31\n";
+    assert_eq!(
+        rates(file),
+        "+49 1 from 2027-01-08T11:30:00Z until 2027-02-01; +48 1"
+    );
 }
 
 /// A file, the start of its refusal, the option that decides, and the rates with that option.
-pub(super) type Ambiguity = (&'static str, &'static str, fn(&mut RateOptions), &'static str);
+pub(super) type Ambiguity = (
+    &'static str,
+    &'static str,
+    fn(&mut RateOptions),
+    &'static str,
+);
 
 pub(super) fn check_decided(cases: &[Ambiguity]) {
     for (file, refusal, decide, expected) in cases.iter().copied() {
@@ -236,7 +271,10 @@ fn an_ambiguous_prefix_or_origin_is_refused_until_its_option_decides() {
 #[test]
 fn a_bad_row_is_refused_with_its_line() {
     for (row, refusal) in [
-        ("3.12056E+10,1,", "`3.12056E+10` has lost digits in a spreadsheet"),
+        (
+            "3.12056E+10,1,",
+            "`3.12056E+10` has lost digits in a spreadsheet",
+        ),
         ("49,,", "the price is missing"),
         ("49,n/a,", "the price is missing"),
         ("49,-0.01,", "`-0.01` is negative"),
@@ -249,15 +287,35 @@ fn a_bad_row_is_refused_with_its_line() {
         (",0.01,", "the prefix is missing"),
         ("31-61,1,", "`31-61` may be a range or one prefix"),
         ("49170-2,1,", "`49170-2` is no range"),
-        ("\"1,201,200\",1,", "`1,201,200` may be one prefix or several"),
-        ("4900000-4999999,1,", "`4900000-4999999` has more than 10000 prefixes"),
-        ("49,1,2027-01-01", "`2027-01-01` are no increments, such as 60/1; a spreadsheet has made a date"),
-        ("49,USD 1,", "this price is in USD, and those before it are in EUR"),
-        ("49,\"1,\n48,1,", "a quote opens a cell, and no quote closes it"),
+        (
+            "\"1,201,200\",1,",
+            "`1,201,200` may be one prefix or several",
+        ),
+        (
+            "4900000-4999999,1,",
+            "`4900000-4999999` has more than 10000 prefixes",
+        ),
+        (
+            "49,1,2027-01-01",
+            "`2027-01-01` are no increments, such as 60/1; a spreadsheet has made a date",
+        ),
+        (
+            "49,USD 1,",
+            "this price is in USD, and those before it are in EUR",
+        ),
+        (
+            "49,\"1,\n48,1,",
+            "a quote opens a cell, and no quote closes it",
+        ),
         ("Germany,none,x", "`Germany` is no prefix"),
     ] {
-        let said = rates(format!("Prefix,Rate,Billing\r\n31,€1,\r\n\r\n{row}\r\n32,1,\r\n"));
-        assert!(said.starts_with(&format!("line 4: {refusal}")), "{row}: {said}");
+        let said = rates(format!(
+            "Prefix,Rate,Billing\r\n31,€1,\r\n\r\n{row}\r\n32,1,\r\n"
+        ));
+        assert!(
+            said.starts_with(&format!("line 4: {refusal}")),
+            "{row}: {said}"
+        );
     }
     assert_eq!(rates("Prefix,Rate\n"), "the file has no rows with rates");
     assert_eq!(rates(" \n"), "the file is empty");
@@ -266,8 +324,12 @@ fn a_bad_row_is_refused_with_its_line() {
 #[test]
 fn a_currency_is_taken_from_the_file_and_never_converted() {
     let currency = |file: &str| {
-        let options = RateOptions { currency: None, ..options() };
-        import(None, file.as_bytes(), &options, NOW).map_or_else(|why| why, |(tariff, _)| tariff.currency)
+        let options = RateOptions {
+            currency: None,
+            ..options()
+        };
+        import(None, file.as_bytes(), &options, NOW)
+            .map_or_else(|why| why, |(tariff, _)| tariff.currency)
     };
     assert_eq!(currency("Währung: CHF\nPrefix,Rate\n49,1\n"), "CHF");
     assert_eq!(currency("Prefix,Rate (USD)\n49,$1\n"), "USD");
@@ -275,6 +337,7 @@ fn a_currency_is_taken_from_the_file_and_never_converted() {
     assert!(currency("Prefix,Rate\n49,$1\n").contains("name the currency with --currency"));
     assert!(currency("Prefix,Rate\n49,1\n").contains("give it with --currency"));
     assert!(
-        rates("Prefix,Rate (USD)\n49,1\n").starts_with("the file's prices are in USD, and --currency is EUR")
+        rates("Prefix,Rate (USD)\n49,1\n")
+            .starts_with("the file's prices are in USD, and --currency is EUR")
     );
 }

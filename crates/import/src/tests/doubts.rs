@@ -5,14 +5,23 @@ use super::*;
 
 fn assumptions(old: Option<&Tariff>, file: &str, options: &RateOptions) -> Vec<String> {
     let all = reading(old, file, options).assumptions;
-    all.iter().map(|one| format!("{}: {} ({})", one.subject, one.value, one.source)).collect()
+    all.iter()
+        .map(|one| format!("{}: {} ({})", one.subject, one.value, one.source))
+        .collect()
 }
 
 #[test]
 fn unit_currency_and_increments_are_reported_with_their_sources() {
-    let unaided = RateOptions { currency: None, ..options() };
+    let unaided = RateOptions {
+        currency: None,
+        ..options()
+    };
     assert_eq!(
-        assumptions(None, "Currency: CHF\nPrefix,Rate (ct/min),Billing\n41,2,60/1\n49,3,\n", &unaided),
+        assumptions(
+            None,
+            "Currency: CHF\nPrefix,Rate (ct/min),Billing\n41,2,60/1\n49,3,\n",
+            &unaided
+        ),
         [
             "unit: cents a minute (the heading `Rate (ct/min)`)",
             "currency: CHF (line 1)",
@@ -20,7 +29,11 @@ fn unit_currency_and_increments_are_reported_with_their_sources() {
             "increments: 1/1 in rows without any (the default; --increments changes it)",
         ]
     );
-    let old = Tariff { currency: "USD".to_owned(), increments: [6, 6], ..Tariff::default() };
+    let old = Tariff {
+        currency: "USD".to_owned(),
+        increments: [6, 6],
+        ..Tariff::default()
+    };
     assert_eq!(
         assumptions(Some(&old), "Prefix,Rate\n1,$0.01\n", &unaided),
         [
@@ -33,8 +46,7 @@ fn unit_currency_and_increments_are_reported_with_their_sources() {
 
 #[test]
 fn a_remark_that_only_mentions_a_state_decides_nothing() {
-    let file =
-        "Code,Rate,Comment\n447,0.2,Surcharge removed\n53,0.7,Block removed\n49,0.01,Invalid CLI blocked\n";
+    let file = "Code,Rate,Comment\n447,0.2,Surcharge removed\n53,0.7,Block removed\n49,0.01,Invalid CLI blocked\n";
     assert_eq!(rates(file), "+447 0.2; +53 0.7; +49 0.01");
     assert_eq!(reading(None, file, &options()).warnings.len(), 3);
     assert_eq!(
@@ -157,7 +169,9 @@ fn further_forms_of_such_columns_stop_it_too() {
         ("Expires on", "2027-01-05", "has dates"),
         ("Status", "B", "is unclear"),
     ] {
-        let refusal = rates(format!("Prefix,Rate,Effective,{heading}\n49,0.02,2026-01-01,{value}\n"));
+        let refusal = rates(format!(
+            "Prefix,Rate,Effective,{heading}\n49,0.02,2026-01-01,{value}\n"
+        ));
         assert!(refusal.contains(expected), "{heading}: {refusal}");
     }
 }
@@ -187,14 +201,37 @@ fn a_median_far_from_the_usual_or_the_old_one_stops_the_import() {
     ]);
     assert_eq!(rates("Prefix,Rate\n870,6\n8816,7\n"), "+870 6; +8816 7");
     assert_eq!(
-        rates_with("Prefix,Rate\n49,9\n53,70\n", &RateOptions { currency: some("JPY"), ..options() }),
+        rates_with(
+            "Prefix,Rate\n49,9\n53,70\n",
+            &RateOptions {
+                currency: some("JPY"),
+                ..options()
+            }
+        ),
         "+49 9; +53 70"
     );
 
     let (old, _) = import(None, b"Prefix,Rate\n49,0.01\n31,0.01\n", &options(), NOW).unwrap();
-    let refusal = import(Some(&old), b"Prefix,Rate\n49,0.2\n31,0.2\n", &options(), NOW).unwrap_err();
-    assert!(refusal.contains("0.2 EUR, and that of the same prefixes in the tariff is 0.01"), "{refusal}");
-    assert!(import(Some(&old), b"Prefix,Rate\n49,0.19\n31,0.19\n", &options(), NOW).is_ok());
+    let refusal = import(
+        Some(&old),
+        b"Prefix,Rate\n49,0.2\n31,0.2\n",
+        &options(),
+        NOW,
+    )
+    .unwrap_err();
+    assert!(
+        refusal.contains("0.2 EUR, and that of the same prefixes in the tariff is 0.01"),
+        "{refusal}"
+    );
+    assert!(
+        import(
+            Some(&old),
+            b"Prefix,Rate\n49,0.19\n31,0.19\n",
+            &options(),
+            NOW
+        )
+        .is_ok()
+    );
 }
 
 #[test]
@@ -227,10 +264,22 @@ fn only_the_heading_of_a_former_value_exempts_a_column() {
 
 #[test]
 fn a_column_or_cell_keeps_its_own_unit() {
-    assert_eq!(rates("Prefix,Rate,Unit,Connection fee (EUR)\n49,1.2,ct/min,0.05\n"), "+49 0.012 setup 0.05");
-    assert_eq!(rates("Prefix,Rate,Unit,Setup\n49,1.2,ct/min,€ 0.05\n"), "+49 0.012 setup 0.05");
-    let cents = RateOptions { unit: some("cents"), ..options() };
-    assert_eq!(rates_with("Prefix,Rate\n49,€ 0.01\n31,2\n", &cents), "+49 0.01; +31 0.02");
+    assert_eq!(
+        rates("Prefix,Rate,Unit,Connection fee (EUR)\n49,1.2,ct/min,0.05\n"),
+        "+49 0.012 setup 0.05"
+    );
+    assert_eq!(
+        rates("Prefix,Rate,Unit,Setup\n49,1.2,ct/min,€ 0.05\n"),
+        "+49 0.012 setup 0.05"
+    );
+    let cents = RateOptions {
+        unit: some("cents"),
+        ..options()
+    };
+    assert_eq!(
+        rates_with("Prefix,Rate\n49,€ 0.01\n31,2\n", &cents),
+        "+49 0.01; +31 0.02"
+    );
     assert_eq!(
         rates_with("Prefix,Inter (EUR),Intra (EUR)\n1201200,1,2\n", &cents),
         "+1201200 0.01 intra 0.02"
@@ -246,11 +295,24 @@ fn a_column_or_cell_keeps_its_own_unit() {
 
 #[test]
 fn a_note_about_rounding_to_cents_stops_nothing() {
-    let dollars = RateOptions { currency: None, ..options() };
-    let with_note = |note: &str| rates_with(format!("Prefix,Rate (USD)\n49,0.01\n{note}\n"), &dollars);
-    assert_eq!(with_note("Each call is rounded up to the nearest cent."), "+49 0.01");
-    assert_eq!(with_note("Beträge werden auf volle Cent aufgerundet."), "+49 0.01");
-    assert!(with_note("Rates are in US cents and rounded to the nearest cent.").contains("mentions cents"));
+    let dollars = RateOptions {
+        currency: None,
+        ..options()
+    };
+    let with_note =
+        |note: &str| rates_with(format!("Prefix,Rate (USD)\n49,0.01\n{note}\n"), &dollars);
+    assert_eq!(
+        with_note("Each call is rounded up to the nearest cent."),
+        "+49 0.01"
+    );
+    assert_eq!(
+        with_note("Beträge werden auf volle Cent aufgerundet."),
+        "+49 0.01"
+    );
+    assert!(
+        with_note("Rates are in US cents and rounded to the nearest cent.")
+            .contains("mentions cents")
+    );
 }
 
 #[test]
@@ -261,12 +323,32 @@ fn a_domestic_deck_in_cents_or_pence_is_not_read_as_whole_units() {
         |options| options.unit = some("cents"),
         "+49 0.009; +4915 0.021; +4930 0.011",
     )]);
-    assert_eq!(rates("Prefix,Rate\n31,0.06\n316,0.7\n"), "+31 0.06; +316 0.7");
-    assert_eq!(rates("Prefix,Rate\n49,0.02\n49900,1.9\n49137,1\n"), "+49 0.02; +49900 1.9; +49137 1");
-    let euros = RateOptions { columns: some("per_minute=B"), ..options() };
-    let pounds = RateOptions { currency: some("GBP"), ..euros.clone() };
-    assert_eq!(rates_with("Code,Rate (p/min)\n44,1.5\n", &pounds), "+44 0.015");
+    assert_eq!(
+        rates("Prefix,Rate\n31,0.06\n316,0.7\n"),
+        "+31 0.06; +316 0.7"
+    );
+    assert_eq!(
+        rates("Prefix,Rate\n49,0.02\n49900,1.9\n49137,1\n"),
+        "+49 0.02; +49900 1.9; +49137 1"
+    );
+    let euros = RateOptions {
+        columns: some("per_minute=B"),
+        ..options()
+    };
+    let pounds = RateOptions {
+        currency: some("GBP"),
+        ..euros.clone()
+    };
+    assert_eq!(
+        rates_with("Code,Rate (p/min)\n44,1.5\n", &pounds),
+        "+44 0.015"
+    );
     assert_eq!(rates_with("Code,Rate P\n44,0.02\n", &pounds), "+44 0.02");
-    assert_eq!(rates_with("Code,Tarief p/min\n31,0.02\n", &euros), "+31 0.02");
-    assert!(rates_with("Code,Rate (£ p/min)\n44,0.02\n", &pounds).contains("in pence or in pounds"));
+    assert_eq!(
+        rates_with("Code,Tarief p/min\n31,0.02\n", &euros),
+        "+31 0.02"
+    );
+    assert!(
+        rates_with("Code,Rate (£ p/min)\n44,0.02\n", &pounds).contains("in pence or in pounds")
+    );
 }

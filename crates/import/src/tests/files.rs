@@ -16,7 +16,9 @@ const GERMAN_RATES: &str = "+43 0.006 1/1 from 2027-01-01; +49151 0.021 60/1 fro
 pub(super) fn zipped(members: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
     for (name, bytes) in members {
-        archive.start_file(*name, SimpleFileOptions::default()).expect("a member");
+        archive
+            .start_file(*name, SimpleFileOptions::default())
+            .expect("a member");
         archive.write_all(bytes).expect("it is written");
     }
     archive.finish().expect("an archive").into_inner()
@@ -33,7 +35,13 @@ fn workbook(sheets: &[(&str, &[&[&str]])]) -> Vec<u8> {
     for (at, (name, rows)) in sheets.iter().enumerate() {
         let rows: String = rows
             .iter()
-            .flat_map(|row| ["<row>".to_owned(), row.iter().map(cell).collect(), "</row>".to_owned()])
+            .flat_map(|row| {
+                [
+                    "<row>".to_owned(),
+                    row.iter().map(cell).collect(),
+                    "</row>".to_owned(),
+                ]
+            })
             .collect();
         members.push((
             format!("xl/worksheets/{at}.xml"),
@@ -44,26 +52,45 @@ fn workbook(sheets: &[(&str, &[&[&str]])]) -> Vec<u8> {
             "<Relationship Id=\"r{at}\" Type=\"{KINDS}/worksheet\" Target=\"worksheets/{at}.xml\"/>"
         );
     }
-    let root = format!("<Relationship Id=\"r\" Type=\"{KINDS}/officeDocument\" Target=\"xl/workbook.xml\"/>");
-    let styles = "<styleSheet><cellXfs><xf numFmtId=\"0\"/><xf numFmtId=\"14\"/></cellXfs></styleSheet>";
+    let root = format!(
+        "<Relationship Id=\"r\" Type=\"{KINDS}/officeDocument\" Target=\"xl/workbook.xml\"/>"
+    );
+    let styles =
+        "<styleSheet><cellXfs><xf numFmtId=\"0\"/><xf numFmtId=\"14\"/></cellXfs></styleSheet>";
     members.extend([
-        ("_rels/.rels".to_owned(), format!("<Relationships>{root}</Relationships>")),
+        (
+            "_rels/.rels".to_owned(),
+            format!("<Relationships>{root}</Relationships>"),
+        ),
         (
             "xl/workbook.xml".to_owned(),
             format!("<workbook xmlns:r=\"{KINDS}\"><sheets>{names}</sheets></workbook>"),
         ),
-        ("xl/_rels/workbook.xml.rels".to_owned(), format!("<Relationships>{links}</Relationships>")),
+        (
+            "xl/_rels/workbook.xml.rels".to_owned(),
+            format!("<Relationships>{links}</Relationships>"),
+        ),
         ("xl/styles.xml".to_owned(), styles.to_owned()),
     ]);
-    zipped(&members.iter().map(|(name, text)| (name.as_str(), text.as_bytes())).collect::<Vec<_>>())
+    zipped(
+        &members
+            .iter()
+            .map(|(name, text)| (name.as_str(), text.as_bytes()))
+            .collect::<Vec<_>>(),
+    )
 }
 
 const KINDS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
 #[test]
 fn a_deck_is_the_same_however_it_is_saved() {
-    let wide =
-        |bom: &[u16]| bom.iter().copied().chain(GERMAN.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    let wide = |bom: &[u16]| {
+        bom.iter()
+            .copied()
+            .chain(GERMAN.encode_utf16())
+            .flat_map(u16::to_le_bytes)
+            .collect()
+    };
     let quoted = |line: &str| format!("\"{}\"\n", line.replace(';', "\", \""));
     let files: [Vec<u8>; 9] = [
         format!("\u{feff}{GERMAN}").into(),
@@ -84,20 +111,47 @@ fn a_deck_is_the_same_however_it_is_saved() {
     for (at, file) in files.iter().enumerate() {
         let (tariff, _) = import(None, file, &options(), NOW).unwrap();
         assert_eq!(listed(&tariff), GERMAN_RATES, "file {at}");
-        assert_eq!(tariff.rates.iter().next().unwrap().destination, "Österreich", "file {at}");
+        assert_eq!(
+            tariff.rates.iter().next().unwrap().destination,
+            "Österreich",
+            "file {at}"
+        );
     }
 }
 
 #[test]
 fn the_report_says_which_column_was_taken_for_what() {
     let mut reading = Reading::default();
-    read_deck(GERMAN.as_bytes(), &options(), new_tariff(), &mut reading, &|_, _| {}, &|_| Ok(())).unwrap();
-    let roles: Vec<&str> = reading.columns.iter().filter_map(|it| it.role.as_deref()).collect();
+    read_deck(
+        GERMAN.as_bytes(),
+        &options(),
+        new_tariff(),
+        &mut reading,
+        &|_, _| {},
+        &|_| Ok(()),
+    )
+    .unwrap();
+    let roles: Vec<&str> = reading
+        .columns
+        .iter()
+        .filter_map(|it| it.role.as_deref())
+        .collect();
     assert_eq!(
         roles,
-        ["destination", "country_code", "area_code", "per_minute", "increments", "effective_from", "status"]
+        [
+            "destination",
+            "country_code",
+            "area_code",
+            "per_minute",
+            "increments",
+            "effective_from",
+            "status"
+        ]
     );
-    assert_eq!((reading.header_line, reading.rows, reading.ignored_lines), (Some(4), 3, vec![9]));
+    assert_eq!(
+        (reading.header_line, reading.rows, reading.ignored_lines),
+        (Some(4), 3, vec![9])
+    );
     assert_eq!(reading.format, "CSV in UTF-8, separated by `;`");
 }
 
@@ -112,9 +166,24 @@ fn a_workbook_is_read_from_its_one_sheet_with_rates() {
     let file = workbook(&[("Notice", &[&["Rate notice"]]), ("Rates", deck)]);
     assert_eq!(rates(&file), expected);
     assert_eq!(rates(zipped(&[("deck.xlsx", &file)])), expected);
-    let two = workbook(&[("Gold", &[&["Code", "Rate"], &["31", "1"]]), ("Silver", deck)]);
-    assert_eq!(rates(&two), "several sheets have a table, `Gold`, `Silver`: choose one with --sheet");
-    assert_eq!(rates_with(&two, &RateOptions { sheet: some("silver"), ..options() }), expected);
+    let two = workbook(&[
+        ("Gold", &[&["Code", "Rate"], &["31", "1"]]),
+        ("Silver", deck),
+    ]);
+    assert_eq!(
+        rates(&two),
+        "several sheets have a table, `Gold`, `Silver`: choose one with --sheet"
+    );
+    assert_eq!(
+        rates_with(
+            &two,
+            &RateOptions {
+                sheet: some("silver"),
+                ..options()
+            }
+        ),
+        expected
+    );
 }
 
 #[test]
@@ -123,8 +192,13 @@ fn an_archive_that_unpacks_beyond_the_limit_is_refused() {
     // The uncompressed size is at offset 24 of the central directory's entry (APPNOTE 4.3.12).
     let entry = file.windows(4).position(|it| it == b"PK\x01\x02").unwrap();
     file[entry + 24..entry + 28].copy_from_slice(&(257u32 << 20).to_le_bytes());
-    assert_eq!(rates(&file), "the file is larger than 256 MiB when it is unpacked: import it in parts");
-    assert!(rates(zipped(&[("a.zip", &file)])).ends_with("an archive inside an archive: unpack it"));
+    assert_eq!(
+        rates(&file),
+        "the file is larger than 256 MiB when it is unpacked: import it in parts"
+    );
+    assert!(
+        rates(zipped(&[("a.zip", &file)])).ends_with("an archive inside an archive: unpack it")
+    );
     assert!(rates(b"\xD0\xCF\x11\xE0....").starts_with("this is an XLS workbook"));
 }
 

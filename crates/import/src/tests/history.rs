@@ -9,7 +9,11 @@ fn imported(decks: &[(&str, &str)]) -> Tariff {
     let mut tariff = None;
     for (day, rows) in decks {
         let file = format!("Prefix,Rate,Effective\n{rows}");
-        tariff = Some(import(tariff.as_ref(), file.as_bytes(), &options(), day).expect("it is imported").0);
+        tariff = Some(
+            import(tariff.as_ref(), file.as_bytes(), &options(), day)
+                .expect("it is imported")
+                .0,
+        );
     }
     tariff.expect("there is a deck")
 }
@@ -39,31 +43,54 @@ fn a_deck_without_dates_changes_no_call_before_its_import() {
         ("2027-04-01", "31,0.3\n"),
     ]);
     assert_eq!(listed(&tariff), "+31 0.3");
-    assert_eq!(prices(&tariff, "+31612345678", &MID_MONTHS), "0.1 0.2 0.7 0.3");
-    assert_eq!(prices(&tariff, "+3221234567", &MID_MONTHS), "0.5 0.5 none none");
+    assert_eq!(
+        prices(&tariff, "+31612345678", &MID_MONTHS),
+        "0.1 0.2 0.7 0.3"
+    );
+    assert_eq!(
+        prices(&tariff, "+3221234567", &MID_MONTHS),
+        "0.5 0.5 none none"
+    );
 }
 
 #[test]
 fn a_date_in_the_past_corrects_the_time_since_then() {
-    let mut decks =
-        vec![("2027-01-01", "31,0.1\n"), ("2027-02-20", "31,0.2,2027-02-01\n"), ("2027-04-01", "31,0.3\n")];
-    assert_eq!(prices(&imported(&decks), "+31201234567", &MID_MONTHS), "0.1 0.2 0.2 0.3");
+    let mut decks = vec![
+        ("2027-01-01", "31,0.1\n"),
+        ("2027-02-20", "31,0.2,2027-02-01\n"),
+        ("2027-04-01", "31,0.3\n"),
+    ];
+    assert_eq!(
+        prices(&imported(&decks), "+31201234567", &MID_MONTHS),
+        "0.1 0.2 0.2 0.3"
+    );
     decks.push(("2027-05-01", "31,0.4,2027-01-20\n"));
-    assert_eq!(prices(&imported(&decks), "+31201234567", &MID_MONTHS), "0.1 0.4 0.4 0.4");
+    assert_eq!(
+        prices(&imported(&decks), "+31201234567", &MID_MONTHS),
+        "0.1 0.4 0.4 0.4"
+    );
 }
 
 #[test]
 fn it_grows_only_with_the_prices_that_change() {
     let days: Vec<String> = (1..=28).map(|day| format!("2027-01-{day:02}")).collect();
-    let undated: Vec<String> = (1..=28).map(|day| format!("31000-31099,0.1\n32,0.{day:02}1\n")).collect();
-    let decks: Vec<(&str, &str)> =
-        days.iter().map(String::as_str).zip(undated.iter().map(String::as_str)).collect();
+    let undated: Vec<String> = (1..=28)
+        .map(|day| format!("31000-31099,0.1\n32,0.{day:02}1\n"))
+        .collect();
+    let decks: Vec<(&str, &str)> = days
+        .iter()
+        .map(String::as_str)
+        .zip(undated.iter().map(String::as_str))
+        .collect();
     let kept = history(&imported(&decks));
     assert_eq!((kept.ended.len(), kept.starts.len()), (27, 1));
     // Each deck gives the same price a new date.
     let dated: Vec<String> = days.iter().map(|day| format!("31,0.1,{day}\n")).collect();
-    let decks: Vec<(&str, &str)> =
-        days.iter().map(String::as_str).zip(dated.iter().map(String::as_str)).collect();
+    let decks: Vec<(&str, &str)> = days
+        .iter()
+        .map(String::as_str)
+        .zip(dated.iter().map(String::as_str))
+        .collect();
     assert_eq!(history(&imported(&decks)).ended.len(), 1);
 }
 
@@ -75,29 +102,50 @@ fn what_is_too_old_or_too_much_is_dropped_and_then_unknown() {
         ("2027-02-01", "31,0.2\n"),
         ("2028-04-01", "31,0.3\n"),
     ]));
-    assert_eq!((old.known_from, old.ended.len()), (Some(at("2027-02-01")), 1));
+    assert_eq!(
+        (old.known_from, old.ended.len()),
+        (Some(at("2027-02-01")), 1)
+    );
     // A tariff of one rate keeps 10,003 former ones.
     let large = history(&imported(&[
         ("2027-01-01", "310000-315999,0.1\n"),
         ("2027-02-01", "310000-315999,0.2\n"),
         ("2027-03-01", "32,0.3\n"),
     ]));
-    assert_eq!((large.known_from, large.ended.len()), (Some(at("2027-02-01")), 6_000));
+    assert_eq!(
+        (large.known_from, large.ended.len()),
+        (Some(at("2027-02-01")), 6_000)
+    );
 }
 
 #[test]
 fn rates_in_another_currency_are_not_kept() {
-    let dollars = RateOptions { currency: some("USD"), ..options() };
+    let dollars = RateOptions {
+        currency: some("USD"),
+        ..options()
+    };
     let old = imported(&[("2027-01-01", "31,0.1\n")]);
     let (new, _) = import(Some(&old), b"Prefix,Rate\n31,0.2\n", &dollars, "2027-02-01").unwrap();
-    assert_eq!(history(&new), RateHistory { known_from: Some(at("2027-02-01")), ..RateHistory::default() });
+    assert_eq!(
+        history(&new),
+        RateHistory {
+            known_from: Some(at("2027-02-01")),
+            ..RateHistory::default()
+        }
+    );
 }
 
 #[test]
 fn it_is_stored_in_rows_and_outlasts_a_file_of_the_tariff() {
-    let tariff = imported(&[("2027-01-01", "31000-31999,0.1\n"), ("2027-02-01", "31000-31999,0.2\n")]);
+    let tariff = imported(&[
+        ("2027-01-01", "31000-31999,0.1\n"),
+        ("2027-02-01", "31000-31999,0.2\n"),
+    ]);
     let mut draft = Draft::of(&Resources::default());
-    let from_a_file = Tariff { imports: None, ..tariff.clone() };
+    let from_a_file = Tariff {
+        imports: None,
+        ..tariff.clone()
+    };
     for put in [&tariff, &tariff, &from_a_file] {
         for row in Row::of(Resource::Tariff(put.clone())) {
             draft.put(row).unwrap();

@@ -12,25 +12,45 @@ fn first_import() -> Tariff {
         increments: some("60/1"),
         ..options()
     };
-    import(None, FIRST.as_bytes(), &options, NOW).expect("it is imported").0
+    import(None, FIRST.as_bytes(), &options, NOW)
+        .expect("it is imported")
+        .0
 }
 
 fn next(old: &Tariff, file: &str, options: &RateOptions) -> String {
-    import(Some(old), file.as_bytes(), options, NOW).map_or_else(|why| why, |(tariff, _)| listed(&tariff))
+    import(Some(old), file.as_bytes(), options, NOW)
+        .map_or_else(|why| why, |(tariff, _)| listed(&tariff))
 }
 
 #[test]
 fn the_next_deck_needs_no_option_also_if_its_columns_have_moved() {
     let old = first_import();
-    assert_eq!(next(&old, "Prefix,Gold,Silver\n030,4,3\n", &options()), "+4930 0.03 60/1");
-    assert_eq!(next(&old, "Silver,Name,Prefix,Gold\n3,Berlin,030,4\n", &options()), "+4930 0.03 60/1");
+    assert_eq!(
+        next(&old, "Prefix,Gold,Silver\n030,4,3\n", &options()),
+        "+4930 0.03 60/1"
+    );
+    assert_eq!(
+        next(
+            &old,
+            "Silver,Name,Prefix,Gold\n3,Berlin,030,4\n",
+            &options()
+        ),
+        "+4930 0.03 60/1"
+    );
     let used = &reading(Some(&old), FIRST, &options()).assumptions[0];
-    assert_eq!(used.value, "--unit cents --increments 60/1 --country-code 49 --column per_minute=Silver");
+    assert_eq!(
+        used.value,
+        "--unit cents --increments 60/1 --country-code 49 --column per_minute=Silver"
+    );
 }
 
 #[test]
 fn a_given_option_overrides_a_kept_one() {
-    let gold = RateOptions { columns: some("per_minute=Gold"), increments: some("1/1"), ..options() };
+    let gold = RateOptions {
+        columns: some("per_minute=Gold"),
+        increments: some("1/1"),
+        ..options()
+    };
     assert_eq!(next(&first_import(), FIRST, &gold), "+4930 0.02 1/1");
 }
 
@@ -45,34 +65,66 @@ fn a_file_with_other_headings_is_read_without_them_and_leaves_them() {
     assert_eq!(listed(&new), "+4930 0.02");
     assert_eq!(next(&new, FIRST, &options()), "+4930 0.01 60/1");
     let export: String = crate::tariff_to_csv(&old).collect();
-    assert_eq!(import(Some(&old), export.as_bytes(), &options(), NOW).unwrap().0, old);
+    assert_eq!(
+        import(Some(&old), export.as_bytes(), &options(), NOW)
+            .unwrap()
+            .0,
+        old
+    );
 }
 
 #[test]
 fn they_can_be_forgotten() {
-    let forget = RateOptions { forget_options: true, ..options() };
+    let forget = RateOptions {
+        forget_options: true,
+        ..options()
+    };
     assert!(next(&first_import(), FIRST, &forget).starts_with("no column has the role per_minute"));
-    let (new, _) = import(Some(&first_import()), b"Code,Rate\n4930,0.02\n", &forget, NOW).unwrap();
+    let (new, _) = import(
+        Some(&first_import()),
+        b"Code,Rate\n4930,0.02\n",
+        &forget,
+        NOW,
+    )
+    .unwrap();
     assert_eq!(new.deck_options(), None);
 }
 
 #[test]
 fn the_median_is_checked_despite_a_kept_unit() {
-    let refusal = next(&first_import(), "Prefix,Gold,Silver\n030,0.02,0.01\n", &options());
-    assert!(refusal.starts_with("the median price of a minute would be 0.0001 EUR"), "{refusal}");
+    let refusal = next(
+        &first_import(),
+        "Prefix,Gold,Silver\n030,0.02,0.01\n",
+        &options(),
+    );
+    assert!(
+        refusal.starts_with("the median price of a minute would be 0.0001 EUR"),
+        "{refusal}"
+    );
 }
 
 fn imported(old: Option<&Tariff>, file: &str, options: &RateOptions) -> Tariff {
-    import(old, file.as_bytes(), options, NOW).expect("it is imported").0
+    import(old, file.as_bytes(), options, NOW)
+        .expect("it is imported")
+        .0
 }
 
 #[test]
 fn kept_increments_settle_only_the_columns_and_notes_of_the_earlier_file() {
-    let given = RateOptions { increments: some("1/1"), ..options() };
+    let given = RateOptions {
+        increments: some("1/1"),
+        ..options()
+    };
     let old = imported(None, "Prefix,Rate\n49,0.01\n", &given);
     for (file, expected) in [
-        ("Prefix,Rate,Min Sec,Incr Sec\n49,0.01,60,60\n", "may hold increments"),
-        ("All calls are now billed 60/60\nPrefix,Rate\n49,0.01\n", "line 1 mentions the increments 60/60"),
+        (
+            "Prefix,Rate,Min Sec,Incr Sec\n49,0.01,60,60\n",
+            "may hold increments",
+        ),
+        (
+            "All calls are now billed 60/60\nPrefix,Rate\n49,0.01\n",
+            "line 1 mentions the increments 60/60",
+        ),
     ] {
         let refusal = next(&old, file, &options());
         assert!(refusal.contains(expected), "{refusal}");
@@ -84,22 +136,58 @@ fn kept_increments_settle_only_the_columns_and_notes_of_the_earlier_file() {
 
 #[test]
 fn a_kept_price_column_settles_only_the_prices_of_the_earlier_file() {
-    let given = RateOptions { columns: some("per_minute=C"), ..options() };
+    let given = RateOptions {
+        columns: some("per_minute=C"),
+        ..options()
+    };
     let old = imported(None, "Prefix,Gold,Silver\n49,0.02,0.01\n", &given);
-    assert_eq!(next(&old, "Prefix,Gold,Silver\n49,0.04,0.03\n", &options()), "+49 0.03");
+    assert_eq!(
+        next(&old, "Prefix,Gold,Silver\n49,0.04,0.03\n", &options()),
+        "+49 0.03"
+    );
     let file = "Prefix,Gold,Silver,New Rate (EUR)\n49,0.02,0.01,0.05\n";
     let refusal = next(&old, file, &options());
-    assert!(refusal.starts_with("column D (New Rate (EUR)) may hold prices"), "{refusal}");
-    assert_eq!(next(&old, file, &RateOptions { columns: some("per_minute=D"), ..options() }), "+49 0.05");
-    assert_eq!(next(&old, file, &RateOptions { columns: some("ignore=D"), ..options() }), "+49 0.01");
+    assert!(
+        refusal.starts_with("column D (New Rate (EUR)) may hold prices"),
+        "{refusal}"
+    );
+    assert_eq!(
+        next(
+            &old,
+            file,
+            &RateOptions {
+                columns: some("per_minute=D"),
+                ..options()
+            }
+        ),
+        "+49 0.05"
+    );
+    assert_eq!(
+        next(
+            &old,
+            file,
+            &RateOptions {
+                columns: some("ignore=D"),
+                ..options()
+            }
+        ),
+        "+49 0.01"
+    );
 }
 
 #[test]
 fn a_kept_unit_or_time_zone_does_not_settle_a_new_note() {
     let file = "Times in CET\nPrefix,Rate,Effective\n49,0.1,2027-01-08\n";
-    let given = RateOptions { unit: some("whole"), time_zone: some("UTC+1"), ..options() };
+    let given = RateOptions {
+        unit: some("whole"),
+        time_zone: some("UTC+1"),
+        ..options()
+    };
     let old = imported(None, file, &given);
-    assert_eq!(next(&old, file, &options()), "+49 0.1 from 2027-01-07T23:00:00Z");
+    assert_eq!(
+        next(&old, file, &options()),
+        "+49 0.1 from 2027-01-07T23:00:00Z"
+    );
     assert!(next(&old, &format!("Prices in cents\n{file}"), &options()).contains("mentions cents"));
     assert!(next(&old, &file.replace("CET", "EST"), &options()).contains("names a time zone"));
 }

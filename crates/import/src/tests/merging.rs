@@ -6,7 +6,13 @@ use super::*;
 
 fn after(old: &Tariff, rows: &str, amend: bool, now: &str) -> (Tariff, RateChanges) {
     let file = format!("Prefix;Rate;Effective;Origins;Status\n{rows}");
-    import(Some(old), file.as_bytes(), &RateOptions { amend, ..options() }, now).expect("it is imported")
+    import(
+        Some(old),
+        file.as_bytes(),
+        &RateOptions { amend, ..options() },
+        now,
+    )
+    .expect("it is imported")
 }
 
 fn tariff(rows: &str) -> Tariff {
@@ -31,10 +37,23 @@ fn price(tariff: &Tariff, to: &str, time: &str) -> Option<String> {
 #[test]
 fn a_replacing_deck_is_summarised_against_the_old_rates() {
     let old = tariff("31;1\n32;1\n33;1\n34;1\n53;1\n");
-    let (new, it) = after(&old, "31;1\n32;2\n33;0.5\n39;1\n53;;;;blocked\n", false, NOW);
+    let (new, it) = after(
+        &old,
+        "31;1\n32;2\n33;0.5\n39;1\n53;;;;blocked\n",
+        false,
+        NOW,
+    );
     assert_eq!(listed(&new), "+31 1; +32 2; +33 0.5; +39 1; +53 blocked");
     assert_eq!(
-        [it.unchanged, it.dearer, it.cheaper, it.new, it.removed, it.blocked, it.changed],
+        [
+            it.unchanged,
+            it.dearer,
+            it.cheaper,
+            it.new,
+            it.removed,
+            it.blocked,
+            it.changed
+        ],
         [1, 1, 1, 1, 1, 1, 0]
     );
 }
@@ -46,15 +65,25 @@ fn old_rates_stay_in_force_until_a_future_deck_begins() {
     let expected = "+31 1 until 2027-01-01; +316 5 until 2027-01-08; +32 1 until 2027-01-01; +31 2 from 2027-01-01; +3161 6 from 2027-01-08";
     assert_eq!(listed(&new), expected);
     assert_eq!((changes.removed, changes.scheduled), (2, 2));
-    let prices =
-        |to: &str| ["2026-12-31T23:59:59", "2027-01-01", "2027-01-08"].map(|time| price(&new, to, time));
+    let prices = |to: &str| {
+        ["2026-12-31T23:59:59", "2027-01-01", "2027-01-08"].map(|time| price(&new, to, time))
+    };
     assert_eq!(prices("+31201234567"), [some("1"), some("2"), some("2")]);
     assert_eq!(prices("+31612345678"), [some("5"), some("5"), some("6")]);
     assert_eq!(prices("+3221234567"), [some("1"), None, None]);
     // The same deck again changes nothing; after the old rates have ended, it drops them.
     let (again, changes) = after(&new, deck, false, NOW);
-    assert_eq!((again, changes.removed, changes.unchanged), (new.clone(), 0, 2));
-    assert_eq!(after(&new, deck, false, "2027-01-08T12:00:00").0.rates.len(), 3);
+    assert_eq!(
+        (again, changes.removed, changes.unchanged),
+        (new.clone(), 0, 2)
+    );
+    assert_eq!(
+        after(&new, deck, false, "2027-01-08T12:00:00")
+            .0
+            .rates
+            .len(),
+        3
+    );
     assert_eq!(after(&new, deck, false, "2027-01-10").0.rates.len(), 2);
 }
 
@@ -71,15 +100,26 @@ fn an_amendment_changes_only_what_it_lists() {
 
 #[test]
 fn a_skipped_row_keeps_its_old_rate() {
-    let options = RateOptions { skip_bad_rows: true, ..options() };
-    let (new, _) =
-        import(Some(&tariff("31;1\n32;1\n33;1\n")), b"Prefix,Rate\n31,2\n32,#REF!\n", &options, NOW).unwrap();
+    let options = RateOptions {
+        skip_bad_rows: true,
+        ..options()
+    };
+    let (new, _) = import(
+        Some(&tariff("31;1\n32;1\n33;1\n")),
+        b"Prefix,Rate\n31,2\n32,#REF!\n",
+        &options,
+        NOW,
+    )
+    .unwrap();
     assert_eq!(listed(&new), "+32 1; +31 2");
 }
 
 #[test]
 fn a_tariff_never_mixes_currencies() {
-    let dollars = RateOptions { currency: some("USD"), ..options() };
+    let dollars = RateOptions {
+        currency: some("USD"),
+        ..options()
+    };
     let merged = |file: &str| {
         import(Some(&tariff("31;1\n")), file.as_bytes(), &dollars, NOW).map(|(it, _)| it.currency)
     };
@@ -93,7 +133,11 @@ fn a_tariff_never_mixes_currencies() {
 
 #[test]
 fn an_export_is_imported_to_the_same_tariff() {
-    let plain = Rate { prefix: "3120".into(), per_minute: UnitPrice(1_234_000_000), ..Rate::default() };
+    let plain = Rate {
+        prefix: "3120".into(),
+        per_minute: UnitPrice(1_234_000_000),
+        ..Rate::default()
+    };
     let full = Rate {
         prefix: "+1201200".into(),
         destination: "=HYPERLINK(\"x\"), New Jersey".into(),
@@ -109,22 +153,44 @@ fn an_export_is_imported_to_the_same_tariff() {
         }),
         ..Rate::default()
     };
-    let blocked =
-        Rate { prefix: "+53".into(), blocked: true, destination: "Total".into(), ..Rate::default() };
-    let incoming = Rate { prefix: "+31800".into(), incoming: true, ..Rate::default() };
+    let blocked = Rate {
+        prefix: "+53".into(),
+        blocked: true,
+        destination: "Total".into(),
+        ..Rate::default()
+    };
+    let incoming = Rate {
+        prefix: "+31800".into(),
+        incoming: true,
+        ..Rate::default()
+    };
     let mut old = tariff("31;1\n");
     (old.name, old.increments) = (trunk::Name::new("t").unwrap(), [60, 1]);
     old.rates = vec![plain, full, blocked, incoming].into();
     let file: String = crate::tariff_to_csv(&old).collect();
-    assert!(file.contains("\"'=HYPERLINK(\"\"x\"\"), New Jersey\""), "{file}");
-    let options = RateOptions { currency: None, ..options() };
+    assert!(
+        file.contains("\"'=HYPERLINK(\"\"x\"\"), New Jersey\""),
+        "{file}"
+    );
+    let options = RateOptions {
+        currency: None,
+        ..options()
+    };
     for into in [None, Some(&old)] {
-        assert_eq!(import(into, file.as_bytes(), &options, NOW).map(|(it, _)| it), Ok(old.clone()), "{file}");
+        assert_eq!(
+            import(into, file.as_bytes(), &options, NOW).map(|(it, _)| it),
+            Ok(old.clone()),
+            "{file}"
+        );
     }
 }
 
 fn block(prefix: &str) -> Rate {
-    Rate { prefix: prefix.into(), blocked: true, ..Rate::default() }
+    Rate {
+        prefix: prefix.into(),
+        blocked: true,
+        ..Rate::default()
+    }
 }
 
 fn by_hand(rows: &str, rate: Rate) -> Tariff {
@@ -135,20 +201,48 @@ fn by_hand(rows: &str, rate: Rate) -> Tariff {
 
 #[test]
 fn a_deck_leaves_the_rates_of_the_other_direction() {
-    let old = by_hand("31;1\n32;1\n", Rate { prefix: "+31800".into(), incoming: true, ..Rate::default() });
+    let old = by_hand(
+        "31;1\n32;1\n",
+        Rate {
+            prefix: "+31800".into(),
+            incoming: true,
+            ..Rate::default()
+        },
+    );
     let (new, changes) = after(&old, "31;2\n", false, NOW);
-    assert_eq!((listed(&new).as_str(), changes.kept, changes.removed), ("in +31800 0; +31 2", 1, 1));
-    let (new, _) = import(Some(&new), b"Prefix,Rate,Direction\n31900,3,inbound\n", &options(), NOW).unwrap();
+    assert_eq!(
+        (listed(&new).as_str(), changes.kept, changes.removed),
+        ("in +31800 0; +31 2", 1, 1)
+    );
+    let (new, _) = import(
+        Some(&new),
+        b"Prefix,Rate,Direction\n31900,3,inbound\n",
+        &options(),
+        NOW,
+    )
+    .unwrap();
     assert_eq!(listed(&new), "+31 2; in +31900 3");
 }
 
 #[test]
 fn a_deck_leaves_the_rates_of_short_numbers_unless_it_has_some() {
-    let old = by_hand("31;1\n32;1\n", Rate { prefix: "118".into(), ..Rate::default() });
+    let old = by_hand(
+        "31;1\n32;1\n",
+        Rate {
+            prefix: "118".into(),
+            ..Rate::default()
+        },
+    );
     let (new, changes) = after(&old, "31;2\n", false, NOW);
-    assert_eq!((listed(&new).as_str(), changes.kept, changes.removed), ("118 0; +31 2", 1, 1));
+    assert_eq!(
+        (listed(&new).as_str(), changes.kept, changes.removed),
+        ("118 0; +31 2", 1, 1)
+    );
     let file = b"prefix,per_minute,exact_prefix\n+31,2,\n1888,3,true\n";
-    assert_eq!(listed(&import(Some(&new), file, &options(), NOW).unwrap().0), "+31 2; 1888 3");
+    assert_eq!(
+        listed(&import(Some(&new), file, &options(), NOW).unwrap().0),
+        "+31 2; 1888 3"
+    );
 }
 
 /// A tariff with each kind of rate that a carrier's deck leaves, and its export.
@@ -156,8 +250,15 @@ fn exported_hand_made_rates() -> (Tariff, String) {
     let mut old = tariff("31;1\n");
     old.rates.extend([
         block("+53"),
-        Rate { prefix: "+1800".into(), incoming: true, ..Rate::default() },
-        Rate { prefix: "118".into(), ..Rate::default() },
+        Rate {
+            prefix: "+1800".into(),
+            incoming: true,
+            ..Rate::default()
+        },
+        Rate {
+            prefix: "118".into(),
+            ..Rate::default()
+        },
     ]);
     let file = crate::tariff_to_csv(&old).collect();
     (old, file)
@@ -165,7 +266,11 @@ fn exported_hand_made_rates() -> (Tariff, String) {
 
 /// An export without the column `imported_block`.
 fn as_of_release_0_3(export: &str) -> String {
-    export.lines().map(|line| line.rsplit_once(',').unwrap().0).collect::<Vec<_>>().join("\n")
+    export
+        .lines()
+        .map(|line| line.rsplit_once(',').unwrap().0)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[test]
@@ -174,9 +279,22 @@ fn the_rows_that_are_deleted_from_an_export_are_removed() {
     for export in [as_of_release_0_3(&export), export] {
         let file = export.lines().take(2).collect::<Vec<_>>().join("\n");
         let (new, changes) = import(Some(&old), file.as_bytes(), &options(), NOW).unwrap();
-        assert_eq!((listed(&new).as_str(), changes.kept, changes.removed), ("+31 1", 0, 3));
-        let amend = RateOptions { amend: true, ..options() };
-        assert_eq!(import(Some(&old), file.as_bytes(), &amend, NOW).unwrap().0.rates.len(), 4);
+        assert_eq!(
+            (listed(&new).as_str(), changes.kept, changes.removed),
+            ("+31 1", 0, 3)
+        );
+        let amend = RateOptions {
+            amend: true,
+            ..options()
+        };
+        assert_eq!(
+            import(Some(&old), file.as_bytes(), &amend, NOW)
+                .unwrap()
+                .0
+                .rates
+                .len(),
+            4
+        );
     }
 }
 
@@ -184,10 +302,20 @@ fn the_rows_that_are_deleted_from_an_export_are_removed() {
 fn a_block_in_an_export_stays_hand_made_until_its_row_is_changed() {
     let (old, export) = exported_hand_made_rates();
     for export in [as_of_release_0_3(&export), export] {
-        assert_eq!(import(Some(&old), export.as_bytes(), &options(), NOW).unwrap().0.rates, old.rates);
+        assert_eq!(
+            import(Some(&old), export.as_bytes(), &options(), NOW)
+                .unwrap()
+                .0
+                .rates,
+            old.rates
+        );
         let opened = export.replace("+53,,0,0,,,,,,true", "+53,,2,0,,,,,,");
         let (new, changes) = import(Some(&old), opened.as_bytes(), &options(), NOW).unwrap();
-        assert_eq!((price(&new, "+5371234567", NOW), changes.withheld), (some("2"), 0), "{opened}");
+        assert_eq!(
+            (price(&new, "+5371234567", NOW), changes.withheld),
+            (some("2"), 0),
+            "{opened}"
+        );
     }
 }
 
@@ -206,17 +334,45 @@ fn no_deck_opens_a_hand_made_block() {
     ] {
         for amend in [false, true] {
             let (new, changes) = after(&tariff, &format!("{row}\n31;2\n"), amend, NOW);
-            assert_eq!((listed(&new).as_str(), changes.withheld), ("+53 blocked; +31 2", withheld), "{row}");
+            assert_eq!(
+                (listed(&new).as_str(), changes.withheld),
+                ("+53 blocked; +31 2", withheld),
+                "{row}"
+            );
             // The block is named unless the deck has it too, or is an amendment that leaves it alone.
-            let is_named = withheld == 1 || row.ends_with("deleted") || !(amend || row == "53;;;;blocked");
-            let warnings: Vec<_> = changes.warnings.iter().filter(|it| it.contains("--unblock")).collect();
-            assert_eq!(warnings.len(), usize::from(is_named), "{row}, amend: {amend}");
-            assert!(warnings.iter().all(|it| it.starts_with("calls to +53 stay blocked")), "{warnings:?}");
+            let is_named =
+                withheld == 1 || row.ends_with("deleted") || !(amend || row == "53;;;;blocked");
+            let warnings: Vec<_> = changes
+                .warnings
+                .iter()
+                .filter(|it| it.contains("--unblock"))
+                .collect();
+            assert_eq!(
+                warnings.len(),
+                usize::from(is_named),
+                "{row}, amend: {amend}"
+            );
+            assert!(
+                warnings
+                    .iter()
+                    .all(|it| it.starts_with("calls to +53 stay blocked")),
+                "{warnings:?}"
+            );
             tariff = new;
         }
     }
-    let options = RateOptions { unblock: true, ..options() };
-    assert_eq!(listed(&import(Some(&tariff), b"Prefix,Rate\n53,1\n", &options, NOW).unwrap().0), "+53 1");
+    let options = RateOptions {
+        unblock: true,
+        ..options()
+    };
+    assert_eq!(
+        listed(
+            &import(Some(&tariff), b"Prefix,Rate\n53,1\n", &options, NOW)
+                .unwrap()
+                .0
+        ),
+        "+53 1"
+    );
 }
 
 #[test]
@@ -226,9 +382,17 @@ fn a_deck_prices_the_calls_that_a_hand_made_block_does_not_refuse() {
         assert_eq!(listed(&new), expected);
         assert_eq!(after(&new, rows, false, NOW).0, new);
     };
-    check(by_hand("535;1\n", block("+53")), "535;2\n", "+53 blocked; +535 2");
+    check(
+        by_hand("535;1\n", block("+53")),
+        "535;2\n",
+        "+53 blocked; +535 2",
+    );
     let for_some = block("+53").with_origins(vec!["+32".to_owned()]);
-    check(by_hand("53;1\n", for_some), "53;2\n53;3;;31, 32\n", "+53 blocked for +32; +53 2; +53 3 for +31");
+    check(
+        by_hand("53;1\n", for_some),
+        "53;2\n53;3;;31, 32\n",
+        "+53 blocked for +32; +53 2; +53 3 for +31",
+    );
     let mut for_a_time = block("+53");
     for_a_time.effective_until = Some(at("2027-02-01"));
     check(
@@ -242,7 +406,12 @@ fn a_deck_prices_the_calls_that_a_hand_made_block_does_not_refuse() {
 fn the_next_deck_replaces_the_blocks_of_a_deck() {
     let old = tariff("31;1\n53;;;;blocked\n882;;;;blocked\n");
     let exported: String = crate::tariff_to_csv(&old).collect();
-    for old in [old, import(None, exported.as_bytes(), &options(), NOW).unwrap().0] {
+    for old in [
+        old,
+        import(None, exported.as_bytes(), &options(), NOW)
+            .unwrap()
+            .0,
+    ] {
         assert_eq!(listed(&after(&old, "53;2\n", false, NOW).0), "+53 2");
     }
 }
@@ -251,5 +420,9 @@ fn the_next_deck_replaces_the_blocks_of_a_deck() {
 fn an_export_begins_with_the_columns_of_release_0_3() {
     let released = "prefix,destination,per_minute,setup,first_increment,next_increment,effective_from,effective_until,origins,\
                     blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,";
-    assert!(crate::tariff_to_csv(&Tariff::default()).collect::<String>().starts_with(released));
+    assert!(
+        crate::tariff_to_csv(&Tariff::default())
+            .collect::<String>()
+            .starts_with(released)
+    );
 }

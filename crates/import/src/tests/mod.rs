@@ -18,7 +18,11 @@ use crate::export::time;
 use crate::{RateChanges, RateOptions, Reading, Target, merge, read_deck};
 
 fn options() -> RateOptions {
-    RateOptions { tariff: "t".to_owned(), currency: Some("EUR".to_owned()), ..RateOptions::default() }
+    RateOptions {
+        tariff: "t".to_owned(),
+        currency: Some("EUR".to_owned()),
+        ..RateOptions::default()
+    }
 }
 
 fn some(text: &str) -> Option<String> {
@@ -30,14 +34,27 @@ fn at(text: &str) -> WallTime {
 }
 
 fn new_tariff() -> Target<'static> {
-    Target { tariff: None, now: at(NOW) }
+    Target {
+        tariff: None,
+        now: at(NOW),
+    }
 }
 
 /// How a file is read for a tariff, whether or not it is refused.
 fn reading(old: Option<&Tariff>, file: &str, options: &RateOptions) -> Reading {
     let mut reading = Reading::default();
-    let target = Target { tariff: old, now: at(NOW) };
-    let _ = read_deck(file.as_bytes(), options, target, &mut reading, &|_, _| {}, &|_| Ok(()));
+    let target = Target {
+        tariff: old,
+        now: at(NOW),
+    };
+    let _ = read_deck(
+        file.as_bytes(),
+        options,
+        target,
+        &mut reading,
+        &|_, _| {},
+        &|_| Ok(()),
+    );
     reading
 }
 
@@ -52,12 +69,20 @@ fn import(
     let deck = read_deck(
         file,
         options,
-        Target { tariff: old, now: at(now) },
+        Target {
+            tariff: old,
+            now: at(now),
+        },
         &mut reading,
         &|_, _| {},
         &|_| Ok(()),
     )?;
-    match reading.problems.into_iter().next().filter(|_| !options.skip_bad_rows) {
+    match reading
+        .problems
+        .into_iter()
+        .next()
+        .filter(|_| !options.skip_bad_rows)
+    {
         Some(problem) => Err(problem),
         None => merge(old, &deck, options, at(now)),
     }
@@ -73,7 +98,12 @@ fn rates(file: impl AsRef<[u8]>) -> String {
 }
 
 fn listed(tariff: &Tariff) -> String {
-    tariff.rates.iter().map(brief).collect::<Vec<_>>().join("; ")
+    tariff
+        .rates
+        .iter()
+        .map(brief)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 fn brief(rate: &Rate) -> String {
@@ -81,11 +111,16 @@ fn brief(rate: &Rate) -> String {
     let parts = [
         rate.incoming.then(|| "in".to_owned()),
         Some(rate.prefix.to_string()),
-        Some(if rate.blocked { "blocked".to_owned() } else { rate.per_minute.to_string() }),
+        Some(if rate.blocked {
+            "blocked".to_owned()
+        } else {
+            rate.per_minute.to_string()
+        }),
         rate.intrastate.map(|it| format!("intra {it}")),
         rate.indeterminate.map(|it| format!("ij {it}")),
         (rate.setup.0 > 0).then(|| format!("setup {}", rate.setup)),
-        rate.increments.map(|[first, next]| format!("{first}/{next}")),
+        rate.increments
+            .map(|[first, next]| format!("{first}/{next}")),
         (!rate.origins.is_empty()).then(|| format!("for {}", rate.origins.join(","))),
         rate.effective_from.map(|it| format!("from {}", day(it))),
         rate.effective_until.map(|it| format!("until {}", day(it))),

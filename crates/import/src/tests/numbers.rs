@@ -8,9 +8,17 @@ use crate::{NumberOptions, Reading, read_numbers};
 /// The tenant `shop` has the trunks `north` and `south`; `bakery` has `oven`.
 fn resources() -> Resources {
     let name = |text: &str| Name::new(text).expect("a name");
-    let tenant = |it: &str| Resource::Tenant(Tenant { name: name(it), ..Tenant::default() });
+    let tenant = |it: &str| {
+        Resource::Tenant(Tenant {
+            name: name(it),
+            ..Tenant::default()
+        })
+    };
     let trunk = |it: &str, of: &str| {
-        Resource::Trunk(Box::new(Trunk { tenant: Some(name(of)), ..Trunk::new(name(it)) }))
+        Resource::Trunk(Box::new(Trunk {
+            tenant: Some(name(of)),
+            ..Trunk::new(name(it))
+        }))
     };
     let mut all = Resources::default();
     let set = vec![
@@ -26,7 +34,10 @@ fn resources() -> Resources {
 
 /// Each row's numbers and values, then the problems.
 fn read(file: &str, country: Option<&str>) -> String {
-    let options = NumberOptions { country: country.and_then(some), ..NumberOptions::default() };
+    let options = NumberOptions {
+        country: country.and_then(some),
+        ..NumberOptions::default()
+    };
     let mut reading = Reading::default();
     let rows = read_numbers(
         file.as_bytes(),
@@ -38,7 +49,11 @@ fn read(file: &str, country: Option<&str>) -> String {
     );
     let rows = rows.expect("the file is read").into_iter();
     let rows = rows.map(|row| {
-        row.numbers.into_iter().chain(row.settings.into_iter().map(|it| it.1)).collect::<Vec<_>>().join(" ")
+        row.numbers
+            .into_iter()
+            .chain(row.settings.into_iter().map(|it| it.1))
+            .collect::<Vec<_>>()
+            .join(" ")
     });
     rows.chain(reading.problems).collect::<Vec<_>>().join("; ")
 }
@@ -58,18 +73,33 @@ fn numbers_are_read_as_people_write_them() {
         ("(206) 555-0100", Some("US"), "+12065550100"),
         ("+1-206-555-0100", None, "+12065550100"),
         ("3.1205550105E+10", None, "+31205550105"),
-        ("+31205550110 \u{2013} +31205550111", None, "+31205550110 +31205550111"),
-        ("020-5550110 t/m 020-5550111", Some("NL"), "+31205550110 +31205550111"),
+        (
+            "+31205550110 \u{2013} +31205550111",
+            None,
+            "+31205550110 +31205550111",
+        ),
+        (
+            "020-5550110 t/m 020-5550111",
+            Some("NL"),
+            "+31205550110 +31205550111",
+        ),
         ("+31205550118-19", None, "+31205550118 +31205550119"),
     ] {
-        assert_eq!(read(&format!("{cell}\n"), country).as_str(), expected, "{cell}");
+        assert_eq!(
+            read(&format!("{cell}\n"), country).as_str(),
+            expected,
+            "{cell}"
+        );
     }
 }
 
 #[test]
 fn a_row_names_its_trunk_or_a_tenant_that_has_one() {
     let file = "Nr.;Rufnummer;Kunde;Bemerkung\n1;+31205550101;Bakery;'=1+1\n2;+31205550102;north;\n3;+31205550103;;spare\n";
-    assert_eq!(read(file, None), "+31205550101 oven =1+1; +31205550102 north ; +31205550103  spare");
+    assert_eq!(
+        read(file, None),
+        "+31205550101 oven =1+1; +31205550102 north ; +31205550103  spare"
+    );
     let file = "Country code,Area code,From,To,Trunk\n31,020,5550101,5550102,south\n";
     assert_eq!(read(file, None), "+31205550101 +31205550102 south");
 }
@@ -77,27 +107,52 @@ fn a_row_names_its_trunk_or_a_tenant_that_has_one() {
 #[test]
 fn a_bad_row_is_refused_with_its_line() {
     for (row, refusal) in [
-        ("3.12056E+10,bakery", "`3.12056E+10` has lost digits in a spreadsheet"),
+        (
+            "3.12056E+10,bakery",
+            "`3.12056E+10` has lost digits in a spreadsheet",
+        ),
         (
             "020-5550103,bakery",
             "`020-5550103` has no country code: name the country of national numbers with --country",
         ),
         ("n/a,bakery", "`n/a` is no telephone number"),
         ("+3120,bakery", "`+3120` is no telephone number"),
-        ("+31205550102,shop", "`shop` has several trunks, such as north and south"),
-        ("+31205550102,florist", "`florist` is neither a trunk nor a tenant"),
-        ("+31205550101,north", "+31205550101 is also in line 2, with other values"),
-        ("+31205550119 - +31205550110,bakery", "`+31205550119 - +31205550110` is no range"),
-        ("+31205000000 - +31205999999,bakery", "`+31205000000 - +31205999999` has more than 100000 numbers"),
+        (
+            "+31205550102,shop",
+            "`shop` has several trunks, such as north and south",
+        ),
+        (
+            "+31205550102,florist",
+            "`florist` is neither a trunk nor a tenant",
+        ),
+        (
+            "+31205550101,north",
+            "+31205550101 is also in line 2, with other values",
+        ),
+        (
+            "+31205550119 - +31205550110,bakery",
+            "`+31205550119 - +31205550110` is no range",
+        ),
+        (
+            "+31205000000 - +31205999999,bakery",
+            "`+31205000000 - +31205999999` has more than 100000 numbers",
+        ),
     ] {
-        let said = read(&format!("Number,Customer\n+31205550101,bakery\n{row}\n"), None);
-        assert!(said.starts_with(&format!("+31205550101 oven; line 3: {refusal}")), "{row}: {said}");
+        let said = read(
+            &format!("Number,Customer\n+31205550101,bakery\n{row}\n"),
+            None,
+        );
+        assert!(
+            said.starts_with(&format!("+31205550101 oven; line 3: {refusal}")),
+            "{row}: {said}"
+        );
     }
 }
 
 #[test]
 fn a_country_may_be_a_name_and_decides_about_ten_digits() {
-    let file = "TN,Country\n3235550142,USA\n6465550143,United States\n020 555 0101,The Netherlands\n";
+    let file =
+        "TN,Country\n3235550142,USA\n6465550143,United States\n020 555 0101,The Netherlands\n";
     assert_eq!(read(file, None), "+13235550142; +16465550143; +31205550101");
     assert!(
         read("TN,Country\n3235550142,Freedonia\n", None)
@@ -107,7 +162,10 @@ fn a_country_may_be_a_name_and_decides_about_ten_digits() {
         read("TN,Country\n6465550143,Iceland\n", None)
             .starts_with("line 2: `6465550143` is no number of `Iceland`")
     );
-    assert_eq!(read("TN,Country\n31205550101,Freedonia\n", None), "+31205550101");
+    assert_eq!(
+        read("TN,Country\n31205550101,Freedonia\n", None),
+        "+31205550101"
+    );
 }
 
 #[test]

@@ -87,11 +87,18 @@ mod tests {
             );
             assert_eq!(named(plant.name), Some(plant));
             assert!(
-                plant.name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'),
+                plant
+                    .name
+                    .bytes()
+                    .all(|byte| byte.is_ascii_lowercase() || byte == b'-'),
                 "{}",
                 plant.name
             );
-            assert!(!plant.what.is_empty() && !plant.lesson.is_empty(), "{}", plant.name);
+            assert!(
+                !plant.what.is_empty() && !plant.lesson.is_empty(),
+                "{}",
+                plant.name
+            );
         }
         assert_eq!(named("no-such-bug"), None);
     }

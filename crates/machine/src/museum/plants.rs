@@ -544,12 +544,21 @@ impl Plant {
     }
 
     const fn by_test(self, test: &'static str) -> Plant {
-        Plant { test: Some(test), ..self }
+        Plant {
+            test: Some(test),
+            ..self
+        }
     }
 }
 
 const fn plant(name: &'static str, what: &'static str, lesson: &'static str) -> Plant {
-    Plant { name, what, lesson, world: "", test: None }
+    Plant {
+        name,
+        what,
+        lesson,
+        world: "",
+        test: None,
+    }
 }
 
 /// Worlds in which conversations meet crashes.

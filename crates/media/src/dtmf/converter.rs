@@ -44,7 +44,9 @@ pub(crate) fn key(event: u8) -> Option<char> {
 
 /// The event of a key.
 pub(crate) fn event_code(key: char) -> u8 {
-    KEYS.iter().position(|it| char::from(*it) == key).unwrap_or_default() as u8
+    KEYS.iter()
+        .position(|it| char::from(*it) == key)
+        .unwrap_or_default() as u8
 }
 
 /// One key press.
@@ -146,24 +148,47 @@ impl Converter {
 
     /// Discards all digits in progress. The offset of the sequence numbers is kept.
     pub fn reset(&mut self) {
-        *self = Converter { numbers: self.numbers, ..Converter::new(self.from, self.to) };
+        *self = Converter {
+            numbers: self.numbers,
+            ..Converter::new(self.from, self.to)
+        };
     }
 
     /// The packets and octets of the current source that were not forwarded.
     pub fn omitted(&self) -> Option<Omitted> {
-        let Renumbering { newest, omitted, octets, .. } = self.numbers;
-        newest.map(|(ssrc, _)| Omitted { ssrc, packets: omitted, octets })
+        let Renumbering {
+            newest,
+            omitted,
+            octets,
+            ..
+        } = self.numbers;
+        newest.map(|(ssrc, _)| Omitted {
+            ssrc,
+            packets: omitted,
+            octets,
+        })
     }
 
     /// Queues a digit that was received by SIP INFO.
     pub fn press(&mut self, key: char, ms: u16) {
-        self.push(Press { key, lasted: u32::from(ms) * 8, is_over: true, began: None });
+        self.push(Press {
+            key,
+            lasted: u32::from(ms) * 8,
+            is_over: true,
+            began: None,
+        });
     }
 
     /// The next digit to send by SIP INFO, and its duration in milliseconds.
     pub fn poll_info(&mut self) -> Option<(char, u16)> {
-        let press = self.presses.front().filter(|press| press.is_over && self.to == DigitsAs::Info)?;
-        let typed = (press.key, u16::try_from(press.lasted / 8).unwrap_or(u16::MAX));
+        let press = self
+            .presses
+            .front()
+            .filter(|press| press.is_over && self.to == DigitsAs::Info)?;
+        let typed = (
+            press.key,
+            u16::try_from(press.lasted / 8).unwrap_or(u16::MAX),
+        );
         self.presses.pop_front();
         Some(typed)
     }
@@ -177,8 +202,7 @@ impl Converter {
         length: usize,
     ) -> Option<(RtpHeader, usize)> {
         let start = header_length(buffer.get(..length)?)?;
-        let is_event =
-            matches!(self.from, DigitsAs::Events { heard: payload, .. } if payload == header.payload);
+        let is_event = matches!(self.from, DigitsAs::Events { heard: payload, .. } if payload == header.payload);
         let number = match self.numbers.take(&header) {
             Order::Next(number) => number,
             Order::Late(number) => {
@@ -198,12 +222,16 @@ impl Converter {
             Action::Mute => {
                 let law = self.law.unwrap_or(Law::A);
                 // The padding becomes silence, too.
-                buffer.first_mut().into_iter().for_each(|flags| *flags &= !0x20);
+                buffer
+                    .first_mut()
+                    .into_iter()
+                    .for_each(|flags| *flags &= !0x20);
                 buffer.get_mut(start..length)?.fill(encode(law, 0));
                 self.numbered(header, number, buffer, length)
             }
             Action::Replace(header, replaced) => {
-                self.numbers.resize(length - start, replaced.saturating_sub(12));
+                self.numbers
+                    .resize(length - start, replaced.saturating_sub(12));
                 self.numbered(header, number, buffer, replaced)
             }
             Action::Omit => {
@@ -221,7 +249,9 @@ impl Converter {
         buffer: &mut [u8],
         length: usize,
     ) -> Option<(RtpHeader, usize)> {
-        buffer.get_mut(2..4)?.copy_from_slice(&sequence.to_be_bytes());
+        buffer
+            .get_mut(2..4)?
+            .copy_from_slice(&sequence.to_be_bytes());
         Some((RtpHeader { sequence, ..header }, length))
     }
 
@@ -238,8 +268,11 @@ impl Converter {
 
     fn receive_event(&mut self, header: &RtpHeader, payload: &[u8]) -> Option<Slot> {
         let &[code, flags, d0, d1] = payload.first_chunk::<4>()?;
-        let (key, is_over, duration) = (key(code)?, flags & 0x80 != 0, u16::from_be_bytes([d0, d1]));
-        let known = self.event.filter(|known| known.timestamp == header.timestamp);
+        let (key, is_over, duration) =
+            (key(code)?, flags & 0x80 != 0, u16::from_be_bytes([d0, d1]));
+        let known = self
+            .event
+            .filter(|known| known.timestamp == header.timestamp);
         let before = known.map_or(0, |known| known.duration);
         let duration = duration.max(before);
         let samples = |ticks: u16| u32::from(ticks) * 8_000 / clock_rate(self.from);
@@ -249,8 +282,11 @@ impl Converter {
             !last.is_over && last.timestamp.wrapping_add(last.duration.into()) == header.timestamp
         });
         let had_ended = known.is_some_and(|known| known.is_over);
-        self.event =
-            Some(IncomingEvent { timestamp: header.timestamp, duration, is_over: is_over || had_ended });
+        self.event = Some(IncomingEvent {
+            timestamp: header.timestamp,
+            duration,
+            is_over: is_over || had_ended,
+        });
         match self.held() {
             Some(press) if press.key == key && (known.is_some() || goes_on) => {
                 press.lasted += grown;
@@ -262,24 +298,40 @@ impl Converter {
                     press.is_over = true; // Its end was lost.
                 }
                 let (lasted, began) = (grown, Some(header.timestamp));
-                self.push(Press { key, lasted, is_over, began });
+                self.push(Press {
+                    key,
+                    lasted,
+                    is_over,
+                    began,
+                });
             }
         }
-        let now = header.timestamp.wrapping_add(u32::from(duration) * 8_000 / clock_rate(self.from));
+        let now = header
+            .timestamp
+            .wrapping_add(u32::from(duration) * 8_000 / clock_rate(self.from));
         match grown.min(PACKET_MAX) {
-            0 => is_over.then_some(Slot { at: now, length: PACKET }),
-            length => Some(Slot { at: now.wrapping_sub(length), length }),
+            0 => is_over.then_some(Slot {
+                at: now,
+                length: PACKET,
+            }),
+            length => Some(Slot {
+                at: now.wrapping_sub(length),
+                length,
+            }),
         }
     }
 
     fn receive_audio(&mut self, header: &RtpHeader, payload: &[u8]) -> Slot {
-        let law = [Law::Mu, Law::A].into_iter().find(|law| law.payload() == header.payload);
+        let law = [Law::Mu, Law::A]
+            .into_iter()
+            .find(|law| law.payload() == header.payload);
         self.law = law.or(self.law);
         let (DigitsAs::Tones { .. }, Some(law)) = (self.from, law) else {
             let event = self.event.filter(|event| !event.is_over);
             let is_lost = |event: IncomingEvent| {
                 let end = event.timestamp.wrapping_add(event.duration.into());
-                header.timestamp.wrapping_sub(end).cast_signed() > ticks(LOST, self.from).cast_signed()
+                header.timestamp.wrapping_sub(end).cast_signed()
+                    > ticks(LOST, self.from).cast_signed()
             };
             if event.is_some_and(is_lost)
                 && let Some(press) = self.held()
@@ -287,11 +339,15 @@ impl Converter {
                 press.is_over = true;
             }
             let length = law.map_or(PACKET, |_| payload.len() as u32);
-            return Slot { at: header.timestamp, length: length.min(PACKET_MAX) };
+            return Slot {
+                at: header.timestamp,
+                length: length.min(PACKET_MAX),
+            };
         };
         let mut at = header.timestamp;
         for part in payload.chunks(PACKET as usize / 2) {
-            self.tones.detect(part.iter().map(|octet| decode(law, *octet)));
+            self.tones
+                .detect(part.iter().map(|octet| decode(law, *octet)));
             at = at.wrapping_add(part.len() as u32);
             let pressed = self.tones.pressed();
             match (self.held(), pressed) {
@@ -302,16 +358,32 @@ impl Converter {
                     }
                     if let Some((key, lasted)) = pressed {
                         let began = Some(at.wrapping_sub(lasted));
-                        self.push(Press { key, lasted, is_over: false, began });
+                        self.push(Press {
+                            key,
+                            lasted,
+                            is_over: false,
+                            began,
+                        });
                     }
                 }
             }
         }
-        Slot { at: header.timestamp, length: (payload.len() as u32).min(PACKET_MAX) }
+        Slot {
+            at: header.timestamp,
+            length: (payload.len() as u32).min(PACKET_MAX),
+        }
     }
 
-    fn action(&mut self, header: RtpHeader, slot: Option<Slot>, is_event: bool, buffer: &mut [u8]) -> Action {
-        let Some(slot) = slot else { return Action::Omit };
+    fn action(
+        &mut self,
+        header: RtpHeader,
+        slot: Option<Slot>,
+        is_event: bool,
+        buffer: &mut [u8],
+    ) -> Action {
+        let Some(slot) = slot else {
+            return Action::Omit;
+        };
         let is_tone = matches!(self.from, DigitsAs::Tones { .. }) && self.tones.suspects();
         match self.to {
             DigitsAs::Info if is_event => Action::Omit,
@@ -327,8 +399,16 @@ impl Converter {
     }
 
     /// Sends the first queued key as an event.
-    fn send_event(&mut self, header: RtpHeader, payload: u8, slot: Slot, buffer: &mut [u8]) -> Action {
-        let Some(press) = self.presses.front().copied() else { return Action::Pass };
+    fn send_event(
+        &mut self,
+        header: RtpHeader,
+        payload: u8,
+        slot: Slot,
+        buffer: &mut [u8],
+    ) -> Action {
+        let Some(press) = self.presses.front().copied() else {
+            return Action::Pass;
+        };
         let is_first = self.outgoing.is_none();
         let timestamp = press.began.unwrap_or(slot.at);
         let mut outgoing = self.outgoing.unwrap_or(OutgoingEvent {
@@ -351,8 +431,11 @@ impl Converter {
         let code = event_code(press.key);
         let [d0, d1] = segment.duration.to_be_bytes();
         let event = [code, u8::from(is_over) << 7 | VOLUME, d0, d1];
-        let header =
-            RtpHeader { payload, timestamp: outgoing.timestamp.wrapping_add(segment.offset), ..header };
+        let header = RtpHeader {
+            payload,
+            timestamp: outgoing.timestamp.wrapping_add(segment.offset),
+            ..header
+        };
         replace(header, is_first, event.into_iter(), buffer)
     }
 
@@ -369,7 +452,8 @@ impl Converter {
         let generated_to = self.generated_to.filter(ahead);
         let is_generated = !is_event && generated_to.is_some();
         // Some peers keep sending audio during an event.
-        let is_beside = !is_event && matches!(self.from, DigitsAs::Events { .. }) && self.held().is_some();
+        let is_beside =
+            !is_event && matches!(self.from, DigitsAs::Events { .. }) && self.held().is_some();
         if is_generated || is_beside {
             return Action::Omit;
         }
@@ -378,7 +462,11 @@ impl Converter {
         }
         let timestamp = generated_to.unwrap_or(slot.at);
         self.generated_to = Some(timestamp.wrapping_add(slot.length));
-        let header = RtpHeader { payload: law.payload(), timestamp, ..header };
+        let header = RtpHeader {
+            payload: law.payload(),
+            timestamp,
+            ..header
+        };
         let samples = (0..slot.length).map(|_| encode(law, self.sample()));
         replace(header, false, samples, buffer)
     }
@@ -388,8 +476,14 @@ impl Converter {
             self.pause -= 1;
             return 0;
         }
-        let Some(press) = self.presses.front() else { return 0 };
-        let length = if press.is_over { press.lasted.max(TONE_MIN) } else { press.lasted };
+        let Some(press) = self.presses.front() else {
+            return 0;
+        };
+        let length = if press.is_over {
+            press.lasted.max(TONE_MIN)
+        } else {
+            press.lasted
+        };
         if self.tone_sent < length {
             self.tone_sent += 1;
             return tone(press.key, self.tone_sent);
@@ -433,12 +527,18 @@ fn replace(
     payload: impl Iterator<Item = u8>,
     buffer: &mut [u8],
 ) -> Action {
-    let Some((head, rest)) = buffer.split_first_chunk_mut::<12>() else { return Action::Omit };
+    let Some((head, rest)) = buffer.split_first_chunk_mut::<12>() else {
+        return Action::Omit;
+    };
     let [s0, s1] = header.sequence.to_be_bytes();
-    let ([t0, t1, t2, t3], [c0, c1, c2, c3]) = (header.timestamp.to_be_bytes(), header.ssrc.to_be_bytes());
+    let ([t0, t1, t2, t3], [c0, c1, c2, c3]) =
+        (header.timestamp.to_be_bytes(), header.ssrc.to_be_bytes());
     let kind = header.payload | u8::from(is_marked) << 7;
     *head = [0x80, kind, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3];
-    let length = payload.zip(rest).map(|(octet, place)| *place = octet).count();
+    let length = payload
+        .zip(rest)
+        .map(|(octet, place)| *place = octet)
+        .count();
     Action::Replace(header, head.len() + length)
 }
 
@@ -463,13 +563,17 @@ enum Order {
 impl Renumbering {
     fn take(&mut self, header: &RtpHeader) -> Order {
         let number = header.sequence;
-        let behind = self.newest.filter(|(ssrc, _)| *ssrc == header.ssrc).map(|(_, newest)| {
-            // The distance behind the newest packet; 0 for a duplicate.
-            newest.wrapping_sub(number).cast_signed()
-        });
+        let behind = self
+            .newest
+            .filter(|(ssrc, _)| *ssrc == header.ssrc)
+            .map(|(_, newest)| {
+                // The distance behind the newest packet; 0 for a duplicate.
+                newest.wrapping_sub(number).cast_signed()
+            });
         match behind {
             Some(0..=LATE_MAX) => {
-                let is_known = self.omitted == 0 || number.wrapping_sub(self.last).cast_signed() > 0;
+                let is_known =
+                    self.omitted == 0 || number.wrapping_sub(self.last).cast_signed() > 0;
                 return Order::Late(is_known.then(|| number.wrapping_sub(self.omitted)));
             }
             Some(..0) => {}
@@ -481,7 +585,10 @@ impl Renumbering {
     }
 
     fn resize(&mut self, received: usize, forwarded: usize) {
-        self.octets = self.octets.wrapping_add(received as u32).wrapping_sub(forwarded as u32);
+        self.octets = self
+            .octets
+            .wrapping_add(received as u32)
+            .wrapping_sub(forwarded as u32);
     }
 
     fn omit(&mut self, number: u16) {

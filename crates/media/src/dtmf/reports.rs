@@ -13,7 +13,10 @@ pub(crate) struct Omitted {
 pub(crate) fn correct(mut compound: &mut [u8], sent: Option<Omitted>, received: Option<Omitted>) {
     while let Some(&[flags, kind, high, low]) = compound.first_chunk::<4>() {
         let length = (usize::from(u16::from_be_bytes([high, low])) + 1) * 4;
-        let Some((packet, rest)) = std::mem::take(&mut compound).split_at_mut_checked(length) else { return };
+        let Some((packet, rest)) = std::mem::take(&mut compound).split_at_mut_checked(length)
+        else {
+            return;
+        };
         compound = rest;
         let (words, _) = packet.as_chunks_mut::<4>();
         // RFC 3550 §6.4.1 and §6.4.2.
@@ -28,7 +31,11 @@ pub(crate) fn correct(mut compound: &mut [u8], sent: Option<Omitted>, received: 
             (RECEIVER_REPORT, [_, _, blocks @ ..]) => blocks,
             _ => continue,
         };
-        for [ssrc, _, highest, ..] in blocks.as_chunks_mut::<6>().0.iter_mut().take(usize::from(flags & 0x1f))
+        for [ssrc, _, highest, ..] in blocks
+            .as_chunks_mut::<6>()
+            .0
+            .iter_mut()
+            .take(usize::from(flags & 0x1f))
         {
             if let Some(received) = received.filter(|it| it.ssrc.to_be_bytes() == *ssrc) {
                 add(highest, received.packets.into());

@@ -25,14 +25,22 @@ impl Segments {
     pub fn advance(&mut self, ticks: u32) -> Segment {
         let offset = self.finished;
         if let Ok(duration) = u16::try_from(ticks.saturating_sub(offset)) {
-            return Segment { offset, duration, is_continued: false };
+            return Segment {
+                offset,
+                duration,
+                is_continued: false,
+            };
         }
         self.finals += 1;
         if self.finals == FINALS {
             self.finished += SEGMENT_TICKS;
             self.finals = 0;
         }
-        Segment { offset, duration: u16::MAX, is_continued: true }
+        Segment {
+            offset,
+            duration: u16::MAX,
+            is_continued: true,
+        }
     }
 }
 

@@ -16,8 +16,12 @@ const MISSES: u8 = 4;
 /// The frequencies of the keys, in hertz.
 const LOW: [f32; 4] = [697.0, 770.0, 852.0, 941.0];
 const HIGH: [f32; 4] = [1209.0, 1336.0, 1477.0, 1633.0];
-const KEYS: [[char; 4]; 4] =
-    [['1', '2', '3', 'A'], ['4', '5', '6', 'B'], ['7', '8', '9', 'C'], ['*', '0', '#', 'D']];
+const KEYS: [[char; 4]; 4] = [
+    ['1', '2', '3', 'A'],
+    ['4', '5', '6', 'B'],
+    ['7', '8', '9', 'C'],
+    ['*', '0', '#', 'D'],
+];
 /// The resolution of the frequency search, as a fraction of the frequency.
 const PITCH_STEP: f32 = 0.008;
 /// The number of frequencies tested, centred on the nominal one.
@@ -41,9 +45,23 @@ struct Limits {
 }
 
 /// Q.24, annex A: -29 dBm0 does not count, -25 does; the high tone is 4 dB above the low one at most, and 8 dB below.
-const STRICT: Limits = Limits { amplitude: 810.0, share: 0.85, near: 0.2, pitch: 2, high: 2.6, low: 6.4 };
+const STRICT: Limits = Limits {
+    amplitude: 810.0,
+    share: 0.85,
+    near: 0.2,
+    pitch: 2,
+    high: 2.6,
+    low: 6.4,
+};
 /// For gateways that break them.
-const RELAXED: Limits = Limits { amplitude: 400.0, share: 0.7, near: 0.0, pitch: 4, high: 10.0, low: 16.0 };
+const RELAXED: Limits = Limits {
+    amplitude: 400.0,
+    share: 0.7,
+    near: 0.0,
+    pitch: 4,
+    high: 10.0,
+    low: 16.0,
+};
 
 /// Detects DTMF in audio of 8,000 samples per second.
 #[derive(Debug)]
@@ -69,7 +87,12 @@ impl ToneDetector {
     /// A new detector. `relaxed`: tones outside the limits of Q.24 count, too.
     pub fn new(relaxed: bool) -> ToneDetector {
         let limits = if relaxed { RELAXED } else { STRICT };
-        ToneDetector { limits, samples: Vec::with_capacity(WINDOW * 2), now: None, pressed: None }
+        ToneDetector {
+            limits,
+            samples: Vec::with_capacity(WINDOW * 2),
+            now: None,
+            pressed: None,
+        }
     }
 
     /// Processes samples and returns the digit that begins in them.
@@ -104,8 +127,16 @@ impl ToneDetector {
         self.pressed = self.pressed.and_then(|it| {
             let since = HOP as u32 * u32::from(it.misses + 1);
             match key == Some(it.key) {
-                true => Some(Pressed { misses: 0, lasted: it.lasted + since, ..it }),
-                false => Some(Pressed { misses: it.misses + 1, ..it }).filter(|it| it.misses < MISSES),
+                true => Some(Pressed {
+                    misses: 0,
+                    lasted: it.lasted + since,
+                    ..it
+                }),
+                false => Some(Pressed {
+                    misses: it.misses + 1,
+                    ..it
+                })
+                .filter(|it| it.misses < MISSES),
             }
         });
         let (begun, _) = self.now.filter(|(_, times)| *times >= HITS)?;
@@ -113,7 +144,11 @@ impl ToneDetector {
             return None;
         }
         let lasted = (WINDOW + HOP * usize::from(HITS - 1)) as u32;
-        self.pressed = Some(Pressed { key: begun, misses: 0, lasted });
+        self.pressed = Some(Pressed {
+            key: begun,
+            misses: 0,
+            lasted,
+        });
         Some(begun)
     }
 }
@@ -133,7 +168,10 @@ impl Limits {
         if low + high < energy * self.near {
             return None;
         }
-        let (low, high) = (self.pitched(window, *LOW.get(row)?)?, self.pitched(window, *HIGH.get(column)?)?);
+        let (low, high) = (
+            self.pitched(window, *LOW.get(row)?)?,
+            self.pitched(window, *HIGH.get(column)?)?,
+        );
         let is_loud = low >= least && high >= least;
         let is_even = high <= low * self.high && low <= high * self.low;
         let is_all = low + high >= energy * self.share;
@@ -143,15 +181,25 @@ impl Limits {
     /// The energy of a tone, if its pitch is right.
     fn pitched(&self, window: &[f32], hertz: f32) -> Option<f32> {
         let steps: [i8; PITCHES] = std::array::from_fn(|at| at as i8 - PITCHES as i8 / 2);
-        let energies = energies(window, steps.map(|step| hertz * (1.0 + f32::from(step) * PITCH_STEP)));
-        let (step, energy) = steps.into_iter().zip(energies).max_by(|(_, a), (_, b)| a.total_cmp(b))?;
+        let energies = energies(
+            window,
+            steps.map(|step| hertz * (1.0 + f32::from(step) * PITCH_STEP)),
+        );
+        let (step, energy) = steps
+            .into_iter()
+            .zip(energies)
+            .max_by(|(_, a), (_, b)| a.total_cmp(b))?;
         (step.abs() <= self.pitch).then_some(energy)
     }
 }
 
 /// The strongest of four tones, with its energy.
 fn strongest(energies: &[f32]) -> Option<(usize, f32)> {
-    energies.iter().copied().enumerate().max_by(|(_, a), (_, b)| a.total_cmp(b))
+    energies
+        .iter()
+        .copied()
+        .enumerate()
+        .max_by(|(_, a), (_, b)| a.total_cmp(b))
 }
 
 /// The energy of the samples at each of these frequencies (Goertzel). All are computed together, which is as fast as
@@ -175,7 +223,10 @@ fn energies<const N: usize>(window: &[f32], hertz: [f32; N]) -> [f32; N] {
 /// A sample of a key's tones, the low one at -10 dBm0 and the high one 2 dB above it, as lines damp it more.
 pub(crate) fn tone(key: char, place: u32) -> i16 {
     let find = |row: &[char; 4]| row.iter().position(|it| *it == key);
-    let found = KEYS.iter().enumerate().find_map(|(row, keys)| Some((LOW.get(row)?, HIGH.get(find(keys)?)?)));
+    let found = KEYS
+        .iter()
+        .enumerate()
+        .find_map(|(row, keys)| Some((LOW.get(row)?, HIGH.get(find(keys)?)?)));
     let Some((low, high)) = found else { return 0 };
     let wave = |hertz: f32| (TAU * (hertz * place as f32 / 8_000.0).fract()).sin();
     (7_210.0 * wave(*low) + 9_077.0 * wave(*high)) as i16
@@ -189,13 +240,19 @@ mod tests {
     fn tones(pitches: [f32; 2], sizes: [f32; 2], (sound, silence): (usize, usize)) -> Vec<i16> {
         let at = |n: usize, hertz: f32| (TAU * hertz * n as f32 / 8_000.0).sin();
         let both = |n| (at(n, pitches[0]) * sizes[0] + at(n, pitches[1]) * sizes[1]) as i16;
-        (0..sound * 8).map(both).chain(std::iter::repeat_n(0, silence * 8)).collect()
+        (0..sound * 8)
+            .map(both)
+            .chain(std::iter::repeat_n(0, silence * 8))
+            .collect()
     }
 
     fn detected(relaxed: bool, samples: &[i16]) -> String {
         let mut detector = ToneDetector::new(relaxed);
         // As packets of 20 ms bring them, from any phase on.
-        samples.chunks(160).filter_map(|packet| detector.detect(packet.iter().copied())).collect()
+        samples
+            .chunks(160)
+            .filter_map(|packet| detector.detect(packet.iter().copied()))
+            .collect()
     }
 
     /// 0 dBm0 is an amplitude of about 22,800 (ITU-T G.711: a full sine has 3.14 dBm0).
@@ -213,7 +270,11 @@ mod tests {
         let all: Vec<i16> = (0..16)
             .flat_map(|key| {
                 let pitches = [LOW[key / 4], HIGH[key % 4]];
-                tones(pitches, [5_000.0; 2], (if key % 2 == 0 { 50 } else { 400 }, 50))
+                tones(
+                    pitches,
+                    [5_000.0; 2],
+                    (if key % 2 == 0 { 50 } else { 400 }, 50),
+                )
             })
             .collect();
         assert_eq!(detected(false, &all), "123A456B789C*0#D");
@@ -241,11 +302,17 @@ mod tests {
         }
         let twisted = |high: f32| five([amplitude(-12.0), amplitude(-12.0 + high)], 60, 0.0);
         assert_eq!(
-            (detected(false, &twisted(3.5)), detected(false, &twisted(-7.5))),
+            (
+                detected(false, &twisted(3.5)),
+                detected(false, &twisted(-7.5))
+            ),
             ("5".into(), "5".into())
         );
         assert_eq!(
-            (detected(false, &twisted(6.0)), detected(false, &twisted(-11.0))),
+            (
+                detected(false, &twisted(6.0)),
+                detected(false, &twisted(-11.0))
+            ),
             (String::new(), String::new())
         );
     }
@@ -258,7 +325,10 @@ mod tests {
             five([amplitude(-31.0); 2], 60, 0.0),
             five([amplitude(-12.0); 2], 60, 0.025),
         ] {
-            assert_eq!((detected(true, &sloppy), detected(false, &sloppy)), ("5".into(), String::new()));
+            assert_eq!(
+                (detected(true, &sloppy), detected(false, &sloppy)),
+                ("5".into(), String::new())
+            );
         }
     }
 
@@ -273,17 +343,27 @@ mod tests {
     fn the_same_key_counts_again_behind_40_ms() {
         for phase in 0..80 {
             let twice = tones([770.0, 1336.0], [5_000.0; 2], (40, 40)).repeat(2);
-            assert_eq!(detected(false, &[vec![0; phase], twice].concat()), "55", "at {phase}");
+            assert_eq!(
+                detected(false, &[vec![0; phase], twice].concat()),
+                "55",
+                "at {phase}"
+            );
         }
     }
 
     #[test]
     fn other_sounds_are_no_digits() {
         // One tone, a chord with a third tone, noise, and a voice: many tones over a moving pitch.
-        assert_eq!(detected(true, &tones([770.0, 770.0], [5_000.0; 2], (500, 0))), "");
+        assert_eq!(
+            detected(true, &tones([770.0, 770.0], [5_000.0; 2], (500, 0))),
+            ""
+        );
         let third = tones([440.0, 440.0], [3_000.0; 2], (500, 0));
-        let chord: Vec<i16> =
-            tones([770.0, 1336.0], [5_000.0; 2], (500, 0)).iter().zip(&third).map(|(a, b)| a + b).collect();
+        let chord: Vec<i16> = tones([770.0, 1336.0], [5_000.0; 2], (500, 0))
+            .iter()
+            .zip(&third)
+            .map(|(a, b)| a + b)
+            .collect();
         assert_eq!(detected(false, &chord), "");
         let mut seed = 1u32;
         let noise: Vec<i16> = (0..80_000)
@@ -297,7 +377,9 @@ mod tests {
         let voice: Vec<i16> = (0..160_000)
             .map(|n| {
                 phase += TAU * (140.0 + 60.0 * (n as f32 / 3_100.0).sin()) / 8_000.0;
-                (1..20).map(|k| 6_000.0 / k as f32 * (phase * k as f32).sin()).sum::<f32>() as i16
+                (1..20)
+                    .map(|k| 6_000.0 / k as f32 * (phase * k as f32).sin())
+                    .sum::<f32>() as i16
             })
             .collect();
         assert_eq!(detected(true, &voice), "");

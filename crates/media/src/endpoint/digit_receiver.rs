@@ -24,7 +24,11 @@ pub(super) struct DigitReceiver {
 impl DigitReceiver {
     /// `relaxed`: tones outside the limits of ITU-T Q.24 count, too.
     pub fn new(relaxed: bool) -> DigitReceiver {
-        DigitReceiver { tones: ToneDetector::new(relaxed), event: None, digit: None }
+        DigitReceiver {
+            tones: ToneDetector::new(relaxed),
+            event: None,
+            digit: None,
+        }
     }
 
     /// Returns the digit that begins in this packet. `events` is the payload type of telephone events.
@@ -36,14 +40,28 @@ impl DigitReceiver {
         payload: &[u8],
     ) -> Option<char> {
         let (digit, is_event) = if events == Some(header.payload) {
-            let elapsed =
-                self.event.replace(header.timestamp).map(|last| header.timestamp.wrapping_sub(last));
+            let elapsed = self
+                .event
+                .replace(header.timestamp)
+                .map(|last| header.timestamp.wrapping_sub(last));
             // The next segment of a long event is the same digit (RFC 4733 §2.5.1.3).
             let is_new = !matches!(elapsed, Some(0 | SEGMENT_TICKS));
-            (payload.first().filter(|_| is_new).and_then(|event| key(*event))?, true)
+            (
+                payload
+                    .first()
+                    .filter(|_| is_new)
+                    .and_then(|event| key(*event))?,
+                true,
+            )
         } else {
-            let law = [Law::Mu, Law::A].into_iter().find(|law| law.payload() == header.payload)?;
-            (self.tones.detect(payload.iter().map(|octet| decode(law, *octet)))?, false)
+            let law = [Law::Mu, Law::A]
+                .into_iter()
+                .find(|law| law.payload() == header.payload)?;
+            (
+                self.tones
+                    .detect(payload.iter().map(|octet| decode(law, *octet)))?,
+                false,
+            )
         };
         let is_known = self.digit.is_some_and(|(known, at, as_event)| {
             known == digit && as_event != is_event && now.since(at) < SAME

@@ -72,9 +72,14 @@ impl Latch {
     /// Whether `config` signals another host. A change of the port alone may be the same peer, and 0.0.0.0 means hold
     /// (RFC 3264 §8.4).
     pub fn is_replaced_by(&self, config: &SideConfig) -> bool {
-        let host =
-            |remote: Option<RelayRemote>| remote.map(|it| it.rtp.ip()).filter(|ip| !ip.is_unspecified());
-        host(self.signalled).zip(host(config.remote)).is_some_and(|(old, new)| old != new)
+        let host = |remote: Option<RelayRemote>| {
+            remote
+                .map(|it| it.rtp.ip())
+                .filter(|ip| !ip.is_unspecified())
+        };
+        host(self.signalled)
+            .zip(host(config.remote))
+            .is_some_and(|(old, new)| old != new)
     }
 
     /// Applies an offer or answer and opens the latch again. Unless the signalled addresses changed, a learned address stays
@@ -82,7 +87,8 @@ impl Latch {
     pub fn update(&mut self, now: Instant, config: &SideConfig) {
         if (config.remote, config.latch) != (self.signalled, self.latchable) {
             let remote = first_remote(config);
-            self.rebinding.signalled(now, self.remote, self.is_replaced_by(config));
+            self.rebinding
+                .signalled(now, self.remote, self.is_replaced_by(config));
             self.ports.signalled(now);
             (self.signalled, self.latchable) = (config.remote, config.latch);
             (self.remote, self.is_rtcp_learned) = (remote, false);
@@ -116,19 +122,23 @@ impl Latch {
             }
             match self.state {
                 State::Learned(ip) => {
-                    let rebinds = ip == from.ip() && self.rebinding.allows(now, (remote.rtp, last_at), ssrc);
+                    let rebinds =
+                        ip == from.ip() && self.rebinding.allows(now, (remote.rtp, last_at), ssrc);
                     return rebinds.then_some(Admission::Rebinding);
                 }
                 State::Open(ip) if ip == from.ip() => {}
                 State::Open(_)
                     if self.is_presumed
-                        && self.signalled.is_some_and(|named| named.rtp.ip() == from.ip()) => {}
+                        && self
+                            .signalled
+                            .is_some_and(|named| named.rtp.ip() == from.ip()) => {}
                 State::Open(_) | State::Signalled if remote.rtp.ip() == from.ip() => {}
                 State::Open(_) | State::Signalled => return None,
             }
         }
         // With SRTP, the authentication tag identifies the peer's stream.
-        let is_peer = uses_srtp || ssrc.is_none_or(|ssrc| self.ports.accepts(remote.rtp, from, ssrc));
+        let is_peer =
+            uses_srtp || ssrc.is_none_or(|ssrc| self.ports.accepts(remote.rtp, from, ssrc));
         is_peer.then_some(Admission::Expected)
     }
 
@@ -148,8 +158,15 @@ impl Latch {
             State::Open(ip) => self.close(ip, from),
             State::Signalled | State::Learned(_) => false,
         };
-        let is_symmetric = self.remote.as_ref().is_some_and(|remote| remote.rtp == from);
-        self.symmetric = if is_symmetric { self.symmetric.saturating_add(1) } else { 0 };
+        let is_symmetric = self
+            .remote
+            .as_ref()
+            .is_some_and(|remote| remote.rtp == from);
+        self.symmetric = if is_symmetric {
+            self.symmetric.saturating_add(1)
+        } else {
+            0
+        };
         self.rebinding.received(now, from, ssrc, is_symmetric);
         has_moved
     }
@@ -157,7 +174,9 @@ impl Latch {
     /// Closes the open latch. Returns true if that changed the address in use, or confirmed a presumed one.
     fn close(&mut self, latchable: IpAddr, from: SocketAddr) -> bool {
         // Before the peer's SDP arrives there is no address to correct.
-        let (Some(remote), Some(signalled)) = (self.remote, self.signalled) else { return false };
+        let (Some(remote), Some(signalled)) = (self.remote, self.signalled) else {
+            return false;
+        };
         let was_presumed = std::mem::take(&mut self.is_presumed);
         if from.ip() != latchable {
             self.state = State::Signalled;
@@ -171,14 +190,20 @@ impl Latch {
             return was_presumed;
         }
         // The RTCP address is learned separately; until then the signalled one is used.
-        let rtcp = if self.is_rtcp_learned { remote.rtcp } else { signalled.rtcp };
+        let rtcp = if self.is_rtcp_learned {
+            remote.rtcp
+        } else {
+            signalled.rtcp
+        };
         self.remote = Some(RelayRemote { rtp: from, rtcp });
         true
     }
 
     /// Checks the source of a datagram on the RTCP port, before authentication.
     pub fn admits_rtcp(&self, now: Instant, from: SocketAddr) -> bool {
-        let Some(remote) = self.remote else { return false };
+        let Some(remote) = self.remote else {
+            return false;
+        };
         let is_other_port = match self.state {
             State::Signalled => remote.rtcp.ip() == from.ip(),
             State::Open(_) => false,
@@ -190,7 +215,8 @@ impl Latch {
 
     /// Records an admitted RTCP packet that proved valid. Returns true if it changed the address in use.
     pub fn accept_rtcp(&mut self, from: SocketAddr) -> bool {
-        let (State::Learned(_), false, Some(remote)) = (self.state, self.is_rtcp_learned, &mut self.remote)
+        let (State::Learned(_), false, Some(remote)) =
+            (self.state, self.is_rtcp_learned, &mut self.remote)
         else {
             return false;
         };
@@ -205,7 +231,9 @@ impl Latch {
 
     /// Records packets from the address in use that the kernel has forwarded.
     pub fn forwarded(&mut self, now: Instant, ssrc: u32) {
-        let Some(from) = self.destination(Component::Rtp) else { return };
+        let Some(from) = self.destination(Component::Rtp) else {
+            return;
+        };
         self.ports.accepts(from, from, ssrc);
         self.accept_rtp(now, from, Some(ssrc), Admission::Expected);
     }
@@ -224,14 +252,20 @@ impl Latch {
 
     /// The RTP address in use, if the last `STEADY_PACKETS` packets all came from it.
     pub fn steady(&self) -> Option<SocketAddr> {
-        self.destination(Component::Rtp).filter(|_| self.symmetric >= STEADY_PACKETS)
+        self.destination(Component::Rtp)
+            .filter(|_| self.symmetric >= STEADY_PACKETS)
     }
 }
 
 /// The addresses to use before the peer's first packet.
 fn first_remote(config: &SideConfig) -> Option<RelayRemote> {
-    let learned = config.learned.filter(|learned| config.latch == Some(learned.ip()));
-    config.remote.map(|signalled| RelayRemote { rtp: learned.unwrap_or(signalled.rtp), ..signalled })
+    let learned = config
+        .learned
+        .filter(|learned| config.latch == Some(learned.ip()));
+    config.remote.map(|signalled| RelayRemote {
+        rtp: learned.unwrap_or(signalled.rtp),
+        ..signalled
+    })
 }
 
 const STEADY_PACKETS: u32 = 10;

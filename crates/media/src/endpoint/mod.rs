@@ -33,7 +33,10 @@ impl EndpointId {
 
 /// A source and destination of packets.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "boxing a UDP endpoint would add a cache miss to every packet")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "boxing a UDP endpoint would add a cache miss to every packet"
+)]
 pub(crate) enum Endpoint {
     /// A peer on a pair of UDP ports.
     Udp(UdpEndpoint),

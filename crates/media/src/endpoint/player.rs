@@ -60,7 +60,10 @@ impl Player {
         // Each source numbers its own playbacks.
         if speech.ssrc != self.speech.ssrc {
             // A source may play again later, and must not repeat a sequence number then.
-            *self = Player { sequence: self.sequence, ..Player::new(now, speech) };
+            *self = Player {
+                sequence: self.sequence,
+                ..Player::new(now, speech)
+            };
             return;
         }
         if !self.is_stopped && speech.number <= self.speech.number {
@@ -69,13 +72,20 @@ impl Player {
         if self.is_stopped {
             // The timestamp advances during a pause; the sequence number does not (RFC 3550 §5.1).
             let skipped = now.since(self.next_at).as_millis() / PACKET.as_millis();
-            self.timestamp = self.timestamp.wrapping_add((skipped * SAMPLES as u128) as u32);
+            self.timestamp = self
+                .timestamp
+                .wrapping_add((skipped * SAMPLES as u128) as u32);
             (self.next_at, self.is_marked) = (self.next_at.max(now), true);
         }
         if self.side() != Some(speech.to) {
             self.digits = DigitReceiver::new(speech.relaxed);
         }
-        (self.position, self.prompt, self.is_end_reported, self.is_stopped) = (0, None, false, false);
+        (
+            self.position,
+            self.prompt,
+            self.is_end_reported,
+            self.is_stopped,
+        ) = (0, None, false, false);
         self.is_loading = speech.file().is_some();
         self.speech = speech;
     }
@@ -86,7 +96,12 @@ impl Player {
         if let Some(law) = format.codec.law() {
             self.speech.law = law;
         }
-        let is_received = |payload| format.received_events.iter().any(|events| events.payload == payload);
+        let is_received = |payload| {
+            format
+                .received_events
+                .iter()
+                .any(|events| events.payload == payload)
+        };
         if !self.speech.events.is_some_and(is_received) {
             self.speech.events = format.received_events.first().map(|events| events.payload);
         }
@@ -117,7 +132,8 @@ impl Player {
     pub fn poll_finished(&mut self) -> Option<(u32, bool)> {
         let length = self.prompt.as_ref().map_or(0, Prompt::length);
         let is_prompt = matches!(self.speech.sound, Sound::Prompt { .. });
-        let is_over = is_prompt && !self.is_loading && !self.is_end_reported && self.position >= length;
+        let is_over =
+            is_prompt && !self.is_loading && !self.is_end_reported && self.position >= length;
         self.is_end_reported |= is_over;
         is_over.then_some((self.speech.number, length > 0))
     }
@@ -136,10 +152,26 @@ impl Player {
             ssrc: self.speech.ssrc,
         };
         let (head, rest) = buffer.split_first_chunk_mut::<12>()?;
-        let ([s0, s1], [t0, t1, t2, t3]) = (header.sequence.to_be_bytes(), header.timestamp.to_be_bytes());
+        let ([s0, s1], [t0, t1, t2, t3]) = (
+            header.sequence.to_be_bytes(),
+            header.timestamp.to_be_bytes(),
+        );
         let [c0, c1, c2, c3] = header.ssrc.to_be_bytes();
         let marker = u8::from(std::mem::take(&mut self.is_marked)) << 7;
-        *head = [0x80, marker | header.payload, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3];
+        *head = [
+            0x80,
+            marker | header.payload,
+            s0,
+            s1,
+            t0,
+            t1,
+            t2,
+            t3,
+            c0,
+            c1,
+            c2,
+            c3,
+        ];
         self.fill(rest.get_mut(..SAMPLES)?);
         self.position += SAMPLES;
         self.sequence = self.sequence.wrapping_add(1);
@@ -159,7 +191,9 @@ impl Player {
                 Prompt::ringing().copy_repeated(law, position, payload)
             }
             (Sound::Ringing, _) => Prompt::ringing().copy_repeated(law, position, payload),
-            (Sound::Silence | Sound::Prompt { .. } | Sound::Music { .. }, _) => payload.fill(encode(law, 0)),
+            (Sound::Silence | Sound::Prompt { .. } | Sound::Music { .. }, _) => {
+                payload.fill(encode(law, 0))
+            }
         }
     }
 
@@ -195,7 +229,11 @@ mod tests {
     }
 
     fn prompt(from_ms: u64) -> Sound {
-        Sound::Prompt { name: "a.wav".into(), tenant: None, from: Duration::from_millis(from_ms) }
+        Sound::Prompt {
+            name: "a.wav".into(),
+            tenant: None,
+            from: Duration::from_millis(from_ms),
+        }
     }
 
     fn at(ms: u64) -> Instant {
@@ -206,7 +244,10 @@ mod tests {
     fn next_packet(player: &mut Player, ms: u64) -> Option<(u16, u32, u8)> {
         let mut buffer = [0; 200];
         let (header, length) = player.poll(at(ms), &mut buffer)?;
-        assert_eq!((length, crate::read_rtp(&buffer[..length])), (172, Some(header)));
+        assert_eq!(
+            (length, crate::read_rtp(&buffer[..length])),
+            (172, Some(header))
+        );
         Some((header.sequence, header.timestamp, buffer[12]))
     }
 
@@ -222,18 +263,39 @@ mod tests {
         let samples = [vec![264; 160], vec![-8; 160]].concat();
         let mut player = playing(1, 0, &samples);
         let (first, stamp, octet) = next_packet(&mut player, 0).unwrap();
-        assert_eq!((octet, next_packet(&mut player, 19), player.poll_finished()), (0xC5, None, None));
-        assert_eq!(next_packet(&mut player, 20), Some((first + 1, stamp + 160, 0x55)));
-        assert_eq!((player.poll_finished(), player.poll_finished()), (Some((1, true)), None));
-        assert_eq!(next_packet(&mut player, 40), Some((first + 2, stamp + 320, 0xD5)));
+        assert_eq!(
+            (octet, next_packet(&mut player, 19), player.poll_finished()),
+            (0xC5, None, None)
+        );
+        assert_eq!(
+            next_packet(&mut player, 20),
+            Some((first + 1, stamp + 160, 0x55))
+        );
+        assert_eq!(
+            (player.poll_finished(), player.poll_finished()),
+            (Some((1, true)), None)
+        );
+        assert_eq!(
+            next_packet(&mut player, 40),
+            Some((first + 2, stamp + 320, 0xD5))
+        );
         // After a takeover, playback resumes in the middle.
-        assert_eq!(next_packet(&mut playing(1, 20, &samples), 0).unwrap().2, 0x55);
+        assert_eq!(
+            next_packet(&mut playing(1, 20, &samples), 0).unwrap().2,
+            0x55
+        );
     }
 
     #[test]
     fn a_loading_file_plays_silence_and_a_missing_one_finishes() {
         let mut player = Player::new(at(0), speech(3, prompt(0)));
-        assert_eq!((next_packet(&mut player, 0).unwrap().2, player.poll_finished()), (0xD5, None));
+        assert_eq!(
+            (
+                next_packet(&mut player, 0).unwrap().2,
+                player.poll_finished()
+            ),
+            (0xD5, None)
+        );
         player.load(3, None);
         assert_eq!(player.poll_finished(), Some((3, false)));
     }
@@ -247,14 +309,22 @@ mod tests {
         player.load(2, Some(Prompt::new(&[264; 320])));
         assert_eq!(next_packet(&mut player, 20).unwrap().2, 0xC5);
         player.change(at(0), speech(3, Sound::Silence));
-        assert_eq!((next_packet(&mut player, 40).unwrap().2, player.poll_finished()), (0xD5, None));
+        assert_eq!(
+            (
+                next_packet(&mut player, 40).unwrap().2,
+                player.poll_finished()
+            ),
+            (0xD5, None)
+        );
     }
 
     #[test]
     fn a_stalled_thread_sends_no_burst() {
         let mut player = Player::new(at(0), speech(1, Sound::Ringing));
         assert!(next_packet(&mut player, 0).is_some());
-        assert!(next_packet(&mut player, 5_000).is_some() && next_packet(&mut player, 5_000).is_none());
+        assert!(
+            next_packet(&mut player, 5_000).is_some() && next_packet(&mut player, 5_000).is_none()
+        );
     }
 
     #[test]
@@ -262,14 +332,26 @@ mod tests {
         let mut player = Player::new(at(0), speech(1, Sound::Silence));
         // RFC 4733 §2.3: the event, its end and loudness, its length.
         let mut event = |ms, timestamp, octets: &[u8]| {
-            let header = RtpHeader { payload: 101, sequence: 0, timestamp, ssrc: 9 };
+            let header = RtpHeader {
+                payload: 101,
+                sequence: 0,
+                timestamp,
+                ssrc: 9,
+            };
             player.detect(at(ms), &header, octets)
         };
         assert_eq!(event(0, 800, &[5, 10, 0, 160]), Some('5'));
         assert_eq!(event(20, 800, &[5, 0x8A, 1, 64]), None);
-        assert_eq!(event(200, 2_400, &[5, 10, 0, 160]), Some('5'), "pressed again");
+        assert_eq!(
+            event(200, 2_400, &[5, 10, 0, 160]),
+            Some('5'),
+            "pressed again"
+        );
         assert_eq!(event(400, 4_000, &[11, 10, 0, 160]), Some('#'));
-        assert_eq!((event(600, 5_600, &[16, 10, 0, 160]), event(800, 7_200, &[])), (None, None));
+        assert_eq!(
+            (event(600, 5_600, &[16, 10, 0, 160]), event(800, 7_200, &[])),
+            (None, None)
+        );
     }
 
     /// RFC 4733 §2.5.1.3.
@@ -277,7 +359,12 @@ mod tests {
     fn the_segments_of_a_long_event_are_one_digit() {
         let mut player = Player::new(at(0), speech(1, Sound::Silence));
         let mut event = |ms, timestamp, octets: &[u8]| {
-            let header = RtpHeader { payload: 101, sequence: 0, timestamp, ssrc: 9 };
+            let header = RtpHeader {
+                payload: 101,
+                sequence: 0,
+                timestamp,
+                ssrc: 9,
+            };
             player.detect(at(ms), &header, octets)
         };
         assert_eq!(event(0, 0, &[5, 10, 0, 160]), Some('5'));
@@ -295,13 +382,23 @@ mod tests {
         let octets: Vec<u8> = (0..800).map(tone).collect();
         let detected = |event_first: bool| {
             let mut player = Player::new(at(0), speech(1, Sound::Silence));
-            let event = RtpHeader { payload: 101, sequence: 0, timestamp: 1, ssrc: 9 };
+            let event = RtpHeader {
+                payload: 101,
+                sequence: 0,
+                timestamp: 1,
+                ssrc: 9,
+            };
             let mut digits = Vec::new();
             if event_first {
                 digits.extend(player.detect(at(0), &event, &[5, 10, 0, 160]));
             }
             for (ms, packet) in (0..).step_by(20).zip(octets.chunks(160)) {
-                let header = RtpHeader { payload: 8, sequence: 0, timestamp: 0, ssrc: 9 };
+                let header = RtpHeader {
+                    payload: 8,
+                    sequence: 0,
+                    timestamp: 0,
+                    ssrc: 9,
+                };
                 digits.extend(player.detect(at(ms), &header, packet));
             }
             digits.extend(player.detect(at(150), &event, &[5, 10, 0, 160]));
@@ -310,7 +407,17 @@ mod tests {
         assert_eq!((detected(false), detected(true)), (vec!['5'], vec!['5']));
 
         let mut waiting = Player::new(at(0), speech(1, Sound::Ringing));
-        let header = RtpHeader { payload: 8, sequence: 0, timestamp: 0, ssrc: 9 };
-        assert_eq!(octets.chunks(160).find_map(|packet| waiting.detect(at(0), &header, packet)), None);
+        let header = RtpHeader {
+            payload: 8,
+            sequence: 0,
+            timestamp: 0,
+            ssrc: 9,
+        };
+        assert_eq!(
+            octets
+                .chunks(160)
+                .find_map(|packet| waiting.detect(at(0), &header, packet)),
+            None
+        );
     }
 }

@@ -19,7 +19,9 @@ impl Prompt {
     /// Encodes audio of 8,000 samples a second.
     pub fn new(samples: &[i16]) -> Prompt {
         let in_law = |law: Law| samples.iter().map(move |sample| encode(law, *sample));
-        Prompt { octets: in_law(Law::A).chain(in_law(Law::Mu)).collect() }
+        Prompt {
+            octets: in_law(Law::A).chain(in_law(Law::Mu)).collect(),
+        }
     }
 
     /// Whether a clone of it exists.
@@ -33,8 +35,9 @@ impl Prompt {
             let rate = RATE as usize;
             // In 8,000 samples there are 425 whole waves.
             let angle = |position: usize| TAU * (position * 425 % rate) as f32 / RATE as f32;
-            let mut samples: Vec<i16> =
-                (0..rate).map(|position| (3_600.0 * angle(position).sin()) as i16).collect();
+            let mut samples: Vec<i16> = (0..rate)
+                .map(|position| (3_600.0 * angle(position).sin()) as i16)
+                .collect();
             samples.resize(5 * rate, 0);
             Prompt::new(&samples)
         });

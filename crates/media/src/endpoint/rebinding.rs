@@ -35,8 +35,15 @@ impl Rebinding {
     /// port alone, the old stream is ignored as soon as the new one arrives.
     pub fn signalled(&mut self, now: Instant, remote: Option<RelayRemote>, is_replaced: bool) {
         let (ssrc, stale_until) = (self.ssrc, if is_replaced { now + MOVING } else { now });
-        self.previous = remote
-            .map(|remote| Box::new(Previous { remote, ssrc, changed_at: now, is_replaced, stale_until }));
+        self.previous = remote.map(|remote| {
+            Box::new(Previous {
+                remote,
+                ssrc,
+                changed_at: now,
+                is_replaced,
+                stale_until,
+            })
+        });
     }
 
     /// A packet was accepted; `is_in_use`: it came from the address that the endpoint sends to.
@@ -53,27 +60,40 @@ impl Rebinding {
 
     /// Whether an RTP packet belongs to the previous stream and must be dropped.
     pub fn is_stale_rtp(&self, now: Instant, from: SocketAddr, ssrc: Option<u32>) -> bool {
-        self.stale(now).is_some_and(|previous| (previous.remote.rtp, previous.ssrc) == (from, ssrc))
+        self.stale(now)
+            .is_some_and(|previous| (previous.remote.rtp, previous.ssrc) == (from, ssrc))
     }
 
     /// Whether an RTCP packet belongs to the previous stream and must be dropped.
     pub fn is_stale_rtcp(&self, now: Instant, from: SocketAddr) -> bool {
-        self.stale(now).is_some_and(|previous| previous.remote.rtcp == from)
+        self.stale(now)
+            .is_some_and(|previous| previous.remote.rtcp == from)
     }
 
     fn stale(&self, now: Instant) -> Option<&Previous> {
-        self.previous.as_deref().filter(|previous| now < previous.stale_until)
+        self.previous
+            .as_deref()
+            .filter(|previous| now < previous.stale_until)
     }
 
     /// Whether a packet from another port may take over from `learned`, which last sent at `last`.
     ///
     /// If late packets of the previous stream closed the latch, a new SSRC takes over at once. In every other case `learned`
     /// must have fallen silent, and the packet must continue its SSRC or follow a signalled move.
-    pub fn allows(&self, now: Instant, (learned, last): (SocketAddr, Instant), ssrc: Option<u32>) -> bool {
-        let previous = self.previous.as_deref().filter(|previous| previous.remote.rtp == learned);
+    pub fn allows(
+        &self,
+        now: Instant,
+        (learned, last): (SocketAddr, Instant),
+        ssrc: Option<u32>,
+    ) -> bool {
+        let previous = self
+            .previous
+            .as_deref()
+            .filter(|previous| previous.remote.rtp == learned);
         let is_moving = previous.is_some_and(|previous| now.since(previous.changed_at) < MOVING);
-        let is_held_by_previous = previous
-            .is_some_and(|previous| previous.ssrc == self.ssrc && (is_moving || previous.is_replaced));
+        let is_held_by_previous = previous.is_some_and(|previous| {
+            previous.ssrc == self.ssrc && (is_moving || previous.is_replaced)
+        });
         let is_silent = now.since(last) >= SILENT;
         match ssrc {
             Some(_) if ssrc == self.ssrc => is_silent,

@@ -19,7 +19,13 @@ pub(super) struct Silence {
 
 impl Silence {
     pub const fn new(now: Instant, limit: Option<Duration>, is_expected: bool) -> Silence {
-        Silence { limit, is_expected, since: now, is_reported: false, is_announced: false }
+        Silence {
+            limit,
+            is_expected,
+            since: now,
+            is_reported: false,
+            is_announced: false,
+        }
     }
 
     /// Applies an offer or answer. The timer starts when a limit is first set, and again when the peer leaves hold.

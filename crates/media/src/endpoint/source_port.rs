@@ -36,7 +36,10 @@ impl SourcePorts {
     /// The peer has signalled its address, or another.
     pub fn signalled(&mut self, now: Instant) {
         let early = self.early.filter(|(_, since)| now.since(*since) >= AHEAD);
-        *self = SourcePorts { early, ..SourcePorts::default() };
+        *self = SourcePorts {
+            early,
+            ..SourcePorts::default()
+        };
     }
 
     /// Whether a packet is accepted from a peer whose RTP address is `signalled`.

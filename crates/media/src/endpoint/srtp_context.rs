@@ -19,7 +19,12 @@ pub(super) struct SrtpContext {
 impl SrtpContext {
     /// `recorded`: the checkpoints that earlier owners of the call committed for this endpoint.
     pub const fn new(recorded: Option<Vec<SrtpMark>>) -> SrtpContext {
-        SrtpContext { keys: None, receiver: None, senders: Vec::new(), recorded }
+        SrtpContext {
+            keys: None,
+            receiver: None,
+            senders: Vec::new(),
+            recorded,
+        }
     }
 
     /// Whether the endpoint currently uses SRTP.
@@ -38,7 +43,10 @@ impl SrtpContext {
         self.keys = keys;
         let Some(keys) = keys else { return };
         if let Some(key) = keys.receive
-            && self.receiver.as_ref().is_none_or(|receiver| *receiver.key() != key)
+            && self
+                .receiver
+                .as_ref()
+                .is_none_or(|receiver| *receiver.key() != key)
         {
             self.receiver = Some(Box::new(match &self.receiver {
                 Some(before) => before.rekeyed(key),
@@ -50,7 +58,8 @@ impl SrtpContext {
             Some(known) => self.senders.swap(0, known),
             None => {
                 self.senders.truncate(KEYS_MAX - 1);
-                self.senders.insert(0, Sender::new(key, self.recorded.clone()));
+                self.senders
+                    .insert(0, Sender::new(key, self.recorded.clone()));
             }
         }
     }
@@ -63,8 +72,14 @@ impl SrtpContext {
         bytes: &mut [u8],
         header: Option<&RtpHeader>,
     ) -> Result<(usize, Option<SrtpMark>), Refused> {
-        let Some(keys) = &self.keys else { return Ok((bytes.len(), None)) };
-        let receiver = self.receiver.as_mut().filter(|_| keys.receive.is_some()).ok_or(Refused::Forged)?;
+        let Some(keys) = &self.keys else {
+            return Ok((bytes.len(), None));
+        };
+        let receiver = self
+            .receiver
+            .as_mut()
+            .filter(|_| keys.receive.is_some())
+            .ok_or(Refused::Forged)?;
         match header {
             Some(header) => receiver.open_rtp(bytes, header),
             None => receiver.open_rtcp(bytes).map(|length| (length, None)),
@@ -78,8 +93,14 @@ impl SrtpContext {
         length: usize,
         header: Option<&RtpHeader>,
     ) -> Result<usize, Unsent> {
-        let Some(keys) = &self.keys else { return Ok(length) };
-        let sender = self.senders.first_mut().filter(|_| keys.send.is_some()).ok_or(Unsent::Malformed)?;
+        let Some(keys) = &self.keys else {
+            return Ok(length);
+        };
+        let sender = self
+            .senders
+            .first_mut()
+            .filter(|_| keys.send.is_some())
+            .ok_or(Unsent::Malformed)?;
         match header {
             Some(header) => sender.seal_rtp(buffer, length, header),
             None => sender.seal_rtcp(buffer, length),
@@ -88,7 +109,9 @@ impl SrtpContext {
 
     /// A checkpoint has been committed.
     pub fn recorded(&mut self, mark: SrtpMark) {
-        self.senders.iter_mut().for_each(|sender| sender.recorded(mark));
+        self.senders
+            .iter_mut()
+            .for_each(|sender| sender.recorded(mark));
     }
 
     /// The checkpoint that must be committed before more packets can be sent.

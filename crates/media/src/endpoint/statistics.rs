@@ -86,7 +86,11 @@ impl Statistics {
             figures.lost = self.reception.lost();
             figures.jitter_us = self.reception.jitter_us();
         }
-        let codec = if self.g729_packets > figures.packets / 2 { Impairment::G729 } else { Impairment::G711 };
+        let codec = if self.g729_packets > figures.packets / 2 {
+            Impairment::G729
+        } else {
+            Impairment::G711
+        };
         figures.mos_x100 = score(codec, figures.packets, figures.lost, figures.jitter_us);
         figures
     }

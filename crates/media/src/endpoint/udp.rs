@@ -108,7 +108,13 @@ impl UdpEndpoint {
         let is_rtp = matches!(self.kind, RelayKind::Rtp { .. });
         let header = if is_rtp { read_rtp(bytes) } else { None };
         let ssrc = header.map(|header| header.ssrc);
-        let admission = self.latch.admit_rtp(now, from, ssrc, self.silence.since(), self.srtp.is_enabled());
+        let admission = self.latch.admit_rtp(
+            now,
+            from,
+            ssrc,
+            self.silence.since(),
+            self.srtp.is_enabled(),
+        );
         let admission = admission.ok_or(DropReason::Stranger)?;
         let (mut length, mut mark) = (bytes.len(), None);
         if let RelayKind::Rtp { clock_rate } = self.kind {
@@ -123,7 +129,10 @@ impl UdpEndpoint {
         if let Some(mark) = mark {
             events.request_mark(now, self.id, mark);
         }
-        if self.silence.received(now, header.is_some_and(|header| header.payload == COMFORT_NOISE)) {
+        if self.silence.received(
+            now,
+            header.is_some_and(|header| header.payload == COMFORT_NOISE),
+        ) {
             events.push(self.id, Event::Resumed);
         }
         Ok(Packet::new(Component::Rtp, header, length))
@@ -166,21 +175,28 @@ impl UdpEndpoint {
         buffer: &mut [u8],
         events: &mut Events,
     ) -> Result<(SocketAddr, usize), DropReason> {
-        let to = self.latch.destination(packet.component()).ok_or(DropReason::Nowhere)?;
+        let to = self
+            .latch
+            .destination(packet.component())
+            .ok_or(DropReason::Nowhere)?;
         if packet.component() == Component::Rtp && !self.receives {
             return Err(DropReason::Held);
         }
         if !self.srtp.is_enabled() {
             return Ok((to, packet.length()));
         }
-        let sealed = self.srtp.seal(buffer, packet.length(), packet.header().as_ref());
+        let sealed = self
+            .srtp
+            .seal(buffer, packet.length(), packet.header().as_ref());
         if let Some(mark) = self.srtp.poll_wanted() {
             events.request_mark(now, self.id, mark);
         }
         if sealed.is_err() {
             self.statistics.dropped(DropReason::Unsent);
         }
-        sealed.map(|length| (to, length)).map_err(|_| DropReason::Unsent)
+        sealed
+            .map(|length| (to, length))
+            .map_err(|_| DropReason::Unsent)
     }
 
     /// Counts an RTP packet from this peer that was forwarded to at least one other peer.
@@ -211,16 +227,22 @@ impl UdpEndpoint {
 
     /// The peer's RTP address, while the peer keeps sending from exactly that address.
     pub fn steady(&self, now: Instant) -> Option<SocketAddr> {
-        self.latch.steady().filter(|_| now.since(self.silence.since()) <= STEADY_WITHIN)
+        self.latch
+            .steady()
+            .filter(|_| now.since(self.silence.since()) <= STEADY_WITHIN)
     }
 
     /// The rule for this peer's RTP to another, if neither endpoint needs to see the packets.
     pub fn offload(&self, to: &UdpEndpoint) -> Option<Offload> {
-        let RelayKind::Rtp { clock_rate } = self.kind else { return None };
+        let RelayKind::Rtp { clock_rate } = self.kind else {
+            return None;
+        };
         let (source, destination) = (self.remote()?.rtp, to.remote()?.rtp);
         let is_watched = self.silence.is_reported() || self.statistics.reception().is_in_doubt();
-        let is_plain =
-            to.receives && !self.uses_srtp() && !to.uses_srtp() && !destination.ip().is_unspecified();
+        let is_plain = to.receives
+            && !self.uses_srtp()
+            && !to.uses_srtp()
+            && !destination.ip().is_unspecified();
         (is_plain && !is_watched).then_some(Offload {
             source,
             receiver: self.local,
@@ -236,10 +258,15 @@ impl UdpEndpoint {
 
     /// Takes the kernel's report.
     pub fn forwarded(&mut self, it: &Forwarded, events: &mut Events) {
-        let RelayKind::Rtp { clock_rate } = self.kind else { return };
+        let RelayKind::Rtp { clock_rate } = self.kind else {
+            return;
+        };
         self.statistics.forwarded(it, clock_rate);
         self.latch.forwarded(it.last_at, it.position.ssrc);
-        if self.silence.received(it.last_at, it.last_payload == COMFORT_NOISE) {
+        if self
+            .silence
+            .received(it.last_at, it.last_payload == COMFORT_NOISE)
+        {
             events.push(self.id, Event::Resumed);
         }
     }

@@ -49,13 +49,17 @@ impl Attachments {
     }
 
     pub(super) fn has_bot(&self) -> bool {
-        self.all.iter().any(|(_, it)| matches!(it, Attached::Stream(stream) if stream.is_bot()))
+        self.all
+            .iter()
+            .any(|(_, it)| matches!(it, Attached::Stream(stream) if stream.is_bot()))
     }
 
     /// Whether packets from this address are a recorder's.
     pub fn is_recorder(&self, from: SocketAddr) -> bool {
         let has = |forks: &[Option<Fork>; 2]| forks.iter().flatten().any(|fork| fork.is_at(from));
-        self.all.iter().any(|(_, it)| matches!(it, Attached::Forks(forks) if has(forks)))
+        self.all
+            .iter()
+            .any(|(_, it)| matches!(it, Attached::Forks(forks) if has(forks)))
     }
 
     /// Adds or removes an attachment. A fork follows its new description; a file or a stream that exists goes on.
@@ -66,14 +70,22 @@ impl Attachments {
         attachment: Option<&Attachment>,
         ssrcs: [u32; 2],
     ) {
-        let known = self.all.iter().position(|(it, _)| *it == number).map(|at| self.all.remove(at).1);
+        let known = self
+            .all
+            .iter()
+            .position(|(it, _)| *it == number)
+            .map(|at| self.all.remove(at).1);
         let attached = match (attachment, known) {
             (None, Some(Attached::Tape(mut tape))) => {
                 return self.parts.push_back((number, tape.finish(now)));
             }
             (None, _) => return,
             (Some(Attachment::Fork(tracks)), known) => {
-                let mut forks = if let Some(Attached::Forks(forks)) = known { forks } else { Box::default() };
+                let mut forks = if let Some(Attached::Forks(forks)) = known {
+                    forks
+                } else {
+                    Box::default()
+                };
                 for ((fork, track), ssrc) in forks.iter_mut().zip(tracks).zip(ssrcs) {
                     match (fork.as_mut(), track) {
                         (Some(fork), Some(track)) if fork.key() == track.key => fork.update(*track),
@@ -83,8 +95,12 @@ impl Attachments {
                 Attached::Forks(forks)
             }
             (Some(_), Some(known)) => known,
-            (Some(Attachment::Recording(file)), None) => Attached::Tape(Tape::new(now, file.offset)),
-            (Some(Attachment::Stream(stream)), None) => Attached::Stream(Box::new(Stream::new(now, stream))),
+            (Some(Attachment::Recording(file)), None) => {
+                Attached::Tape(Tape::new(now, file.offset))
+            }
+            (Some(Attachment::Stream(stream)), None) => {
+                Attached::Stream(Box::new(Stream::new(now, stream)))
+            }
         };
         self.undecoded = [0; 2];
         self.all.push((number, attached));
@@ -98,7 +114,13 @@ impl Attachments {
     }
 
     pub fn set_paused(&mut self, is_paused: bool, except: &[u16]) {
-        let before = std::mem::replace(&mut self.pause, Pause { is_on: is_paused, except: except.to_vec() });
+        let before = std::mem::replace(
+            &mut self.pause,
+            Pause {
+                is_on: is_paused,
+                except: except.to_vec(),
+            },
+        );
         for (number, attached) in &mut self.all {
             if let Attached::Forks(forks) = attached
                 && before.holds(*number) != self.pause.holds(*number)
@@ -122,7 +144,9 @@ impl Attachments {
         for (number, attached) in &mut self.all {
             let is_paused = self.pause.holds(*number);
             match attached {
-                Attached::Stream(stream) if stream.is_bot() || !is_paused => stream.write(now, from, chunk),
+                Attached::Stream(stream) if stream.is_bot() || !is_paused => {
+                    stream.write(now, from, chunk)
+                }
                 Attached::Forks(forks) if !is_paused => {
                     if let Some(fork) = of(forks, from) {
                         fork.write(now, chunk, out);
@@ -143,9 +167,15 @@ impl Attachments {
         payload: &[u8],
         out: &mut VecDeque<Generated>,
     ) {
-        for (_, attached) in self.all.iter_mut().filter(|(number, _)| !self.pause.holds(*number)) {
+        for (_, attached) in self
+            .all
+            .iter_mut()
+            .filter(|(number, _)| !self.pause.holds(*number))
+        {
             if let Attached::Forks(forks) = attached {
-                of(forks, from).iter_mut().for_each(|fork| fork.pass(now, header, payload, out));
+                of(forks, from)
+                    .iter_mut()
+                    .for_each(|fork| fork.pass(now, header, payload, out));
             }
         }
         let is_any_running = !self.pause.is_on || !self.pause.except.is_empty();
@@ -163,7 +193,9 @@ impl Attachments {
         *count = 0;
         for (number, attached) in &mut self.all {
             let lacks_audio = match attached {
-                Attached::Forks(forks) => of(forks, from).as_ref().is_some_and(|fork| !fork.passes(payload)),
+                Attached::Forks(forks) => of(forks, from)
+                    .as_ref()
+                    .is_some_and(|fork| !fork.passes(payload)),
                 Attached::Tape(_) => true,
                 Attached::Stream(stream) => stream.has_track(from),
             };
@@ -192,8 +224,13 @@ impl Attachments {
         let mut spoken = None;
         for (number, attached) in &mut self.all {
             match attached {
-                Attached::Forks(forks) => forks.iter_mut().flatten().for_each(|fork| fork.tick(now, out)),
-                Attached::Tape(tape) => self.parts.extend(tape.poll(now).map(|part| (*number, part))),
+                Attached::Forks(forks) => forks
+                    .iter_mut()
+                    .flatten()
+                    .for_each(|fork| fork.tick(now, out)),
+                Attached::Tape(tape) => self
+                    .parts
+                    .extend(tape.poll(now).map(|part| (*number, part))),
                 Attached::Stream(stream) => {
                     stream.tick(now);
                     spoken = spoken.or_else(|| if is_held { None } else { stream.play() });
@@ -204,23 +241,31 @@ impl Attachments {
     }
 
     pub(super) fn command(&mut self, number: u16, command: BotCommand) -> bool {
-        self.streams().find(|(it, _)| *it == number).is_none_or(|(_, stream)| stream.command(command))
+        self.streams()
+            .find(|(it, _)| *it == number)
+            .is_none_or(|(_, stream)| stream.command(command))
     }
 
     /// A bot that has closed, and whose last audio has been played.
     pub(super) fn poll_finished(&mut self) -> Option<u16> {
-        self.streams().find_map(|(number, stream)| stream.poll_finished().then_some(number))
+        self.streams()
+            .find_map(|(number, stream)| stream.poll_finished().then_some(number))
     }
 
     pub(super) fn poll_output(&mut self) -> Option<(u16, AttachmentOutput)> {
-        self.parts
-            .pop_front()
-            .or_else(|| self.streams().find_map(|(number, stream)| Some((number, stream.poll_output()?))))
+        self.parts.pop_front().or_else(|| {
+            self.streams()
+                .find_map(|(number, stream)| Some((number, stream.poll_output()?)))
+        })
     }
 
     fn streams(&mut self) -> impl Iterator<Item = (u16, &mut Stream)> {
         self.all.iter_mut().filter_map(|(number, it)| {
-            if let Attached::Stream(it) = it { Some((*number, &mut **it)) } else { None }
+            if let Attached::Stream(it) = it {
+                Some((*number, &mut **it))
+            } else {
+                None
+            }
         })
     }
 }

@@ -58,12 +58,15 @@ impl Fork {
 
     pub fn write(&mut self, now: Instant, chunk: Chunk<'_>, out: &mut VecDeque<Generated>) {
         let Some(law) = self.track.law else { return };
-        let pause = chunk.pause.filter(|_| !std::mem::take(&mut self.is_interrupted));
-        self.source.skip(self.source.pause_before(now, Chunk { pause, ..chunk }));
+        let pause = chunk
+            .pause
+            .filter(|_| !std::mem::take(&mut self.is_interrupted));
+        self.source
+            .skip(self.source.pause_before(now, Chunk { pause, ..chunk }));
         for samples in chunk.samples.chunks(PACKET_MAX) {
-            let bytes = self
-                .source
-                .packet(law.payload(), None, |it| it.extend(samples.iter().map(|it| encode(law, *it))));
+            let bytes = self.source.packet(law.payload(), None, |it| {
+                it.extend(samples.iter().map(|it| encode(law, *it)))
+            });
             self.source.advance(samples.len() as u32);
             self.send(Component::Rtp, bytes, out);
         }
@@ -76,17 +79,37 @@ impl Fork {
     }
 
     /// Passes a packet of a codec that can't be decoded, if the recorder takes it.
-    pub fn pass(&mut self, now: Instant, header: &RtpHeader, payload: &[u8], out: &mut VecDeque<Generated>) {
+    pub fn pass(
+        &mut self,
+        now: Instant,
+        header: &RtpHeader,
+        payload: &[u8],
+        out: &mut VecDeque<Generated>,
+    ) {
         if !self.passes(header.payload) {
             return;
         }
-        let before =
-            self.passed.replace((header.ssrc, header.timestamp)).filter(|(ssrc, _)| *ssrc == header.ssrc);
-        let idle = || self.source.pause_before(now, Chunk { samples: &[], pause: None });
+        let before = self
+            .passed
+            .replace((header.ssrc, header.timestamp))
+            .filter(|(ssrc, _)| *ssrc == header.ssrc);
+        let idle = || {
+            self.source.pause_before(
+                now,
+                Chunk {
+                    samples: &[],
+                    pause: None,
+                },
+            )
+        };
         self.source
-            .advance(before.map_or_else(idle, |(_, timestamp)| header.timestamp.wrapping_sub(timestamp)));
+            .advance(before.map_or_else(idle, |(_, timestamp)| {
+                header.timestamp.wrapping_sub(timestamp)
+            }));
         self.source.touch(now);
-        let bytes = self.source.packet(header.payload, None, |it| it.extend_from_slice(payload));
+        let bytes = self
+            .source
+            .packet(header.payload, None, |it| it.extend_from_slice(payload));
         self.send(Component::Rtp, bytes, out);
     }
 
@@ -98,19 +121,34 @@ impl Fork {
 
     fn send(&mut self, component: Component, mut bytes: Vec<u8>, out: &mut VecDeque<Generated>) {
         if let Some(sender) = &mut self.sender {
-            let (length, header) = (bytes.len(), read_rtp(&bytes).filter(|_| component == Component::Rtp));
+            let (length, header) = (
+                bytes.len(),
+                read_rtp(&bytes).filter(|_| component == Component::Rtp),
+            );
             bytes.resize(length + GROWTH_MAX, 0);
             let sealed = match header {
                 Some(header) => sender.seal_rtp(&mut bytes, length, &header),
                 None => sender.seal_rtcp(&mut bytes, length),
             };
             // No other owner of the call has this SSRC, so a checkpoint needs no commit.
-            sender.poll_wanted().into_iter().for_each(|mark| sender.recorded(mark));
+            sender
+                .poll_wanted()
+                .into_iter()
+                .for_each(|mark| sender.recorded(mark));
             let Ok(length) = sealed else { return };
             bytes.truncate(length);
         }
-        let to = if component == Component::Rtp { self.track.remote.rtp } else { self.track.remote.rtcp };
-        out.push_back(Generated { side: self.track.from, component, to: Some(to), bytes });
+        let to = if component == Component::Rtp {
+            self.track.remote.rtp
+        } else {
+            self.track.remote.rtcp
+        };
+        out.push_back(Generated {
+            side: self.track.from,
+            component,
+            to: Some(to),
+            bytes,
+        });
     }
 }
 

@@ -32,7 +32,8 @@ pub(super) struct Decoded<'a> {
 impl Inbound {
     pub fn set_other(&mut self, other: Option<AudioCodec>) {
         self.other = other;
-        self.decoder.take_if(|(codec, decoder)| Rate::of(*codec, other) != decoder.rate());
+        self.decoder
+            .take_if(|(codec, decoder)| Rate::of(*codec, other) != decoder.rate());
     }
 
     /// Takes any RTP packet of the peer. `codec` is that of its payload type, if it carries audio.
@@ -58,13 +59,17 @@ impl Inbound {
         if self.decoder.take_if(|(known, _)| *known != codec).is_some() {
             self.expected = None;
         }
-        let (_, decoder) =
-            self.decoder.get_or_insert_with(|| (codec, Decoder::new(codec, Rate::of(codec, self.other))));
+        let (_, decoder) = self
+            .decoder
+            .get_or_insert_with(|| (codec, Decoder::new(codec, Rate::of(codec, self.other))));
         let ticks_per_sample = codec.clock_rate() / 8_000;
-        let missing = self.expected.map(|it| header.timestamp.wrapping_sub(it) / ticks_per_sample);
+        let missing = self
+            .expected
+            .map(|it| header.timestamp.wrapping_sub(it) / ticks_per_sample);
         let mut pause = missing.filter(|it| *it < PAUSE_MAX);
         self.samples.clear();
-        if let Some(missing) = pause.filter(|it| self.has_loss && (8..=CONCEALED_MAX).contains(it)) {
+        if let Some(missing) = pause.filter(|it| self.has_loss && (8..=CONCEALED_MAX).contains(it))
+        {
             decoder.conceal(missing as usize / 8, payload, &mut self.samples);
             pause = Some(missing % 8);
         }
@@ -74,12 +79,31 @@ impl Inbound {
             return None;
         }
         let decoded = (self.samples.len() - concealed) * 8 / decoder.rate().per_ms();
-        self.expected = Some(header.timestamp.wrapping_add(decoded as u32 * ticks_per_sample));
+        self.expected = Some(
+            header
+                .timestamp
+                .wrapping_add(decoded as u32 * ticks_per_sample),
+        );
         if decoder.rate() == Rate::Narrow {
-            return Some(Decoded { narrow: Chunk { samples: &self.samples, pause }, wide: None });
+            return Some(Decoded {
+                narrow: Chunk {
+                    samples: &self.samples,
+                    pause,
+                },
+                wide: None,
+            });
         }
-        self.narrow = self.resampler.get_or_insert_with(|| Resampler::new(Rate::Wide)).convert(&self.samples);
-        Some(Decoded { narrow: Chunk { samples: &self.narrow, pause }, wide: Some(&self.samples) })
+        self.narrow = self
+            .resampler
+            .get_or_insert_with(|| Resampler::new(Rate::Wide))
+            .convert(&self.samples);
+        Some(Decoded {
+            narrow: Chunk {
+                samples: &self.narrow,
+                pause,
+            },
+            wide: Some(&self.samples),
+        })
     }
 }
 
@@ -96,16 +120,24 @@ mod tests {
 
     /// Decodes half a second of a tone from a source with an encoder of its own.
     fn decode_tone(inbound: &mut Inbound, ssrc: u32, hertz: f64) -> Vec<i16> {
-        let wave =
-            |sample: u32| 7_000.0 * (f64::from(sample) * hertz * std::f64::consts::TAU / 8_000.0).sin();
+        let wave = |sample: u32| {
+            7_000.0 * (f64::from(sample) * hertz * std::f64::consts::TAU / 8_000.0).sin()
+        };
         let frame: Vec<i16> = (0..160).map(|sample| wave(sample) as i16).collect();
         let mut encoder = Encoder::new(AudioCodec::Opus, Rate::Narrow);
         let mut samples = Vec::new();
         for sequence in 0..25 {
             let mut payload = Vec::new();
             encoder.encode(&frame, &mut payload);
-            let header = RtpHeader { payload: 111, sequence, timestamp: u32::from(sequence) * 960, ssrc };
-            let decoded = inbound.decode(&header, &payload, Some(AudioCodec::Opus)).unwrap();
+            let header = RtpHeader {
+                payload: 111,
+                sequence,
+                timestamp: u32::from(sequence) * 960,
+                ssrc,
+            };
+            let decoded = inbound
+                .decode(&header, &payload, Some(AudioCodec::Opus))
+                .unwrap();
             samples.extend_from_slice(decoded.narrow.samples);
         }
         samples
@@ -115,6 +147,9 @@ mod tests {
     fn a_new_source_is_decoded_as_if_it_were_the_first() {
         let mut inbound = Inbound::default();
         decode_tone(&mut inbound, 1, 1_500.0);
-        assert!(decode_tone(&mut inbound, 2, 1_550.0) == decode_tone(&mut Inbound::default(), 2, 1_550.0));
+        assert!(
+            decode_tone(&mut inbound, 2, 1_550.0)
+                == decode_tone(&mut Inbound::default(), 2, 1_550.0)
+        );
     }
 }

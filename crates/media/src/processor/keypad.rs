@@ -50,18 +50,26 @@ impl Keypad {
         clock_rate: u32,
     ) -> Option<Key> {
         let &[code, flags, high, low] = payload.first_chunk::<4>()?;
-        let (key, is_over, duration) =
-            (key(code)?, flags & 0x80 != 0, u32::from(u16::from_be_bytes([high, low])));
+        let (key, is_over, duration) = (
+            key(code)?,
+            flags & 0x80 != 0,
+            u32::from(u16::from_be_bytes([high, low])),
+        );
         let ms = |ticks: u32| ticks * 1_000 / clock_rate.max(1);
         // Another source, or the same one much later, may use the timestamp of the last event again.
-        if self.last_packet.is_some_and(|(ssrc, at)| ssrc != header.ssrc || now.since(at) > REPEATED_WITHIN) {
+        if self
+            .last_packet
+            .is_some_and(|(ssrc, at)| ssrc != header.ssrc || now.since(at) > REPEATED_WITHIN)
+        {
             self.event = None;
         }
         self.last_packet = Some((header.ssrc, now));
         let is_new = match self.event {
             Some((timestamp, _, true)) if timestamp == header.timestamp => return None,
             Some((timestamp, ..)) if timestamp == header.timestamp => false,
-            Some((timestamp, lasted, false)) if timestamp.wrapping_add(lasted) == header.timestamp => {
+            Some((timestamp, lasted, false))
+                if timestamp.wrapping_add(lasted) == header.timestamp =>
+            {
                 self.earlier_ms = self.earlier_ms.saturating_add(ms(lasted));
                 false
             }
@@ -76,19 +84,42 @@ impl Keypad {
         };
         self.earlier_ms *= u32::from(!is_new);
         self.event = Some((header.timestamp, duration, is_over));
-        self.report(now, Key { key, ms: self.earlier_ms.saturating_add(ms(duration)), is_new, is_over }, true)
+        self.report(
+            now,
+            Key {
+                key,
+                ms: self.earlier_ms.saturating_add(ms(duration)),
+                is_new,
+                is_over,
+            },
+            true,
+        )
     }
 
     /// Takes decoded audio of 8 kHz.
     pub fn audio(&mut self, now: Instant, samples: &[i16], is_relaxed: bool) -> Option<Key> {
-        let tones = self.tones.get_or_insert_with(|| ToneDetector::new(is_relaxed));
+        let tones = self
+            .tones
+            .get_or_insert_with(|| ToneDetector::new(is_relaxed));
         let begun = tones.detect(samples.iter().copied());
         let key = match (begun, tones.pressed(), self.tone) {
-            (_, Some((key, lasted)), _) => {
-                Key { key, ms: lasted / 8, is_new: begun.is_some(), is_over: false }
-            }
-            (Some(key), None, _) => Key { key, ms: 40, is_new: true, is_over: true },
-            (None, None, Some(held)) => Key { is_new: false, is_over: true, ..held },
+            (_, Some((key, lasted)), _) => Key {
+                key,
+                ms: lasted / 8,
+                is_new: begun.is_some(),
+                is_over: false,
+            },
+            (Some(key), None, _) => Key {
+                key,
+                ms: 40,
+                is_new: true,
+                is_over: true,
+            },
+            (None, None, Some(held)) => Key {
+                is_new: false,
+                is_over: true,
+                ..held
+            },
             (None, None, None) => return None,
         };
         self.tone = Some(key).filter(|it| !it.is_over);

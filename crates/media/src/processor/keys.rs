@@ -39,7 +39,13 @@ impl Keys {
         let has_room = self.queue.len() < QUEUED_MAX;
         match self.queue.back_mut().filter(|(held, _)| !held.is_over) {
             Some((held, at)) if !key.is_new && held.key == key.key => {
-                (*held, *at) = (Key { ms: key.ms.max(held.ms), ..key }, now)
+                (*held, *at) = (
+                    Key {
+                        ms: key.ms.max(held.ms),
+                        ..key
+                    },
+                    now,
+                )
             }
             held if key.is_new && has_room => {
                 held.into_iter().for_each(|(held, _)| held.is_over = true);
@@ -57,7 +63,11 @@ impl Keys {
         let (key, ms) = (held.key, held.ms.clamp(40, HELD_MS_MAX));
         if !held.is_over || self.steps * 20 < ms.max(60) {
             self.steps += 1;
-            return Some(KeyStep::Down { key, step: self.steps - 1, ms: (self.steps * 20).min(ms) });
+            return Some(KeyStep::Down {
+                key,
+                step: self.steps - 1,
+                ms: (self.steps * 20).min(ms),
+            });
         }
         let repeat = self.steps_after;
         self.steps_after += 1;

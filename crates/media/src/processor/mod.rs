@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use codec::{Rate, decode};
 use env::{
-    Attachment, AttachmentOutput, Audio, AudioCodec, AudioFormat, BotCommand, DigitMethod, EventFormat, Law,
-    RelaySide,
+    Attachment, AttachmentOutput, Audio, AudioCodec, AudioFormat, BotCommand, DigitMethod,
+    EventFormat, Law, RelaySide,
 };
 use machine::Instant;
 
@@ -128,18 +128,26 @@ impl Processor {
             audio.egress = audio.egress.or_else(|| self.audio.egress.clone());
         }
         for side in SIDES {
-            let (other, ssrc) =
-                (audio.of(side.other()).filter(|_| audio.is_transcoded).map(|it| it.codec), self.next_ssrc());
+            let (other, ssrc) = (
+                audio
+                    .of(side.other())
+                    .filter(|_| audio.is_transcoded)
+                    .map(|it| it.codec),
+                self.next_ssrc(),
+            );
             let peer = of(&mut self.peers, side);
             if self.audio.of(side).is_none() {
                 peer.keypad.join(now);
             }
             peer.inbound.set_other(other);
             match (audio.of(side), &mut peer.outbound) {
-                (Some(format), Some(outbound)) => outbound.update(format, Rate::sent_to(format, other), ssrc),
+                (Some(format), Some(outbound)) => {
+                    outbound.update(format, Rate::sent_to(format, other), ssrc)
+                }
                 (format, outbound) => {
-                    *outbound = format
-                        .map(|format| Outbound::new(now, side, format, Rate::sent_to(format, other), ssrc))
+                    *outbound = format.map(|format| {
+                        Outbound::new(now, side, format, Rate::sent_to(format, other), ssrc)
+                    })
                 }
             }
         }
@@ -147,7 +155,10 @@ impl Processor {
     }
 
     fn next_ssrc(&mut self) -> u32 {
-        self.ssrc = self.ssrc.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        self.ssrc = self
+            .ssrc
+            .wrapping_mul(1_664_525)
+            .wrapping_add(1_013_904_223);
         self.ssrc
     }
 
@@ -163,7 +174,11 @@ impl Processor {
 
     fn sends_keys_to(&self, side: RelaySide) -> bool {
         let [ingress, egress] = &self.peers;
-        let peer = if side == RelaySide::Ingress { ingress } else { egress };
+        let peer = if side == RelaySide::Ingress {
+            ingress
+        } else {
+            egress
+        };
         peer.outbound.as_ref().is_some_and(Outbound::has_keys)
     }
 
@@ -184,22 +199,31 @@ impl Processor {
     /// Takes a decrypted packet of a peer.
     pub fn receive(&mut self, now: Instant, side: RelaySide, packet: Packet, buffer: &[u8]) {
         let Some(header) = packet.header() else {
-            return of(&mut self.peers, side).reports.received_rtcp(now, packet.bytes(buffer));
+            return of(&mut self.peers, side)
+                .reports
+                .received_rtcp(now, packet.bytes(buffer));
         };
         let payload = unpadded(packet, buffer);
-        let is_decoded =
-            self.transcodes() || self.carries(side) || self.plays_to(side) || !self.attachments.is_empty();
+        let is_decoded = self.transcodes()
+            || self.carries(side)
+            || self.plays_to(side)
+            || !self.attachments.is_empty();
         let peer = of(&mut self.peers, side);
         if !is_decoded {
             // A digit that has begun on the link must not begin again if the processor takes over.
-            if let Some(events) = self.audio.of(side).and_then(|format| events_of(format, &header)) {
+            if let Some(events) = self
+                .audio
+                .of(side)
+                .and_then(|format| events_of(format, &header))
+            {
                 peer.keypad.event(now, &header, payload, events.clock_rate);
             }
             peer.reorder = Reorder::default();
             return;
         }
         if let Some(format) = self.audio.of(side) {
-            peer.reports.received_rtp(now, &header, format.codec.clock_rate());
+            peer.reports
+                .received_rtp(now, &header, format.codec.clock_rate());
         }
         match peer.reorder.receive(now, &header, payload) {
             Arrival::Passes => self.pass_on(now, side, &header, payload),
@@ -234,10 +258,25 @@ impl Processor {
 
     /// Decodes an RTP packet whose turn has come, and passes its audio or digit on.
     fn pass_on(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
-        let (is_carried, is_heard, is_listened) =
-            (self.carries(side), !self.plays_to(side.other()), self.plays_to(side));
-        let Processor { audio, peers: [ingress, egress], attachments, packets, events, listener, .. } = self;
-        let (peer, far) = if side == RelaySide::Ingress { (ingress, egress) } else { (egress, ingress) };
+        let (is_carried, is_heard, is_listened) = (
+            self.carries(side),
+            !self.plays_to(side.other()),
+            self.plays_to(side),
+        );
+        let Processor {
+            audio,
+            peers: [ingress, egress],
+            attachments,
+            packets,
+            events,
+            listener,
+            ..
+        } = self;
+        let (peer, far) = if side == RelaySide::Ingress {
+            (ingress, egress)
+        } else {
+            (egress, ingress)
+        };
         let Some(format) = audio.of(side) else {
             // After a late offer, G.711 or G.722 may arrive before the answer that gives the format.
             if static_codec(header.payload).is_none() {
@@ -245,19 +284,33 @@ impl Processor {
             }
             return;
         };
-        let mut far = if is_carried { far.outbound.as_mut() } else { None };
+        let mut far = if is_carried {
+            far.outbound.as_mut()
+        } else {
+            None
+        };
         // Tones stay in the audio if both peers use them.
         let converts_tones =
             format.digits == DigitMethod::Tones && far.as_ref().is_some_and(|it| !it.takes_tones());
         let event = events_of(format, header);
-        let negotiated = format.received.iter().find(|(payload, _)| *payload == header.payload);
+        let negotiated = format
+            .received
+            .iter()
+            .find(|(payload, _)| *payload == header.payload);
         // A peer sends its old codec until its offer is answered (RFC 3264 §8.3.2), which a takeover can delay by seconds.
-        let codec = negotiated.map(|(_, codec)| *codec).or_else(|| static_codec(header.payload));
+        let codec = negotiated
+            .map(|(_, codec)| *codec)
+            .or_else(|| static_codec(header.payload));
         let mut key = event.and_then(|it| peer.keypad.event(now, header, payload, it.clock_rate));
         let mut is_converted = key.is_some();
-        if let Some(decoded) = peer.inbound.decode(header, payload, codec.filter(|_| event.is_none())) {
+        if let Some(decoded) =
+            peer.inbound
+                .decode(header, payload, codec.filter(|_| event.is_none()))
+        {
             if is_listened || converts_tones {
-                key = peer.keypad.audio(now, decoded.narrow.samples, format.is_relaxed);
+                key = peer
+                    .keypad
+                    .audio(now, decoded.narrow.samples, format.is_relaxed);
                 is_converted = converts_tones;
             }
             if is_heard {
@@ -289,28 +342,61 @@ impl Processor {
 
     /// Takes a packet of the player, which is G.711.
     pub fn play(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) {
-        let law = if header.payload == Law::A.payload() { Law::A } else { Law::Mu };
+        let law = if header.payload == Law::A.payload() {
+            Law::A
+        } else {
+            Law::Mu
+        };
         if let Some(side) = self.listener {
-            self.say(now, side, &payload.iter().map(|octet| decode(law, *octet)).collect::<Vec<_>>());
+            self.say(
+                now,
+                side,
+                &payload
+                    .iter()
+                    .map(|octet| decode(law, *octet))
+                    .collect::<Vec<_>>(),
+            );
         }
     }
 
     fn say(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
-        let chunk = Chunk { samples, pause: None };
-        self.attachments.hear(now, side.other(), chunk, &mut self.packets);
+        let chunk = Chunk {
+            samples,
+            pause: None,
+        };
+        self.attachments
+            .hear(now, side.other(), chunk, &mut self.packets);
         if let Some(outbound) = &mut of(&mut self.peers, side).outbound {
             outbound.write(now, chunk, None, false, &mut self.packets);
         }
     }
 
     /// Queues a digit for a side. `is_from_peer`: the other side has sent it by SIP INFO.
-    pub fn press(&mut self, now: Instant, to: RelaySide, (key, ms): (char, u16), is_from_peer: bool) {
+    pub fn press(
+        &mut self,
+        now: Instant,
+        to: RelaySide,
+        (key, ms): (char, u16),
+        is_from_peer: bool,
+    ) {
         if is_from_peer && to == RelaySide::Egress {
             self.attachments.digit(key);
         }
         let is_sent = !is_from_peer || self.carries(to.other());
-        if let Some(outbound) = of(&mut self.peers, to).outbound.as_mut().filter(|_| is_sent) {
-            outbound.key(now, keypad::Key { key, ms: ms.into(), is_new: true, is_over: true });
+        if let Some(outbound) = of(&mut self.peers, to)
+            .outbound
+            .as_mut()
+            .filter(|_| is_sent)
+        {
+            outbound.key(
+                now,
+                keypad::Key {
+                    key,
+                    ms: ms.into(),
+                    is_new: true,
+                    is_over: true,
+                },
+            );
         }
     }
 
@@ -324,19 +410,38 @@ impl Processor {
         }
         while self.next_tick <= now {
             self.next_tick += TICK;
-            let spoken =
-                self.attachments.tick(now, self.listener == Some(RelaySide::Ingress), &mut self.packets);
-            spoken.into_iter().for_each(|samples| self.say(now, RelaySide::Ingress, &samples));
+            let spoken = self.attachments.tick(
+                now,
+                self.listener == Some(RelaySide::Ingress),
+                &mut self.packets,
+            );
+            spoken
+                .into_iter()
+                .for_each(|samples| self.say(now, RelaySide::Ingress, &samples));
             for side in SIDES {
                 let is_source = self.transcodes() || self.plays_to(side);
-                let Peer { outbound: Some(outbound), reports, .. } = of(&mut self.peers, side) else {
+                let Peer {
+                    outbound: Some(outbound),
+                    reports,
+                    ..
+                } = of(&mut self.peers, side)
+                else {
                     continue;
                 };
                 if let Some((digit, ms)) = outbound.tick(now, &mut self.packets) {
-                    self.events.push_back((side.other(), Event::Info { digit, ms }));
+                    self.events
+                        .push_back((side.other(), Event::Info { digit, ms }));
                 }
-                if let Some(bytes) = is_source.then(|| reports.poll(now, outbound.source())).flatten() {
-                    self.packets.push_back(Generated { side, component: Component::Rtcp, to: None, bytes });
+                if let Some(bytes) = is_source
+                    .then(|| reports.poll(now, outbound.source()))
+                    .flatten()
+                {
+                    self.packets.push_back(Generated {
+                        side,
+                        component: Component::Rtcp,
+                        to: None,
+                        bytes,
+                    });
                 }
             }
         }
@@ -368,8 +473,18 @@ impl Processor {
     pub fn poll_event(&mut self) -> Option<(RelaySide, Event)> {
         self.events
             .pop_front()
-            .or_else(|| Some((RelaySide::Ingress, Event::Finishing(self.attachments.poll_finished()?))))
-            .or_else(|| Some((RelaySide::Ingress, Event::Undecodable(self.attachments.poll_failed()?))))
+            .or_else(|| {
+                Some((
+                    RelaySide::Ingress,
+                    Event::Finishing(self.attachments.poll_finished()?),
+                ))
+            })
+            .or_else(|| {
+                Some((
+                    RelaySide::Ingress,
+                    Event::Undecodable(self.attachments.poll_failed()?),
+                ))
+            })
     }
 }
 
@@ -393,14 +508,26 @@ const fn static_codec(payload: u8) -> Option<AudioCodec> {
 
 /// The format of a packet that is a telephone event.
 fn events_of(format: &AudioFormat, header: &RtpHeader) -> Option<EventFormat> {
-    format.received_events.iter().find(|events| events.payload == header.payload).copied()
+    format
+        .received_events
+        .iter()
+        .find(|events| events.payload == header.payload)
+        .copied()
 }
 
 /// The payload without its padding (RFC 3550 §5.1).
 fn unpadded(packet: Packet, buffer: &[u8]) -> &[u8] {
     let payload = packet.payload(buffer);
-    let padding = payload.last().filter(|_| buffer.first().is_some_and(|flags| flags & 0x20 != 0));
-    payload.get(..payload.len().saturating_sub(padding.map_or(0, |it| usize::from(*it)))).unwrap_or_default()
+    let padding = payload
+        .last()
+        .filter(|_| buffer.first().is_some_and(|flags| flags & 0x20 != 0));
+    payload
+        .get(
+            ..payload
+                .len()
+                .saturating_sub(padding.map_or(0, |it| usize::from(*it))),
+        )
+        .unwrap_or_default()
 }
 
 /// The number of samples of 8 kHz in a time.

@@ -37,7 +37,13 @@ pub(super) struct Outbound {
 }
 
 impl Outbound {
-    pub fn new(now: Instant, side: RelaySide, format: &AudioFormat, rate: Rate, ssrc: u32) -> Outbound {
+    pub fn new(
+        now: Instant,
+        side: RelaySide,
+        format: &AudioFormat,
+        rate: Rate,
+        ssrc: u32,
+    ) -> Outbound {
         let (encoder, resampler, pending, keys, event, is_interrupted) = Default::default();
         let source = Source::new(now, ssrc, format.codec.clock_rate());
         Outbound {
@@ -64,8 +70,8 @@ impl Outbound {
             self.pending.clear();
         }
         let clock_rate = format.codec.clock_rate();
-        self.next_source =
-            (clock_rate != self.source.clock_rate()).then(|| Source::new(Instant::ZERO, ssrc, clock_rate));
+        self.next_source = (clock_rate != self.source.clock_rate())
+            .then(|| Source::new(Instant::ZERO, ssrc, clock_rate));
         self.format = format.clone();
         self.is_interrupted = true;
         self.switch_source();
@@ -73,7 +79,8 @@ impl Outbound {
 
     /// A receiver knows an event by its source and timestamp, and would count the rest of it as another.
     fn switch_source(&mut self) {
-        let is_in_event = self.keys.is_running() && matches!(self.format.digits, DigitMethod::Events(_));
+        let is_in_event =
+            self.keys.is_running() && matches!(self.format.digits, DigitMethod::Events(_));
         if !is_in_event && let Some(source) = self.next_source.take() {
             self.source = source;
         }
@@ -110,7 +117,13 @@ impl Outbound {
         }
         let is_interrupted = std::mem::take(&mut self.is_interrupted);
         self.pause(
-            self.source.pause_before(now, Chunk { pause: chunk.pause.filter(|_| !is_interrupted), ..chunk }),
+            self.source.pause_before(
+                now,
+                Chunk {
+                    pause: chunk.pause.filter(|_| !is_interrupted),
+                    ..chunk
+                },
+            ),
             out,
         );
         let start = self.pending.len();
@@ -141,7 +154,9 @@ impl Outbound {
             (Rate::Wide, Some(wide)) => self.pending.extend_from_slice(wide),
             (Rate::Wide, None) => {
                 self.pending.extend(
-                    self.resampler.get_or_insert_with(|| Resampler::new(Rate::Narrow)).convert(narrow),
+                    self.resampler
+                        .get_or_insert_with(|| Resampler::new(Rate::Narrow))
+                        .convert(narrow),
                 );
             }
         }
@@ -154,8 +169,11 @@ impl Outbound {
 
     /// The samples of one packet. Opus has frames of 10, 20, 40 and 60 ms for speech (RFC 6716 §2.1.4).
     fn packet_samples(&self) -> usize {
-        let is_low_rate =
-            self.format.opus.bits_per_s_max.is_some_and(|limit| limit < SHORT_FRAMES_BITS_PER_S_MIN);
+        let is_low_rate = self
+            .format
+            .opus
+            .bits_per_s_max
+            .is_some_and(|limit| limit < SHORT_FRAMES_BITS_PER_S_MIN);
         let ms = match (self.format.codec, usize::from(self.format.ptime_ms)) {
             (AudioCodec::Opus, ..20) if is_low_rate => 20,
             (AudioCodec::Opus, ms @ 20..) => ms.min(60) / 20 * 20,
@@ -170,9 +188,17 @@ impl Outbound {
             let encoder = self.encoder.get_or_insert_with(|| {
                 Encoder::with_parameters(self.format.codec, self.rate, self.format.opus)
             });
-            let bytes = self.source.packet(self.format.payload, None, |bytes| encoder.encode(frame, bytes));
-            self.source.advance((length * 8 / self.rate.per_ms()) as u32);
-            out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
+            let bytes = self.source.packet(self.format.payload, None, |bytes| {
+                encoder.encode(frame, bytes)
+            });
+            self.source
+                .advance((length * 8 / self.rate.per_ms()) as u32);
+            out.push_back(Generated {
+                side: self.side,
+                component: Component::Rtp,
+                to: None,
+                bytes,
+            });
         }
         self.pending.drain(..self.pending.len() / length * length);
     }
@@ -181,16 +207,34 @@ impl Outbound {
     pub fn tick(&mut self, now: Instant, out: &mut VecDeque<Generated>) -> Option<(char, u16)> {
         let step = self.keys.step(now)?;
         if self.format.digits == DigitMethod::Info {
-            return if let KeyStep::Up { key, ms, repeat: 0 } = step { Some((key, ms as u16)) } else { None };
+            return if let KeyStep::Up { key, ms, repeat: 0 } = step {
+                Some((key, ms as u16))
+            } else {
+                None
+            };
         }
         if matches!(step, KeyStep::Down { step: 0, .. }) {
-            self.pause(self.source.pause_before(now, Chunk { samples: &[], pause: None }), out);
+            self.pause(
+                self.source.pause_before(
+                    now,
+                    Chunk {
+                        samples: &[],
+                        pause: None,
+                    },
+                ),
+                out,
+            );
         }
         match (self.format.digits, step) {
             (DigitMethod::Events(format), step) => self.send_event(format, step, out),
             (_, KeyStep::Down { key, step, .. }) => {
                 let first = step * FRAME as u32;
-                self.append(&(first..first + FRAME as u32).map(|at| tone(key, at)).collect::<Vec<_>>(), None);
+                self.append(
+                    &(first..first + FRAME as u32)
+                        .map(|at| tone(key, at))
+                        .collect::<Vec<_>>(),
+                    None,
+                );
             }
             (_, KeyStep::Up { .. }) => self.append(&[0; FRAME], None),
         }
@@ -210,14 +254,24 @@ impl Outbound {
         let (KeyStep::Down { key, ms, .. } | KeyStep::Up { key, ms, .. }) = step;
         // The final packets of a full segment are sent at once, so that no step of the key is lost to them.
         loop {
-            let segment = self.segments.advance(ms * (format.clock_rate.min(CLOCK_RATE_MAX) / 1_000));
+            let segment = self
+                .segments
+                .advance(ms * (format.clock_rate.min(CLOCK_RATE_MAX) / 1_000));
             let is_end = matches!(step, KeyStep::Up { .. }) && !segment.is_continued;
             let [high, low] = segment.duration.to_be_bytes();
             let event = [event_code(key), u8::from(is_end) << 7 | VOLUME, high, low];
             let timestamp = self.event.wrapping_add(segment.offset);
-            let bytes =
-                self.source.packet(format.payload, Some((timestamp, is_first)), |bytes| bytes.extend(event));
-            out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
+            let bytes = self
+                .source
+                .packet(format.payload, Some((timestamp, is_first)), |bytes| {
+                    bytes.extend(event)
+                });
+            out.push_back(Generated {
+                side: self.side,
+                component: Component::Rtp,
+                to: None,
+                bytes,
+            });
             if !segment.is_continued {
                 break;
             }

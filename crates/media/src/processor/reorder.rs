@@ -44,13 +44,23 @@ impl Reorder {
             // The decoder drops it.
             Some(LATE_MAX..=0) => Arrival::Passes,
             Some(distance @ 2..=GAP_MAX) => {
-                let place =
-                    self.held.binary_search_by_key(&Some(distance), |held| self.distance(&held.header));
+                let place = self
+                    .held
+                    .binary_search_by_key(&Some(distance), |held| self.distance(&held.header));
                 if let Err(place) = place {
-                    self.held
-                        .insert(place, Held { header: *header, payload: payload.to_vec(), arrived: now });
+                    self.held.insert(
+                        place,
+                        Held {
+                            header: *header,
+                            payload: payload.to_vec(),
+                            arrived: now,
+                        },
+                    );
                 }
-                assert!(self.held.len() < GAP_MAX as usize, "each held packet has a number of its own");
+                assert!(
+                    self.held.len() < GAP_MAX as usize,
+                    "each held packet has a number of its own"
+                );
                 Arrival::Waits
             }
             _ => Arrival::Restarts,
@@ -65,7 +75,12 @@ impl Reorder {
     /// The next packet whose gap has been filled, or waited for long enough.
     pub fn poll(&mut self, now: Instant) -> Option<Held> {
         let is_next = self.distance(&self.held.first()?.header) == Some(1);
-        if is_next || self.held.iter().any(|held| now.since(held.arrived) >= WAIT_MAX) {
+        if is_next
+            || self
+                .held
+                .iter()
+                .any(|held| now.since(held.arrived) >= WAIT_MAX)
+        {
             self.take_next()
         } else {
             None

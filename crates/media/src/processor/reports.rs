@@ -33,7 +33,9 @@ impl Reports {
     }
 
     pub fn received_rtcp(&mut self, now: Instant, compound: &[u8]) {
-        if let Some(&[_, SENDER_REPORT, _, _, _, _, _, _, _, _, a, b, c, d]) = compound.first_chunk::<14>() {
+        if let Some(&[_, SENDER_REPORT, _, _, _, _, _, _, _, _, a, b, c, d]) =
+            compound.first_chunk::<14>()
+        {
             self.sender_report = Some((u32::from_be_bytes([a, b, c, d]), now));
         }
     }
@@ -55,22 +57,36 @@ impl Reports {
         let block = self.block(now);
         words.extend(block.into_iter().flatten());
         self.before = (self.reception.packets(), self.reception.lost(), sent);
-        let kind = if is_sender { SENDER_REPORT } else { RECEIVER_REPORT };
+        let kind = if is_sender {
+            SENDER_REPORT
+        } else {
+            RECEIVER_REPORT
+        };
         let mut bytes = vec![0x80 | u8::from(block.is_some()), kind, 0, words.len() as u8];
         bytes.extend(words.into_iter().flat_map(u32::to_be_bytes));
-        bytes.extend([0x81, DESCRIPTION, 0, 4].into_iter().chain(source.ssrc().to_be_bytes()).chain([1, 8]));
+        bytes.extend(
+            [0x81, DESCRIPTION, 0, 4]
+                .into_iter()
+                .chain(source.ssrc().to_be_bytes())
+                .chain([1, 8]),
+        );
         bytes.extend(format!("{:08x}\0\0", source.ssrc()).bytes());
         Some(bytes)
     }
 
     /// The report block about the peer's stream, if packets have arrived since the last one (§6.4.1, A.3).
     fn block(&self, now: Instant) -> Option<[u32; 6]> {
-        let (received, lost) = (self.reception.packets() - self.before.0, self.reception.lost());
+        let (received, lost) = (
+            self.reception.packets() - self.before.0,
+            self.reception.lost(),
+        );
         let (ssrc, highest, jitter) = self.reception.position().filter(|_| received > 0)?;
         let lately = lost.saturating_sub(self.before.1);
         let loss = (lately * 256 / (lately + received)) << 24 | lost.min(0x7F_FFFF);
         let delay = |at| (now.since(at).as_micros() * 65_536 / 1_000_000) as u32;
-        let (last, since) = self.sender_report.map_or((0, 0), |(ntp, at)| (ntp, delay(at)));
+        let (last, since) = self
+            .sender_report
+            .map_or((0, 0), |(ntp, at)| (ntp, delay(at)));
         Some([ssrc, loss as u32, highest, jitter, last, since])
     }
 }

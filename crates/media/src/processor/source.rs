@@ -21,7 +21,16 @@ pub(super) struct Source {
 impl Source {
     pub const fn new(now: Instant, ssrc: u32, clock_rate: u32) -> Source {
         let (sequence, timestamp) = ((ssrc >> 16) as u16 & 0x3FFF, ssrc.rotate_left(8));
-        Source { ssrc, clock_rate, sequence, timestamp, due: now, is_marked: true, packets: 0, octets: 0 }
+        Source {
+            ssrc,
+            clock_rate,
+            sequence,
+            timestamp,
+            due: now,
+            is_marked: true,
+            packets: 0,
+            octets: 0,
+        }
     }
 
     pub const fn ssrc(&self) -> u32 {
@@ -39,7 +48,9 @@ impl Source {
     /// The pause before a chunk, in samples of 8 kHz: by its source's clock, else by ours.
     pub fn pause_before(&self, now: Instant, chunk: Chunk<'_>) -> u32 {
         let idle = samples_in(now.since(self.due)).saturating_sub(chunk.samples.len() as u64);
-        chunk.pause.unwrap_or(if idle > JITTER_MAX { idle as u32 } else { 0 })
+        chunk
+            .pause
+            .unwrap_or(if idle > JITTER_MAX { idle as u32 } else { 0 })
     }
 
     /// Notes that audio was handled up to `now`.
@@ -49,7 +60,9 @@ impl Source {
 
     /// Moves the clock on by so many samples of 8 kHz.
     pub const fn advance(&mut self, samples: u32) {
-        self.timestamp = self.timestamp.wrapping_add(samples.wrapping_mul(self.clock_rate / 8_000));
+        self.timestamp = self
+            .timestamp
+            .wrapping_add(samples.wrapping_mul(self.clock_rate / 8_000));
     }
 
     /// The same for samples that are not sent.
@@ -82,7 +95,11 @@ impl Source {
     /// The RTP timestamp of `now`, and the numbers of packets and octets sent.
     pub fn sender_info(&self, now: Instant) -> [u32; 3] {
         let passed = (samples_in(now.since(self.due)) as u32).wrapping_mul(self.clock_rate / 8_000);
-        [self.timestamp.wrapping_add(passed), self.packets, self.octets]
+        [
+            self.timestamp.wrapping_add(passed),
+            self.packets,
+            self.octets,
+        ]
     }
 }
 

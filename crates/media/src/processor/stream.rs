@@ -38,7 +38,9 @@ struct Playout {
 
 impl Stream {
     pub fn new(now: Instant, stream: &MediaStream) -> Stream {
-        let tracks = stream.tracks.map(|is_wanted| is_wanted.then(Track::default));
+        let tracks = stream
+            .tracks
+            .map(|is_wanted| is_wanted.then(Track::default));
         Stream {
             began: now,
             tracks,
@@ -52,38 +54,61 @@ impl Stream {
     }
 
     pub fn has_track(&self, from: RelaySide) -> bool {
-        SIDES.iter().zip(&self.tracks).any(|(side, track)| *side == from && track.is_some())
+        SIDES
+            .iter()
+            .zip(&self.tracks)
+            .any(|(side, track)| *side == from && track.is_some())
     }
 
     pub fn write(&mut self, now: Instant, from: RelaySide, chunk: Chunk<'_>) {
         let elapsed = samples_in(now.since(self.began));
-        let Some(track) = of(&mut self.tracks, from).as_mut().filter(|it| it.sent < elapsed + AHEAD_MAX)
+        let Some(track) = of(&mut self.tracks, from)
+            .as_mut()
+            .filter(|it| it.sent < elapsed + AHEAD_MAX)
         else {
             return;
         };
-        track.pending.extend(chunk.samples.iter().map(|sample| encode(Law::Mu, *sample)));
+        track
+            .pending
+            .extend(chunk.samples.iter().map(|sample| encode(Law::Mu, *sample)));
         while track.pending.len() >= FRAME {
             let audio = track.pending.drain(..FRAME).collect();
-            self.outputs.push_back(AttachmentOutput::Frame { from, at_ms: track.sent / 8, audio });
+            self.outputs.push_back(AttachmentOutput::Frame {
+                from,
+                at_ms: track.sent / 8,
+                audio,
+            });
             track.sent += FRAME as u64;
         }
     }
 
     /// Only a bot gets digits.
     pub fn digit(&mut self, digit: char) {
-        self.outputs.extend(self.is_bot().then_some(AttachmentOutput::Digit(digit)));
+        self.outputs
+            .extend(self.is_bot().then_some(AttachmentOutput::Digit(digit)));
     }
 
     /// Fills the pauses of the tracks with silence, by which a bot finds the end of an utterance.
     pub fn tick(&mut self, now: Instant) {
         let elapsed = samples_in(now.since(self.began));
         for side in SIDES {
-            let Some(track) = of(&mut self.tracks, side).as_mut().filter(|it| it.sent + BEHIND_MAX < elapsed)
+            let Some(track) = of(&mut self.tracks, side)
+                .as_mut()
+                .filter(|it| it.sent + BEHIND_MAX < elapsed)
             else {
                 continue;
             };
-            track.sent = track.sent.max(elapsed.saturating_sub(AHEAD_MAX) / FRAME as u64 * FRAME as u64);
-            self.write(now, side, Chunk { samples: &[0; FRAME], pause: None });
+            track.sent = track
+                .sent
+                .max(elapsed.saturating_sub(AHEAD_MAX) / FRAME as u64 * FRAME as u64);
+            self.write(
+                now,
+                side,
+                Chunk {
+                    samples: &[0; FRAME],
+                    pause: None,
+                },
+            );
         }
     }
 
@@ -93,9 +118,16 @@ impl Stream {
         // The rest of a frame may be on its way.
         let is_short = (1..FRAME).contains(&playout.queue.len());
         playout.was_short = is_short && !playout.was_short;
-        let length = if playout.was_short { 0 } else { playout.queue.len().min(FRAME) };
-        let mut samples: Vec<i16> =
-            playout.queue.drain(..length).map(|octet| decode(Law::Mu, octet)).collect();
+        let length = if playout.was_short {
+            0
+        } else {
+            playout.queue.len().min(FRAME)
+        };
+        let mut samples: Vec<i16> = playout
+            .queue
+            .drain(..length)
+            .map(|octet| decode(Law::Mu, octet))
+            .collect();
         samples.resize(FRAME, 0);
         playout.played += length as u64;
         self.report_marks();
@@ -104,16 +136,20 @@ impl Stream {
 
     /// Executes a command. False if the queue has no room for it.
     pub fn command(&mut self, command: BotCommand) -> bool {
-        let Some(playout) = &mut self.playout else { return true };
+        let Some(playout) = &mut self.playout else {
+            return true;
+        };
         match command {
-            BotCommand::Play(audio) if playout.queue.len() + audio.len() > QUEUED_MAX => return false,
+            BotCommand::Play(audio) if playout.queue.len() + audio.len() > QUEUED_MAX => {
+                return false;
+            }
             BotCommand::Play(audio) => playout.queue.extend(audio),
             BotCommand::Mark(name) if playout.marks.len() >= MARKS_MAX || name.len() > NAME_MAX => {
                 return false;
             }
-            BotCommand::Mark(name) => {
-                playout.marks.push_back((playout.played + playout.queue.len() as u64, name))
-            }
+            BotCommand::Mark(name) => playout
+                .marks
+                .push_back((playout.played + playout.queue.len() as u64, name)),
             BotCommand::Clear => playout.played += std::mem::take(&mut playout.queue).len() as u64,
             BotCommand::Finish => playout.is_finishing = true,
         }
@@ -122,7 +158,9 @@ impl Stream {
     }
 
     fn report_marks(&mut self) {
-        let Some(Playout { marks, played, .. }) = &mut self.playout else { return };
+        let Some(Playout { marks, played, .. }) = &mut self.playout else {
+            return;
+        };
         while let Some((_, name)) = marks.pop_front_if(|(due, _)| *due <= *played) {
             self.outputs.push_back(AttachmentOutput::Mark(name));
         }
@@ -130,7 +168,9 @@ impl Stream {
 
     /// Whether the bot has closed, and its last audio has just been played.
     pub fn poll_finished(&mut self) -> bool {
-        self.playout.as_mut().is_some_and(|it| it.queue.is_empty() && std::mem::take(&mut it.is_finishing))
+        self.playout
+            .as_mut()
+            .is_some_and(|it| it.queue.is_empty() && std::mem::take(&mut it.is_finishing))
     }
 
     pub fn poll_output(&mut self) -> Option<AttachmentOutput> {

@@ -22,7 +22,12 @@ pub(super) struct Tape {
 impl Tape {
     pub fn new(now: Instant, offset: Duration) -> Tape {
         let start = samples_in(offset);
-        Tape { origin: (now, start), start, samples: Vec::new(), ends: [0; 2] }
+        Tape {
+            origin: (now, start),
+            start,
+            samples: Vec::new(),
+            ends: [0; 2],
+        }
     }
 
     fn position(&self, now: Instant) -> u64 {
@@ -45,9 +50,16 @@ impl Tape {
         };
         *end = at + length;
         let first = (at - self.start) as usize * 2;
-        self.samples.resize(self.samples.len().max(first + chunk.samples.len() * 2), 0);
-        let places = self.samples.iter_mut().skip(first + usize::from(side == RelaySide::Egress)).step_by(2);
-        places.zip(chunk.samples).for_each(|(place, sample)| *place = *sample);
+        self.samples
+            .resize(self.samples.len().max(first + chunk.samples.len() * 2), 0);
+        let places = self
+            .samples
+            .iter_mut()
+            .skip(first + usize::from(side == RelaySide::Egress))
+            .step_by(2);
+        places
+            .zip(chunk.samples)
+            .for_each(|(place, sample)| *place = *sample);
     }
 
     /// The next part, if one is due. It ends where no more audio can arrive.

@@ -11,7 +11,10 @@ const CALLER: RelaySide = RelaySide::Ingress;
 const CALLEE: RelaySide = RelaySide::Egress;
 
 fn format(codec: AudioCodec, payload: u8, ptime_ms: u16) -> AudioFormat {
-    let events = EventFormat { payload: 101, clock_rate: codec.clock_rate() };
+    let events = EventFormat {
+        payload: 101,
+        clock_rate: codec.clock_rate(),
+    };
     AudioFormat {
         codec,
         payload,
@@ -26,7 +29,15 @@ fn format(codec: AudioCodec, payload: u8, ptime_ms: u16) -> AudioFormat {
 
 fn processor(callee: AudioFormat) -> Processor {
     let ingress = Some(format(AudioCodec::Pcma, 8, 20));
-    Processor::new(Instant::ZERO, Audio { ingress, egress: Some(callee), is_transcoded: true, seed: 1 })
+    Processor::new(
+        Instant::ZERO,
+        Audio {
+            ingress,
+            egress: Some(callee),
+            is_transcoded: true,
+            seed: 1,
+        },
+    )
 }
 
 /// Delivers a side's packet of the nth 20 ms at its time, and gives what the processor sends then.
@@ -38,63 +49,115 @@ fn step(
     audio: &[u8],
 ) -> Vec<Generated> {
     let now = Instant::ZERO + TICK * n.into();
-    let bytes =
-        [&[0x80, payload], &n.to_be_bytes()[..], &timestamp.to_be_bytes(), &[0, 0, 0, 7], audio].concat();
-    it.receive(now, side, Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()), &bytes);
+    let bytes = [
+        &[0x80, payload],
+        &n.to_be_bytes()[..],
+        &timestamp.to_be_bytes(),
+        &[0, 0, 0, 7],
+        audio,
+    ]
+    .concat();
+    it.receive(
+        now,
+        side,
+        Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()),
+        &bytes,
+    );
     it.tick(now);
     std::iter::from_fn(|| it.poll_packet()).collect()
 }
 
 /// 20 ms of 400 Hz.
 fn tone() -> Vec<i16> {
-    (0..160).map(|n| (8_000.0 * (f64::from(n) * std::f64::consts::TAU / 20.0).sin()) as i16).collect()
+    (0..160)
+        .map(|n| (8_000.0 * (f64::from(n) * std::f64::consts::TAU / 20.0).sin()) as i16)
+        .collect()
 }
 
 fn speak(it: &mut Processor, frames: impl Iterator<Item = u16>) -> Vec<Generated> {
-    let audio: Vec<u8> = tone().into_iter().map(|it| codec::encode(Law::A, it)).collect();
-    frames.flat_map(|n| step(it, CALLER, (n, u32::from(n) * 160), 8, &audio)).collect()
+    let audio: Vec<u8> = tone()
+        .into_iter()
+        .map(|it| codec::encode(Law::A, it))
+        .collect();
+    frames
+        .flat_map(|n| step(it, CALLER, (n, u32::from(n) * 160), 8, &audio))
+        .collect()
 }
 
 fn timestamp_steps(sent: &[Generated]) -> Vec<u32> {
     let rtp = sent.iter().filter(|it| it.component == Component::Rtp);
-    let stamps: Vec<u32> = rtp.filter_map(|it| Some(read_rtp(&it.bytes)?.timestamp)).collect();
-    stamps.windows(2).map(|it| it[1].wrapping_sub(it[0])).collect()
+    let stamps: Vec<u32> = rtp
+        .filter_map(|it| Some(read_rtp(&it.bytes)?.timestamp))
+        .collect();
+    stamps
+        .windows(2)
+        .map(|it| it[1].wrapping_sub(it[0]))
+        .collect()
 }
 
 /// G.722 has a clock of 8 kHz (RFC 3551 §4.5.2), Opus one of 48 kHz (RFC 7587 §4.1).
 #[test]
 fn the_callee_gets_its_packet_time_and_clock_without_a_hole_for_a_lost_packet() {
-    for (codec, ptime, ticks, packets) in
-        [(AudioCodec::G722, 30, 240, 20), (AudioCodec::Opus, 20, 960, 30), (AudioCodec::Opus, 40, 1_920, 15)]
-    {
-        let sent = speak(&mut processor(format(codec, 96, ptime)), (0..30).filter(|n| *n != 11));
-        assert_eq!(timestamp_steps(&sent), vec![ticks; packets - 1], "{codec:?}");
+    for (codec, ptime, ticks, packets) in [
+        (AudioCodec::G722, 30, 240, 20),
+        (AudioCodec::Opus, 20, 960, 30),
+        (AudioCodec::Opus, 40, 1_920, 15),
+    ] {
+        let sent = speak(
+            &mut processor(format(codec, 96, ptime)),
+            (0..30).filter(|n| *n != 11),
+        );
+        assert_eq!(
+            timestamp_steps(&sent),
+            vec![ticks; packets - 1],
+            "{codec:?}"
+        );
     }
 }
 
 /// The fields are those of RFC 3550 §6.4.1.
 #[test]
 fn each_peer_gets_rtcp_about_its_own_streams() {
-    let sent = speak(&mut processor(format(AudioCodec::G722, 9, 20)), (0..=125).filter(|n| *n != 11));
+    let sent = speak(
+        &mut processor(format(AudioCodec::G722, 9, 20)),
+        (0..=125).filter(|n| *n != 11),
+    );
     let words = |side| -> Vec<u32> {
-        let report =
-            sent.iter().find(|it| it.side == side && it.component == Component::Rtcp).expect("a report");
-        report.bytes.chunks_exact(4).map(|it| u32::from_be_bytes([it[0], it[1], it[2], it[3]])).collect()
+        let report = sent
+            .iter()
+            .find(|it| it.side == side && it.component == Component::Rtcp)
+            .expect("a report");
+        report
+            .bytes
+            .chunks_exact(4)
+            .map(|it| u32::from_be_bytes([it[0], it[1], it[2], it[3]]))
+            .collect()
     };
     let (sender, ssrc) = (words(CALLEE), read_rtp(&sent[0].bytes).expect("RTP").ssrc);
-    assert_eq!([sender[0], sender[1], sender[5], sender[6]], [0x80C8_0006, ssrc, 126, 126 * 160]);
+    assert_eq!(
+        [sender[0], sender[1], sender[5], sender[6]],
+        [0x80C8_0006, ssrc, 126, 126 * 160]
+    );
     // One of 126 is lost, which is 2/256.
     let receiver = words(CALLER);
-    assert_eq!([receiver[0], receiver[2], receiver[3], receiver[4]], [0x81C9_0007, 7, 0x0200_0001, 125]);
+    assert_eq!(
+        [receiver[0], receiver[2], receiver[3], receiver[4]],
+        [0x81C9_0007, 7, 0x0200_0001, 125]
+    );
 }
 
 /// 100 ms are 800 ticks at 8 kHz, and 4,800 beside Opus (RFC 4733 §2.1).
 #[test]
 fn a_digit_keeps_its_duration_at_the_other_clock() {
     let mut it = processor(format(AudioCodec::Opus, 96, 20));
-    let sent: Vec<_> =
-        (1..=15).flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 3, 0x20])).collect();
-    let ends: Vec<_> = sent.iter().map(|it| &it.bytes[12..]).filter(|it| it[1] & 0x80 != 0).collect();
+    let sent: Vec<_> = (1..=15)
+        .flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 3, 0x20]))
+        .collect();
+    let ends: Vec<_> = sent
+        .iter()
+        .map(|it| &it.bytes[12..])
+        .filter(|it| it[1] & 0x80 != 0)
+        .collect();
     assert_eq!(ends, [[5, 0x8A, 0x12, 0xC0]; 3]);
 }
 
@@ -102,22 +165,32 @@ fn a_digit_keeps_its_duration_at_the_other_clock() {
 #[test]
 fn a_long_digit_is_sent_in_segments_at_the_other_clock() {
     let mut it = processor(format(AudioCodec::Opus, 96, 20));
-    let sent: Vec<_> =
-        (1..=110).flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 0x3E, 0x80])).collect();
+    let sent: Vec<_> = (1..=110)
+        .flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 0x3E, 0x80]))
+        .collect();
     let start = read_rtp(&sent[0].bytes).expect("RTP").timestamp;
     let mut finals = Vec::new();
-    for packet in sent.iter().filter(|packet| packet.component == Component::Rtp) {
+    for packet in sent
+        .iter()
+        .filter(|packet| packet.component == Component::Rtp)
+    {
         let duration = u16::from_be_bytes([packet.bytes[14], packet.bytes[15]]);
         let is_end = packet.bytes[13] & 0x80 != 0;
         if is_end || duration == 0xFFFF {
             finals.push((
-                read_rtp(&packet.bytes).expect("RTP").timestamp.wrapping_sub(start),
+                read_rtp(&packet.bytes)
+                    .expect("RTP")
+                    .timestamp
+                    .wrapping_sub(start),
                 duration,
                 is_end,
             ));
         }
     }
-    assert_eq!(finals, [[(0, 0xFFFF, false); 3], [(65_535, 30_465, true); 3]].concat());
+    assert_eq!(
+        finals,
+        [[(0, 0xFFFF, false); 3], [(65_535, 30_465, true); 3]].concat()
+    );
 }
 
 #[test]
@@ -133,24 +206,47 @@ fn opus_follows_the_parameters_of_each_new_sdp() {
     };
     let mut processor = Processor::new(Instant::ZERO, audio(""));
     // Configuration 9 is wideband SILK, and 1 is narrowband (RFC 6716 §3.1).
-    let cases =
-        [("cbr=1", 9, 70), ("cbr=1;maxaveragebitrate=16000", 9, 40), ("cbr=1; maxplaybackrate=8000", 1, 50)];
+    let cases = [
+        ("cbr=1", 9, 70),
+        ("cbr=1;maxaveragebitrate=16000", 9, 40),
+        ("cbr=1; maxplaybackrate=8000", 1, 50),
+    ];
     for (n, (fmtp, configuration, length)) in (0..).zip(cases) {
         processor.update(Instant::ZERO + TICK * n.into(), audio(fmtp));
-        let sent = step(&mut processor, CALLER, (n, u32::from(n) * 160), 9, &[0x55; 160]);
-        let packet = sent.iter().find(|packet| packet.component == Component::Rtp).expect("audio");
-        assert_eq!((packet.bytes[12] >> 3, packet.bytes.len() - 12), (configuration, length), "{fmtp}");
+        let sent = step(
+            &mut processor,
+            CALLER,
+            (n, u32::from(n) * 160),
+            9,
+            &[0x55; 160],
+        );
+        let packet = sent
+            .iter()
+            .find(|packet| packet.component == Component::Rtp)
+            .expect("audio");
+        assert_eq!(
+            (packet.bytes[12] >> 3, packet.bytes.len() - 12),
+            (configuration, length),
+            "{fmtp}"
+        );
     }
 }
 
 #[test]
 fn opus_at_a_low_bit_rate_has_no_frames_of_ten_milliseconds() {
-    for (fmtp, packets) in [("maxaveragebitrate=12000", 20), ("maxaveragebitrate=8000", 10)] {
-        let callee =
-            AudioFormat { opus: env::OpusParameters::parse(fmtp), ..format(AudioCodec::Opus, 111, 10) };
+    for (fmtp, packets) in [
+        ("maxaveragebitrate=12000", 20),
+        ("maxaveragebitrate=8000", 10),
+    ] {
+        let callee = AudioFormat {
+            opus: env::OpusParameters::parse(fmtp),
+            ..format(AudioCodec::Opus, 111, 10)
+        };
         let sent = speak(&mut processor(callee), 0..10);
         assert_eq!(
-            sent.iter().filter(|packet| packet.component == Component::Rtp).count(),
+            sent.iter()
+                .filter(|packet| packet.component == Component::Rtp)
+                .count(),
             packets,
             "{fmtp}"
         );
@@ -162,21 +258,46 @@ fn audio_continues_after_damaged_packets() {
     for codec in [AudioCodec::G722, AudioCodec::Opus] {
         let (mut it, mut rng) = (processor(format(codec, 96, 20)), Rng::from_u64(44));
         let mut send = |n: u16, audio: &[u8]| {
-            step(&mut it, CALLEE, (n, u32::from(n) * codec.clock_rate() / 50), 96, audio)
+            step(
+                &mut it,
+                CALLEE,
+                (n, u32::from(n) * codec.clock_rate() / 50),
+                96,
+                audio,
+            )
         };
         for n in 0..1_000 {
-            send(n, &(0..rng.below(200)).map(|_| rng.below(256) as u8).collect::<Vec<_>>());
+            send(
+                n,
+                &(0..rng.below(200))
+                    .map(|_| rng.below(256) as u8)
+                    .collect::<Vec<_>>(),
+            );
         }
-        let (mut encoder, mut last) =
-            (Encoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma))), Vec::new());
+        let (mut encoder, mut last) = (
+            Encoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma))),
+            Vec::new(),
+        );
         for n in 1_000..1_100 {
             let mut audio = Vec::new();
-            encoder.encode(&tone().repeat(if codec == AudioCodec::G722 { 2 } else { 1 }), &mut audio);
+            encoder.encode(
+                &tone().repeat(if codec == AudioCodec::G722 { 2 } else { 1 }),
+                &mut audio,
+            );
             last = send(n, &audio);
         }
-        let packet = last.iter().find(|it| it.component == Component::Rtp).expect("audio");
-        let peak = packet.bytes[12..].iter().map(|it| decode(Law::A, *it)).max();
-        assert!(peak.is_some_and(|it| (5_000..11_000).contains(&it)), "{codec:?}: {peak:?}");
+        let packet = last
+            .iter()
+            .find(|it| it.component == Component::Rtp)
+            .expect("audio");
+        let peak = packet.bytes[12..]
+            .iter()
+            .map(|it| decode(Law::A, *it))
+            .max();
+        assert!(
+            peak.is_some_and(|it| (5_000..11_000).contains(&it)),
+            "{codec:?}: {peak:?}"
+        );
     }
 }
 
@@ -184,19 +305,33 @@ fn audio_continues_after_damaged_packets() {
 fn the_tones_of_a_digit_in_a_pause_are_not_recorded() {
     let peak = |is_paused| {
         let mut it = processor(format(AudioCodec::G722, 9, 20));
-        let file = FileRecording { name: "call.wav".to_owned(), offset: Duration::ZERO };
+        let file = FileRecording {
+            name: "call.wav".to_owned(),
+            offset: Duration::ZERO,
+        };
         it.attach(Instant::ZERO, 1, Some(&Attachment::Recording(file)));
         it.attachments().set_paused(is_paused, &[]);
-        let digit: Vec<u8> =
-            (0..160).map(|at| codec::encode(Law::A, crate::dtmf::tones::tone('4', at))).collect();
+        let digit: Vec<u8> = (0..160)
+            .map(|at| codec::encode(Law::A, crate::dtmf::tones::tone('4', at)))
+            .collect();
         for n in 0..100 {
             it.attachments().set_paused(is_paused && n < 10, &[]);
-            step(&mut it, CALLER, (n, u32::from(n) * 160), 8, if n < 10 { &digit } else { &[0xD5; 160] });
+            step(
+                &mut it,
+                CALLER,
+                (n, u32::from(n) * 160),
+                8,
+                if n < 10 { &digit } else { &[0xD5; 160] },
+            );
         }
         let parts = std::iter::from_fn(|| it.poll_output());
         parts
             .filter_map(|(_, it)| {
-                if let AttachmentOutput::Part { samples, .. } = it { samples.into_iter().max() } else { None }
+                if let AttachmentOutput::Part { samples, .. } = it {
+                    samples.into_iter().max()
+                } else {
+                    None
+                }
             })
             .max()
     };
@@ -206,14 +341,32 @@ fn the_tones_of_a_digit_in_a_pause_are_not_recorded() {
 
 #[test]
 fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() {
-    for (payload, length, fails) in [(18, 20, true), (8, 160, false), (13, 11, false), (101, 4, false)] {
+    for (payload, length, fails) in [
+        (18, 20, true),
+        (8, 160, false),
+        (13, 11, false),
+        (101, 4, false),
+    ] {
         let mut it = processor(format(AudioCodec::Pcmu, 0, 20));
-        let file = FileRecording { name: "call.wav".to_owned(), offset: Duration::ZERO };
+        let file = FileRecording {
+            name: "call.wav".to_owned(),
+            offset: Duration::ZERO,
+        };
         it.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
         for n in 0..150 {
-            step(&mut it, CALLER, (n, u32::from(n) * 160), payload, &vec![1; length]);
+            step(
+                &mut it,
+                CALLER,
+                (n, u32::from(n) * 160),
+                payload,
+                &vec![1; length],
+            );
         }
-        assert_eq!(matches!(it.poll_event(), Some((_, Event::Undecodable(7)))), fails, "{payload}");
+        assert_eq!(
+            matches!(it.poll_event(), Some((_, Event::Undecodable(7)))),
+            fails,
+            "{payload}"
+        );
     }
 }
 
@@ -222,16 +375,26 @@ fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() 
 fn a_codec_that_a_peer_has_used_before_its_last_offer_is_still_recorded() {
     for (payload, codec) in [(0, AudioCodec::Pcmu), (9, AudioCodec::G722)] {
         let mut processor = processor(format(AudioCodec::Pcmu, 0, 20));
-        let file = FileRecording { name: "call.wav".to_owned(), offset: Duration::ZERO };
+        let file = FileRecording {
+            name: "call.wav".to_owned(),
+            offset: Duration::ZERO,
+        };
         processor.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
         let rate = Rate::of(codec, None);
         let mut encoder = Encoder::new(codec, rate);
-        let square: Vec<i16> =
-            (0..20 * rate.per_ms()).map(|sample| if sample % 16 < 8 { 8_000 } else { -8_000 }).collect();
+        let square: Vec<i16> = (0..20 * rate.per_ms())
+            .map(|sample| if sample % 16 < 8 { 8_000 } else { -8_000 })
+            .collect();
         for number in 0..150 {
             let mut audio = Vec::new();
             encoder.encode(&square, &mut audio);
-            step(&mut processor, CALLER, (number, u32::from(number) * 160), payload, &audio);
+            step(
+                &mut processor,
+                CALLER,
+                (number, u32::from(number) * 160),
+                payload,
+                &audio,
+            );
         }
         assert!(processor.poll_event().is_none(), "{codec:?}");
         let Some((_, AttachmentOutput::Part { samples, .. })) = processor.poll_output() else {
@@ -248,10 +411,20 @@ fn sent_at_each_step(order: &[u16]) -> Vec<usize> {
     for (step, number) in (1..).zip(order) {
         let now = Instant::ZERO + TICK * step;
         let timestamp = u32::from(*number) * 160;
-        let bytes =
-            [&[0x80, 8], &number.to_be_bytes()[..], &timestamp.to_be_bytes(), &[0, 0, 0, 7], &[0x2A; 160]]
-                .concat();
-        processor.receive(now, CALLER, Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()), &bytes);
+        let bytes = [
+            &[0x80, 8],
+            &number.to_be_bytes()[..],
+            &timestamp.to_be_bytes(),
+            &[0, 0, 0, 7],
+            &[0x2A; 160],
+        ]
+        .concat();
+        processor.receive(
+            now,
+            CALLER,
+            Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()),
+            &bytes,
+        );
         counts.push(std::iter::from_fn(|| processor.poll_packet()).count());
     }
     counts
@@ -262,5 +435,8 @@ fn only_a_packet_after_a_gap_waits_and_for_60_ms_at_most() {
     assert_eq!(sent_at_each_step(&[1, 2, 3, 4]), [1, 1, 1, 1]);
     assert_eq!(sent_at_each_step(&[1, 3, 2, 4]), [1, 0, 2, 1]);
     // The lost packet is concealed, and dropped when it comes.
-    assert_eq!(sent_at_each_step(&[1, 3, 4, 5, 6, 2, 7]), [1, 0, 0, 0, 5, 0, 1]);
+    assert_eq!(
+        sent_at_each_step(&[1, 3, 4, 5, 6, 2, 7]),
+        [1, 0, 0, 0, 5, 0, 1]
+    );
 }

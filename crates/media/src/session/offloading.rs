@@ -28,7 +28,9 @@ impl RelaySession {
 
     /// Whether a packet from this host may be a side's.
     pub fn knows(&self, side: RelaySide, host: IpAddr) -> bool {
-        self.router.udp(endpoint_of(side)).is_some_and(|it| it.knows(host))
+        self.router
+            .udp(endpoint_of(side))
+            .is_some_and(|it| it.knows(host))
     }
 
     /// The call that the stream belongs to.

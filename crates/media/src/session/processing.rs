@@ -38,9 +38,14 @@ impl RelaySession {
         let known = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
         if known.is_translated() {
             for side in [RelaySide::Ingress, RelaySide::Egress] {
-                let translation =
-                    known.of(side).zip(known.of(side.other())).map(|(from, to)| Translation::new(from, to));
-                self.link_from(side).into_iter().zip(translation).for_each(|(link, it)| link.translate(it));
+                let translation = known
+                    .of(side)
+                    .zip(known.of(side.other()))
+                    .map(|(from, to)| Translation::new(from, to));
+                self.link_from(side)
+                    .into_iter()
+                    .zip(translation)
+                    .for_each(|(link, it)| link.translate(it));
             }
         }
         if let Some(player) = self.router.player_mut(PLAYER)
@@ -60,8 +65,13 @@ impl RelaySession {
     fn processor(&mut self, now: Instant) -> Option<&mut Processor> {
         if !self.is_processed() {
             let audio = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
-            self.router.put(PROCESSOR, Endpoint::Processor(Box::new(Processor::joining(now, audio))));
-            [INGRESS, EGRESS].into_iter().for_each(|peer| self.router.link(peer, PROCESSOR));
+            self.router.put(
+                PROCESSOR,
+                Endpoint::Processor(Box::new(Processor::joining(now, audio))),
+            );
+            [INGRESS, EGRESS]
+                .into_iter()
+                .for_each(|peer| self.router.link(peer, PROCESSOR));
         }
         self.router.processor_mut(PROCESSOR)
     }
@@ -69,12 +79,17 @@ impl RelaySession {
     /// Links the player, and pauses the links whose destination gets something else.
     pub(super) fn relink(&mut self, now: Instant) {
         let listener = self.playback_side();
-        if listener.and_then(|side| self.audio.as_ref()?.of(side)).is_some_and(|it| it.codec.law().is_none())
+        if listener
+            .and_then(|side| self.audio.as_ref()?.of(side))
+            .is_some_and(|it| it.codec.law().is_none())
         {
             self.processor(now);
         }
         self.router.unlink(PLAYER);
-        match (self.router.processor_mut(PROCESSOR), listener.map(endpoint_of)) {
+        match (
+            self.router.processor_mut(PROCESSOR),
+            listener.map(endpoint_of),
+        ) {
             (Some(processor), _) => {
                 processor.set_listener(listener);
                 self.router.link(PLAYER, PROCESSOR);
@@ -90,8 +105,11 @@ impl RelaySession {
 
     fn hold_links(&mut self) {
         for side in [RelaySide::Ingress, RelaySide::Egress] {
-            let Some(processor) = self.router.processor(PROCESSOR) else { return };
-            let (transcodes, is_occupied) = (processor.transcodes(), processor.occupies(side.other()));
+            let Some(processor) = self.router.processor(PROCESSOR) else {
+                return;
+            };
+            let (transcodes, is_occupied) =
+                (processor.transcodes(), processor.occupies(side.other()));
             if let Some(link) = self.link_from(side) {
                 link.set_paused(is_occupied);
                 link.set_cut(transcodes);
@@ -102,7 +120,9 @@ impl RelaySession {
     /// Adds or changes the attachment with this number; `None` removes it.
     pub fn attach(&mut self, now: Instant, number: u16, attachment: Option<&Attachment>) {
         if attachment.is_some() || self.is_processed() {
-            self.processor(now).into_iter().for_each(|it| it.attach(now, number, attachment));
+            self.processor(now)
+                .into_iter()
+                .for_each(|it| it.attach(now, number, attachment));
             self.relink(now);
         }
     }
@@ -130,18 +150,25 @@ impl RelaySession {
 
     /// Executes a command of the voice bot with this number. False if its queue is full.
     pub fn command(&mut self, number: u16, command: BotCommand) -> bool {
-        self.router.processor_mut(PROCESSOR).is_none_or(|it| it.command(number, command))
+        self.router
+            .processor_mut(PROCESSOR)
+            .is_none_or(|it| it.command(number, command))
     }
 
     /// Queues a digit of `ms` milliseconds for a side.
     pub fn send_digit(&mut self, now: Instant, to: RelaySide, digit: char, ms: u16) {
-        self.processor(now).into_iter().for_each(|it| it.press(now, to, (digit, ms), false));
+        self.processor(now)
+            .into_iter()
+            .for_each(|it| it.press(now, to, (digit, ms), false));
         self.relink(now);
     }
 
     /// Does the processor's periodic work. It is due every 20 ms.
     pub fn tick(&mut self, now: Instant) {
-        self.router.processor_mut(PROCESSOR).into_iter().for_each(|it| it.tick(now));
+        self.router
+            .processor_mut(PROCESSOR)
+            .into_iter()
+            .for_each(|it| it.tick(now));
         self.hold_links();
     }
 
@@ -149,17 +176,28 @@ impl RelaySession {
     pub fn poll_transmit(&mut self, now: Instant, buffer: &mut [u8]) -> Option<Transmit> {
         loop {
             let generated = self.router.processor_mut(PROCESSOR)?.poll_packet()?;
-            let (side, component, length) = (generated.side, generated.component, generated.bytes.len());
-            let Some(start) = buffer.get_mut(..length) else { continue };
+            let (side, component, length) =
+                (generated.side, generated.component, generated.bytes.len());
+            let Some(start) = buffer.get_mut(..length) else {
+                continue;
+            };
             start.copy_from_slice(&generated.bytes);
-            let packet =
-                Packet::new(component, read_rtp(start).filter(|_| component == Component::Rtp), length);
+            let packet = Packet::new(
+                component,
+                read_rtp(start).filter(|_| component == Component::Rtp),
+                length,
+            );
             let sent = generated
                 .to
                 .map(|to| (to, length))
                 .or_else(|| self.router.send(now, endpoint_of(side), packet, buffer));
             if let Some((to, length)) = sent {
-                return Some(Transmit { side, component, to, length });
+                return Some(Transmit {
+                    side,
+                    component,
+                    to,
+                    length,
+                });
             }
         }
     }
@@ -170,4 +208,9 @@ impl RelaySession {
     }
 }
 
-const NO_AUDIO: Audio = Audio { ingress: None, egress: None, is_transcoded: false, seed: 0 };
+const NO_AUDIO: Audio = Audio {
+    ingress: None,
+    egress: None,
+    is_transcoded: false,
+    seed: 0,
+};

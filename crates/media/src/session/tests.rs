@@ -25,7 +25,10 @@ pub(super) fn addr(text: &str) -> SocketAddr {
 
 fn remote(rtp: &str) -> RelayRemote {
     let rtp = addr(rtp);
-    RelayRemote { rtp, rtcp: SocketAddr::new(rtp.ip(), rtp.port() + 1) }
+    RelayRemote {
+        rtp,
+        rtcp: SocketAddr::new(rtp.ip(), rtp.port() + 1),
+    }
 }
 
 pub(super) fn side(local: &str, signalled: Option<&str>, latch: Option<&str>) -> SideConfig {
@@ -45,7 +48,11 @@ pub(super) fn entry() -> RelayEntry {
     RelayEntry {
         kind: RelayKind::Rtp { clock_rate: 8000 },
         ingress: side("198.51.100.7:10000", Some("192.0.2.1:4000"), None),
-        egress: side("198.51.100.7:10002", Some("10.0.0.5:5000"), Some("203.0.113.9")),
+        egress: side(
+            "198.51.100.7:10002",
+            Some("10.0.0.5:5000"),
+            Some("203.0.113.9"),
+        ),
         unleased: false,
         resumed: None,
         silence: None,
@@ -77,7 +84,14 @@ impl Stream {
         from: &str,
         bytes: &[u8],
     ) -> Result<String, DropReason> {
-        match self.0.received(at(1), side, component, addr(from), &mut bytes.to_vec(), bytes.len()) {
+        match self.0.received(
+            at(1),
+            side,
+            component,
+            addr(from),
+            &mut bytes.to_vec(),
+            bytes.len(),
+        ) {
             Verdict::Forward { to, length } => {
                 assert_eq!(length, bytes.len());
                 Ok(to.to_string())
@@ -87,7 +101,9 @@ impl Stream {
     }
 
     fn converts(&mut self) -> bool {
-        [Ingress, Egress].into_iter().any(|side| self.0.link_from(side).expect("linked").has_transform())
+        [Ingress, Egress]
+            .into_iter()
+            .any(|side| self.0.link_from(side).expect("linked").has_transform())
     }
 
     fn events(&mut self) -> Vec<RelayEvent> {
@@ -109,16 +125,48 @@ fn a_stream_whose_sides_agree_on_digits_has_no_detector() {
     agreed.egress = side("198.51.100.7:10002", Some("203.0.113.9:5000"), None);
     let mut stream = Stream::new(agreed.clone());
     assert!(!stream.converts());
-    assert_eq!(stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", &event), to("203.0.113.9:5000"));
+    assert_eq!(
+        stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", &event),
+        to("203.0.113.9:5000")
+    );
 
-    let ingress = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
-    let digits = Some(Digits { ingress, egress: DigitsAs::Tones { law: Law::A, relaxed: false } });
-    stream.0.update(at(0), RelayEntry { digits, ..agreed.clone() });
+    let ingress = DigitsAs::Events {
+        heard: 101,
+        said: 101,
+        clock_rate: 8_000,
+    };
+    let digits = Some(Digits {
+        ingress,
+        egress: DigitsAs::Tones {
+            law: Law::A,
+            relaxed: false,
+        },
+    });
+    stream.0.update(
+        at(0),
+        RelayEntry {
+            digits,
+            ..agreed.clone()
+        },
+    );
     let mut buffer = [&event[..], &[0; crate::REPLACED_MAX]].concat();
     let from = addr("192.0.2.1:4000");
-    let verdict = stream.0.received(at(1), Ingress, Component::Rtp, from, &mut buffer, event.len());
+    let verdict = stream.0.received(
+        at(1),
+        Ingress,
+        Component::Rtp,
+        from,
+        &mut buffer,
+        event.len(),
+    );
     // The event's 20 ms as audio: a header and 160 octets of the A-law.
-    assert_eq!(verdict, Verdict::Forward { to: addr("203.0.113.9:5000"), length: 172 });
+    assert_eq!(
+        verdict,
+        Verdict::Forward {
+            to: addr("203.0.113.9:5000"),
+            length: 172
+        }
+    );
     assert_eq!(buffer[1], 8);
 
     stream.0.update(at(2), agreed);
@@ -130,11 +178,20 @@ fn media_and_control_flow_between_the_signalled_addresses() {
     let mut entry = entry();
     entry.egress = side("198.51.100.7:10002", Some("203.0.113.9:5000"), None);
     let mut stream = Stream::new(entry);
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("203.0.113.9:5000"));
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4000"),
+        to("203.0.113.9:5000")
+    );
     assert_eq!(stream.rtp(Egress, "203.0.113.9:5000"), to("192.0.2.1:4000"));
-    assert_eq!(stream.rtcp(Ingress, "192.0.2.1:4001"), to("203.0.113.9:5001"));
+    assert_eq!(
+        stream.rtcp(Ingress, "192.0.2.1:4001"),
+        to("203.0.113.9:5001")
+    );
     // Ports need not be symmetric; addresses do.
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4444"), to("203.0.113.9:5000"));
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4444"),
+        to("203.0.113.9:5000")
+    );
     assert_eq!(stream.rtp(Ingress, "192.0.2.2:4000"), Err(Stranger));
     assert_eq!(stream.rtcp(Ingress, "192.0.2.2:4001"), Err(Stranger));
     assert_eq!(stream.events(), []);
@@ -144,14 +201,33 @@ fn media_and_control_flow_between_the_signalled_addresses() {
 fn the_first_valid_packet_from_the_sip_source_is_latched_once() {
     let mut stream = Stream::new(entry());
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), to("192.0.2.1:4000"));
-    let learned = RelayRemote { rtp: addr("203.0.113.9:61000"), rtcp: addr("10.0.0.5:5001") };
-    assert_eq!(stream.events(), [RelayEvent::Latched { id: ID, side: Egress, remote: learned }]);
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("203.0.113.9:61000"));
+    assert_eq!(
+        stream.rtp(Egress, "203.0.113.9:61000"),
+        to("192.0.2.1:4000")
+    );
+    let learned = RelayRemote {
+        rtp: addr("203.0.113.9:61000"),
+        rtcp: addr("10.0.0.5:5001"),
+    };
+    assert_eq!(
+        stream.events(),
+        [RelayEvent::Latched {
+            id: ID,
+            side: Egress,
+            remote: learned
+        }]
+    );
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4000"),
+        to("203.0.113.9:61000")
+    );
     // Latched: neither another port nor the signalled address is accepted now.
     assert_eq!(stream.rtp(Egress, "203.0.113.9:61002"), Err(Stranger));
     assert_eq!(stream.rtp(Egress, "10.0.0.5:5000"), Err(Stranger));
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("203.0.113.9:61000"));
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4000"),
+        to("203.0.113.9:61000")
+    );
     assert_eq!(stream.events(), []);
 }
 
@@ -159,8 +235,14 @@ fn the_first_valid_packet_from_the_sip_source_is_latched_once() {
 fn nobody_else_and_nothing_invalid_can_be_latched() {
     let mut stream = Stream::new(entry());
     assert_eq!(stream.rtp(Egress, "203.0.113.10:61000"), Err(Stranger));
-    assert_eq!(stream.packet(Egress, Component::Rtp, "203.0.113.9:61000", b"rubbish"), Err(Invalid));
-    assert_eq!(stream.packet(Egress, Component::Rtp, "203.0.113.9:61000", &RTCP), Err(Invalid));
+    assert_eq!(
+        stream.packet(Egress, Component::Rtp, "203.0.113.9:61000", b"rubbish"),
+        Err(Invalid)
+    );
+    assert_eq!(
+        stream.packet(Egress, Component::Rtp, "203.0.113.9:61000", &RTCP),
+        Err(Invalid)
+    );
     assert_eq!(stream.rtcp(Egress, "203.0.113.9:61001"), Err(Stranger));
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
     assert_eq!(stream.events(), []);
@@ -191,8 +273,14 @@ fn control_is_learned_after_media_from_the_same_address_once() {
     let mut stream = Stream::new(entry());
     let _ = stream.rtp(Egress, "203.0.113.9:61000");
     assert_eq!(stream.rtcp(Ingress, "192.0.2.1:4001"), to("10.0.0.5:5001"));
-    assert_eq!(stream.rtcp(Egress, "203.0.113.9:61007"), to("192.0.2.1:4001"));
-    assert_eq!(stream.rtcp(Ingress, "192.0.2.1:4001"), to("203.0.113.9:61007"));
+    assert_eq!(
+        stream.rtcp(Egress, "203.0.113.9:61007"),
+        to("192.0.2.1:4001")
+    );
+    assert_eq!(
+        stream.rtcp(Ingress, "192.0.2.1:4001"),
+        to("203.0.113.9:61007")
+    );
     assert_eq!(stream.rtcp(Egress, "203.0.113.9:61008"), Err(Stranger));
     assert_eq!(stream.events().len(), 2);
 }
@@ -202,9 +290,18 @@ fn the_next_offer_opens_the_latch_again_and_keeps_the_address_meanwhile() {
     let mut stream = Stream::new(entry());
     let _ = stream.rtp(Egress, "203.0.113.9:61000");
     stream.0.update(at(2), entry());
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("203.0.113.9:61000"));
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:62000"), to("192.0.2.1:4000"));
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("203.0.113.9:62000"));
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4000"),
+        to("203.0.113.9:61000")
+    );
+    assert_eq!(
+        stream.rtp(Egress, "203.0.113.9:62000"),
+        to("192.0.2.1:4000")
+    );
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4000"),
+        to("203.0.113.9:62000")
+    );
     assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(Stranger));
 }
 
@@ -212,7 +309,10 @@ fn the_next_offer_opens_the_latch_again_and_keeps_the_address_meanwhile() {
 fn a_peer_that_moves_is_served_only_at_its_new_address() {
     let mut stream = Stream::new(entry());
     let _ = stream.rtp(Egress, "203.0.113.9:61000");
-    let moved = RelayEntry { egress: side("198.51.100.7:10002", Some("192.0.2.66:7000"), None), ..entry() };
+    let moved = RelayEntry {
+        egress: side("198.51.100.7:10002", Some("192.0.2.66:7000"), None),
+        ..entry()
+    };
     stream.0.update(at(2), moved);
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("192.0.2.66:7000"));
     assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(Stranger));
@@ -234,11 +334,20 @@ fn before_the_answer_nothing_goes_to_the_callee_and_hold_stops_media_but_not_con
 
 #[test]
 fn datagrams_that_are_no_rtp_pass_where_the_stream_is_none() {
-    let fax = RelayEntry { kind: RelayKind::Datagrams, ..entry() };
+    let fax = RelayEntry {
+        kind: RelayKind::Datagrams,
+        ..entry()
+    };
     let mut stream = Stream::new(fax);
-    assert_eq!(stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", b"\0\x01udptl"), to("10.0.0.5:5000"));
+    assert_eq!(
+        stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", b"\0\x01udptl"),
+        to("10.0.0.5:5000")
+    );
     let mut stream = Stream::new(entry());
-    assert_eq!(stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", b"\0\x01udptl"), Err(Invalid));
+    assert_eq!(
+        stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", b"\0\x01udptl"),
+        Err(Invalid)
+    );
 }
 
 #[test]
@@ -249,21 +358,52 @@ fn fl28_a_side_that_falls_silent_is_reported_once_and_again_when_heard() {
     stream.0.handle_timeout(at(60_000));
     assert_eq!(stream.events(), []);
     assert_eq!(stream.0.poll_timeout(), None);
-    stream.0.update(at(60_000), RelayEntry { silence, ..entry() });
+    stream
+        .0
+        .update(at(60_000), RelayEntry { silence, ..entry() });
     assert_eq!(stream.0.poll_timeout(), Some(at(70_000)));
     for ms in (60_000..80_000).step_by(20) {
         let from = addr("192.0.2.1:4000");
-        stream.0.received(at(ms), Ingress, Component::Rtp, from, &mut RTP.clone(), RTP.len());
+        stream.0.received(
+            at(ms),
+            Ingress,
+            Component::Rtp,
+            from,
+            &mut RTP.clone(),
+            RTP.len(),
+        );
         stream.0.handle_timeout(at(ms));
     }
-    assert_eq!(stream.events(), [RelayEvent::Silent { id: ID, side: Egress }]);
-    stream.0.received(at(80_000), Egress, Component::Rtp, addr("10.0.0.5:5000"), &mut RTP.clone(), RTP.len());
-    assert_eq!(stream.events(), [RelayEvent::Heard { id: ID, side: Egress }]);
+    assert_eq!(
+        stream.events(),
+        [RelayEvent::Silent {
+            id: ID,
+            side: Egress
+        }]
+    );
+    stream.0.received(
+        at(80_000),
+        Egress,
+        Component::Rtp,
+        addr("10.0.0.5:5000"),
+        &mut RTP.clone(),
+        RTP.len(),
+    );
+    assert_eq!(
+        stream.events(),
+        [RelayEvent::Heard {
+            id: ID,
+            side: Egress
+        }]
+    );
 }
 
 #[test]
 fn fl28_a_side_on_hold_is_not_silent() {
-    let mut held = RelayEntry { silence: Some(Duration::from_secs(10)), ..entry() };
+    let mut held = RelayEntry {
+        silence: Some(Duration::from_secs(10)),
+        ..entry()
+    };
     held.ingress.sends = false;
     held.egress.sends = false;
     let mut stream = Stream::new(held.clone());
@@ -275,14 +415,27 @@ fn fl28_a_side_on_hold_is_not_silent() {
     stream.0.handle_timeout(at(69_999));
     assert_eq!(stream.events(), []);
     stream.0.handle_timeout(at(70_000));
-    assert_eq!(stream.events(), [RelayEvent::Silent { id: ID, side: Ingress }]);
+    assert_eq!(
+        stream.events(),
+        [RelayEvent::Silent {
+            id: ID,
+            side: Ingress
+        }]
+    );
 }
 
 #[test]
 fn a_side_is_steady_while_it_sends_from_its_signalled_address() {
     let mut stream = Stream::new(entry());
     let mut packet = |ms, from: &str| {
-        stream.0.received(at(ms), Ingress, Component::Rtp, addr(from), &mut RTP.clone(), RTP.len());
+        stream.0.received(
+            at(ms),
+            Ingress,
+            Component::Rtp,
+            addr(from),
+            &mut RTP.clone(),
+            RTP.len(),
+        );
         stream.0.steady(at(ms), Ingress)
     };
     for i in 0..9 {
@@ -295,7 +448,10 @@ fn a_side_is_steady_while_it_sends_from_its_signalled_address() {
         assert_eq!(packet(i * 20, "192.0.2.1:4000"), None);
     }
     assert_eq!(packet(400, "192.0.2.1:4000"), Some(addr("192.0.2.1:4000")));
-    assert_eq!(stream.0.steady(at(550), Ingress), Some(addr("192.0.2.1:4000")));
+    assert_eq!(
+        stream.0.steady(at(550), Ingress),
+        Some(addr("192.0.2.1:4000"))
+    );
     assert_eq!(stream.0.steady(at(551), Ingress), None);
     assert_eq!(stream.0.steady(at(400), Egress), None);
     // So does the next offer.
@@ -313,7 +469,10 @@ fn figures_count_what_came_and_what_was_relayed() {
     }
     let _ = stream.rtcp(Ingress, "192.0.2.1:4001");
     let ingress = stream.0.figures().ingress;
-    assert_eq!((ingress.packets, ingress.bytes, ingress.relayed), (3, 36, 3));
+    assert_eq!(
+        (ingress.packets, ingress.bytes, ingress.relayed),
+        (3, 36, 3)
+    );
     assert_eq!((ingress.lost, ingress.rtcp), (2, 1));
     assert_eq!(stream.0.figures().egress, SideFigures::default());
 }
@@ -389,14 +548,19 @@ fn secured(theirs: u8) -> (RelayEntry, Sender) {
     entry.ingress.remote = Some(remote("10.0.0.7:4000"));
     entry.ingress.latch = Some("192.0.2.1".parse().expect("literal"));
     entry.egress = side("198.51.100.7:10002", Some("203.0.113.9:5000"), None);
-    entry.ingress.keys = Some(SideKeys { receive: Some(key(theirs)), send: Some(key(9)) });
+    entry.ingress.keys = Some(SideKeys {
+        receive: Some(key(theirs)),
+        send: Some(key(9)),
+    });
     (entry, Sender::new(key(theirs), None))
 }
 
 fn seal(sender: &mut Sender) -> Vec<u8> {
     let mut buffer = [&RTP[..], &[0; GROWTH_MAX]].concat();
     let header = read_rtp(&RTP).expect("RTP");
-    let length = sender.seal_rtp(&mut buffer, RTP.len(), &header).expect("sent");
+    let length = sender
+        .seal_rtp(&mut buffer, RTP.len(), &header)
+        .expect("sent");
     buffer.truncate(length);
     buffer
 }
@@ -407,23 +571,62 @@ fn a_wrong_tag_teaches_nothing_and_the_stream_goes_on() {
     let mut stream = RelaySession::new(at(0), ID, entry);
     let mut receive = |bytes: &[u8], from: &str| {
         let mut buffer = bytes.to_vec();
-        stream.received(at(1), Ingress, Component::Rtp, addr(from), &mut buffer, bytes.len())
+        stream.received(
+            at(1),
+            Ingress,
+            Component::Rtp,
+            addr(from),
+            &mut buffer,
+            bytes.len(),
+        )
     };
     let good = seal(&mut peer);
     let mut forged = good.clone();
     forged[RTP.len()] ^= 1;
-    assert_eq!(receive(&forged, "192.0.2.1:6666"), Verdict::Drop(DropReason::Forged));
-    assert_eq!(receive(&RTP, "192.0.2.1:6666"), Verdict::Drop(DropReason::Forged));
-    let forward = Verdict::Forward { to: addr("203.0.113.9:5000"), length: RTP.len() };
+    assert_eq!(
+        receive(&forged, "192.0.2.1:6666"),
+        Verdict::Drop(DropReason::Forged)
+    );
+    assert_eq!(
+        receive(&RTP, "192.0.2.1:6666"),
+        Verdict::Drop(DropReason::Forged)
+    );
+    let forward = Verdict::Forward {
+        to: addr("203.0.113.9:5000"),
+        length: RTP.len(),
+    };
     assert_eq!(receive(&good, "192.0.2.1:4444"), forward);
-    assert_eq!(receive(&good, "192.0.2.1:4444"), Verdict::Drop(DropReason::Replayed));
+    assert_eq!(
+        receive(&good, "192.0.2.1:4444"),
+        Verdict::Drop(DropReason::Replayed)
+    );
     let figures = stream.figures().ingress;
-    assert_eq!((figures.packets, figures.forged, figures.replayed), (1, 2, 1));
+    assert_eq!(
+        (figures.packets, figures.forged, figures.replayed),
+        (1, 2, 1)
+    );
     stream.handle_timeout(at(2));
-    let learned = RelayRemote { rtp: addr("192.0.2.1:4444"), rtcp: addr("10.0.0.7:4001") };
+    let learned = RelayRemote {
+        rtp: addr("192.0.2.1:4444"),
+        rtcp: addr("10.0.0.7:4001"),
+    };
     let events: Vec<_> = std::iter::from_fn(|| stream.poll_event()).collect();
-    let verdict = RelayEvent::Forged { id: ID, side: Ingress, packets: 2 };
-    assert_eq!(events, [RelayEvent::Latched { id: ID, side: Ingress, remote: learned }, verdict]);
+    let verdict = RelayEvent::Forged {
+        id: ID,
+        side: Ingress,
+        packets: 2,
+    };
+    assert_eq!(
+        events,
+        [
+            RelayEvent::Latched {
+                id: ID,
+                side: Ingress,
+                remote: learned
+            },
+            verdict
+        ]
+    );
     // Reported once.
     stream.handle_timeout(at(3));
     assert_eq!(stream.poll_event(), None);
@@ -434,24 +637,51 @@ fn one_side_is_secured_and_the_other_in_clear() {
     let (entry, _) = secured(1);
     let mut stream = RelaySession::new(at(0), ID, entry.clone());
     let mut buffer = [&RTP[..], &[0; GROWTH_MAX]].concat();
-    let verdict =
-        stream.received(at(1), Egress, Component::Rtp, addr("203.0.113.9:5000"), &mut buffer, RTP.len());
-    let Verdict::Forward { to, length } = verdict else { unreachable!("{verdict:?}") };
+    let verdict = stream.received(
+        at(1),
+        Egress,
+        Component::Rtp,
+        addr("203.0.113.9:5000"),
+        &mut buffer,
+        RTP.len(),
+    );
+    let Verdict::Forward { to, length } = verdict else {
+        unreachable!("{verdict:?}")
+    };
     // A tag of ten octets; the twelve of its header in clear.
-    assert_eq!((to, length, &buffer[..12]), (addr("10.0.0.7:4000"), RTP.len() + 10, &RTP[..]));
+    assert_eq!(
+        (to, length, &buffer[..12]),
+        (addr("10.0.0.7:4000"), RTP.len() + 10, &RTP[..])
+    );
     // Without room it is dropped and not sent in clear.
     let mut exact = RTP.to_vec();
     exact[3] += 1;
-    let verdict =
-        stream.received(at(1), Egress, Component::Rtp, addr("203.0.113.9:5000"), &mut exact, RTP.len());
+    let verdict = stream.received(
+        at(1),
+        Egress,
+        Component::Rtp,
+        addr("203.0.113.9:5000"),
+        &mut exact,
+        RTP.len(),
+    );
     assert_eq!(verdict, Verdict::Drop(DropReason::Unsent));
     // A side whose keys are not to be had is closed both ways.
     let mut closed = entry;
-    closed.ingress.keys = Some(SideKeys { receive: None, send: None });
+    closed.ingress.keys = Some(SideKeys {
+        receive: None,
+        send: None,
+    });
     stream.update(at(2), closed);
     for (side, from) in [(Ingress, "10.0.0.7:4000"), (Egress, "203.0.113.9:5000")] {
         let mut buffer = [&RTP[..], &[0; GROWTH_MAX]].concat();
-        let verdict = stream.received(at(2), side, Component::Rtp, addr(from), &mut buffer, RTP.len());
+        let verdict = stream.received(
+            at(2),
+            side,
+            Component::Rtp,
+            addr(from),
+            &mut buffer,
+            RTP.len(),
+        );
         assert!(matches!(verdict, Verdict::Drop(_)), "{verdict:?}");
     }
 }
@@ -462,16 +692,35 @@ fn the_same_keys_go_on_counting_and_others_begin_anew() {
     let mut stream = RelaySession::new(at(0), ID, entry.clone());
     let receive = |stream: &mut RelaySession, bytes: &[u8]| {
         let mut buffer = bytes.to_vec();
-        stream.received(at(1), Ingress, Component::Rtp, addr("192.0.2.1:4444"), &mut buffer, bytes.len())
+        stream.received(
+            at(1),
+            Ingress,
+            Component::Rtp,
+            addr("192.0.2.1:4444"),
+            &mut buffer,
+            bytes.len(),
+        )
     };
     let packet = seal(&mut peer);
-    assert!(matches!(receive(&mut stream, &packet), Verdict::Forward { .. }));
+    assert!(matches!(
+        receive(&mut stream, &packet),
+        Verdict::Forward { .. }
+    ));
     stream.update(at(2), entry);
-    assert_eq!(receive(&mut stream, &packet), Verdict::Drop(DropReason::Replayed));
+    assert_eq!(
+        receive(&mut stream, &packet),
+        Verdict::Drop(DropReason::Replayed)
+    );
     let (other, mut peer) = secured(2);
     stream.update(at(3), other);
-    assert_eq!(receive(&mut stream, &packet), Verdict::Drop(DropReason::Forged));
-    assert!(matches!(receive(&mut stream, &seal(&mut peer)), Verdict::Forward { .. }));
+    assert_eq!(
+        receive(&mut stream, &packet),
+        Verdict::Drop(DropReason::Forged)
+    );
+    assert!(matches!(
+        receive(&mut stream, &seal(&mut peer)),
+        Verdict::Forward { .. }
+    ));
 }
 
 #[test]
@@ -483,7 +732,14 @@ fn a_peer_that_changes_its_source_with_every_packet_makes_no_flood_of_records() 
         let packet = [0x80, 8, 0xFF, 0, 0, 0, 0, 160, 0, 0, 0, source];
         let mut buffer = [&packet[..], &[0; GROWTH_MAX]].concat();
         let from = addr("203.0.113.9:5000");
-        let verdict = stream.received(at(1), Egress, Component::Rtp, from, &mut buffer, packet.len());
+        let verdict = stream.received(
+            at(1),
+            Egress,
+            Component::Rtp,
+            from,
+            &mut buffer,
+            packet.len(),
+        );
         assert!(matches!(verdict, Verdict::Forward { .. }), "{verdict:?}");
     }
     assert_eq!(std::iter::from_fn(|| stream.poll_event()).count(), 8);
@@ -493,22 +749,46 @@ fn a_peer_that_changes_its_source_with_every_packet_makes_no_flood_of_records() 
 #[test]
 fn captured_packets_are_decrypted_and_their_dtmf_is_masked() {
     let (mut entry, mut peer) = secured(1);
-    entry.tap = Tap { call: 7, digits: 1 << 101 };
+    entry.tap = Tap {
+        call: 7,
+        digits: 1 << 101,
+    };
     let mut stream = RelaySession::new(at(0), ID, entry.clone()).with_capture();
     let mut sealed = seal(&mut peer);
     let length = sealed.len();
     assert_ne!(sealed, RTP);
-    stream.received(at(1), Ingress, Component::Rtp, addr("10.0.0.7:4000"), &mut sealed, length);
-    let copy = CapturedPacket { call: 7, local: addr("198.51.100.7:10000"), packet: &RTP };
+    stream.received(
+        at(1),
+        Ingress,
+        Component::Rtp,
+        addr("10.0.0.7:4000"),
+        &mut sealed,
+        length,
+    );
+    let copy = CapturedPacket {
+        call: 7,
+        local: addr("198.51.100.7:10000"),
+        packet: &RTP,
+    };
     assert_eq!(stream.poll_captured(), Some(copy));
     assert_eq!(stream.poll_captured(), None, "once");
     // RFC 4733 §2.3: the digit 5, its end at volume 10, 800 ticks long.
-    let event_packet = |payload: u8| [&[0x80, payload][..], &RTP[2..], &[5, 0x8A, 3, 0x20]].concat();
+    let event_packet =
+        |payload: u8| [&[0x80, payload][..], &RTP[2..], &[5, 0x8A, 3, 0x20]].concat();
     for (payload, code) in [(101, 0xFF), (0x80 | 101, 0xFF), (96, 5)] {
         let mut packet = [&event_packet(payload)[..], &[0; GROWTH_MAX]].concat();
         let from = addr("203.0.113.9:5000");
-        stream.received(at(2), Egress, Component::Rtp, from, &mut packet, RTP.len() + 4);
-        let captured = stream.poll_captured().map(|copy| copy.packet[RTP.len()..].to_vec());
+        stream.received(
+            at(2),
+            Egress,
+            Component::Rtp,
+            from,
+            &mut packet,
+            RTP.len() + 4,
+        );
+        let captured = stream
+            .poll_captured()
+            .map(|copy| copy.packet[RTP.len()..].to_vec());
         assert_eq!(captured, Some(vec![code, 0x8A, 3, 0x20]));
     }
     let mut stream = RelaySession::new(at(0), ID, entry);
@@ -528,19 +808,44 @@ fn captured_packets_are_decrypted_and_their_dtmf_is_masked() {
 fn converted_digits_are_secured() {
     use env::{DigitsAs, Law};
     let (mut entry, _) = secured(1);
-    let egress = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
-    entry.digits = Some(Digits { ingress: DigitsAs::Tones { law: Law::A, relaxed: false }, egress });
+    let egress = DigitsAs::Events {
+        heard: 101,
+        said: 101,
+        clock_rate: 8_000,
+    };
+    entry.digits = Some(Digits {
+        ingress: DigitsAs::Tones {
+            law: Law::A,
+            relaxed: false,
+        },
+        egress,
+    });
     let mut stream = RelaySession::new(at(0), ID, entry);
     let event = [&[0x80, 101][..], &RTP[2..], &[5, 10, 0, 160]].concat();
     let mut buffer = [&event[..], &[0; crate::REPLACED_MAX + GROWTH_MAX]].concat();
     let from = addr("203.0.113.9:5000");
-    let verdict = stream.received(at(1), Egress, Component::Rtp, from, &mut buffer, event.len());
+    let verdict = stream.received(
+        at(1),
+        Egress,
+        Component::Rtp,
+        from,
+        &mut buffer,
+        event.len(),
+    );
     // 12 octets of header, 160 of sound and 10 of tag (RFC 3711 §3.1).
-    assert_eq!(verdict, Verdict::Forward { to: addr("10.0.0.7:4000"), length: 182 });
+    assert_eq!(
+        verdict,
+        Verdict::Forward {
+            to: addr("10.0.0.7:4000"),
+            length: 182
+        }
+    );
     let key = SrtpKey::new(SrtpSuite::AesCm80, &[9; 30]).expect("30 octets");
     let header = read_rtp(&buffer[..182]).expect("RTP");
     let mut peer = crate::srtp::Receiver::new(key, Vec::new());
-    let (length, _) = peer.open_rtp(&mut buffer[..182], &header).expect("the right tag");
+    let (length, _) = peer
+        .open_rtp(&mut buffer[..182], &header)
+        .expect("the right tag");
     assert_eq!((length, header.payload, header.sequence), (172, 8, 1));
 }
 
@@ -565,7 +870,10 @@ fn playback_to_the_caller_is_encrypted() {
     let (to, length) = stream.poll_playback(at(0), &mut buffer).expect("a packet");
     // 12 octets of header, 160 of sound and 10 of tag (RFC 3711 §3.1); the sound is no silence any more.
     assert_eq!((to, length), (addr("10.0.0.7:4000"), 182));
-    assert_eq!(read_rtp(&buffer[..length]).map(|header| (header.payload, header.ssrc)), Some((8, 77)));
+    assert_eq!(
+        read_rtp(&buffer[..length]).map(|header| (header.payload, header.ssrc)),
+        Some((8, 77))
+    );
     assert!(buffer[12..172].iter().any(|octet| *octet != 0xD5));
     assert_eq!(stream.poll_playback(at(19), &mut buffer), None);
     entry.ingress.receives = false;
@@ -578,7 +886,9 @@ fn playback_to_the_caller_is_encrypted() {
 /// The number of packets forwarded, out of `count` with another SSRC.
 fn other_stream(stream: &mut Stream, side: RelaySide, from: &str, count: usize) -> usize {
     let packet = [0x80, 8, 0, 1, 0, 0, 0, 160, 0, 0, 0, 9];
-    (0..count).filter(|_| stream.packet(side, Component::Rtp, from, &packet).is_ok()).count()
+    (0..count)
+        .filter(|_| stream.packet(side, Component::Rtp, from, &packet).is_ok())
+        .count()
 }
 
 #[test]
@@ -589,27 +899,48 @@ fn a_second_stream_of_the_peers_address_is_not_heard_beside_its_own_nor_in_its_p
         assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 3), 0);
     }
     assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 247), 0);
-    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10), 10, "the peer's own has ended");
+    assert_eq!(
+        other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10),
+        10,
+        "the peer's own has ended"
+    );
 }
 
 #[test]
 fn a_peer_that_sends_from_another_port_is_accepted() {
     let mut stream = Stream::new(entry());
-    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10), 10, "from the beginning");
+    assert_eq!(
+        other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10),
+        10,
+        "from the beginning"
+    );
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4002"), to("10.0.0.5:5000"), "the same stream");
-    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10), 6, "a new one");
+    assert_eq!(
+        stream.rtp(Ingress, "192.0.2.1:4002"),
+        to("10.0.0.5:5000"),
+        "the same stream"
+    );
+    assert_eq!(
+        other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10),
+        6,
+        "a new one"
+    );
 }
 
 #[test]
 fn who_was_sending_long_before_the_answer_does_not_take_the_latch() {
     for (answered_ms, latched) in [(50, "203.0.113.9:60000"), (900, "203.0.113.9:61000")] {
-        let mut stream =
-            Stream::new(RelayEntry { egress: side("198.51.100.7:10002", None, None), ..entry() });
+        let mut stream = Stream::new(RelayEntry {
+            egress: side("198.51.100.7:10002", None, None),
+            ..entry()
+        });
         assert_eq!(other_stream(&mut stream, Egress, "203.0.113.9:60000", 1), 0);
         stream.0.update(at(answered_ms), entry());
         other_stream(&mut stream, Egress, "203.0.113.9:60000", 2);
-        assert_eq!(stream.rtp(Egress, "203.0.113.9:61000").is_ok(), answered_ms == 900);
+        assert_eq!(
+            stream.rtp(Egress, "203.0.113.9:61000").is_ok(),
+            answered_ms == 900
+        );
         assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to(latched));
     }
 }
@@ -618,7 +949,9 @@ fn who_was_sending_long_before_the_answer_does_not_take_the_latch() {
 fn passes(stream: &mut Stream, ms: u64, from: &str, ssrc: u8) -> bool {
     let mut packet = [0x80, 8, 0, 1, 0, 0, 0, 160, 0, 0, 0, ssrc];
     matches!(
-        stream.0.received(at(ms), Egress, Component::Rtp, addr(from), &mut packet, 12),
+        stream
+            .0
+            .received(at(ms), Egress, Component::Rtp, addr(from), &mut packet, 12),
         Verdict::Forward { .. }
     )
 }
@@ -627,11 +960,23 @@ fn passes(stream: &mut Stream, ms: u64, from: &str, ssrc: u8) -> bool {
 fn a_stream_follows_its_nat_to_another_port_and_a_neighbour_cannot_take_it() {
     let mut stream = Stream::new(entry());
     assert!(passes(&mut stream, 10_000, "203.0.113.9:61000", 7));
-    assert!(!passes(&mut stream, 10_100, "203.0.113.9:62000", 7), "the learned port is not silent yet");
-    assert!(!passes(&mut stream, 19_000, "203.0.113.9:63000", 9), "another stream, however long the silence");
-    assert!(!passes(&mut stream, 19_000, "203.0.113.10:62000", 7), "another address");
+    assert!(
+        !passes(&mut stream, 10_100, "203.0.113.9:62000", 7),
+        "the learned port is not silent yet"
+    );
+    assert!(
+        !passes(&mut stream, 19_000, "203.0.113.9:63000", 9),
+        "another stream, however long the silence"
+    );
+    assert!(
+        !passes(&mut stream, 19_000, "203.0.113.10:62000", 7),
+        "another address"
+    );
     assert!(passes(&mut stream, 19_000, "203.0.113.9:62000", 7));
-    assert_eq!(stream.0.remote(Egress).map(|it| it.rtp), Some(addr("203.0.113.9:62000")));
+    assert_eq!(
+        stream.0.remote(Egress).map(|it| it.rtp),
+        Some(addr("203.0.113.9:62000"))
+    );
     assert!(!passes(&mut stream, 19_020, "203.0.113.9:61000", 7));
 }
 
@@ -639,12 +984,24 @@ fn a_stream_follows_its_nat_to_another_port_and_a_neighbour_cannot_take_it() {
 fn late_packets_of_the_old_stream_do_not_keep_a_peer_from_moving() {
     let mut stream = Stream::new(entry());
     assert!(passes(&mut stream, 10_000, "203.0.113.9:61000", 7));
-    let egress = side("198.51.100.7:10002", Some("10.0.0.5:5004"), Some("203.0.113.9"));
-    stream.0.update(at(10_010), RelayEntry { egress, ..entry() });
+    let egress = side(
+        "198.51.100.7:10002",
+        Some("10.0.0.5:5004"),
+        Some("203.0.113.9"),
+    );
+    stream
+        .0
+        .update(at(10_010), RelayEntry { egress, ..entry() });
     assert!(passes(&mut stream, 10_020, "203.0.113.9:61000", 7));
     assert!(passes(&mut stream, 10_220, "203.0.113.9:61004", 9));
-    assert_eq!(stream.0.remote(Egress).map(|it| it.rtp), Some(addr("203.0.113.9:61004")));
-    assert!(!passes(&mut stream, 11_000, "203.0.113.9:63000", 11), "it has moved, once");
+    assert_eq!(
+        stream.0.remote(Egress).map(|it| it.rtp),
+        Some(addr("203.0.113.9:61004"))
+    );
+    assert!(
+        !passes(&mut stream, 11_000, "203.0.113.9:63000", 11),
+        "it has moved, once"
+    );
 }
 
 #[test]
@@ -656,7 +1013,14 @@ fn nothing_is_captured_during_a_pause() {
         stream.set_paused(at(0), is_paused, &[]);
         let mut sealed = seal(&mut peer);
         let length = sealed.len();
-        stream.received(at(1), Ingress, Component::Rtp, addr("10.0.0.7:4000"), &mut sealed, length);
+        stream.received(
+            at(1),
+            Ingress,
+            Component::Rtp,
+            addr("10.0.0.7:4000"),
+            &mut sealed,
+            length,
+        );
         assert_eq!(stream.poll_captured().is_none(), is_paused);
     }
 }

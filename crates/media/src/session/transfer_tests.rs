@@ -28,12 +28,26 @@ struct Phone {
 
 impl Phone {
     fn new(side: RelaySide, source: &str, ssrc: u8, uses_srtp: bool) -> Phone {
-        let srtp = uses_srtp.then(|| (Sender::new(key(ssrc), None), Receiver::new(key(!ssrc), Vec::new())));
-        Phone { side, source: addr(source), ssrc, sequence: 0, srtp }
+        let srtp = uses_srtp.then(|| {
+            (
+                Sender::new(key(ssrc), None),
+                Receiver::new(key(!ssrc), Vec::new()),
+            )
+        });
+        Phone {
+            side,
+            source: addr(source),
+            ssrc,
+            sequence: 0,
+            srtp,
+        }
     }
 
     fn keys(&self) -> Option<SideKeys> {
-        self.srtp.as_ref().map(|_| SideKeys { receive: Some(key(self.ssrc)), send: Some(key(!self.ssrc)) })
+        self.srtp.as_ref().map(|_| SideKeys {
+            receive: Some(key(self.ssrc)),
+            send: Some(key(!self.ssrc)),
+        })
     }
 
     /// Sends a packet whose payload is DTMF 5 if `kind` is 101, and returns the datagram that the relay forwards.
@@ -45,13 +59,24 @@ impl Phone {
     ) -> Result<(SocketAddr, Vec<u8>), DropReason> {
         self.sequence += 1;
         let [s0, s1] = self.sequence.to_be_bytes();
-        let mut buffer = vec![0x80, kind, s0, s1, 0, 0, s1, 0, 0, 0, 0, self.ssrc, 5, 0x8A, 3, 0x20];
+        let mut buffer = vec![
+            0x80, kind, s0, s1, 0, 0, s1, 0, 0, 0, 0, self.ssrc, 5, 0x8A, 3, 0x20,
+        ];
         let (header, mut length) = (read_rtp(&buffer).expect("RTP"), buffer.len());
         buffer.resize(600, 0);
         if let Some((sender, _)) = &mut self.srtp {
-            length = sender.seal_rtp(&mut buffer, length, &header).expect("sealed");
+            length = sender
+                .seal_rtp(&mut buffer, length, &header)
+                .expect("sealed");
         }
-        match session.received(at(ms), self.side, Component::Rtp, self.source, &mut buffer, length) {
+        match session.received(
+            at(ms),
+            self.side,
+            Component::Rtp,
+            self.source,
+            &mut buffer,
+            length,
+        ) {
             Verdict::Forward { to, length } => Ok((to, buffer[..length].to_vec())),
             Verdict::Drop(reason) => Err(reason),
         }
@@ -62,7 +87,9 @@ impl Phone {
         assert_eq!(to, self.source);
         let header = read_rtp(&bytes).expect("RTP");
         if let Some((_, receiver)) = &mut self.srtp {
-            let (length, _) = receiver.open_rtp(&mut bytes, &header).expect("authentic and no replay");
+            let (length, _) = receiver
+                .open_rtp(&mut bytes, &header)
+                .expect("authentic and no replay");
             bytes.truncate(length);
         }
         (header, bytes.split_off(12))
@@ -71,7 +98,10 @@ impl Phone {
     /// Checks that this telephone's audio reaches `other` unchanged.
     fn reaches(&mut self, other: &mut Phone, session: &mut RelaySession, ms: u64) {
         let (header, payload) = other.receive(self.send(session, ms, 8).expect("forwarded"));
-        assert_eq!((header.ssrc, header.sequence), (self.ssrc.into(), self.sequence));
+        assert_eq!(
+            (header.ssrc, header.sequence),
+            (self.ssrc.into(), self.sequence)
+        );
         assert_eq!(payload, [5, 0x8A, 3, 0x20]);
     }
 }
@@ -99,7 +129,9 @@ fn ringing(number: u32, to: RelaySide) -> Option<Speech> {
 
 fn played(session: &mut RelaySession, ms: u64) -> Option<(SocketAddr, Vec<u8>)> {
     let mut buffer = [0; 300];
-    session.poll_playback(at(ms), &mut buffer).map(|(to, length)| (to, buffer[..length].to_vec()))
+    session
+        .poll_playback(at(ms), &mut buffer)
+        .map(|(to, length)| (to, buffer[..length].to_vec()))
 }
 
 fn events(session: &mut RelaySession) -> Vec<RelayEvent> {
@@ -108,11 +140,20 @@ fn events(session: &mut RelaySession) -> Vec<RelayEvent> {
 
 #[test]
 fn ringback_replaces_the_other_sides_rtp_and_relaying_resumes_afterwards() {
-    for (to, uses_srtp) in [(Ingress, false), (Ingress, true), (Egress, false), (Egress, true)] {
+    for (to, uses_srtp) in [
+        (Ingress, false),
+        (Ingress, true),
+        (Egress, false),
+        (Egress, true),
+    ] {
         let (entry, mut caller, mut callee) = call(uses_srtp);
         let session = &mut RelaySession::new(at(0), ID, entry);
         callee.reaches(&mut caller, session, 0);
-        let (mut listener, mut other) = if to == Ingress { (caller, callee) } else { (callee, caller) };
+        let (mut listener, mut other) = if to == Ingress {
+            (caller, callee)
+        } else {
+            (callee, caller)
+        };
         let mut last: Option<RtpHeader> = None;
         // The second playback has the same SSRC, so it must not repeat an SRTP index.
         for (number, start) in [(1, 0), (2, 10_000)] {
@@ -121,7 +162,10 @@ fn ringback_replaces_the_other_sides_rtp_and_relaying_resumes_afterwards() {
             assert_eq!(session.playback_side(), Some(to));
             for ms in (start..start + 1_000).step_by(20) {
                 let (header, payload) = listener.receive(played(session, ms).expect("due"));
-                assert!(payload.iter().any(|octet| decode(Law::A, *octet) > 3_000), "a tone");
+                assert!(
+                    payload.iter().any(|octet| decode(Law::A, *octet) > 3_000),
+                    "a tone"
+                );
                 let first = *last.get_or_insert(header);
                 let packets = u64::from(number - 1) * 50 + (ms - start) / 20;
                 assert_eq!(u64::from(header.sequence - first.sequence), packets);
@@ -130,7 +174,10 @@ fn ringback_replaces_the_other_sides_rtp_and_relaying_resumes_afterwards() {
                 listener.reaches(&mut other, session, ms);
             }
             session.speak(at(start + 1_000), None);
-            assert_eq!((session.playback_side(), played(session, start + 1_000)), (None, None));
+            assert_eq!(
+                (session.playback_side(), played(session, start + 1_000)),
+                (None, None)
+            );
             other.reaches(&mut listener, session, start + 1_000);
         }
     }
@@ -150,19 +197,33 @@ fn digits_are_reported_from_the_side_that_is_played_to_and_rtcp_continues() {
             assert_eq!(events(session), Vec::from_iter(digit));
         }
         let mut report = [0x80, 201, 0, 1, 0, 0, 0, 1];
-        let verdict =
-            session.received(at(0), Ingress, Component::Rtcp, addr("192.0.2.1:4001"), &mut report, 8);
+        let verdict = session.received(
+            at(0),
+            Ingress,
+            Component::Rtcp,
+            addr("192.0.2.1:4001"),
+            &mut report,
+            8,
+        );
         assert!(matches!(verdict, Verdict::Forward { .. }));
     }
     session.speak(at(0), ringing(1, Egress));
-    assert_eq!(session.playback_side(), Some(Ingress), "an outdated playback is ignored");
+    assert_eq!(
+        session.playback_side(),
+        Some(Ingress),
+        "an outdated playback is ignored"
+    );
 }
 
 #[test]
 fn converted_digits_are_not_delayed_past_a_playback() {
     let (mut entry, mut caller, mut callee) = call(false);
     entry.digits = Some(Digits {
-        ingress: DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 },
+        ingress: DigitsAs::Events {
+            heard: 101,
+            said: 101,
+            clock_rate: 8_000,
+        },
         egress: DigitsAs::Info,
     });
     let session = &mut RelaySession::new(at(0), ID, entry);
@@ -171,8 +232,16 @@ fn converted_digits_are_not_delayed_past_a_playback() {
     session.press(Instant::ZERO, Egress, '2', 100);
     // The player reads the packet before the transform does.
     assert_eq!(caller.send(session, 0, 101), Err(DropReason::Converted));
-    let info = RelayEvent::Typed { id: ID, side: Ingress, digit: '5', ms: 100 };
-    assert_eq!(events(session), [RelayEvent::Digit { id: ID, digit: '5' }, info]);
+    let info = RelayEvent::Typed {
+        id: ID,
+        side: Ingress,
+        digit: '5',
+        ms: 100,
+    };
+    assert_eq!(
+        events(session),
+        [RelayEvent::Digit { id: ID, digit: '5' }, info]
+    );
     session.speak(at(20), None);
     callee.reaches(&mut caller, session, 20);
 }
@@ -180,7 +249,11 @@ fn converted_digits_are_not_delayed_past_a_playback() {
 #[test]
 fn a_new_peer_is_latched_on_the_same_port_and_the_old_one_is_ignored() {
     let targets = [
-        ("10.1.0.8:6000", Some("198.51.100.99"), "198.51.100.99:50000"),
+        (
+            "10.1.0.8:6000",
+            Some("198.51.100.99"),
+            "198.51.100.99:50000",
+        ),
         // Behind the old peer's NAT.
         ("10.0.0.6:5000", Some("203.0.113.9"), "203.0.113.9:62000"),
         // On the old peer's public address, without latching.
@@ -195,7 +268,10 @@ fn a_new_peer_is_latched_on_the_same_port_and_the_old_one_is_ignored() {
             events(session);
 
             let mut new = Phone::new(Egress, source, 3, new_srtp);
-            entry.egress = SideConfig { keys: new.keys(), ..side(EGRESS_PORT, Some(signalled), latch) };
+            entry.egress = SideConfig {
+                keys: new.keys(),
+                ..side(EGRESS_PORT, Some(signalled), latch)
+            };
             session.update(at(20), entry.clone());
             assert_eq!(old.send(session, 20, 8), Err(DropReason::Stranger));
             assert_eq!(session.remote(Egress), entry.egress.remote);
@@ -246,9 +322,15 @@ fn the_old_peers_rtcp_does_not_latch() {
     entry.egress = side(EGRESS_PORT, Some("10.0.0.6:5000"), Some("203.0.113.9"));
     session.update(at(20), entry);
     Phone::new(Egress, "203.0.113.9:62000", 3, false).reaches(&mut caller, session, 20);
-    assert_eq!(rtcp(session, "203.0.113.9:61001"), Verdict::Drop(DropReason::Stranger));
+    assert_eq!(
+        rtcp(session, "203.0.113.9:61001"),
+        Verdict::Drop(DropReason::Stranger)
+    );
     rtcp(session, "203.0.113.9:62001");
-    assert_eq!(session.remote(Egress).map(|remote| remote.rtcp), Some(addr("203.0.113.9:62001")));
+    assert_eq!(
+        session.remote(Egress).map(|remote| remote.rtcp),
+        Some(addr("203.0.113.9:62001"))
+    );
 }
 
 #[test]
@@ -266,7 +348,10 @@ fn a_peer_that_changed_only_its_sdp_recovers_and_a_slow_new_peer_still_takes_ove
 
 #[test]
 fn a_new_peer_does_not_inherit_the_old_peers_silence() {
-    let mut entry = RelayEntry { silence: Some(Duration::from_secs(10)), ..entry() };
+    let mut entry = RelayEntry {
+        silence: Some(Duration::from_secs(10)),
+        ..entry()
+    };
     entry.ingress.sends = false;
     let mut session = RelaySession::new(at(0), ID, entry.clone());
     entry.egress = side(EGRESS_PORT, Some("192.0.2.66:7000"), None);

@@ -24,22 +24,41 @@ pub(super) enum Cipher {
         tag: usize,
     },
     /// Galois/counter mode.
-    Gcm { key: Box<LessSafeKey>, salt: [u8; 12] },
+    Gcm {
+        key: Box<LessSafeKey>,
+        salt: [u8; 12],
+    },
 }
 
 /// The parameters of a packet that its transform needs.
 #[derive(Clone, Copy)]
 pub(super) enum Packet {
     /// RTP: so much of it is header; under this index (ROC and sequence number, 48 bits).
-    Rtp { header: usize, ssrc: u32, index: u64 },
+    Rtp {
+        header: usize,
+        ssrc: u32,
+        index: u64,
+    },
     /// RTCP under this index (31 bits); whether its body is encrypted.
-    Rtcp { ssrc: u32, index: u32, encrypted: bool },
+    Rtcp {
+        ssrc: u32,
+        index: u32,
+        encrypted: bool,
+    },
 }
 
 impl Cipher {
     /// The session keys for RTP.
     pub fn rtp(master: &SrtpKey) -> Cipher {
-        Cipher::derive(master, [0, 1, 2], if master.suite() == SrtpSuite::AesCm32 { 4 } else { 10 })
+        Cipher::derive(
+            master,
+            [0, 1, 2],
+            if master.suite() == SrtpSuite::AesCm32 {
+                4
+            } else {
+                10
+            },
+        )
     }
 
     /// The session keys for RTCP: its tag is never short (RFC 4568 §6.2.2).
@@ -47,20 +66,34 @@ impl Cipher {
         Cipher::derive(master, [3, 4, 5], 10)
     }
 
-    fn derive(master: &SrtpKey, [encryption, authentication, salting]: [u8; 3], tag: usize) -> Cipher {
+    fn derive(
+        master: &SrtpKey,
+        [encryption, authentication, salting]: [u8; 3],
+        tag: usize,
+    ) -> Cipher {
         match master.suite() {
             SrtpSuite::AesCm80 | SrtpSuite::AesCm32 => {
                 let aes = Aes128Enc::new(&derived::<16>(master, encryption).into());
-                let mac = <Hmac<Sha1> as Mac>::new_from_slice(&derived::<20>(master, authentication));
+                let mac =
+                    <Hmac<Sha1> as Mac>::new_from_slice(&derived::<20>(master, authentication));
                 let mac = Box::new(mac.expect("HMAC takes a key of any length"));
-                Cipher::Cm { aes: Box::new(aes), salt: derived(master, salting), mac, tag }
+                Cipher::Cm {
+                    aes: Box::new(aes),
+                    salt: derived(master, salting),
+                    mac,
+                    tag,
+                }
             }
-            SrtpSuite::AesGcm128 => {
-                gcm(&aead::AES_128_GCM, &derived::<16>(master, encryption), derived(master, salting))
-            }
-            SrtpSuite::AesGcm256 => {
-                gcm(&aead::AES_256_GCM, &derived::<32>(master, encryption), derived(master, salting))
-            }
+            SrtpSuite::AesGcm128 => gcm(
+                &aead::AES_128_GCM,
+                &derived::<16>(master, encryption),
+                derived(master, salting),
+            ),
+            SrtpSuite::AesGcm256 => gcm(
+                &aead::AES_256_GCM,
+                &derived::<32>(master, encryption),
+                derived(master, salting),
+            ),
         }
     }
 
@@ -84,7 +117,12 @@ impl Cipher {
         let total = length + trailer.len() + self.tag_length();
         let buffer = buffer.get_mut(..total)?;
         match self {
-            Cipher::Cm { aes, salt, mac, tag } => {
+            Cipher::Cm {
+                aes,
+                salt,
+                mac,
+                tag,
+            } => {
                 if packet.is_encrypted() {
                     keystream(&**aes, packet.counter(salt), buffer.get_mut(from..length)?);
                 }
@@ -96,8 +134,12 @@ impl Cipher {
                 let (clear, body) = buffer.get_mut(..length)?.split_at_mut_checked(from)?;
                 let aad = packet.associated(clear, body, &trailer);
                 let body = if packet.is_encrypted() { body } else { &mut [] };
-                let tag = key.seal_in_place_separate_tag(packet.nonce(salt), Aad::from(&aad), body).ok()?;
-                buffer.get_mut(tag_at..tag_at + 16)?.copy_from_slice(tag.as_ref());
+                let tag = key
+                    .seal_in_place_separate_tag(packet.nonce(salt), Aad::from(&aad), body)
+                    .ok()?;
+                buffer
+                    .get_mut(tag_at..tag_at + 16)?
+                    .copy_from_slice(tag.as_ref());
                 buffer.get_mut(tag_at + 16..)?.copy_from_slice(&trailer);
             }
         }
@@ -109,8 +151,10 @@ impl Cipher {
     pub fn open(&self, packet: Packet, bytes: &mut [u8]) -> Option<usize> {
         let from = packet.clear();
         let trailer = packet.trailer();
-        let length =
-            bytes.len().checked_sub(trailer.len() + self.tag_length()).filter(|left| *left >= from)?;
+        let length = bytes
+            .len()
+            .checked_sub(trailer.len() + self.tag_length())
+            .filter(|left| *left >= from)?;
         match self {
             Cipher::Cm { aes, salt, mac, .. } => {
                 let (sent, tag) = bytes.split_at_mut_checked(length + trailer.len())?;
@@ -128,7 +172,8 @@ impl Cipher {
                 let aad = packet.associated(clear, body, &trailer);
                 let tag = aead::Tag::try_from(tag.get(..16)?).ok()?;
                 let body = if packet.is_encrypted() { body } else { &mut [] };
-                key.open_in_place_separate_tag(packet.nonce(salt), Aad::from(&aad), tag, body, 0..).ok()?;
+                key.open_in_place_separate_tag(packet.nonce(salt), Aad::from(&aad), tag, body, 0..)
+                    .ok()?;
             }
         }
         Some(length)
@@ -155,9 +200,9 @@ impl Packet {
     fn trailer(self) -> Trailer {
         match self {
             Packet::Rtp { .. } => Trailer::new(),
-            Packet::Rtcp { index, encrypted, .. } => {
-                Trailer::from((u32::from(encrypted) << 31 | index).to_be_bytes())
-            }
+            Packet::Rtcp {
+                index, encrypted, ..
+            } => Trailer::from((u32::from(encrypted) << 31 | index).to_be_bytes()),
         }
     }
 
@@ -167,7 +212,10 @@ impl Packet {
             Packet::Rtp { ssrc, index, .. } => (ssrc, index),
             Packet::Rtcp { ssrc, index, .. } => (ssrc, u64::from(index)),
         };
-        let salted = salt.iter().fold(0, |block: u128, octet| block << 8 | u128::from(*octet)) << 16;
+        let salted = salt
+            .iter()
+            .fold(0, |block: u128, octet| block << 8 | u128::from(*octet))
+            << 16;
         (salted ^ u128::from(ssrc) << 64 ^ u128::from(index) << 16).to_be_bytes()
     }
 
@@ -177,9 +225,13 @@ impl Packet {
             Packet::Rtp { ssrc, index, .. } => (ssrc, index),
             Packet::Rtcp { ssrc, index, .. } => (ssrc, u64::from(index)),
         };
-        let salted = salt.iter().fold(0, |block: u128, octet| block << 8 | u128::from(*octet));
+        let salted = salt
+            .iter()
+            .fold(0, |block: u128, octet| block << 8 | u128::from(*octet));
         let block = (salted ^ u128::from(ssrc) << 48 ^ u128::from(index)).to_be_bytes();
-        Nonce::assume_unique_for_key(std::array::from_fn(|i| block.get(i + 4).copied().unwrap_or_default()))
+        Nonce::assume_unique_for_key(std::array::from_fn(|i| {
+            block.get(i + 4).copied().unwrap_or_default()
+        }))
     }
 
     /// The associated data of an AEAD (RFC 7714 §8.2, §9.2, §9.3).
@@ -197,8 +249,12 @@ type Trailer = smallvec::SmallVec<[u8; 4]>;
 type Associated = smallvec::SmallVec<[u8; 96]>;
 
 fn gcm(algorithm: &'static aead::Algorithm, key: &[u8], salt: [u8; 12]) -> Cipher {
-    let key = UnboundKey::new(algorithm, key).expect("the key is as long as the algorithm wants it");
-    Cipher::Gcm { key: Box::new(LessSafeKey::new(key)), salt }
+    let key =
+        UnboundKey::new(algorithm, key).expect("the key is as long as the algorithm wants it");
+    Cipher::Gcm {
+        key: Box::new(LessSafeKey::new(key)),
+        salt,
+    }
 }
 
 /// HMAC over the packet as it is sent; of RTP, and its rollover counter (RFC 3711 §4.2).
@@ -256,10 +312,19 @@ mod tests {
     fn session_keys_are_those_of_appendix_b3() {
         let master: [u8; 30] = hex("e1f97a0d3e018be0d64fa32c06de41390ec675ad498afeebb6960b3aabe6");
         let master = SrtpKey::new(SrtpSuite::AesCm80, &master).expect("30 octets");
-        assert_eq!(derived::<16>(&master, 0), hex("c61e7a93744f39ee10734afe3ff7a087"));
-        assert_eq!(derived::<14>(&master, 2), hex("30cbbc08863d8c85d49db34a9ae1"));
+        assert_eq!(
+            derived::<16>(&master, 0),
+            hex("c61e7a93744f39ee10734afe3ff7a087")
+        );
+        assert_eq!(
+            derived::<14>(&master, 2),
+            hex("30cbbc08863d8c85d49db34a9ae1")
+        );
         let authentication: [u8; 20] = derived(&master, 1);
-        assert_eq!(authentication, hex("cebe321f6ff7716b6fd4ab49af256a156d38baa4"));
+        assert_eq!(
+            authentication,
+            hex("cebe321f6ff7716b6fd4ab49af256a156d38baa4")
+        );
     }
 
     /// RFC 3711 Appendix B.2: the counter begins at the salt, shifted by 16 bits.
@@ -268,7 +333,16 @@ mod tests {
         let aes = Aes128Enc::new(&hex::<16>("2b7e151628aed2a6abf7158809cf4f3c").into());
         let salt: [u8; 14] = hex("f0f1f2f3f4f5f6f7f8f9fafbfcfd");
         let mut stream = [0; 48];
-        keystream(&aes, Packet::Rtp { header: 12, ssrc: 0, index: 0 }.counter(&salt), &mut stream);
+        keystream(
+            &aes,
+            Packet::Rtp {
+                header: 12,
+                ssrc: 0,
+                index: 0,
+            }
+            .counter(&salt),
+            &mut stream,
+        );
         let expected: [u8; 48] = hex(
             "e03ead0935c95e80e166b16dd92b4eb4d23513162b02d0f72a43a2fe4a5f97ab41e95b3bb0a2e8dd477901e4fca894c0",
         );
@@ -288,7 +362,11 @@ mod tests {
         let secured: [u8; 66] = hex(
             "8040f17b8041f8d35501a0b2f24de3a3fb34de6cacba861c9d7e4bcabe633bd50d294e6f42a5f47a51c7d19b36de3adf8833899d7f27beb16a9152cf765ee4390cce",
         );
-        let packet = Packet::Rtp { header: 12, ssrc: 0x5501_a0b2, index: 0xf17b };
+        let packet = Packet::Rtp {
+            header: 12,
+            ssrc: 0x5501_a0b2,
+            index: 0xf17b,
+        };
         let mut buffer = [0; 66];
         buffer[..50].copy_from_slice(&clear);
         assert_eq!(cipher.seal(packet, &mut buffer, 50), Some(66));
@@ -303,7 +381,11 @@ mod tests {
         let clear: [u8; 56] = hex(
             "81c8000d4d6172734e5450314e545032525450200000042a0000e9304c756e61deadbeefdeadbeefdeadbeefdeadbeefdeadbeef00000000",
         );
-        let packet = Packet::Rtcp { ssrc: 0x4d61_7273, index: 0x5d4, encrypted: true };
+        let packet = Packet::Rtcp {
+            ssrc: 0x4d61_7273,
+            index: 0x5d4,
+            encrypted: true,
+        };
         let mut buffer = [0; 76];
         buffer[..52].copy_from_slice(&clear[..52]);
         assert_eq!(cipher.seal(packet, &mut buffer, 52), Some(72));
@@ -322,14 +404,41 @@ mod tests {
             let master = SrtpKey::new(suite, &bytes).expect("the suite's length");
             let clear: Vec<u8> = [0x80, 8, 0, 1].into_iter().chain(0..40).collect();
             for (cipher, packet) in [
-                (Cipher::rtp(&master), Packet::Rtp { header: 12, ssrc: 7, index: 0x1_0001 }),
-                (Cipher::rtcp(&master), Packet::Rtcp { ssrc: 7, index: 5, encrypted: true }),
-                (Cipher::rtcp(&master), Packet::Rtcp { ssrc: 7, index: 5, encrypted: false }),
+                (
+                    Cipher::rtp(&master),
+                    Packet::Rtp {
+                        header: 12,
+                        ssrc: 7,
+                        index: 0x1_0001,
+                    },
+                ),
+                (
+                    Cipher::rtcp(&master),
+                    Packet::Rtcp {
+                        ssrc: 7,
+                        index: 5,
+                        encrypted: true,
+                    },
+                ),
+                (
+                    Cipher::rtcp(&master),
+                    Packet::Rtcp {
+                        ssrc: 7,
+                        index: 5,
+                        encrypted: false,
+                    },
+                ),
             ] {
                 let mut buffer = clear.clone();
                 buffer.resize(clear.len() + super::super::GROWTH_MAX, 0);
-                let length = cipher.seal(packet, &mut buffer, clear.len()).expect("room enough");
-                assert_eq!(cipher.seal(packet, &mut clear.clone(), clear.len()), None, "no room");
+                let length = cipher
+                    .seal(packet, &mut buffer, clear.len())
+                    .expect("room enough");
+                assert_eq!(
+                    cipher.seal(packet, &mut clear.clone(), clear.len()),
+                    None,
+                    "no room"
+                );
                 buffer.truncate(length);
                 for at in 0..length {
                     let mut forged = buffer.clone();
@@ -340,7 +449,10 @@ mod tests {
                             SrtpSuite::AesCm80 | SrtpSuite::AesCm32 => false,
                             _ => at >= length - 4,
                         };
-                    assert!(is_index || cipher.open(packet, &mut forged).is_none(), "{suite:?} at {at}");
+                    assert!(
+                        is_index || cipher.open(packet, &mut forged).is_none(),
+                        "{suite:?} at {at}"
+                    );
                 }
                 assert_eq!(cipher.open(packet, &mut buffer), Some(clear.len()));
                 assert_eq!(buffer[..clear.len()], clear);

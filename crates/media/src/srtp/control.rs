@@ -18,7 +18,10 @@ pub(super) struct ControlReceiver {
 
 impl ControlReceiver {
     pub fn new(key: &SrtpKey) -> ControlReceiver {
-        ControlReceiver { cipher: Cipher::rtcp(key), windows: VecDeque::new() }
+        ControlReceiver {
+            cipher: Cipher::rtcp(key),
+            windows: VecDeque::new(),
+        }
     }
 
     pub fn open(&mut self, bytes: &mut [u8]) -> Result<usize, Refused> {
@@ -28,14 +31,28 @@ impl ControlReceiver {
             Cipher::Cm { tag, .. } => *tag,
             Cipher::Gcm { .. } => 0,
         };
-        let word = bytes.len().checked_sub(behind + 4).and_then(|at| bytes.get(at..)?.first_chunk::<4>());
+        let word = bytes
+            .len()
+            .checked_sub(behind + 4)
+            .and_then(|at| bytes.get(at..)?.first_chunk::<4>());
         let word = u32::from_be_bytes(*word.ok_or(Refused::Forged)?);
         let (index, encrypted) = (word & 0x7FFF_FFFF, word >> 31 == 1);
-        let known = self.windows.iter_mut().find(|(of, _)| *of == ssrc).map(|(_, window)| window);
-        if known.as_ref().is_some_and(|window| !window.is_fresh(index.into())) {
+        let known = self
+            .windows
+            .iter_mut()
+            .find(|(of, _)| *of == ssrc)
+            .map(|(_, window)| window);
+        if known
+            .as_ref()
+            .is_some_and(|window| !window.is_fresh(index.into()))
+        {
             return Err(Refused::Replayed);
         }
-        let packet = Packet::Rtcp { ssrc, index, encrypted };
+        let packet = Packet::Rtcp {
+            ssrc,
+            index,
+            encrypted,
+        };
         let length = self.cipher.open(packet, bytes).ok_or(Refused::Forged)?;
         if let Some(window) = known {
             window.take(index.into());
@@ -61,7 +78,11 @@ impl ControlSender {
     /// `recorded`: the block that a predecessor may have used up to; ours begin above it.
     pub fn new(key: &SrtpKey, recorded: Option<u32>) -> ControlSender {
         let next = recorded.map_or(0, |block| block.saturating_add(1).saturating_mul(BLOCK));
-        ControlSender { cipher: Cipher::rtcp(key), next, mark: recorded.unwrap_or(0) }
+        ControlSender {
+            cipher: Cipher::rtcp(key),
+            next,
+            mark: recorded.unwrap_or(0),
+        }
     }
 
     pub fn seal(&mut self, buffer: &mut [u8], length: usize) -> Result<usize, Unsent> {
@@ -70,8 +91,15 @@ impl ControlSender {
             return Err(Unsent::Unrecorded(block));
         }
         let ssrc = ssrc(buffer).ok_or(Unsent::Malformed)?;
-        let packet = Packet::Rtcp { ssrc, index: self.next, encrypted: true };
-        let length = self.cipher.seal(packet, buffer, length).ok_or(Unsent::Malformed)?;
+        let packet = Packet::Rtcp {
+            ssrc,
+            index: self.next,
+            encrypted: true,
+        };
+        let length = self
+            .cipher
+            .seal(packet, buffer, length)
+            .ok_or(Unsent::Malformed)?;
         self.next += 1;
         Ok(length)
     }

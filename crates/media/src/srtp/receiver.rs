@@ -41,7 +41,9 @@ struct Source {
 
 impl fmt::Debug for Receiver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Receiver").field("key", &self.key).finish_non_exhaustive()
+        f.debug_struct("Receiver")
+            .field("key", &self.key)
+            .finish_non_exhaustive()
     }
 }
 
@@ -49,16 +51,31 @@ impl Receiver {
     /// A receiver that has received nothing. `recorded`: the checkpoints of the call's earlier owners.
     pub fn new(key: SrtpKey, recorded: Vec<SrtpMark>) -> Receiver {
         let control = ControlReceiver::new(&key);
-        Receiver { cipher: Cipher::rtp(&key), control, key, sources: VecDeque::new(), recorded }
+        Receiver {
+            cipher: Cipher::rtp(&key),
+            control,
+            key,
+            sources: VecDeque::new(),
+            recorded,
+        }
     }
 
     /// The receiver for the peer's next key. Some peers go on counting rollovers (RFC 3711 §3.3.1), others begin at 0.
     pub fn rekeyed(&self, key: SrtpKey) -> Receiver {
-        let mark =
-            |it: &Source| SrtpMark { count: SrtpCount::Heard(it.ssrc), value: half_of(it.window.highest()) };
-        let is_inactive =
-            |mark: &&SrtpMark| self.sources.iter().all(|it| SrtpCount::Heard(it.ssrc) != mark.count);
-        let marks = self.sources.iter().map(mark).chain(self.recorded.iter().filter(is_inactive).copied());
+        let mark = |it: &Source| SrtpMark {
+            count: SrtpCount::Heard(it.ssrc),
+            value: half_of(it.window.highest()),
+        };
+        let is_inactive = |mark: &&SrtpMark| {
+            self.sources
+                .iter()
+                .all(|it| SrtpCount::Heard(it.ssrc) != mark.count)
+        };
+        let marks = self
+            .sources
+            .iter()
+            .map(mark)
+            .chain(self.recorded.iter().filter(is_inactive).copied());
         Receiver::new(key, marks.take(MARKS_MAX).collect())
     }
 
@@ -78,17 +95,29 @@ impl Receiver {
         header: &RtpHeader,
     ) -> Result<(usize, Option<SrtpMark>), Refused> {
         let clear = header_length(bytes).ok_or(Refused::Forged)?;
-        let at = self.sources.iter().rposition(|source| source.ssrc == header.ssrc);
+        let at = self
+            .sources
+            .iter()
+            .rposition(|source| source.ssrc == header.ssrc);
         let Some(at) = at else {
-            return self.open_first(bytes, header, clear, 0).map(|length| (length, None));
+            return self
+                .open_first(bytes, header, clear, 0)
+                .map(|length| (length, None));
         };
-        let behind =
-            self.sources.get(at).filter(|it| it.is_behind).map(|it| it.window.estimate(header.sequence));
-        let Some(estimate) = behind else { return self.open_next(at, bytes, header, clear) };
+        let behind = self
+            .sources
+            .get(at)
+            .filter(|it| it.is_behind)
+            .map(|it| it.window.estimate(header.sequence));
+        let Some(estimate) = behind else {
+            return self.open_next(at, bytes, header, clear);
+        };
         // A replayed packet must not tie the source to a round that it has left.
         let mut copy = SecuredPacket::from_slice(bytes);
         self.open_next(at, bytes, header, clear).or_else(|refused| {
-            let length = self.open_first(&mut copy, header, clear, estimate + 1).map_err(|_| refused)?;
+            let length = self
+                .open_first(&mut copy, header, clear, estimate + 1)
+                .map_err(|_| refused)?;
             bytes.copy_from_slice(&copy);
             Ok((length, None))
         })
@@ -106,7 +135,11 @@ impl Receiver {
         if !source.window.is_fresh(index) {
             return Err(Refused::Replayed);
         }
-        let packet = Packet::Rtp { header: clear, ssrc: header.ssrc, index };
+        let packet = Packet::Rtp {
+            header: clear,
+            ssrc: header.ssrc,
+            index,
+        };
         let length = self.cipher.open(packet, bytes).ok_or(Refused::Forged)?;
         source.window.take(index);
         let next = half_of(index) + 1;
@@ -114,7 +147,10 @@ impl Receiver {
         if wanted {
             source.asked = next;
         }
-        let mark = SrtpMark { count: SrtpCount::Heard(header.ssrc), value: next };
+        let mark = SrtpMark {
+            count: SrtpCount::Heard(header.ssrc),
+            value: next,
+        };
         Ok((length, wanted.then_some(mark)))
     }
 
@@ -128,19 +164,35 @@ impl Receiver {
         lowest: u64,
     ) -> Result<usize, Refused> {
         let count = SrtpCount::Heard(header.ssrc);
-        let recorded = self.recorded.iter().find(|mark| mark.count == count).map(|mark| mark.value);
+        let recorded = self
+            .recorded
+            .iter()
+            .find(|mark| mark.count == count)
+            .map(|mark| mark.value);
         let mark = recorded.unwrap_or(FIRST_MARK).max(FIRST_MARK);
         let expected = resume(mark, header.sequence);
         // Reception does not wait for checkpoints, so the peer may be one round further. A mark also outlives its key.
         let later = recorded.map(|_| expected + ROUND);
-        let earlier =
-            (0..(expected / ROUND).min(ROUNDS_MAX)).map(|round| round * ROUND + u64::from(header.sequence));
+        let earlier = (0..(expected / ROUND).min(ROUNDS_MAX))
+            .map(|round| round * ROUND + u64::from(header.sequence));
         let secured = SecuredPacket::from_slice(bytes);
-        let mut indices =
-            std::iter::once(expected).chain(later).chain(earlier).filter(|index| *index >= lowest);
+        let mut indices = std::iter::once(expected)
+            .chain(later)
+            .chain(earlier)
+            .filter(|index| *index >= lowest);
         let opened = indices.find_map(|index| {
             bytes.copy_from_slice(&secured);
-            Some((self.cipher.open(Packet::Rtp { header: clear, ssrc: header.ssrc, index }, bytes)?, index))
+            Some((
+                self.cipher.open(
+                    Packet::Rtp {
+                        header: clear,
+                        ssrc: header.ssrc,
+                        index,
+                    },
+                    bytes,
+                )?,
+                index,
+            ))
         });
         let (length, index) = opened.ok_or(Refused::Forged)?;
         self.sources.retain(|source| source.ssrc != header.ssrc);
@@ -149,7 +201,12 @@ impl Receiver {
         }
         // The mark may come from the previous key on this node, and so may not be committed.
         let (window, asked) = (Window::new(index), half_of(index).max(FIRST_MARK));
-        self.sources.push_back(Source { ssrc: header.ssrc, window, asked, is_behind: index < expected });
+        self.sources.push_back(Source {
+            ssrc: header.ssrc,
+            window,
+            asked,
+            is_behind: index < expected,
+        });
         Ok(length)
     }
 

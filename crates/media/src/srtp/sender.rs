@@ -57,7 +57,14 @@ impl Source {
         // The index itself is not used yet; that before it is as good as used.
         let window = Window::new(index.saturating_sub(1));
         (
-            Source { ssrc: header.ssrc, restarts, confirms: None, window, mark, asked: mark.unwrap_or(0) },
+            Source {
+                ssrc: header.ssrc,
+                restarts,
+                confirms: None,
+                window,
+                mark,
+                asked: mark.unwrap_or(0),
+            },
             index,
         )
     }
@@ -96,7 +103,9 @@ const RESTARTS_MAX: u32 = 256;
 
 impl fmt::Debug for Sender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sender").field("key", &self.key).finish_non_exhaustive()
+        f.debug_struct("Sender")
+            .field("key", &self.key)
+            .finish_non_exhaustive()
     }
 }
 
@@ -133,12 +142,20 @@ impl Sender {
         length: usize,
         header: &RtpHeader,
     ) -> Result<usize, Unsent> {
-        let clear = header_length(buffer.get(..length).unwrap_or_default()).ok_or(Unsent::Malformed)?;
-        let known = self.sources.iter().rposition(|source| source.ssrc == header.ssrc);
+        let clear =
+            header_length(buffer.get(..length).unwrap_or_default()).ok_or(Unsent::Malformed)?;
+        let known = self
+            .sources
+            .iter()
+            .rposition(|source| source.ssrc == header.ssrc);
         let (at, index) = match known {
-            Some(at) => {
-                (at, self.sources.get_mut(at).and_then(|it| it.index(header)).ok_or(Unsent::Repeated)?)
-            }
+            Some(at) => (
+                at,
+                self.sources
+                    .get_mut(at)
+                    .and_then(|it| it.index(header))
+                    .ok_or(Unsent::Repeated)?,
+            ),
             None => self.begin(header),
         };
         let source = self.sources.get_mut(at).ok_or(Unsent::Malformed)?;
@@ -148,14 +165,27 @@ impl Sender {
         let again = if source.mark.is_some() { 0x1FF } else { 0xF };
         if Some(next) > source.mark && (next > source.asked || index & again == 0) {
             source.asked = next;
-            self.wanted = Some(SrtpMark { count: SrtpCount::Sent(ssrc), value: next });
+            self.wanted = Some(SrtpMark {
+                count: SrtpCount::Sent(ssrc),
+                value: next,
+            });
         }
         if Some(half) > source.mark {
             return Err(Unsent::Unrecorded(half));
         }
-        buffer.get_mut(8..12).ok_or(Unsent::Malformed)?.copy_from_slice(&ssrc.to_be_bytes());
-        let packet = Packet::Rtp { header: clear, ssrc, index };
-        let length = self.cipher.seal(packet, buffer, length).ok_or(Unsent::Malformed)?;
+        buffer
+            .get_mut(8..12)
+            .ok_or(Unsent::Malformed)?
+            .copy_from_slice(&ssrc.to_be_bytes());
+        let packet = Packet::Rtp {
+            header: clear,
+            ssrc,
+            index,
+        };
+        let length = self
+            .cipher
+            .seal(packet, buffer, length)
+            .ok_or(Unsent::Malformed)?;
         source.window.take(index);
         Ok(length)
     }
@@ -165,9 +195,15 @@ impl Sender {
     fn begin(&mut self, header: &RtpHeader) -> (usize, u64) {
         let recorded = |restarts| {
             let count = SrtpCount::Sent(sent_as(header.ssrc, restarts));
-            self.recorded.iter().find(|mark| mark.count == count).map(|mark| (restarts, mark.value))
+            self.recorded
+                .iter()
+                .find(|mark| mark.count == count)
+                .map(|mark| (restarts, mark.value))
         };
-        let (restarts, mark) = (0..=RESTARTS_MAX).rev().find_map(recorded).unwrap_or((0, FIRST_MARK));
+        let (restarts, mark) = (0..=RESTARTS_MAX)
+            .rev()
+            .find_map(recorded)
+            .unwrap_or((0, FIRST_MARK));
         let (source, index) = Source::new(header, restarts, Some(mark));
         if self.sources.len() == SOURCES_MAX {
             self.sources.pop_front();
@@ -181,11 +217,15 @@ impl Sender {
     fn rename(&self, mut compound: &mut [u8]) {
         while let Some(&[_, _, high, low]) = compound.first_chunk::<4>() {
             let length = (usize::from(u16::from_be_bytes([high, low])) + 1) * 4;
-            let Some((packet, rest)) = std::mem::take(&mut compound).split_at_mut_checked(length) else {
+            let Some((packet, rest)) = std::mem::take(&mut compound).split_at_mut_checked(length)
+            else {
                 return;
             };
             if let Some(field) = packet.get_mut(4..8)
-                && let Some(source) = self.sources.iter().find(|it| it.ssrc.to_be_bytes() == *field)
+                && let Some(source) = self
+                    .sources
+                    .iter()
+                    .find(|it| it.ssrc.to_be_bytes() == *field)
             {
                 field.copy_from_slice(&source.sent_as().to_be_bytes());
             }
@@ -201,7 +241,10 @@ impl Sender {
         self.rename(buffer.get_mut(..length).unwrap_or_default());
         let sealed = self.control.seal(buffer, length);
         if let Err(Unsent::Unrecorded(value)) = sealed {
-            self.wanted = Some(SrtpMark { count: SrtpCount::Control, value });
+            self.wanted = Some(SrtpMark {
+                count: SrtpCount::Control,
+                value,
+            });
         }
         sealed
     }
@@ -212,7 +255,11 @@ impl Sender {
             SrtpCount::Control => self.control.recorded(mark.value),
             SrtpCount::Heard(_) => {}
             SrtpCount::Sent(ssrc) => {
-                if let Some(source) = self.sources.iter_mut().find(|source| source.sent_as() == ssrc) {
+                if let Some(source) = self
+                    .sources
+                    .iter_mut()
+                    .find(|source| source.sent_as() == ssrc)
+                {
                     source.mark = source.mark.max(Some(mark.value));
                 }
             }

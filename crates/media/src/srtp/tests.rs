@@ -38,33 +38,50 @@ fn open(receiver: &mut Receiver, secured: &[u8]) -> Result<Option<SrtpMark>, Ref
 }
 
 fn sent(value: u32) -> SrtpMark {
-    SrtpMark { count: SrtpCount::Sent(SSRC), value }
+    SrtpMark {
+        count: SrtpCount::Sent(SSRC),
+        value,
+    }
 }
 
 fn heard(value: u32) -> SrtpMark {
-    SrtpMark { count: SrtpCount::Heard(SSRC), value }
+    SrtpMark {
+        count: SrtpCount::Heard(SSRC),
+        value,
+    }
 }
 
 #[test]
 fn a_stream_goes_on_over_the_wrap_once_that_is_recorded() {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut receiver) =
-            (Sender::new(key(suite), None), Receiver::new(key(suite), Vec::new()));
+        let (mut sender, mut receiver) = (
+            Sender::new(key(suite), None),
+            Receiver::new(key(suite), Vec::new()),
+        );
         for sequence in [0xEFFE, 0xEFFF] {
-            assert_eq!(open(&mut receiver, &seal(&mut sender, sequence).expect("sent")), Ok(None));
+            assert_eq!(
+                open(&mut receiver, &seal(&mut sender, sequence).expect("sent")),
+                Ok(None)
+            );
             assert_eq!(sender.poll_wanted(), None);
         }
         // From 0xF000 on, half-round 2, which begins with the wrap, is asked for.
         let secured = seal(&mut sender, 0xF000).expect("sent");
         assert_eq!(sender.poll_wanted(), Some(sent(2)));
         assert_eq!(open(&mut receiver, &secured), Ok(Some(heard(2))));
-        assert_eq!(open(&mut receiver, &seal(&mut sender, 0xFFFF).expect("sent")), Ok(None));
+        assert_eq!(
+            open(&mut receiver, &seal(&mut sender, 0xFFFF).expect("sent")),
+            Ok(None)
+        );
         // Not recorded: nothing goes on, and it is asked for again.
         assert_eq!(seal(&mut sender, 0), Err(Unsent::Unrecorded(2)));
         assert_eq!(sender.poll_wanted(), Some(sent(2)));
         sender.recorded(sent(2));
         for sequence in [0, 1, 0xFFFE, 2] {
-            assert_eq!(open(&mut receiver, &seal(&mut sender, sequence).expect("sent")), Ok(None));
+            assert_eq!(
+                open(&mut receiver, &seal(&mut sender, sequence).expect("sent")),
+                Ok(None)
+            );
         }
         assert_eq!(sender.poll_wanted(), None);
     }
@@ -75,16 +92,25 @@ fn a_successor_goes_on_in_the_round_that_is_recorded() {
     let suite = SrtpSuite::AesCm80;
     let mut receiver = Receiver::new(key(suite), Vec::new());
     let mut first = Sender::new(key(suite), None);
-    assert_eq!(open(&mut receiver, &seal(&mut first, 0xFFF0).expect("sent")), Ok(None));
+    assert_eq!(
+        open(&mut receiver, &seal(&mut first, 0xFFF0).expect("sent")),
+        Ok(None)
+    );
     assert_eq!(first.poll_wanted(), Some(sent(2)));
     // Died before the wrap: its successor sees the last packets before it, then the wrap.
     let mut second = Sender::new(key(suite), Some(vec![sent(2)]));
     for sequence in [0xFFFF, 0, 1] {
-        assert!(open(&mut receiver, &seal(&mut second, sequence).expect("sent")).is_ok(), "{sequence}");
+        assert!(
+            open(&mut receiver, &seal(&mut second, sequence).expect("sent")).is_ok(),
+            "{sequence}"
+        );
     }
     // Died behind it.
     let mut third = Sender::new(key(suite), Some(vec![sent(2)]));
-    assert_eq!(open(&mut receiver, &seal(&mut third, 2).expect("sent")), Ok(None));
+    assert_eq!(
+        open(&mut receiver, &seal(&mut third, 2).expect("sent")),
+        Ok(None)
+    );
     // Without a checkpoint, the peer cannot decrypt the successor's packets.
     let mut forgetful = Sender::new(key(suite), Some(Vec::new()));
     let secured = seal(&mut forgetful, 3).expect("sent");
@@ -108,18 +134,29 @@ fn a_successor_hears_a_peer_in_the_round_that_is_recorded_or_the_next() {
 #[test]
 fn what_came_before_or_is_forged_is_refused_and_the_stream_goes_on() {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut receiver) =
-            (Sender::new(key(suite), None), Receiver::new(key(suite), Vec::new()));
-        let packets: Vec<_> = (1..=4).map(|sequence| seal(&mut sender, sequence).expect("sent")).collect();
+        let (mut sender, mut receiver) = (
+            Sender::new(key(suite), None),
+            Receiver::new(key(suite), Vec::new()),
+        );
+        let packets: Vec<_> = (1..=4)
+            .map(|sequence| seal(&mut sender, sequence).expect("sent"))
+            .collect();
         assert_eq!(open(&mut receiver, &packets[1]), Ok(None));
         assert_eq!(open(&mut receiver, &packets[1]), Err(Refused::Replayed));
         for at in 12..packets[2].len() {
             let mut forged = packets[2].clone();
             forged[at] ^= 0x10;
-            assert_eq!(open(&mut receiver, &forged), Err(Refused::Forged), "{suite:?} at {at}");
+            assert_eq!(
+                open(&mut receiver, &forged),
+                Err(Refused::Forged),
+                "{suite:?} at {at}"
+            );
         }
         for short in 12..packets[2].len() {
-            assert_eq!(open(&mut receiver, &packets[2][..short]), Err(Refused::Forged));
+            assert_eq!(
+                open(&mut receiver, &packets[2][..short]),
+                Err(Refused::Forged)
+            );
         }
         assert_eq!(open(&mut receiver, &packets[2]), Ok(None));
         assert_eq!(open(&mut receiver, &packets[3]), Ok(None));
@@ -130,7 +167,9 @@ fn what_came_before_or_is_forged_is_refused_and_the_stream_goes_on() {
 fn no_index_is_secured_twice() {
     let mut sender = Sender::new(key(SrtpSuite::AesGcm128), None);
     assert!(
-        seal(&mut sender, 100).is_ok() && seal(&mut sender, 102).is_ok() && seal(&mut sender, 101).is_ok()
+        seal(&mut sender, 100).is_ok()
+            && seal(&mut sender, 102).is_ok()
+            && seal(&mut sender, 101).is_ok()
     );
     for sequence in [100, 101, 102, 38] {
         assert_eq!(seal(&mut sender, sequence), Err(Unsent::Repeated));
@@ -139,26 +178,44 @@ fn no_index_is_secured_twice() {
 
 #[test]
 fn a_source_that_restarts_its_numbers_goes_on_under_a_recorded_ssrc_also_at_a_successor() {
-    let (key, ssrc_of) = (key(SrtpSuite::AesGcm128), |packet: &[u8]| read_rtp(packet).expect("RTP").ssrc);
+    let (key, ssrc_of) = (key(SrtpSuite::AesGcm128), |packet: &[u8]| {
+        read_rtp(packet).expect("RTP").ssrc
+    });
     let (mut sender, mut receiver) = (Sender::new(key, None), Receiver::new(key, Vec::new()));
-    assert_eq!(open(&mut receiver, &seal(&mut sender, 20_000).expect("sent")), Ok(None));
+    assert_eq!(
+        open(&mut receiver, &seal(&mut sender, 20_000).expect("sent")),
+        Ok(None)
+    );
     // One packet from far back is no restart.
     assert_eq!(seal(&mut sender, 3_000), Err(Unsent::Repeated));
     assert_eq!(ssrc_of(&seal(&mut sender, 20_001).expect("sent")), SSRC);
     assert_eq!(seal(&mut sender, 3_001), Err(Unsent::Repeated));
     assert_eq!(seal(&mut sender, 3_002), Err(Unsent::Unrecorded(0)));
-    let mark = sender.poll_wanted().expect("the new SSRC is to be recorded");
+    let mark = sender
+        .poll_wanted()
+        .expect("the new SSRC is to be recorded");
     sender.recorded(mark);
     let mut successor = Sender::new(key, Some(vec![mark]));
-    for mut packet in [seal(&mut sender, 3_003), seal(&mut successor, 3_004)].map(|it| it.expect("sent")) {
+    for mut packet in
+        [seal(&mut sender, 3_003), seal(&mut successor, 3_004)].map(|it| it.expect("sent"))
+    {
         let header = read_rtp(&packet).expect("RTP");
         assert!(header.ssrc != SSRC && SrtpCount::Sent(header.ssrc) == mark.count);
-        let (length, _) = receiver.open_rtp(&mut packet, &header).expect("the peer opens it");
+        let (length, _) = receiver
+            .open_rtp(&mut packet, &header)
+            .expect("the peer opens it");
         assert_eq!(packet[12..length], *b"speech");
     }
     let mut report = [&RECEIVER_REPORT[..], &[0; GROWTH_MAX]].concat();
-    sender.seal_rtcp(&mut report, RECEIVER_REPORT.len()).expect("sent");
-    assert_eq!(SrtpCount::Sent(u32::from_be_bytes([report[4], report[5], report[6], report[7]])), mark.count);
+    sender
+        .seal_rtcp(&mut report, RECEIVER_REPORT.len())
+        .expect("sent");
+    assert_eq!(
+        SrtpCount::Sent(u32::from_be_bytes([
+            report[4], report[5], report[6], report[7]
+        ])),
+        mark.count
+    );
 }
 
 #[test]
@@ -175,7 +232,11 @@ fn under_a_new_key_a_peer_may_go_on_counting_rollovers_or_begin_at_zero() {
         for round in [0, going_on] {
             let mut receiver = before.rekeyed(new);
             for sequence in [100, 101] {
-                assert_eq!(open(&mut receiver, &in_round(new, round, sequence)), Ok(None), "{round}");
+                assert_eq!(
+                    open(&mut receiver, &in_round(new, round, sequence)),
+                    Ok(None),
+                    "{round}"
+                );
             }
         }
     }
@@ -194,9 +255,17 @@ fn each_ssrc_numbers_its_reports_by_itself() {
         // Each sender begins at index 0, as libsrtp does for a new SSRC.
         let mut report = [&RECEIVER_REPORT[..], &[0; GROWTH_MAX]].concat();
         report[7] = ssrc;
-        let length = Sender::new(key, None).seal_rtcp(&mut report, RECEIVER_REPORT.len()).expect("sent");
-        assert_eq!(receiver.open_rtcp(&mut report.clone()[..length]), Ok(RECEIVER_REPORT.len()));
-        assert_eq!(receiver.open_rtcp(&mut report[..length]), Err(Refused::Replayed));
+        let length = Sender::new(key, None)
+            .seal_rtcp(&mut report, RECEIVER_REPORT.len())
+            .expect("sent");
+        assert_eq!(
+            receiver.open_rtcp(&mut report.clone()[..length]),
+            Ok(RECEIVER_REPORT.len())
+        );
+        assert_eq!(
+            receiver.open_rtcp(&mut report[..length]),
+            Err(Refused::Replayed)
+        );
     }
 }
 
@@ -205,8 +274,10 @@ const RECEIVER_REPORT: [u8; 12] = [0x80, 201, 0, 2, 0, 0, 0, 7, 1, 2, 3, 4];
 #[test]
 fn control_is_numbered_by_itself_and_a_successor_skips_a_block() {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut receiver) =
-            (Sender::new(key(suite), None), Receiver::new(key(suite), Vec::new()));
+        let (mut sender, mut receiver) = (
+            Sender::new(key(suite), None),
+            Receiver::new(key(suite), Vec::new()),
+        );
         let report = |sender: &mut Sender| {
             let mut buffer = RECEIVER_REPORT.to_vec();
             buffer.resize(RECEIVER_REPORT.len() + GROWTH_MAX, 0);
@@ -218,16 +289,25 @@ fn control_is_numbered_by_itself_and_a_successor_skips_a_block() {
         let mut opened = secured.clone();
         assert_eq!(receiver.open_rtcp(&mut opened), Ok(RECEIVER_REPORT.len()));
         assert_eq!(opened[..RECEIVER_REPORT.len()], RECEIVER_REPORT);
-        assert_eq!(receiver.open_rtcp(&mut secured.clone()), Err(Refused::Replayed));
+        assert_eq!(
+            receiver.open_rtcp(&mut secured.clone()),
+            Err(Refused::Replayed)
+        );
         for at in 0..secured.len() {
             let mut forged = report(&mut sender).expect("sent");
             forged[at] ^= 1;
-            assert!(receiver.open_rtcp(&mut forged).is_err(), "{suite:?} at {at}");
+            assert!(
+                receiver.open_rtcp(&mut forged).is_err(),
+                "{suite:?} at {at}"
+            );
         }
         // A successor does not know how far its predecessor came within the block.
         let mut successor = Sender::new(key(suite), Some(Vec::new()));
         assert_eq!(report(&mut successor), Err(Unsent::Unrecorded(1)));
-        let block = SrtpMark { count: SrtpCount::Control, value: 1 };
+        let block = SrtpMark {
+            count: SrtpCount::Control,
+            value: 1,
+        };
         assert_eq!(successor.poll_wanted(), Some(block));
         successor.recorded(block);
         let mut secured = report(&mut successor).expect("sent");

@@ -14,13 +14,18 @@ pub(super) struct Window {
 impl Window {
     /// Nothing was used but this.
     pub const fn new(first: u64) -> Window {
-        Window { highest: first, used: 1 }
+        Window {
+            highest: first,
+            used: 1,
+        }
     }
 
     /// The index that a sequence number most likely stands for: the nearest to the highest so far.
     pub fn estimate(self, sequence: u16) -> u64 {
         let step = i64::from(sequence.wrapping_sub(self.highest as u16).cast_signed());
-        self.highest.checked_add_signed(step).unwrap_or(u64::from(sequence))
+        self.highest
+            .checked_add_signed(step)
+            .unwrap_or(u64::from(sequence))
     }
 
     /// Whether an index was not used yet, as far as is remembered.
@@ -47,7 +52,11 @@ impl Window {
             Some(behind) => self.used |= 1_u64.checked_shl(behind as u32).unwrap_or(0),
             None => {
                 let ahead = index - self.highest;
-                self.used = if ahead < WIDTH { self.used << ahead | 1 } else { 1 };
+                self.used = if ahead < WIDTH {
+                    self.used << ahead | 1
+                } else {
+                    1
+                };
                 self.highest = index;
             }
         }
@@ -68,7 +77,11 @@ pub(super) const fn is_late(index: u64) -> bool {
 /// in the one before it.
 pub(super) fn resume(mark: u32, sequence: u16) -> u64 {
     let upper = u32::from(sequence >> 15);
-    let half = if mark & 1 == upper { mark } else { mark.saturating_sub(1) };
+    let half = if mark & 1 == upper {
+        mark
+    } else {
+        mark.saturating_sub(1)
+    };
     u64::from(half) << 15 | u64::from(sequence & 0x7FFF)
 }
 
@@ -90,7 +103,11 @@ mod tests {
             // There is no round before the first.
             (0x0_0005, 0xFFFE, 0x0_FFFE),
         ] {
-            assert_eq!(Window::new(highest).estimate(sequence), expected, "{highest:x} {sequence:x}");
+            assert_eq!(
+                Window::new(highest).estimate(sequence),
+                expected,
+                "{highest:x} {sequence:x}"
+            );
         }
     }
 

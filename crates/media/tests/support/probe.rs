@@ -40,8 +40,16 @@ pub fn packets(bytes: &[u8]) {
         let (packet, more) = more.split_at((*length as usize).min(more.len()));
         rest = more;
         now += Duration::from_millis(u64::from(how >> 4));
-        let side = if how & 1 == 0 { RelaySide::Ingress } else { RelaySide::Egress };
-        let component = if how & 2 == 0 { Component::Rtp } else { Component::Rtcp };
+        let side = if how & 1 == 0 {
+            RelaySide::Ingress
+        } else {
+            RelaySide::Egress
+        };
+        let component = if how & 2 == 0 {
+            Component::Rtp
+        } else {
+            Component::Rtcp
+        };
         let from = match how >> 2 & 3 {
             0 => SocketAddr::from(([192, 0, 2, 1], 4000)),
             1 => SocketAddr::from(([192, 0, 2, 3], 61_000)),
@@ -56,7 +64,9 @@ pub fn packets(bytes: &[u8]) {
             assert_ne!(from.ip(), IpAddr::from([203, 0, 113, 66]));
             match side {
                 RelaySide::Egress => assert_eq!(to.ip(), IpAddr::from([192, 0, 2, 1])),
-                RelaySide::Ingress => assert!([IpAddr::from([10, 0, 0, 5]), latch].contains(&to.ip())),
+                RelaySide::Ingress => {
+                    assert!([IpAddr::from([10, 0, 0, 5]), latch].contains(&to.ip()))
+                }
             }
             match component {
                 Component::Rtp => assert!(read_rtp(packet).is_some()),

@@ -29,7 +29,10 @@ struct Kept<T> {
 impl<T: Clone + Send + Sync + 'static> Answers<T> {
     /// An empty cache whose entries live for `good_for`.
     pub(crate) fn good_for(good_for: Duration) -> Answers<T> {
-        Answers { good_for, kept: Mutex::default() }
+        Answers {
+            good_for,
+            kept: Mutex::default(),
+        }
     }
 
     /// The result for a key. Calls `ask` unless a result is cached or pending.
@@ -51,7 +54,13 @@ impl<T: Clone + Send + Sync + 'static> Answers<T> {
             kept.pop_first();
         }
         let answer = ask().shared();
-        kept.insert(question.to_owned(), Kept { asked: now, answer: answer.clone() });
+        kept.insert(
+            question.to_owned(),
+            Kept {
+                asked: now,
+                answer: answer.clone(),
+            },
+        );
         // Completes the look-up even if the caller stops waiting, so that the next call finds the result.
         site.spawn("inquiry", answer.clone().map(drop));
         answer
@@ -60,11 +69,17 @@ impl<T: Clone + Send + Sync + 'static> Answers<T> {
     /// Drops a result that has turned out wrong, unless it is as new as a cached failure. Returns whether it did.
     pub(crate) fn forget(&self, site: &Site, question: &str) -> bool {
         let mut kept = lock(&self.kept);
-        kept.get(question).is_some_and(|it| site.now() >= it.asked + AGAIN) && kept.remove(question).is_some()
+        kept.get(question)
+            .is_some_and(|it| site.now() >= it.asked + AGAIN)
+            && kept.remove(question).is_some()
     }
 
     fn is_good(&self, it: &Kept<T>, now: Instant) -> bool {
-        let good_for = if matches!(it.answer.peek(), Some(Err(_))) { AGAIN } else { self.good_for };
+        let good_for = if matches!(it.answer.peek(), Some(Err(_))) {
+            AGAIN
+        } else {
+            self.good_for
+        };
         now < it.asked + good_for
     }
 }
@@ -72,15 +87,29 @@ impl<T: Clone + Send + Sync + 'static> Answers<T> {
 /// Fetches a page; `None` if it is empty or does not exist.
 pub(crate) fn fetch(site: &Site, page: Page) -> BoxFuture<'static, Answer<Option<Vec<u8>>>> {
     match &site.world.documents {
-        Some(documents) => documents.fetch(page).map(|body| body.map_err(Arc::from)).boxed(),
+        Some(documents) => documents
+            .fetch(page)
+            .map(|body| body.map_err(Arc::from))
+            .boxed(),
         None => std::future::ready(Ok(None)).boxed(),
     }
 }
 
 /// Fetches a page that must exist, from a URL that is not the operator's. A late one still serves the next call.
-pub(crate) fn fetch_foreign(site: &Site, url: &str, bytes_max: u64) -> BoxFuture<'static, Answer<Vec<u8>>> {
-    let page = Page { address: url.to_owned(), patience: FETCH_TIMEOUT, bytes_max, is_ours: false };
-    fetch(site, page).map(|body| body?.ok_or_else(|| "there is none".into())).boxed()
+pub(crate) fn fetch_foreign(
+    site: &Site,
+    url: &str,
+    bytes_max: u64,
+) -> BoxFuture<'static, Answer<Vec<u8>>> {
+    let page = Page {
+        address: url.to_owned(),
+        patience: FETCH_TIMEOUT,
+        bytes_max,
+        is_ours: false,
+    };
+    fetch(site, page)
+        .map(|body| body?.ok_or_else(|| "there is none".into()))
+        .boxed()
 }
 
 /// A result, if it arrives in time.

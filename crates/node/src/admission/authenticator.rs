@@ -105,16 +105,29 @@ impl Authenticator {
             source: incoming.flow.remote,
             transport: incoming.flow.transport,
             local_port: incoming.flow.local.port(),
-            request_user: uri.as_ref().and_then(|uri| text(uri.user?)).unwrap_or_default(),
-            request_host: uri.as_ref().and_then(|uri| text(uri.host)).unwrap_or_default(),
-            from_host: from.as_ref().and_then(|uri| text(uri.host)).unwrap_or_default(),
+            request_user: uri
+                .as_ref()
+                .and_then(|uri| text(uri.user?))
+                .unwrap_or_default(),
+            request_host: uri
+                .as_ref()
+                .and_then(|uri| text(uri.host))
+                .unwrap_or_default(),
+            from_host: from
+                .as_ref()
+                .and_then(|uri| text(uri.host))
+                .unwrap_or_default(),
             username: username.as_deref(),
             header: &header,
             is_certified_as: &|name| self.streams.is_certified_as(incoming.flow.connection, name),
         };
         let resources = &incoming.context.resources;
         let ask = |asked: &RequestOrigin<'_>| {
-            if registers { resources.identify_registrant(asked) } else { resources.identify(asked) }
+            if registers {
+                resources.identify_registrant(asked)
+            } else {
+                resources.identify(asked)
+            }
         };
         let identified = ask(&asked);
         let is_named = is_named(incoming.context, &incoming.flow);
@@ -123,13 +136,32 @@ impl Authenticator {
             refusals::note(&self.site, incoming, Rule::Banned, "");
             return Caller::Banned;
         }
-        let Some(claim) = claim else { return self.unclaimed(incoming, identified, 0) };
-        if let Identified::Claimed { trunk, account, strip } = identified {
-            let party = Party::Trunk { name: trunk.name.clone(), account: Some(account) };
+        let Some(claim) = claim else {
+            return self.unclaimed(incoming, identified, 0);
+        };
+        if let Identified::Claimed {
+            trunk,
+            account,
+            strip,
+        } = identified
+        {
+            let party = Party::Trunk {
+                name: trunk.name.clone(),
+                account: Some(account),
+            };
             return match self.check(incoming, &claim, Some((&trunk, account))) {
-                Checked::Right(used) if !self.site.cluster.is_unused(&used) && !self.is_copy(incoming) => {
-                    if self.replacing.is_retransmission(&self.site, incoming, &party) {
-                        return Caller::Admitted(Admission { party, strip, proof: Some(used) });
+                Checked::Right(used)
+                    if !self.site.cluster.is_unused(&used) && !self.is_copy(incoming) =>
+                {
+                    if self
+                        .replacing
+                        .is_retransmission(&self.site, incoming, &party)
+                    {
+                        return Caller::Admitted(Admission {
+                            party,
+                            strip,
+                            proof: Some(used),
+                        });
                     }
                     add(&self.site.metrics.replays);
                     self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true)
@@ -137,7 +169,11 @@ impl Authenticator {
                 Checked::Right(used) => {
                     self.proved(&asked);
                     self.replacing.insert(&self.site, incoming);
-                    Caller::Admitted(Admission { party, strip, proof: Some(used) })
+                    Caller::Admitted(Admission {
+                        party,
+                        strip,
+                        proof: Some(used),
+                    })
                 }
                 Checked::Stale => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true),
                 Checked::Foreign => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, false),
@@ -160,16 +196,20 @@ impl Authenticator {
         identified: Identified,
     ) -> Caller {
         // An unknown username costs the same work as an account whose trunk does not admit this source.
-        let owner = asked.username.and_then(|name| incoming.context.resources.owner_of(name));
+        let owner = asked
+            .username
+            .and_then(|name| incoming.context.resources.owner_of(name));
         let owner = owner.filter(|(trunk, _)| trunk.access.takes(AuthMethod::Digest));
         let checked = self.check(incoming, claim, owner);
         if let Checked::Wrong { salt, .. } = checked {
             self.guessed(asked, is_named(incoming.context, &incoming.flow), salt);
         }
         match (checked, owner, identified) {
-            (Checked::Right(_) | Checked::Stale, _, Identified::Refuse(why @ Reject::Certificate)) => {
-                self.refused(incoming, &why)
-            }
+            (
+                Checked::Right(_) | Checked::Stale,
+                _,
+                Identified::Refuse(why @ Reject::Certificate),
+            ) => self.refused(incoming, &why),
             // This rejection is revealed only after the digest has been verified.
             (Checked::Right(_) | Checked::Stale, Some((trunk, _)), _) => {
                 let trunk = trunk.name.clone();
@@ -192,14 +232,25 @@ impl Authenticator {
 
     /// Whether a request of a banned source is handled. Without credentials it is only challenged, and has no user name
     /// yet: then it is enough that any account has authenticated from there.
-    fn is_spared(&self, incoming: &Incoming<'_>, with_credentials: Option<&RequestOrigin<'_>>) -> bool {
+    fn is_spared(
+        &self,
+        incoming: &Incoming<'_>,
+        with_credentials: Option<&RequestOrigin<'_>>,
+    ) -> bool {
         let (source, is_emergency) = (incoming.flow.remote.ip(), may_be_emergency(incoming));
-        let spares = |username| lock(&self.bans).spares(self.site.now(), source, username, is_emergency);
+        let spares =
+            |username| lock(&self.bans).spares(self.site.now(), source, username, is_emergency);
         match with_credentials {
             Some(asked) => spares(asked.username),
             None => {
-                let from = incoming.message.from().ok().and_then(|from| from.parse_uri().ok());
-                is_emergency || self.has_proven(source) || spares(from.and_then(|uri| text(uri.user?)))
+                let from = incoming
+                    .message
+                    .from()
+                    .ok()
+                    .and_then(|from| from.parse_uri().ok());
+                is_emergency
+                    || self.has_proven(source)
+                    || spares(from.and_then(|uri| text(uri.user?)))
             }
         }
     }
@@ -218,12 +269,27 @@ impl Authenticator {
 
     /// Identifies a sender that has no credentials.
     fn unclaimed(&self, incoming: &Incoming<'_>, identified: Identified, failed: u8) -> Caller {
-        let admitted = |party, strip| Caller::Admitted(Admission { party, strip, proof: None });
+        let admitted = |party, strip| {
+            Caller::Admitted(Admission {
+                party,
+                strip,
+                proof: None,
+            })
+        };
         match identified {
-            Identified::Trunk { trunk, strip } => {
-                admitted(Party::Trunk { name: trunk.name.clone(), account: None }, strip)
-            }
-            Identified::Gateway { gateway } => admitted(Party::Gateway { name: gateway.name.clone() }, 0),
+            Identified::Trunk { trunk, strip } => admitted(
+                Party::Trunk {
+                    name: trunk.name.clone(),
+                    account: None,
+                },
+                strip,
+            ),
+            Identified::Gateway { gateway } => admitted(
+                Party::Gateway {
+                    name: gateway.name.clone(),
+                },
+                0,
+            ),
             Identified::Challenge { candidates } => {
                 refusals::note(&self.site, incoming, Rule::NoCredentials, "");
                 self.challenged(incoming, &common(&candidates), failed, false)
@@ -240,7 +306,11 @@ impl Authenticator {
 
     fn refused(&self, incoming: &Incoming<'_>, why: &Reject) -> Caller {
         let answer = reject::policy(why);
-        let rule = if *why == Reject::WrongCredentials { Rule::WrongCredentials } else { Rule::Policy };
+        let rule = if *why == Reject::WrongCredentials {
+            Rule::WrongCredentials
+        } else {
+            Rule::Policy
+        };
         refusals::note(&self.site, incoming, rule, &answer.text);
         Caller::Refused(answer)
     }
@@ -321,7 +391,11 @@ impl Authenticator {
             .cluster()
             .shards()
             .salt(salt, incoming.message.method() == Some(Method::Invite));
-        let nonce = self.nonces.write(&Nonce { issued, salt, failed });
+        let nonce = self.nonces.write(&Nonce {
+            issued,
+            salt,
+            failed,
+        });
         let (_, name) = challenge_kind(&incoming.message);
         let mut out = Vec::with_capacity(256);
         for algorithm in offered {
@@ -347,7 +421,10 @@ impl Authenticator {
         let (algorithm, qop) = (field(b"algorithm"), field(b"qop"));
         let (nc, cnonce) = (field(b"nc"), field(b"cnonce"));
         let claim = Claim {
-            method: incoming.message.method().map_or(&b""[..], |method| method.as_bytes()),
+            method: incoming
+                .message
+                .method()
+                .map_or(&b""[..], |method| method.as_bytes()),
             uri: uri.as_deref().unwrap_or_default(),
             nonce: nonce.as_deref().unwrap_or_default(),
             algorithm: algorithm.as_deref(),
@@ -361,11 +438,19 @@ impl Authenticator {
             account.password.ha1()
         });
         let taken: Vec<Algorithm> = match account {
-            Some((trunk, _)) => trunk.access.digest.iter().map(|it| it.algorithm()).collect(),
+            Some((trunk, _)) => trunk
+                .access
+                .digest
+                .iter()
+                .map(|it| it.algorithm())
+                .collect(),
             None => Vec::new(),
         };
         let without_qop = account.is_none_or(|(trunk, _)| trunk.access.qop == Qop::Optional);
-        let taken = Taken { algorithms: &taken, without_qop };
+        let taken = Taken {
+            algorithms: &taken,
+            without_qop,
+        };
         auth::check(&self.nonces, self.site.cluster.time(), &claim, kept, taken)
     }
 }
@@ -398,7 +483,11 @@ fn common(candidates: &[Arc<Trunk>]) -> Vec<DigestAlgorithm> {
             all.push(*algorithm);
         }
     }
-    let by_all = |it: &&DigestAlgorithm| candidates.iter().all(|trunk| trunk.access.digest.contains(it));
+    let by_all = |it: &&DigestAlgorithm| {
+        candidates
+            .iter()
+            .all(|trunk| trunk.access.digest.contains(it))
+    };
     let shared: Vec<DigestAlgorithm> = all.iter().filter(by_all).copied().collect();
     if shared.is_empty() { all } else { shared }
 }
@@ -433,8 +522,12 @@ fn username(claim: &Credentials<'_>, resources: &Resources) -> Option<String> {
 /// (`user@realm`, `DOMAIN\user`).
 pub(crate) fn is_address_of(username: &str, user: &[u8]) -> bool {
     let without_realm = username.rsplit_once('@').map_or(username, |(user, _)| user);
-    let without_domain = username.rsplit_once('\\').map_or(username, |(_, user)| user);
-    [username, without_realm, without_domain].iter().any(|own| own.as_bytes() == user)
+    let without_domain = username
+        .rsplit_once('\\')
+        .map_or(username, |(_, user)| user);
+    [username, without_realm, without_domain]
+        .iter()
+        .any(|own| own.as_bytes() == user)
 }
 
 fn text(bytes: &[u8]) -> Option<&str> {
@@ -459,12 +552,20 @@ mod tests {
             ("desk-1@provider.example", "desk-1@provider.example"),
             (r"OFFICE\desk-1", "desk-1"),
         ] {
-            assert!(is_address_of(username, user.as_bytes()), "{username} {user}");
+            assert!(
+                is_address_of(username, user.as_bytes()),
+                "{username} {user}"
+            );
         }
-        for (username, user) in
-            [("desk-1@provider.example", "provider.example"), ("desk-1", "desk"), ("a", "")]
-        {
-            assert!(!is_address_of(username, user.as_bytes()), "{username} {user}");
+        for (username, user) in [
+            ("desk-1@provider.example", "provider.example"),
+            ("desk-1", "desk"),
+            ("a", ""),
+        ] {
+            assert!(
+                !is_address_of(username, user.as_bytes()),
+                "{username} {user}"
+            );
         }
     }
 

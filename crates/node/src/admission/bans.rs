@@ -65,22 +65,33 @@ impl Bans {
         if !self.has_room(now) {
             return false;
         }
-        let guesses = self
-            .sources
-            .entry(network(source))
-            .or_insert(Guesses { wrong: Failures::default(), banned: None });
+        let guesses = self.sources.entry(network(source)).or_insert(Guesses {
+            wrong: Failures::default(),
+            banned: None,
+        });
         guesses.wrong.add(now);
         if guesses.is_banned(now) || !guesses.wrong.are_too_many(now) {
             return false;
         }
-        *guesses = Guesses { wrong: Failures::default(), banned: Some(now + BAN) };
+        *guesses = Guesses {
+            wrong: Failures::default(),
+            banned: Some(now + BAN),
+        };
         true
     }
 
     /// Counts a wrong password for this username. Returns whether it starts a ban.
-    pub(crate) fn wrong_for(&mut self, now: Instant, source: IpAddr, username: Option<&str>) -> bool {
+    pub(crate) fn wrong_for(
+        &mut self,
+        now: Instant,
+        source: IpAddr,
+        username: Option<&str>,
+    ) -> bool {
         let is_spared = self.is_banned(now, source) && self.proven(now, source, username).is_some();
-        match username.filter(|_| is_spared).and_then(|name| self.accounts.get_mut(name)) {
+        match username
+            .filter(|_| is_spared)
+            .and_then(|name| self.accounts.get_mut(name))
+        {
             Some(account) => {
                 account.wrong.add(now);
                 false
@@ -100,7 +111,14 @@ impl Bans {
         if self.accounts.len().is_power_of_two() {
             self.accounts.retain(|_, it| now.since(it.at) < SPARED);
         }
-        self.accounts.insert(username.to_owned(), Proven { source, at: now, wrong: Failures::default() });
+        self.accounts.insert(
+            username.to_owned(),
+            Proven {
+                source,
+                at: now,
+                wrong: Failures::default(),
+            },
+        );
     }
 
     /// Whether a request of a banned source is handled all the same.
@@ -115,25 +133,34 @@ impl Bans {
             Some(account) => !account.wrong.are_too_many(now),
             None => {
                 is_emergency
-                    && self.sources.get(&network(source)).is_none_or(|it| !it.wrong.are_too_many(now))
+                    && self
+                        .sources
+                        .get(&network(source))
+                        .is_none_or(|it| !it.wrong.are_too_many(now))
             }
         }
     }
 
     fn proven(&self, now: Instant, source: IpAddr, username: Option<&str>) -> Option<&Proven> {
-        self.accounts.get(username?).filter(|it| it.source == network(source) && now.since(it.at) < SPARED)
+        self.accounts
+            .get(username?)
+            .filter(|it| it.source == network(source) && now.since(it.at) < SPARED)
     }
 
     /// Whether a source is banned now.
     pub(crate) fn is_banned(&self, now: Instant, source: IpAddr) -> bool {
         !self.sources.is_empty()
-            && self.sources.get(&network(source)).is_some_and(|guesses| guesses.is_banned(now))
+            && self
+                .sources
+                .get(&network(source))
+                .is_some_and(|guesses| guesses.is_banned(now))
     }
 
     /// Frees an entry, if that is possible without lifting a penalty.
     fn has_room(&mut self, now: Instant) -> bool {
         if self.sources.len() >= SOURCES_MAX {
-            self.sources.retain(|_, guesses| guesses.wrong.until > now || guesses.is_banned(now));
+            self.sources
+                .retain(|_, guesses| guesses.wrong.until > now || guesses.is_banned(now));
         }
         if self.sources.len() >= SOURCES_MAX {
             self.sources.retain(|_, guesses| guesses.is_banned(now));
@@ -184,7 +211,10 @@ mod tests {
         assert!(bans.wrong(at(2), guesser));
         assert!(bans.is_banned(at(301), guesser));
         assert!(!bans.is_banned(at(302), guesser));
-        assert!(!bans.is_banned(at(2), source("192.0.2.10")), "its neighbour");
+        assert!(
+            !bans.is_banned(at(2), source("192.0.2.10")),
+            "its neighbour"
+        );
     }
 
     #[test]
@@ -192,8 +222,8 @@ mod tests {
         for (every_ms, banned) in [(6_000, false), (5_000, true)] {
             let mut bans = Bans::default();
             let guesser = source("192.0.2.9");
-            let begins =
-                (0..200).any(|i| bans.wrong(Instant::ZERO + Duration::from_millis(every_ms) * i, guesser));
+            let begins = (0..200)
+                .any(|i| bans.wrong(Instant::ZERO + Duration::from_millis(every_ms) * i, guesser));
             assert_eq!(begins, banned, "every {every_ms} ms");
         }
     }
@@ -230,17 +260,24 @@ mod tests {
         bans.proved(at(0), shared, "doctor");
         bans.proved(at(0), source("192.0.2.10"), "elsewhere");
         assert!((0..11).any(|_| bans.wrong_for(at(1), shared, Some("bakery"))));
-        let spared =
-            |bans: &Bans, now, name| [false, true].map(|sos| bans.spares(at(now), shared, Some(name), sos));
+        let spared = |bans: &Bans, now, name| {
+            [false, true].map(|sos| bans.spares(at(now), shared, Some(name), sos))
+        };
         assert_eq!(
             ["doctor", "bakery", "elsewhere"].map(|it| spared(&bans, 2, it)),
             [[true; 2], [false, true], [false, true]]
         );
         // Eleven at once, and then one every six seconds.
         (0..11).for_each(|n| assert!(!bans.wrong_for(at(2), shared, Some(&format!("guess{n}")))));
-        assert_eq!([spared(&bans, 2, "bakery"), spared(&bans, 2, "doctor")], [[false; 2], [true; 2]]);
+        assert_eq!(
+            [spared(&bans, 2, "bakery"), spared(&bans, 2, "doctor")],
+            [[false; 2], [true; 2]]
+        );
         assert_eq!(spared(&bans, 8, "bakery"), [false, true]);
         (0..11).for_each(|_| assert!(!bans.wrong_for(at(8), shared, Some("doctor"))));
-        assert_eq!([spared(&bans, 8, "doctor"), spared(&bans, 14, "doctor")], [[false; 2], [true; 2]]);
+        assert_eq!(
+            [spared(&bans, 8, "doctor"), spared(&bans, 14, "doctor")],
+            [[false; 2], [true; 2]]
+        );
     }
 }

@@ -56,7 +56,9 @@ mod tests {
     fn only_a_tenant_with_many_recent_calls_floods() {
         let [shop, cafe] = ["shop", "cafe"].map(|name| Name::new(name).unwrap());
         let mut floods = Floods::default();
-        let passed = (0..1_000).filter(|_| !floods.count(Instant::ZERO, Some(&shop))).count();
+        let passed = (0..1_000)
+            .filter(|_| !floods.count(Instant::ZERO, Some(&shop)))
+            .count();
         assert_eq!(passed, 20);
         // 100 of 1,100 are less than a tenth.
         assert!((0..100).all(|_| !floods.count(Instant::ZERO, Some(&cafe))));

@@ -35,7 +35,10 @@ pub(crate) struct Gate {
 impl Gate {
     /// Creates an open gate.
     pub(crate) fn new(limits: OverloadLimits) -> Gate {
-        Gate { limits, ..Gate::default() }
+        Gate {
+            limits,
+            ..Gate::default()
+        }
     }
 
     /// A batch was received; `full` if more may be waiting.
@@ -54,7 +57,12 @@ impl Gate {
 
     /// The reason to shed a new call now, if any.
     pub(crate) fn full(&self, now: Instant, load: Load) -> Option<Full> {
-        let Load { backlog, calls, in_setup, lag } = load;
+        let Load {
+            backlog,
+            calls,
+            in_setup,
+            lag,
+        } = load;
         // A thread that was only descheduled briefly has a short queue, and does not count.
         let lags = lag.items >= LAG_ITEMS_MIN && lag.oldest > self.limits.queue_delay;
         if calls >= self.limits.calls {
@@ -65,7 +73,11 @@ impl Gate {
             || backlog.oldest > self.limits.commit_delay
         {
             Some(Full::Backlog)
-        } else if lags || self.busy_since.is_some_and(|since| now.since(since) > self.limits.queue_delay) {
+        } else if lags
+            || self
+                .busy_since
+                .is_some_and(|since| now.since(since) > self.limits.queue_delay)
+        {
             Some(Full::Busy)
         } else if self.is_late || lag.oldest > self.limits.scheduling_delay {
             Some(Full::Late)
@@ -80,7 +92,11 @@ impl Gate {
         let lags = load.lag.items >= LAG_ITEMS_MIN / 2 && load.lag.oldest > delay;
         if load.backlog.commands >= self.limits.pending_commands.div_ceil(2) {
             Some(Full::Backlog)
-        } else if lags || self.busy_since.is_some_and(|since| now.since(since) > delay) {
+        } else if lags
+            || self
+                .busy_since
+                .is_some_and(|since| now.since(since) > delay)
+        {
             Some(Full::Busy)
         } else {
             None
@@ -107,7 +123,10 @@ mod tests {
             ..OverloadLimits::default()
         });
         let backlog = |commands, seconds| Load {
-            backlog: Backlog { commands, oldest: Duration::from_secs(seconds) },
+            backlog: Backlog {
+                commands,
+                oldest: Duration::from_secs(seconds),
+            },
             ..NONE
         };
         assert_eq!(gate.full(at(0), backlog(4, 10)), None);
@@ -128,16 +147,34 @@ mod tests {
     #[test]
     fn a_thread_that_is_far_behind_closes_the_gate_and_one_that_paused_does_not() {
         let full = |items, ms| {
-            let lag = Lag { items, oldest: Duration::from_millis(ms) };
-            Gate::default().full(Instant::ZERO, Load { lag, ..Load::default() })
+            let lag = Lag {
+                items,
+                oldest: Duration::from_millis(ms),
+            };
+            Gate::default().full(
+                Instant::ZERO,
+                Load {
+                    lag,
+                    ..Load::default()
+                },
+            )
         };
         assert_eq!([full(5_000, 50), full(20, 200)], [None, None]);
-        assert_eq!([full(5_000, 200), full(20, 600)], [Some(Full::Busy), Some(Full::Late)]);
+        assert_eq!(
+            [full(5_000, 200), full(20, 600)],
+            [Some(Full::Busy), Some(Full::Late)]
+        );
     }
 
     const NONE: Load = Load {
-        backlog: Backlog { commands: 0, oldest: Duration::ZERO },
-        lag: Lag { items: 0, oldest: Duration::ZERO },
+        backlog: Backlog {
+            commands: 0,
+            oldest: Duration::ZERO,
+        },
+        lag: Lag {
+            items: 0,
+            oldest: Duration::ZERO,
+        },
         calls: 0,
         in_setup: 0,
     };
@@ -174,13 +211,45 @@ mod tests {
     #[test]
     fn a_backlog_of_commits_and_a_full_house_close_the_gate() {
         let gate = Gate::default();
-        let backlog =
-            |commands, s| Load { backlog: Backlog { commands, oldest: Duration::from_secs(s) }, ..NONE };
+        let backlog = |commands, s| Load {
+            backlog: Backlog {
+                commands,
+                oldest: Duration::from_secs(s),
+            },
+            ..NONE
+        };
         assert_eq!(gate.full(at(0), backlog(8_191, 3)), None);
         assert_eq!(gate.full(at(0), backlog(8_192, 1)), Some(Full::Backlog));
         assert_eq!(gate.full(at(0), backlog(1, 4)), Some(Full::Backlog));
-        assert_eq!(gate.full(at(0), Load { calls: 200_000, ..NONE }), Some(Full::Calls));
-        assert_eq!(gate.full(at(0), Load { in_setup: 9_999, ..NONE }), None);
-        assert_eq!(gate.full(at(0), Load { in_setup: 10_000, ..NONE }), Some(Full::Setup));
+        assert_eq!(
+            gate.full(
+                at(0),
+                Load {
+                    calls: 200_000,
+                    ..NONE
+                }
+            ),
+            Some(Full::Calls)
+        );
+        assert_eq!(
+            gate.full(
+                at(0),
+                Load {
+                    in_setup: 9_999,
+                    ..NONE
+                }
+            ),
+            None
+        );
+        assert_eq!(
+            gate.full(
+                at(0),
+                Load {
+                    in_setup: 10_000,
+                    ..NONE
+                }
+            ),
+            Some(Full::Setup)
+        );
     }
 }

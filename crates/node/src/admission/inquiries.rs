@@ -70,10 +70,13 @@ impl Inquiries {
                 numbers
             }
         };
-        let findings = findings.unwrap_or_else(|| std::future::ready(arrival.findings.clone()).boxed());
+        let findings =
+            findings.unwrap_or_else(|| std::future::ready(arrival.findings.clone()).boxed());
         Begin::Inquiry(
             arrival,
-            join(findings, numbers).map(|(it, numbers)| Findings { numbers, ..it }).boxed(),
+            join(findings, numbers)
+                .map(|(it, numbers)| Findings { numbers, ..it })
+                .boxed(),
         )
     }
 
@@ -83,7 +86,10 @@ impl Inquiries {
         let inquiry = documents.and_then(|_| Inquiry::about(context, &arrival, verifies));
         match inquiry.map(|inquiry| inquiry.answer().ok_or(inquiry)) {
             None => Begin::Arrival(Box::new(arrival)),
-            Some(Ok(findings)) => Begin::Arrival(Box::new(Arrival { findings, ..arrival })),
+            Some(Ok(findings)) => Begin::Arrival(Box::new(Arrival {
+                findings,
+                ..arrival
+            })),
             Some(Err(inquiry)) => {
                 // An older node can't read the results that follow an admission.
                 let pending = if context.bindings.has_numbered_fields() {
@@ -92,7 +98,13 @@ impl Inquiries {
                     Findings::default()
                 };
                 let findings = self.clone().ask(context.resources.cnam.clone(), inquiry);
-                Begin::Inquiry(Box::new(Arrival { findings: pending, ..arrival }), Box::pin(findings))
+                Begin::Inquiry(
+                    Box::new(Arrival {
+                        findings: pending,
+                        ..arrival
+                    }),
+                    Box::pin(findings),
+                )
             }
         }
     }
@@ -100,7 +112,13 @@ impl Inquiries {
     async fn ask(self: Arc<Inquiries>, cnam: Option<Arc<Cnam>>, inquiry: Inquiry) -> Findings {
         let Inquiry { name_of, claim } = inquiry;
         let named = async { Some(self.name(&*cnam?, &name_of?).await) };
-        let checked = async { Some(self.verifier.verify(&claim?, self.site.now() + LOOKUP_TIMEOUT).await) };
+        let checked = async {
+            Some(
+                self.verifier
+                    .verify(&claim?, self.site.now() + LOOKUP_TIMEOUT)
+                    .await,
+            )
+        };
         let (named, checked) = join(named, checked).await;
         let mut findings = checked.unwrap_or_default();
         match named {
@@ -119,9 +137,15 @@ impl Inquiries {
         let answer = self.names.of(&self.site, &address, || {
             let page = fetch(
                 &self.site,
-                Page { address: address.clone(), patience, bytes_max: NAME_BYTES, is_ours: true },
+                Page {
+                    address: address.clone(),
+                    patience,
+                    bytes_max: NAME_BYTES,
+                    is_ours: true,
+                },
             );
-            page.map(|body| Ok(body?.as_deref().and_then(name_in).map(Arc::from))).boxed()
+            page.map(|body| Ok(body?.as_deref().and_then(name_in).map(Arc::from)))
+                .boxed()
         });
         until(&self.site, self.site.now() + patience, answer).await
     }
@@ -131,14 +155,22 @@ impl Inquiries {
 fn name_in(body: &[u8]) -> Option<String> {
     let text = match serde_json::from_slice(body) {
         Ok(serde_json::Value::String(name)) => name,
-        Ok(serde_json::Value::Object(answer)) => {
-            ["name", "cnam"].iter().find_map(|key| answer.get(*key)?.as_str()).map(str::to_owned)?
-        }
+        Ok(serde_json::Value::Object(answer)) => ["name", "cnam"]
+            .iter()
+            .find_map(|key| answer.get(*key)?.as_str())
+            .map(str::to_owned)?,
         Ok(serde_json::Value::Null) => return None,
         _ => String::from_utf8_lossy(body).into_owned(),
     };
-    let name = text.split(|it: char| it.is_whitespace() || it.is_control()).filter(|word| !word.is_empty());
-    let name: String = name.collect::<Vec<_>>().join(" ").chars().take(NAME_MAX).collect();
+    let name = text
+        .split(|it: char| it.is_whitespace() || it.is_control())
+        .filter(|word| !word.is_empty());
+    let name: String = name
+        .collect::<Vec<_>>()
+        .join(" ")
+        .chars()
+        .take(NAME_MAX)
+        .collect();
     // An HTML page is not a name.
     (!name.is_empty() && !name.starts_with('<')).then_some(name)
 }
@@ -161,7 +193,10 @@ mod tests {
         };
         check("JANE DOE\n", Some("JANE DOE"));
         check("\"JANE DOE\"", Some("JANE DOE"));
-        check("{\"name\": \"JANE DOE\", \"number\": \"+1\"}", Some("JANE DOE"));
+        check(
+            "{\"name\": \"JANE DOE\", \"number\": \"+1\"}",
+            Some("JANE DOE"),
+        );
         check("{\"cnam\": \"JANE DOE\"}", Some("JANE DOE"));
         check("4 SEASONS", Some("4 SEASONS"));
         check("1234", Some("1234"));
@@ -175,7 +210,13 @@ mod tests {
     /// A name must not be able to inject a header field.
     #[test]
     fn fr13_a_name_has_one_line() {
-        assert_eq!(name_in(b"JANE\r\nX-Evil: 1\0\x07").as_deref(), Some("JANE X-Evil: 1"));
-        assert_eq!(name_in("x".repeat(90).as_bytes()).map(|name| name.len()), Some(64));
+        assert_eq!(
+            name_in(b"JANE\r\nX-Evil: 1\0\x07").as_deref(),
+            Some("JANE X-Evil: 1")
+        );
+        assert_eq!(
+            name_in("x".repeat(90).as_bytes()).map(|name| name.len()),
+            Some(64)
+        );
     }
 }

@@ -24,7 +24,10 @@ pub(super) struct Listings {
 impl Listings {
     /// The look-up under a key, unless its result has expired.
     pub(super) fn get(&self, key: &str, now: Instant) -> Option<Pending> {
-        self.by_key.get(key).filter(|it| it.peek().is_none_or(|(_, expires)| now < *expires)).cloned()
+        self.by_key
+            .get(key)
+            .filter(|it| it.peek().is_none_or(|(_, expires)| now < *expires))
+            .cloned()
     }
 
     pub(super) fn insert(&mut self, key: Arc<str>, lookup: Pending) {

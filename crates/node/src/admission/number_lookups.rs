@@ -41,19 +41,29 @@ impl NumberLookups {
         locator: Arc<Locator>,
         requests: Arc<ClientRequests>,
     ) -> NumberLookups {
-        NumberLookups { site, locator, requests, cache: Mutex::default() }
+        NumberLookups {
+            site,
+            locator,
+            requests,
+            cache: Mutex::default(),
+        }
     }
 
     /// Starts the look-ups that are not cached, side by side. Redirect servers are asked from the home's address.
     pub(crate) fn start(self: &Arc<Self>, home: &Arc<Home>, queries: Vec<NumberQuery>) -> Started {
-        let all: Vec<(Pending, NumberQuery)> =
-            queries.into_iter().map(|it| (self.one(home, &it), it)).collect();
-        let cached = all.iter().map(|(lookup, query)| Some(query.ended(lookup.peek()?.0.clone())));
+        let all: Vec<(Pending, NumberQuery)> = queries
+            .into_iter()
+            .map(|it| (self.one(home, &it), it))
+            .collect();
+        let cached = all
+            .iter()
+            .map(|(lookup, query)| Some(query.ended(lookup.peek()?.0.clone())));
         match cached.collect() {
             Some(results) => Either::Left(results),
             None => {
-                let awaited =
-                    all.into_iter().map(|(lookup, query)| lookup.map(move |(result, _)| query.ended(result)));
+                let awaited = all
+                    .into_iter()
+                    .map(|(lookup, query)| lookup.map(move |(result, _)| query.ended(result)));
                 Either::Right(join_all(awaited).boxed())
             }
         }
@@ -66,7 +76,11 @@ impl NumberLookups {
         let key = format!("{} {asked} {}", query.e164, query.service.cache.as_secs());
         let mut cache = lock(&self.cache);
         cache.get(&key, self.site.now()).unwrap_or_else(|| {
-            let lookup = self.clone().ask(home.clone(), query.clone()).boxed().shared();
+            let lookup = self
+                .clone()
+                .ask(home.clone(), query.clone())
+                .boxed()
+                .shared();
             cache.insert(key.into(), lookup.clone());
             // It must end even if its call does not wait for it.
             self.site.spawn("number look-up", lookup.clone().map(drop));
@@ -79,7 +93,10 @@ impl NumberLookups {
         let (end, cache) = (self.site.now() + query.service.timeout, query.service.cache);
         let found = match query.enum_name() {
             Some(name) => until(&self.site, end, self.ask_enum(name, &query.e164)).await,
-            None => self.ask_servers(&home, &query, end).await.map(|listing| (listing, cache)),
+            None => self
+                .ask_servers(&home, &query, end)
+                .await
+                .map(|listing| (listing, cache)),
         };
         match found {
             Ok((listing, ttl)) => (Ok(listing), self.site.now() + ttl.min(cache)),
@@ -91,10 +108,22 @@ impl NumberLookups {
     }
 
     async fn ask_enum(&self, name: String, e164: &str) -> Result<(Listing, Duration), Arc<str>> {
-        match self.site.world.resolver.query_uncached(Question { name, kind: RecordKind::Naptr }).await {
+        match self
+            .site
+            .world
+            .resolver
+            .query_uncached(Question {
+                name,
+                kind: RecordKind::Naptr,
+            })
+            .await
+        {
             Answer::Said(records, ttl) => {
                 let listing = Listing::in_records(e164, &records.naptr);
-                Ok((listing.ok_or("the ENUM record has no usable routing number")?, ttl))
+                Ok((
+                    listing.ok_or("the ENUM record has no usable routing number")?,
+                    ttl,
+                ))
             }
             Answer::Failed => Err("no name server answers".into()),
         }
@@ -114,9 +143,11 @@ impl NumberLookups {
             let (tell, told) = oneshot::channel();
             self.site.spawn(
                 "number query",
-                self.clone().ask_server(home.clone(), server.clone(), query.clone(), end, tell),
+                self.clone()
+                    .ask_server(home.clone(), server.clone(), query.clone(), end, tell),
             );
-            let told = told.map(|told| told.unwrap_or_else(|_| Err("the server can't be reached".into())));
+            let told =
+                told.map(|told| told.unwrap_or_else(|_| Err("the server can't be reached".into())));
             result = until(&self.site, end, told).await;
             if result.is_ok() {
                 break;
@@ -134,13 +165,26 @@ impl NumberLookups {
         end: Instant,
         tell: oneshot::Sender<Result<Listing, Arc<str>>>,
     ) {
-        let Some(flow) = self.locator.flows_to(&home, &server).await.first().copied() else { return };
+        let Some(flow) = self.locator.flows_to(&home, &server).await.first().copied() else {
+            return;
+        };
         let (context, user, series) = (home.context(), query.user(), self.site.chance.name());
         let requests = |id, cseq| {
-            let request = ClientRequest { context: &context, id, flow, target: &server, series, cseq };
-            NumberInvite { request, user: &user }
+            let request = ClientRequest {
+                context: &context,
+                id,
+                flow,
+                target: &server,
+                series,
+                cseq,
+            };
+            NumberInvite {
+                request,
+                user: &user,
+            }
         };
-        let initial = [Method::Invite, Method::Cancel].map(|method| requests(series, 1).initial(method));
+        let initial =
+            [Method::Invite, Method::Cancel].map(|method| requests(series, 1).initial(method));
         let mut tell = Some(tell);
         let on_final = |response: &sip::Message<'_>| {
             let is_call = response.status().is_some_and(|status| status < 300);
@@ -150,12 +194,24 @@ impl NumberLookups {
                 if is_call {
                     let (id, pending) = (self.site.chance.name(), self.requests.clone());
                     let bye = requests(id, 2).after(Method::Bye, response);
-                    self.site.spawn("number query", async move { drop(pending.ask(id, flow, bye).await) });
+                    self.site.spawn("number query", async move {
+                        drop(pending.ask(id, flow, bye).await)
+                    });
                 }
             }
             // The ACK of a 2xx is a transaction of its own (RFC 3261 §17.1.1.3).
-            requests(if is_call { self.site.chance.name() } else { series }, 1).after(Method::Ack, response)
+            requests(
+                if is_call {
+                    self.site.chance.name()
+                } else {
+                    series
+                },
+                1,
+            )
+            .after(Method::Ack, response)
         };
-        self.requests.invite((series, flow), initial, end, on_final).await;
+        self.requests
+            .invite((series, flow), initial, end, on_final)
+            .await;
     }
 }

@@ -72,7 +72,11 @@ impl Overload {
         }
         if !readiness.takes_calls() {
             let only_disk = readiness.is_active() && !readiness.is_drained();
-            return Some(if only_disk { Full::Disk } else { Full::Stopping });
+            return Some(if only_disk {
+                Full::Disk
+            } else {
+                Full::Stopping
+            });
         }
         let load = self.load();
         lock(&self.gate).full(self.site.now(), load)
@@ -89,7 +93,12 @@ impl Overload {
     fn load(&self) -> Load {
         let backlog = self.site.cluster.cluster().shards().backlog();
         let (calls, in_setup) = self.calls.load();
-        Load { backlog, calls, in_setup, lag: self.calls.lag() }
+        Load {
+            backlog,
+            calls,
+            in_setup,
+            lag: self.calls.lag(),
+        }
     }
 
     /// Whether this INVITE was refused here before.
@@ -110,11 +119,17 @@ impl Overload {
     /// Sends 503 to a new call while there is no majority, from the node's own address or a kept one. It commits to
     /// nothing, so it needs no lease. At other addresses nothing is sent.
     pub(crate) fn refuse_unleased(&self, incoming: &Incoming<'_>) {
-        let Some(flow) = self.responder.way_back(incoming) else { return };
+        let Some(flow) = self.responder.way_back(incoming) else {
+            return;
+        };
         if !self.transport.answers_unleased(flow.local) || !self.site.readiness.has_started() {
             return self.site.metrics.dropped(Drop::Ignored);
         }
-        let why = if self.site.readiness.leaves().is_some() { Full::Stopping } else { Full::NoQuorum };
+        let why = if self.site.readiness.leaves().is_some() {
+            Full::Stopping
+        } else {
+            Full::NoQuorum
+        };
         self.site.metrics.shed(why);
         refusals::note(&self.site, incoming, Rule::Shed, why.label());
         self.site.metrics.refused(503);

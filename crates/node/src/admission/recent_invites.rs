@@ -16,7 +16,9 @@ pub(crate) struct RecentInvites {
 impl RecentInvites {
     /// Remembers an INVITE for at least `keep`.
     pub(crate) fn insert(&mut self, now: Instant, keep: Duration, key: InviteKey) {
-        while self.queue.len() >= KEYS_MAX || self.queue.front().is_some_and(|(until, _)| *until <= now) {
+        while self.queue.len() >= KEYS_MAX
+            || self.queue.front().is_some_and(|(until, _)| *until <= now)
+        {
             if let Some((_, key)) = self.queue.pop_front() {
                 self.keys.remove(&key);
             }

@@ -48,18 +48,35 @@ struct Questions {
 impl Refusals {
     /// Creates it with no open queries.
     pub(crate) fn new(site: Arc<Site>) -> Refusals {
-        Refusals { site, questions: Mutex::default() }
+        Refusals {
+            site,
+            questions: Mutex::default(),
+        }
     }
 
     /// Logs the sources that were rejected recently.
     pub(crate) fn report(&self) {
-        let LogBatch { lines, more } = lock(&self.site.refused).due_lines(self.site.now(), self.site.wall());
-        for Refusal { source, rule, count, method, number, from, advice, .. } in lines {
+        let LogBatch { lines, more } =
+            lock(&self.site.refused).due_lines(self.site.now(), self.site.wall());
+        for Refusal {
+            source,
+            rule,
+            count,
+            method,
+            number,
+            from,
+            advice,
+            ..
+        } in lines
+        {
             // Strings are logged in quotes, so that text from a peer can't imitate a log field.
             tracing::info!(%source, rule, count, method, number, from, "not let in: {advice}");
         }
         if more > 0 {
-            tracing::info!(more, "further sources are not let in; `banyan get refused` lists them");
+            tracing::info!(
+                more,
+                "further sources are not let in; `banyan get refused` lists them"
+            );
         }
     }
 
@@ -67,11 +84,17 @@ impl Refusals {
     pub(crate) async fn everywhere(&self) -> Refused {
         let own = self.site.cluster.node();
         let own_refusals = self.own().into_iter().map(|refusal| (own, refusal));
-        let mut all = Refused { refusals: own_refusals.collect(), silent: BTreeSet::new() };
+        let mut all = Refused {
+            refusals: own_refusals.collect(),
+            silent: BTreeSet::new(),
+        };
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let question = lock(&self.questions).open(sender);
         let frame = [&[QUERY][..], &question.to_be_bytes()].concat();
-        let nodes: Vec<NodeId> = self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect());
+        let nodes: Vec<NodeId> = self
+            .site
+            .cluster
+            .read(|state| state.nodes().map(|(id, _)| id).collect());
         let mut asked = BTreeSet::new();
         for node in nodes.into_iter().filter(|node| *node != own) {
             let is_sent = self.site.cluster.ask(node, frame.clone());
@@ -102,14 +125,21 @@ impl Refusals {
 
     /// Handles a frame from another node. False if it is of another kind.
     pub(crate) fn asked(&self, from: NodeId, bytes: &[u8]) -> bool {
-        let Some((kind @ (&QUERY | &REPLY), rest)) = bytes.split_first() else { return false };
-        let Some((question, rest)) = rest.split_first_chunk() else { return true };
+        let Some((kind @ (&QUERY | &REPLY), rest)) = bytes.split_first() else {
+            return false;
+        };
+        let Some((question, rest)) = rest.split_first_chunk() else {
+            return true;
+        };
         if *kind == QUERY {
             let mut answer = [&[REPLY][..], question].concat();
             answer.extend(write(&self.own()).into_bytes());
             // If the reply is lost, this node is listed as silent.
             self.site.cluster.ask(from, answer);
-        } else if let Some(sender) = lock(&self.questions).open.get(&u32::from_be_bytes(*question)) {
+        } else if let Some(sender) = lock(&self.questions)
+            .open
+            .get(&u32::from_be_bytes(*question))
+        {
             // The requester may have gone.
             let _ = sender.send((from, read(rest)));
         }
@@ -131,7 +161,17 @@ impl Questions {
 fn write(refusals: &[Refusal]) -> String {
     let mut out = String::new();
     for it in refusals {
-        let Refusal { source, rule, count, first_at, last_at, method, number, from, advice } = it;
+        let Refusal {
+            source,
+            rule,
+            count,
+            first_at,
+            last_at,
+            method,
+            number,
+            from,
+            advice,
+        } = it;
         let (first_at, last_at) = (first_at.0, last_at.0);
         out += &format!(
             "{source}\t{rule}\t{count}\t{first_at}\t{last_at}\t{method}\t{number}\t{from}\t{advice}\n"
@@ -157,7 +197,10 @@ fn read(bytes: &[u8]) -> Vec<Refusal> {
             advice: field()?.to_owned(),
         })
     };
-    String::from_utf8_lossy(bytes).lines().filter_map(refusal).collect()
+    String::from_utf8_lossy(bytes)
+        .lines()
+        .filter_map(refusal)
+        .collect()
 }
 
 /// The kinds of these frames, beside those of `report.rs`.
@@ -188,11 +231,21 @@ mod tests {
 
     #[test]
     fn refusals_read_back_and_a_torn_line_is_left_out() {
-        let both = [refusal(), Refusal { count: 9, ..refusal() }];
+        let both = [
+            refusal(),
+            Refusal {
+                count: 9,
+                ..refusal()
+            },
+        ];
         let text = write(&both);
         assert_eq!(read(text.as_bytes()), both);
         let torn = text.replacen("\t3\t", "\tthree\t", 1);
         assert_eq!(read(torn.as_bytes()), both[1..]);
-        assert_eq!(read(text.replace('\n', "\tmore\n").as_bytes()), both, "a newer release says more");
+        assert_eq!(
+            read(text.replace('\n', "\tmore\n").as_bytes()),
+            both,
+            "a newer release says more"
+        );
     }
 }

@@ -27,7 +27,12 @@ impl ReplacingInvites {
         }
     }
 
-    pub(crate) fn is_retransmission(&self, site: &Site, incoming: &Incoming<'_>, party: &Party) -> bool {
+    pub(crate) fn is_retransmission(
+        &self,
+        site: &Site,
+        incoming: &Incoming<'_>,
+        party: &Party,
+    ) -> bool {
         let message = &incoming.message;
         // Otherwise it could begin an emergency call, which a used nonce does not stop.
         let goes_to_call = message.method() == Some(Method::Invite)
@@ -44,17 +49,25 @@ impl ReplacingInvites {
 }
 
 fn has_made_leg(site: &Site, invite: &Message<'_>, party: &Party) -> bool {
-    let Some(record) = call::replaced_call(invite).and_then(|call| site.cluster.record(call)) else {
+    let Some(record) = call::replaced_call(invite).and_then(|call| site.cluster.record(call))
+    else {
         return false;
     };
-    let (Phase::Answered { confirm, .. }, Some(transfers)) = (&record.phase, &record.transfers) else {
+    let (Phase::Answered { confirm, .. }, Some(transfers)) = (&record.phase, &record.transfers)
+    else {
         return false;
     };
     Side::BOTH.into_iter().any(|side| {
         let dialog = &confirm.leg(side).dialog;
-        transfers.added(side).is_some_and(|added| added.party.as_ref() == Some(party))
+        transfers
+            .added(side)
+            .is_some_and(|added| added.party.as_ref() == Some(party))
             && invite.get(Name::CallId) == Some(dialog.call_id.as_bytes())
-            && invite.from_tag().is_ok_and(|tag| tag == Some(dialog.remote_tag.as_bytes()))
-            && invite.cseq().is_ok_and(|(cseq, _)| cseq == dialog.invite_cseq)
+            && invite
+                .from_tag()
+                .is_ok_and(|tag| tag == Some(dialog.remote_tag.as_bytes()))
+            && invite
+                .cseq()
+                .is_ok_and(|(cseq, _)| cseq == dialog.invite_cseq)
     })
 }

@@ -35,12 +35,18 @@ impl Responder {
         transport: Arc<TransportLayer>,
         responses: Arc<ResponseCache>,
     ) -> Responder {
-        Responder { site, transport, responses }
+        Responder {
+            site,
+            transport,
+            responses,
+        }
     }
 
     /// Sends a stateless response.
     pub(crate) fn answer(&self, incoming: &Incoming<'_>, bytes: Bytes) {
-        let Some(flow) = self.way_back(incoming) else { return };
+        let Some(flow) = self.way_back(incoming) else {
+            return;
+        };
         // A node without a lease does not know the calls of its successor, and 481 would end one.
         if bytes.starts_with(b"SIP/2.0 481 ") {
             self.transport.send(flow, bytes);
@@ -64,7 +70,9 @@ impl Responder {
         match verdict {
             Verdict::Accept => return true,
             Verdict::Reject(reject) => {
-                let bytes = incoming.stateless().verdict(&incoming.message, &reject, rules);
+                let bytes = incoming
+                    .stateless()
+                    .verdict(&incoming.message, &reject, rules);
                 self.refuse(incoming, reject.status, bytes);
             }
             Verdict::Drop(_) => self.site.metrics.dropped(Drop::Malformed),
@@ -74,12 +82,20 @@ impl Responder {
 
     /// Sends a stateless response with only a status.
     pub(crate) fn refuse_plainly(&self, incoming: &Incoming<'_>, status: u16) {
-        self.refuse(incoming, status, incoming.stateless().plain(&incoming.message, status));
+        self.refuse(
+            incoming,
+            status,
+            incoming.stateless().plain(&incoming.message, status),
+        );
     }
 
     /// Sends a policy rejection with its reason.
     pub(crate) fn refuse_with(&self, incoming: &Incoming<'_>, answer: &Answer) {
-        self.refuse(incoming, answer.status, incoming.stateless().refuse(&incoming.message, answer));
+        self.refuse(
+            incoming,
+            answer.status,
+            incoming.stateless().refuse(&incoming.message, answer),
+        );
     }
 
     /// Sends 503 with Retry-After.
@@ -89,12 +105,17 @@ impl Responder {
 
     /// Builds a 503 with Retry-After.
     pub(crate) fn overloaded(&self, incoming: &Incoming<'_>) -> Bytes {
-        incoming.stateless().overloaded(&incoming.message, self.site.chance.retry_after())
+        incoming
+            .stateless()
+            .overloaded(&incoming.message, self.site.chance.retry_after())
     }
 
     /// Builds a 503 with Retry-After that names the exhausted system resource.
     pub(crate) fn lacking(&self, incoming: &Incoming<'_>, what: &'static str) -> Bytes {
-        let answer = Answer { retry_after_s: Some(self.site.chance.retry_after()), ..Answer::new(503, what) };
+        let answer = Answer {
+            retry_after_s: Some(self.site.chance.retry_after()),
+            ..Answer::new(503, what)
+        };
         incoming.stateless().refuse(&incoming.message, &answer)
     }
 
@@ -102,14 +123,19 @@ impl Responder {
     pub(crate) fn ask_for_credentials(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
         add(&self.site.metrics.challenges);
         let (status, _) = challenge_kind(&incoming.message);
-        let bytes = incoming.stateless().challenge(&incoming.message, status, challenges);
+        let bytes = incoming
+            .stateless()
+            .challenge(&incoming.message, status, challenges);
         self.refuse(incoming, status, bytes);
     }
 
     /// Rejects a method that the source may not use: 405, or no response if its trunk is configured so.
     pub(crate) fn refuse_method(&self, incoming: &Incoming<'_>, access: Option<&Access>) {
         // Other methods are optional features; phones work without them.
-        if matches!(incoming.message.method(), Some(Method::Invite | Method::Register)) {
+        if matches!(
+            incoming.message.method(),
+            Some(Method::Invite | Method::Register)
+        ) {
             refusals::note(&self.site, incoming, Rule::Method, "");
         }
         if access.is_some_and(|access| access.unsupported_method == UnsupportedMethod::Ignore) {
@@ -127,13 +153,22 @@ impl Responder {
         }
         if incoming.message.top_via().is_ok() {
             // The party, and hence its `media.nat`, is not known yet.
-            return Some(Heard { flow, nat: Nat::Auto }.answer(&incoming.message));
+            return Some(
+                Heard {
+                    flow,
+                    nat: Nat::Auto,
+                }
+                .answer(&incoming.message),
+            );
         }
         let remote = verdict::answer_target(&incoming.message, flow.remote);
         if remote.is_none() {
             self.site.metrics.dropped(Drop::Malformed);
         }
-        Some(Flow { remote: remote?, ..flow })
+        Some(Flow {
+            remote: remote?,
+            ..flow
+        })
     }
 
     /// Caches a response for retransmissions of its request.
@@ -163,6 +198,13 @@ impl Responder {
 /// The rules that a trunk imposes on requests beyond the protocol.
 pub(crate) fn rules_of(access: &Access) -> Rules {
     let listed = Extensions::from_tokens(access.extensions.iter().map(String::as_bytes));
-    let implied = if access.serves("REFER") { Extensions::TRANSFER } else { Extensions::NONE };
-    Rules { strict_headers: access.strict_headers, extensions: listed.and(implied) }
+    let implied = if access.serves("REFER") {
+        Extensions::TRANSFER
+    } else {
+        Extensions::NONE
+    };
+    Rules {
+        strict_headers: access.strict_headers,
+        extensions: listed.and(implied),
+    }
 }

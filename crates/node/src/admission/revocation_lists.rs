@@ -31,7 +31,11 @@ struct Known {
 impl RevocationLists {
     /// Creates it without any list.
     pub(crate) fn new(site: Arc<Site>) -> RevocationLists {
-        RevocationLists { site, fetches: Answers::good_for(REFRESH), known: Arc::default() }
+        RevocationLists {
+            site,
+            fetches: Answers::good_for(REFRESH),
+            known: Arc::default(),
+        }
     }
 
     /// Looks a certificate up in the lists that it names. Returns warnings if they leave its status unknown.
@@ -45,12 +49,19 @@ impl RevocationLists {
         end: Instant,
     ) -> Result<Vec<String>, Invalid> {
         let urls = certificate.revocation_lists();
-        let lists = join_all(urls.iter().map(|url| self.list(url, certificate, authorities, end))).await;
+        let lists = join_all(
+            urls.iter()
+                .map(|url| self.list(url, certificate, authorities, end)),
+        )
+        .await;
         let known: BTreeMap<&str, Known> = urls.into_iter().zip(lists).collect();
         let list_at = |url: &str| known.get(url)?.list.as_deref();
         let mut warnings = Vec::new();
         for (url, warning) in RevocationList::check(certificate, list_at, self.site.wall())? {
-            let why = match (warning, known.get(url).and_then(|known| known.error.as_deref())) {
+            let why = match (
+                warning,
+                known.get(url).and_then(|known| known.error.as_deref()),
+            ) {
                 (ListWarning::Missing | ListWarning::OutOfDate, Some(error)) => error.to_owned(),
                 _ => warning.to_string(),
             };
@@ -68,13 +79,25 @@ impl RevocationLists {
         end: Instant,
     ) -> Known {
         let fetch = self.fetches.of(&self.site, url, || {
-            let fetched = fetch(self.site.clone(), url.to_owned(), named_by.clone(), authorities.clone());
+            let fetched = fetch(
+                self.site.clone(),
+                url.to_owned(),
+                named_by.clone(),
+                authorities.clone(),
+            );
             let (known, url) = (self.known.clone(), url.to_owned());
-            fetched.map(move |result| keep(&mut lock(&known), url, result)).boxed()
+            fetched
+                .map(move |result| keep(&mut lock(&known), url, result))
+                .boxed()
         });
         let known = || lock(&self.known).get(url).cloned().unwrap_or_default();
         let before = known();
-        if before.error.is_some() || before.list.as_ref().is_some_and(|it| it.is_current(self.site.wall())) {
+        if before.error.is_some()
+            || before
+                .list
+                .as_ref()
+                .is_some_and(|it| it.is_current(self.site.wall()))
+        {
             return before;
         }
         let error = until(&self.site, end, fetch).await.err();
@@ -88,9 +111,12 @@ async fn fetch(
     named_by: Arc<Certificate>,
     authorities: Arc<Authorities>,
 ) -> Answer<RevocationList> {
-    let fetched =
-        UnverifiedList::read(&fetch_foreign(&site, &url, BYTES_MAX).await?).map_err(|it| it.to_string())?;
-    let verified = match (fetched.verify(&named_by, &authorities, site.wall()), fetched.signer_url()) {
+    let fetched = UnverifiedList::read(&fetch_foreign(&site, &url, BYTES_MAX).await?)
+        .map_err(|it| it.to_string())?;
+    let verified = match (
+        fetched.verify(&named_by, &authorities, site.wall()),
+        fetched.signer_url(),
+    ) {
         (Err(_), Some(url)) => {
             let signer = fetch_foreign(&site, url, BYTES_MAX)
                 .await
@@ -103,7 +129,11 @@ async fn fetch(
 }
 
 /// Stores the result of a fetch. An older list does not replace a newer one.
-fn keep(all: &mut BTreeMap<String, Known>, url: String, result: Answer<RevocationList>) -> Answer<()> {
+fn keep(
+    all: &mut BTreeMap<String, Known>,
+    url: String,
+    result: Answer<RevocationList>,
+) -> Answer<()> {
     if all.len() >= LISTS_MAX && !all.contains_key(&url) {
         all.pop_first();
     }
@@ -113,7 +143,11 @@ fn keep(all: &mut BTreeMap<String, Known>, url: String, result: Answer<Revocatio
     }
     known.error = result.as_ref().err().cloned();
     let list = result?;
-    if known.list.as_ref().is_none_or(|known| !list.is_older_than(known)) {
+    if known
+        .list
+        .as_ref()
+        .is_none_or(|known| !list.is_older_than(known))
+    {
         known.list = Some(Arc::new(list));
     }
     Ok(())

@@ -7,7 +7,9 @@ use call::{Claim, Findings};
 use futures::FutureExt as _;
 use futures::future::join_all;
 use machine::Instant;
-use passport::{Authorities, Certificate, Invalid, Kind, Token, Verstat, check_url, is_same_number};
+use passport::{
+    Authorities, Certificate, Invalid, Kind, Token, Verstat, check_url, is_same_number,
+};
 
 use crate::admission::answers::{Answer, Answers, fetch_foreign, until};
 use crate::admission::revocation_lists::RevocationLists;
@@ -50,7 +52,9 @@ impl Verifier {
     /// Verifies the caller's number as far as that is possible until `end`. One valid chain of tokens is enough
     /// (RFC 8224 §6.2.1).
     pub(crate) async fn verify(&self, claim: &Claim, end: Instant) -> Findings {
-        let Some(authorities) = &self.site.config.authorities else { return Findings::default() };
+        let Some(authorities) = &self.site.config.authorities else {
+            return Findings::default();
+        };
         let (mut tokens, mut failures) = (Vec::new(), Vec::new());
         for value in &claim.tokens {
             match Token::read(value) {
@@ -69,7 +73,8 @@ impl Verifier {
                 }
             };
             let members = || chain.iter().filter_map(|index| tokens.get(*index));
-            let results = join_all(members().map(|token| self.verify_one(token, authorities, end))).await;
+            let results =
+                join_all(members().map(|token| self.verify_one(token, authorities, end))).await;
             let (mut remarks, mut dropped) = (Vec::new(), Vec::new());
             for (index, result) in chain.iter().zip(results) {
                 match result {
@@ -102,7 +107,8 @@ impl Verifier {
 
     fn chain(&self, tokens: &[Token], claim: &Claim) -> Result<Vec<usize>, Unverified> {
         let to = |numbers: &[String]| {
-            let is_called = |signed: &str| numbers.iter().any(|number| is_same_number(signed, number));
+            let is_called =
+                |signed: &str| numbers.iter().any(|number| is_same_number(signed, number));
             passport::chain(tokens, &claim.orig, is_called, self.site.wall())
         };
         to(&claim.dest).map_err(|why| match to(std::slice::from_ref(&claim.to)) {
@@ -119,7 +125,13 @@ impl Verifier {
         end: Instant,
     ) -> Result<Vec<String>, Unverified> {
         let url = token.address();
-        if !self.site.world.documents.as_ref().is_some_and(|it| it.is_listed(url)) {
+        if !self
+            .site
+            .world
+            .documents
+            .as_ref()
+            .is_some_and(|it| it.is_listed(url))
+        {
             check_url(url).map_err(|why| Unverified::Unfetched(why.to_string().into()))?;
         }
         match self.verify_signer(token, authorities, end).await {
@@ -137,7 +149,12 @@ impl Verifier {
         authorities: &Arc<Authorities>,
         end: Instant,
     ) -> Result<Vec<String>, Unverified> {
-        let fetched = until(&self.site, end, self.certificate(token.address(), authorities)).await;
+        let fetched = until(
+            &self.site,
+            end,
+            self.certificate(token.address(), authorities),
+        )
+        .await;
         let certificate = fetched.map_err(Unverified::Unfetched)??;
         token.is_signed_by(&certificate, self.site.wall())?;
         Ok(self.lists.check(&certificate, authorities, end).await?)
@@ -151,23 +168,40 @@ impl Verifier {
     ) -> impl Future<Output = Answer<Result<Arc<Certificate>, Invalid>>> + use<> {
         self.certificates.of(&self.site, url, || {
             let (site, authorities) = (self.site.clone(), authorities.clone());
-            let read =
-                move |bytes: Vec<u8>| Certificate::read(&bytes, &authorities, site.wall()).map(Arc::new);
-            fetch_foreign(&self.site, url, CERTIFICATE_BYTES).map(|body| body.map(read)).boxed()
+            let read = move |bytes: Vec<u8>| {
+                Certificate::read(&bytes, &authorities, site.wall()).map(Arc::new)
+            };
+            fetch_foreign(&self.site, url, CERTIFICATE_BYTES)
+                .map(|body| body.map(read))
+                .boxed()
         })
     }
 }
 
 /// The result of a call without a valid chain. An invalid signature outweighs one that could not be checked.
 fn failed(failures: &[Unverified]) -> Findings {
-    let invalid = failures.iter().find(|it| matches!(it, Unverified::Invalid(_)));
+    let invalid = failures
+        .iter()
+        .find(|it| matches!(it, Unverified::Invalid(_)));
     let why = invalid.or(failures.first()).map(|it| match it {
         Unverified::Invalid(why) => format!("identity.stir: {why}"),
-        Unverified::Unfetched(why) => format!("identity.stir: its certificate can't be fetched: {why}"),
-        Unverified::Forwarded => "identity.stir: the call was forwarded without a div token".to_owned(),
+        Unverified::Unfetched(why) => {
+            format!("identity.stir: its certificate can't be fetched: {why}")
+        }
+        Unverified::Forwarded => {
+            "identity.stir: the call was forwarded without a div token".to_owned()
+        }
     });
-    let verstat = Some(if invalid.is_some() { Verstat::Failed } else { Verstat::Unchecked });
-    Findings { verstat, remarks: why.into_iter().collect(), ..Findings::default() }
+    let verstat = Some(if invalid.is_some() {
+        Verstat::Failed
+    } else {
+        Verstat::Unchecked
+    });
+    Findings {
+        verstat,
+        remarks: why.into_iter().collect(),
+        ..Findings::default()
+    }
 }
 
 /// The time for which a certificate is cached (ATIS-1000074 §5.3.1). Its validity and CRLs are checked for each call.

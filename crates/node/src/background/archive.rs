@@ -36,7 +36,9 @@ pub struct Limits {
 /// The thread can't be created.
 pub fn keep(node: &NodeHandle, directory: PathBuf, limits: Limits) -> io::Result<()> {
     let site = &node.parts.site;
-    let Some(trace_buffer) = &site.trace_buffer else { return Ok(()) };
+    let Some(trace_buffer) = &site.trace_buffer else {
+        return Ok(());
+    };
     let (sender, receiver) = sync_channel(WAITING_MAX);
     let stats = Arc::<Stats>::default();
     let files = TraceFiles {
@@ -49,8 +51,14 @@ pub fn keep(node: &NodeHandle, directory: PathBuf, limits: Limits) -> io::Result
         supplies: site.metrics.supplies.clone(),
     };
     // The thread must not keep the node alive: the last owner of the node has to wait for its pending disk writes.
-    let writer = Writer { site: Arc::downgrade(site), picker: Picker::default(), files };
-    thread::Builder::new().name("banyan-traces".to_owned()).spawn(move || writer.run(&receiver))?;
+    let writer = Writer {
+        site: Arc::downgrade(site),
+        picker: Picker::default(),
+        files,
+    };
+    thread::Builder::new()
+        .name("banyan-traces".to_owned())
+        .spawn(move || writer.run(&receiver))?;
     let archive = Archive::new(sender, directory, find, stats);
     archive.reconfigure(&site.cluster.resources());
     trace_buffer.archive(archive);
@@ -144,7 +152,9 @@ impl TraceFiles {
                 self.stats.lost.fetch_add(count, Ordering::Relaxed);
                 if !std::mem::replace(&mut self.is_failing, true) {
                     let directory = self.directory.display();
-                    tracing::warn!("{directory}: {why}; SIP messages of chosen trunks are lost, calls go on");
+                    tracing::warn!(
+                        "{directory}: {why}; SIP messages of chosen trunks are lost, calls go on"
+                    );
                 }
             }
         }
@@ -157,16 +167,21 @@ impl TraceFiles {
         }
         let now_us = self.clock.wall_us();
         let size_max = (self.limits.bytes / FILES_MIN).clamp(1, FILE_MAX);
-        let is_done = |open: &mut Open| open.bytes >= size_max || open.begun_us + FILE_AGE_US < now_us;
+        let is_done =
+            |open: &mut Open| open.bytes >= size_max || open.begun_us + FILE_AGE_US < now_us;
         if self.open.as_mut().is_none_or(is_done) {
             self.open = None;
             self.prune();
             self.open = Some(begin(&self.directory, now_us)?);
         }
-        let Some(open) = &mut self.open else { return Ok(()) };
+        let Some(open) = &mut self.open else {
+            return Ok(());
+        };
         open.file.write_all(records)?;
         open.bytes += records.len() as u64;
-        self.stats.bytes.fetch_add(records.len() as u64, Ordering::Relaxed);
+        self.stats
+            .bytes
+            .fetch_add(records.len() as u64, Ordering::Relaxed);
         Ok(())
     }
 
@@ -179,22 +194,35 @@ impl TraceFiles {
             // One that can't be removed is tried again.
             let _ = fs::remove_file(&file.path);
         }
-        self.stats.bytes.store(rest.iter().map(|file| file.bytes).sum(), Ordering::Relaxed);
+        self.stats
+            .bytes
+            .store(rest.iter().map(|file| file.bytes).sum(), Ordering::Relaxed);
     }
 }
 
 fn begin(directory: &Path, now_us: u64) -> io::Result<Open> {
     use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
     // Traces reveal who calls whom, so only this user may read them.
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory)?;
     let path = directory.join(format!("{now_us:017}{END}"));
-    let mut file = File::options().append(true).create(true).mode(0o600).open(&path)?;
+    let mut file = File::options()
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(&path)?;
     if let Err(error) = file.write_all(MAGIC) {
         // Otherwise each failure would leave another file.
         let _ = fs::remove_file(&path);
         return Err(error);
     }
-    Ok(Open { file, bytes: MAGIC.len() as u64, begun_us: now_us })
+    Ok(Open {
+        file,
+        bytes: MAGIC.len() as u64,
+        begun_us: now_us,
+    })
 }
 
 /// The files of a directory, oldest first.
@@ -206,7 +234,11 @@ fn written(directory: &Path) -> Vec<Written> {
             let about = entry.metadata().ok()?;
             let last = about.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
             let last_us = u64::try_from(last.as_micros()).unwrap_or(u64::MAX);
-            Some(Written { path: entry.path(), bytes: about.len(), last_us })
+            Some(Written {
+                path: entry.path(),
+                bytes: about.len(),
+                last_us,
+            })
         })
         .collect();
     files.sort_by(|one, other| one.path.cmp(&other.path));
@@ -215,8 +247,13 @@ fn written(directory: &Path) -> Vec<Written> {
 
 /// The number of files, counted from the oldest, that exceed the age or size limit.
 fn overdue(files: &[Written], limits: Limits, now_us: u64) -> usize {
-    let age_us = limits.age.map_or(u64::MAX, |age| u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
-    let old = files.iter().take_while(|file| file.last_us.saturating_add(age_us) < now_us).count();
+    let age_us = limits.age.map_or(u64::MAX, |age| {
+        u64::try_from(age.as_micros()).unwrap_or(u64::MAX)
+    });
+    let old = files
+        .iter()
+        .take_while(|file| file.last_us.saturating_add(age_us) < now_us)
+        .count();
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
     let much = files.iter().take_while(|file| {
         let is_much = bytes > limits.bytes;
@@ -263,11 +300,22 @@ mod tests {
 
     #[test]
     fn the_oldest_files_go_when_they_are_too_old_or_too_much() {
-        let file = |last_s: u64, bytes| Written { path: PathBuf::new(), bytes, last_us: last_s * 1_000_000 };
+        let file = |last_s: u64, bytes| Written {
+            path: PathBuf::new(),
+            bytes,
+            last_us: last_s * 1_000_000,
+        };
         let files = [file(10, 100), file(20, 100), file(30, 100)];
         let check = |bytes, age: Option<u64>, now_s: u64, expected| {
-            let limits = Limits { bytes, age: age.map(Duration::from_secs) };
-            assert_eq!(overdue(&files, limits, now_s * 1_000_000), expected, "{limits:?}");
+            let limits = Limits {
+                bytes,
+                age: age.map(Duration::from_secs),
+            };
+            assert_eq!(
+                overdue(&files, limits, now_s * 1_000_000),
+                expected,
+                "{limits:?}"
+            );
         };
         check(300, None, 1_000_000, 0);
         check(299, None, 30, 1);
@@ -276,19 +324,37 @@ mod tests {
         check(300, Some(15), 30, 1);
         check(300, Some(15), 25, 0);
         check(199, Some(15), 30, 2);
-        assert_eq!(overdue(&[], Limits { bytes: 0, age: None }, 0), 0);
+        assert_eq!(
+            overdue(
+                &[],
+                Limits {
+                    bytes: 0,
+                    age: None
+                },
+                0
+            ),
+            0
+        );
     }
 
     /// A file of another version, one that was torn, and none at all.
     #[test]
     fn what_is_no_file_of_ours_has_nothing_to_say() {
         let directory = tempfile::tempdir().expect("a directory");
-        assert_eq!(find(&directory.path().join("none"), vec![b"a".to_vec()]), Found::default());
-        for (name, bytes) in
-            [("1.trace", &b"BANTRF99 a"[..]), ("2.trace", b"BANTRF01\0\0\0\x09a"), ("3.trace", b"")]
-        {
+        assert_eq!(
+            find(&directory.path().join("none"), vec![b"a".to_vec()]),
+            Found::default()
+        );
+        for (name, bytes) in [
+            ("1.trace", &b"BANTRF99 a"[..]),
+            ("2.trace", b"BANTRF01\0\0\0\x09a"),
+            ("3.trace", b""),
+        ] {
             fs::write(directory.path().join(name), bytes).expect("it is written");
         }
-        assert_eq!(find(directory.path(), vec![b"a".to_vec()]), Found::default());
+        assert_eq!(
+            find(directory.path(), vec![b"a".to_vec()]),
+            Found::default()
+        );
     }
 }

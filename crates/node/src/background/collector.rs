@@ -27,12 +27,21 @@ const RESOLVE_US: u64 = 60_000_000;
 /// The thread can't be created.
 pub fn tell(node: &NodeHandle, to: &str) -> io::Result<()> {
     let site = &node.parts.site;
-    let Some(trace_buffer) = &site.trace_buffer else { return Ok(()) };
-    let mut target = Target { name: to.to_owned(), resolved_at_us: None, socket: None };
+    let Some(trace_buffer) = &site.trace_buffer else {
+        return Ok(());
+    };
+    let mut target = Target {
+        name: to.to_owned(),
+        resolved_at_us: None,
+        socket: None,
+    };
     let (sender, receiver) = sync_channel::<(Head, Vec<u8>)>(WAITING_MAX);
     let agent = u32::try_from(site.config.id.0).unwrap_or(u32::MAX);
     // The thread must not keep the node alive: the last owner of the node has to wait for its pending disk writes.
-    let mut callers = Callers { site: Arc::downgrade(site), known: BTreeMap::new() };
+    let mut callers = Callers {
+        site: Arc::downgrade(site),
+        known: BTreeMap::new(),
+    };
     let work = move || {
         for (head, mut message) in receiver {
             mask(&mut message);
@@ -42,7 +51,9 @@ pub fn tell(node: &NodeHandle, to: &str) -> io::Result<()> {
             }
         }
     };
-    thread::Builder::new().name("banyan-hep".to_owned()).spawn(work)?;
+    thread::Builder::new()
+        .name("banyan-hep".to_owned())
+        .spawn(work)?;
     trace_buffer.mirror_to(sender);
     Ok(())
 }
@@ -56,7 +67,10 @@ struct Target {
 
 impl Target {
     fn send(&mut self, datagram: &[u8], now_us: u64) {
-        if self.resolved_at_us.is_none_or(|at| now_us.abs_diff(at) >= RESOLVE_US) {
+        if self
+            .resolved_at_us
+            .is_none_or(|at| now_us.abs_diff(at) >= RESOLVE_US)
+        {
             self.resolved_at_us = Some(now_us);
             // After a failed look-up the last address stays in use.
             if let Err(error) = self.resolve() {
@@ -77,8 +91,11 @@ impl Target {
             .min_by_key(|it| (it.is_ipv6(), *it))
             .ok_or(io::ErrorKind::NotFound)?;
         if self.socket.as_ref().is_none_or(|(_, known)| *known != to) {
-            let any: IpAddr =
-                if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+            let any: IpAddr = if to.is_ipv4() {
+                Ipv4Addr::UNSPECIFIED.into()
+            } else {
+                Ipv6Addr::UNSPECIFIED.into()
+            };
             self.socket = Some((UdpSocket::bind((any, 0))?, to));
         }
         Ok(())
@@ -93,12 +110,16 @@ struct Callers {
 
 impl Callers {
     fn call_id(&mut self, line: &Line) -> String {
-        let Some(call) = line.call else { return line.call_id.clone() };
+        let Some(call) = line.call else {
+            return line.call_id.clone();
+        };
         if let Some(id) = self.known.get(&call) {
             return id.clone();
         }
         let record = |site: Arc<Site>| site.cluster.call_id(call);
-        let Some(id) = self.site.upgrade().and_then(record) else { return line.call_id.clone() };
+        let Some(id) = self.site.upgrade().and_then(record) else {
+            return line.call_id.clone();
+        };
         if self.known.len() >= CALLS_MAX {
             // Ids rise: the first is the oldest.
             self.known.pop_first();
@@ -117,14 +138,28 @@ mod tests {
     #[test]
     fn the_name_of_a_collector_is_looked_up_once_a_minute() {
         let collectors = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").expect("a free port"));
-        let name =
-            |at: usize| format!("localhost:{}", collectors[at].local_addr().expect("it is bound").port());
-        let mut target = Target { name: name(0), resolved_at_us: None, socket: None };
+        let name = |at: usize| {
+            format!(
+                "localhost:{}",
+                collectors[at].local_addr().expect("it is bound").port()
+            )
+        };
+        let mut target = Target {
+            name: name(0),
+            resolved_at_us: None,
+            socket: None,
+        };
         for (at_s, receiver) in [(0, 0), (59, 0), (60, 1)] {
             target.send(b"HEP3", at_s * 1_000_000);
             target.name = name(1);
-            collectors[receiver].set_read_timeout(Some(Duration::from_secs(5))).expect("a timeout");
-            assert_eq!(collectors[receiver].recv(&mut [0; 8]).ok(), Some(4), "at {at_s} s");
+            collectors[receiver]
+                .set_read_timeout(Some(Duration::from_secs(5)))
+                .expect("a timeout");
+            assert_eq!(
+                collectors[receiver].recv(&mut [0; 8]).ok(),
+                Some(4),
+                "at {at_s} s"
+            );
         }
     }
 }

@@ -21,24 +21,42 @@ use crate::site::health::{Aspect, Health, Problem, Severity};
 /// # Errors
 /// The system gives no netlink socket or no thread.
 pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
-    let own = node.config().own_home().map(|home| home.interfaces).unwrap_or_default();
-    let addresses = own.iter().flat_map(|interface| [interface.bound, interface.media]);
-    let addresses: BTreeSet<IpAddr> =
-        addresses.filter(|address| !address.is_unspecified() && !address.is_loopback()).collect();
+    let own = node
+        .config()
+        .own_home()
+        .map(|home| home.interfaces)
+        .unwrap_or_default();
+    let addresses = own
+        .iter()
+        .flat_map(|interface| [interface.bound, interface.media]);
+    let addresses: BTreeSet<IpAddr> = addresses
+        .filter(|address| !address.is_unspecified() && !address.is_loopback())
+        .collect();
     if addresses.is_empty() && of_homes.is_empty() {
         return Ok(());
     }
-    let mut watch = Watch { netlink: Netlink::route()?, of_homes, addresses, places: BTreeMap::new() };
+    let mut watch = Watch {
+        netlink: Netlink::route()?,
+        of_homes,
+        addresses,
+        places: BTreeMap::new(),
+    };
     // The thread must not keep the node alive: its last owner waits for its pending disk writes.
     let health = Arc::downgrade(&node.parts.site.health);
     let clock = node.parts.site.world.clock.clone();
     let work = move || {
         let mut failed_polls = 0_u32;
         for poll in (0..POLLS_PER_ADDRESS_CHECK).cycle() {
-            let Some(health) = health.upgrade() else { return };
+            let Some(health) = health.upgrade() else {
+                return;
+            };
             // A request that fails says nothing about the interfaces.
             if let Ok(found) = watch.check(poll == 0) {
-                failed_polls = if found.faults.is_empty() { 0 } else { failed_polls.saturating_add(1) };
+                failed_polls = if found.faults.is_empty() {
+                    0
+                } else {
+                    failed_polls.saturating_add(1)
+                };
                 if found.faults.is_empty() || failed_polls >= FAILED_POLLS_MIN {
                     health.set(clock.now(), Aspect::Interface, found.into_problems(&health));
                 }
@@ -46,7 +64,10 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
             thread::sleep(POLL_EVERY);
         }
     };
-    thread::Builder::new().name("banyan-links".to_owned()).spawn(work).map(drop)
+    thread::Builder::new()
+        .name("banyan-links".to_owned())
+        .spawn(work)
+        .map(drop)
 }
 
 struct Watch {
@@ -85,8 +106,16 @@ impl Findings {
     fn into_problems(self, health: &Health) -> Vec<Problem> {
         let problem = |message: String| {
             let is_tolerated = self.has_working_link && health.is_everywhere(&message);
-            let severity = if is_tolerated { Severity::Urgent } else { Severity::StopsCalls };
-            Problem { aspect: Aspect::Interface, severity, message }
+            let severity = if is_tolerated {
+                Severity::Urgent
+            } else {
+                Severity::StopsCalls
+            };
+            Problem {
+                aspect: Aspect::Interface,
+                severity,
+                message,
+            }
         };
         self.faults.into_iter().map(problem).collect()
     }
@@ -103,7 +132,9 @@ impl Watch {
             if let Some(link) = link(&mut self.netlink, 0, Some(name))? {
                 found.add(&link);
             } else {
-                found.faults.insert(format!("the interface {name} does not exist"));
+                found
+                    .faults
+                    .insert(format!("the interface {name} does not exist"));
             }
         }
         for (address, index) in &self.places {
@@ -112,7 +143,9 @@ impl Watch {
             {
                 found.add(&link);
             } else {
-                found.faults.insert(format!("the address {address} is on no interface: add it again"));
+                found.faults.insert(format!(
+                    "the address {address} is on no interface: add it again"
+                ));
             }
         }
         Ok(found)
@@ -136,9 +169,13 @@ impl Link {
     fn fault(&self) -> Option<String> {
         let name = &self.name;
         if !self.is_enabled {
-            Some(format!("the interface {name} is down: `ip link set {name} up`"))
+            Some(format!(
+                "the interface {name} is down: `ip link set {name} up`"
+            ))
         } else if !self.has_carrier {
-            Some(format!("the interface {name} has no link: check its cable and its switch port"))
+            Some(format!(
+                "the interface {name} has no link: check its cable and its switch port"
+            ))
         } else {
             None
         }
@@ -149,15 +186,28 @@ impl Link {
 fn link(netlink: &mut Netlink, index: u32, name: Option<&str>) -> io::Result<Option<Link>> {
     let mut request = [[0; 4], index.to_ne_bytes(), [0; 4], [0; 4]].concat();
     if let Some(name) = name {
-        attribute(&mut request, IFLA_IFNAME, &[name.as_bytes(), b"\0"].concat());
+        attribute(
+            &mut request,
+            IFLA_IFNAME,
+            &[name.as_bytes(), b"\0"].concat(),
+        );
     }
-    attribute(&mut request, IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes());
+    attribute(
+        &mut request,
+        IFLA_EXT_MASK,
+        &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(),
+    );
     match netlink.ask(RTM_GETLINK, 0, &request) {
         Ok(answers) => {
             let link = answers.first().and_then(|answer| read_link(answer));
-            link.map(Some).ok_or_else(|| io::ErrorKind::InvalidData.into())
+            link.map(Some)
+                .ok_or_else(|| io::ErrorKind::InvalidData.into())
         }
-        Err(error) if rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::NODEV) => Ok(None),
+        Err(error)
+            if rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::NODEV) =>
+        {
+            Ok(None)
+        }
         Err(error) => Err(error),
     }
 }
@@ -166,19 +216,29 @@ fn link(netlink: &mut Netlink, index: u32, name: Option<&str>) -> io::Result<Opt
 fn read_link(answer: &[u8]) -> Option<Link> {
     let flags = u32::from_ne_bytes(*answer.get(8..)?.first_chunk()?);
     let find = |wanted: u16| {
-        attributes(answer.get(LINK_HEAD..)?).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
+        attributes(answer.get(LINK_HEAD..)?)
+            .find(|(kind, _)| *kind == wanted)
+            .map(|(_, value)| value)
     };
-    let name = String::from_utf8_lossy(find(IFLA_IFNAME)?).trim_end_matches('\0').to_owned();
+    let name = String::from_utf8_lossy(find(IFLA_IFNAME)?)
+        .trim_end_matches('\0')
+        .to_owned();
     // IFF_RUNNING follows the carrier only with that notice.
     let has_carrier = find(IFLA_CARRIER).map_or(flags & IFF_RUNNING != 0, |carrier| carrier != [0]);
-    Some(Link { name, is_enabled: flags & IFF_UP != 0, has_carrier })
+    Some(Link {
+        name,
+        is_enabled: flags & IFF_UP != 0,
+        has_carrier,
+    })
 }
 
 /// Reads an ifaddrmsg and its attributes: the address, and the index of its interface.
 fn read_address(answer: &[u8]) -> Option<(IpAddr, u32)> {
     let index = u32::from_ne_bytes(*answer.get(4..)?.first_chunk()?);
     let find = |wanted: u16| {
-        attributes(answer.get(ADDRESS_HEAD..)?).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
+        attributes(answer.get(ADDRESS_HEAD..)?)
+            .find(|(kind, _)| *kind == wanted)
+            .map(|(_, value)| value)
     };
     // On a point-to-point link, IFA_ADDRESS is that of the other end.
     let octets = find(IFA_LOCAL).or_else(|| find(IFA_ADDRESS))?;
@@ -232,9 +292,15 @@ mod tests {
     fn a_fault_stops_calls_unless_all_nodes_have_it_and_another_link_works() {
         let stops_calls = |has_working_link, elsewhere: &[&str]| {
             let health = Health::default();
-            *crate::lock(&health.faults_elsewhere) =
-                elsewhere.iter().map(|fault| [fault.to_string()].into()).collect();
-            Findings { faults: ["eth2".to_owned()].into(), has_working_link }.into_problems(&health)[0]
+            *crate::lock(&health.faults_elsewhere) = elsewhere
+                .iter()
+                .map(|fault| [fault.to_string()].into())
+                .collect();
+            Findings {
+                faults: ["eth2".to_owned()].into(),
+                has_working_link,
+            }
+            .into_problems(&health)[0]
                 .stops_calls()
         };
         assert!(!stops_calls(true, &["eth2", "eth2"]));

@@ -40,7 +40,10 @@ pub fn watch(node: &NodeHandle, directory: &Path) -> std::io::Result<()> {
             thread::sleep(EVERY);
         }
     };
-    thread::Builder::new().name("banyan-machine".to_owned()).spawn(look).map(drop)
+    thread::Builder::new()
+        .name("banyan-machine".to_owned())
+        .spawn(look)
+        .map(drop)
 }
 
 fn check(supplies: &SystemResources, directory: &Path) {
@@ -57,13 +60,26 @@ fn check(supplies: &SystemResources, directory: &Path) {
             _ if now == before => {}
             Level::Good => tracing::info!(what, free, size, "there is enough again"),
             Level::Low => {
-                tracing::warn!(what, free, size, "little is left; when it is gone, no new calls are taken")
+                tracing::warn!(
+                    what,
+                    free,
+                    size,
+                    "little is left; when it is gone, no new calls are taken"
+                )
             }
-            Level::Out => tracing::error!(what, free, size, "nearly nothing is left: no new calls are taken"),
+            Level::Out => tracing::error!(
+                what,
+                free,
+                size,
+                "nearly nothing is left: no new calls are taken"
+            ),
         }
         if supply == SystemResource::Disk && now > before {
             let bytes = supplies.records.load(Ordering::Relaxed);
-            tracing::warn!(bytes, "what call detail records take of the disk; [records] removes old ones");
+            tracing::warn!(
+                bytes,
+                "what call detail records take of the disk; [records] removes old ones"
+            );
         }
     }
 }
@@ -92,28 +108,51 @@ fn check_time(
 fn disk(directory: &Path) -> Option<Headroom> {
     let it = rustix::fs::statvfs(directory).ok()?;
     // Blocks reserved for root do not count.
-    let size = it.f_blocks.saturating_sub(it.f_bfree.saturating_sub(it.f_bavail));
-    Some(Headroom { free: it.f_bavail * it.f_frsize, size: size * it.f_frsize })
+    let size = it
+        .f_blocks
+        .saturating_sub(it.f_bfree.saturating_sub(it.f_bavail));
+    Some(Headroom {
+        free: it.f_bavail * it.f_frsize,
+        size: size * it.f_frsize,
+    })
 }
 
 fn files() -> Option<Headroom> {
     let size = getrlimit(Resource::Nofile).current?;
     // Newer kernels report the count as the directory's size (proc_pid_fd(5)).
     let known = fs::metadata("/proc/self/fd").ok()?.len();
-    let open = if known > 0 { known } else { fs::read_dir("/proc/self/fd").ok()?.count() as u64 };
-    Some(Headroom { free: size.saturating_sub(open), size })
+    let open = if known > 0 {
+        known
+    } else {
+        fs::read_dir("/proc/self/fd").ok()?.count() as u64
+    };
+    Some(Headroom {
+        free: size.saturating_sub(open),
+        size,
+    })
 }
 
 /// The tightest of this process's memory limits.
 fn memory() -> Option<Headroom> {
-    let bounds = [machine_memory(), own_limit()].into_iter().flatten().chain(group_memory());
-    bounds.max_by_key(|left| (SystemResource::Memory.level(*left, Level::Good), Reverse(left.free)))
+    let bounds = [machine_memory(), own_limit()]
+        .into_iter()
+        .flatten()
+        .chain(group_memory());
+    bounds.max_by_key(|left| {
+        (
+            SystemResource::Memory.level(*left, Level::Good),
+            Reverse(left.free),
+        )
+    })
 }
 
 /// The bytes that this process can still allocate; `None` if the system does not say.
 pub fn free_memory() -> Option<u64> {
     let bounds = machine_memory().into_iter().chain(group_memory());
-    bounds.map(|left| left.free).chain(free_within_ulimit()).min()
+    bounds
+        .map(|left| left.free)
+        .chain(free_within_ulimit())
+        .min()
 }
 
 /// `ulimit -d` and `-v`. The allocator maps far more than it uses, and reuses that, so resident memory counts as used.
@@ -121,24 +160,39 @@ fn free_within_ulimit() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let bytes = |name: &str| number(&status, name).map(|kib| kib * 1_024);
     let other_mappings = bytes("VmSize:")?.saturating_sub(bytes("VmData:")?);
-    let address_space = getrlimit(Resource::As).current.map(|size| size.saturating_sub(other_mappings));
-    let size = address_space.into_iter().chain(getrlimit(Resource::Data).current).min()?;
+    let address_space = getrlimit(Resource::As)
+        .current
+        .map(|size| size.saturating_sub(other_mappings));
+    let size = address_space
+        .into_iter()
+        .chain(getrlimit(Resource::Data).current)
+        .min()?;
     let free = size.saturating_sub(bytes("VmRSS:")?);
     // The limit was lowered below what is mapped. The allocator can't even extend its own tables then.
-    Some(if bytes("VmData:")? > size { free / 4 } else { free })
+    Some(if bytes("VmData:")? > size {
+        free / 4
+    } else {
+        free
+    })
 }
 
 fn machine_memory() -> Option<Headroom> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let kib = |name: &str| number(&text, name).map(|kib| kib * 1_024);
-    Some(Headroom { free: kib("MemAvailable:")?, size: kib("MemTotal:")? })
+    Some(Headroom {
+        free: kib("MemAvailable:")?,
+        size: kib("MemTotal:")?,
+    })
 }
 
 /// `ulimit -v`.
 fn own_limit() -> Option<Headroom> {
     let size = getrlimit(Resource::As).current?;
     let used = number(&fs::read_to_string("/proc/self/status").ok()?, "VmSize:")? * 1_024;
-    Some(Headroom { free: size.saturating_sub(used), size })
+    Some(Headroom {
+        free: size.saturating_sub(used),
+        size,
+    })
 }
 
 /// The limits of this process's cgroups, from its own up to the root.
@@ -147,12 +201,20 @@ fn group_memory() -> Vec<Headroom> {
     let mut found = Vec::new();
     // `4:memory:/path`, or `0::/path` where all controllers are in one tree (cgroups(7)).
     for line in groups.lines() {
-        let Some((controllers, own)) = line.split_once(':').and_then(|(_, rest)| rest.split_once(":/"))
+        let Some((controllers, own)) = line
+            .split_once(':')
+            .and_then(|(_, rest)| rest.split_once(":/"))
         else {
             continue;
         };
-        let Some(tree) = TREES.iter().find(|tree| tree.controller == controllers) else { continue };
-        found.extend(Path::new(own).ancestors().filter_map(|group| tree.left(group)));
+        let Some(tree) = TREES.iter().find(|tree| tree.controller == controllers) else {
+            continue;
+        };
+        found.extend(
+            Path::new(own)
+                .ancestors()
+                .filter_map(|group| tree.left(group)),
+        );
     }
     found
 }
@@ -193,12 +255,23 @@ impl Tree {
 
     /// The headroom of a cgroup whose files `read` gives; `None` if it has no limit.
     fn headroom(&self, read: impl Fn(&str) -> Option<String>) -> Option<Headroom> {
-        let size = self.limits.iter().filter_map(|file| read(file)?.trim().parse::<u64>().ok()).min()?;
+        let size = self
+            .limits
+            .iter()
+            .filter_map(|file| read(file)?.trim().parse::<u64>().ok())
+            .min()?;
         let used: u64 = read(self.used)?.trim().parse().ok()?;
         // The kernel reclaims the page cache, active or not, before it throttles or kills a process.
         let stat = read("memory.stat")?;
-        let cached: u64 = self.cached.iter().filter_map(|key| number(&stat, key)).sum();
-        Some(Headroom { free: size.saturating_sub(used.saturating_sub(cached)), size })
+        let cached: u64 = self
+            .cached
+            .iter()
+            .filter_map(|key| number(&stat, key))
+            .sum();
+        Some(Headroom {
+            free: size.saturating_sub(used.saturating_sub(cached)),
+            size,
+        })
     }
 }
 
@@ -215,7 +288,10 @@ mod tests {
     /// The free bytes and the size of a cgroup with these files.
     fn headroom(tree: &Tree, files: &[(&str, &str)]) -> Option<(u64, u64)> {
         let read = |wanted: &str| {
-            files.iter().find(|(name, _)| *name == wanted).map(|(_, text)| format!("{text}\n"))
+            files
+                .iter()
+                .find(|(name, _)| *name == wanted)
+                .map(|(_, text)| format!("{text}\n"))
         };
         tree.headroom(read).map(|left| (left.free, left.size))
     }
@@ -223,11 +299,19 @@ mod tests {
     #[test]
     fn the_page_cache_of_a_cgroup_counts_as_free() {
         let stat = "anon 90\nfile 900\ninactive_file 100\nactive_file 800";
-        let v2 = [("memory.max", "1000"), ("memory.current", "990"), ("memory.stat", stat)];
+        let v2 = [
+            ("memory.max", "1000"),
+            ("memory.current", "990"),
+            ("memory.stat", stat),
+        ];
         assert_eq!(headroom(&TREES[0], &v2), Some((910, 1_000)));
 
         let stat = "inactive_file 1\nactive_file 2\ntotal_inactive_file 100\ntotal_active_file 800";
-        let v1 = [("memory.limit_in_bytes", "1000"), ("memory.usage_in_bytes", "990"), ("memory.stat", stat)];
+        let v1 = [
+            ("memory.limit_in_bytes", "1000"),
+            ("memory.usage_in_bytes", "990"),
+            ("memory.stat", stat),
+        ];
         assert_eq!(headroom(&TREES[1], &v1), Some((910, 1_000)));
     }
 
@@ -239,15 +323,23 @@ mod tests {
             ("1000", "max", Some((500, 1_000))),
             ("max", "max", None),
         ] {
-            let files =
-                [("memory.max", max), ("memory.high", high), ("memory.current", "500"), ("memory.stat", "")];
+            let files = [
+                ("memory.max", max),
+                ("memory.high", high),
+                ("memory.current", "500"),
+                ("memory.stat", ""),
+            ];
             assert_eq!(headroom(&TREES[0], &files), expected, "{max} {high}");
         }
     }
 
     #[test]
     fn this_machine_has_room_files_and_memory() {
-        for (what, left) in [("disk", disk(Path::new("/"))), ("files", files()), ("memory", memory())] {
+        for (what, left) in [
+            ("disk", disk(Path::new("/"))),
+            ("files", files()),
+            ("memory", memory()),
+        ] {
             let left = left.expect(what);
             assert!(left.free > 0 && left.free <= left.size, "{what}: {left:?}");
         }

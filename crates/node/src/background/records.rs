@@ -24,22 +24,36 @@ pub struct Keeper {
 /// The thread can't be created.
 pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     let (cluster, (stop, stopped)) = (node.cluster().clone(), channel());
-    let (supplies, clock) = (node.parts.site.metrics.supplies.clone(), node.parts.site.world.clock.clone());
+    let (supplies, clock) = (
+        node.parts.site.metrics.supplies.clone(),
+        node.parts.site.world.clock.clone(),
+    );
     let (reporter, site) = (node.parts.reporter.clone(), node.parts.site.clone());
     let work = move || {
         crate::world::step_behind_calls();
-        supplies.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
-        let (mut watch, mut tend_at, mut watch_at) = (BillingWatch::default(), clock.now(), clock.now());
+        supplies
+            .records
+            .store(cluster.cdr_bytes(), Ordering::Relaxed);
+        let (mut watch, mut tend_at, mut watch_at) =
+            (BillingWatch::default(), clock.now(), clock.now());
         let mut pause = STEP / 10;
-        while stopped.recv_timeout(std::mem::replace(&mut pause, STEP)) == Err(RecvTimeoutError::Timeout) {
+        while stopped.recv_timeout(std::mem::replace(&mut pause, STEP))
+            == Err(RecvTimeoutError::Timeout)
+        {
             // Leaves nearly all CPU time and disk bandwidth to calls.
             let rested = |began| clock.now() + (clock.now().since(began) * REST).min(6 * PAUSE);
             let began = clock.now();
             if began >= tend_at {
                 let age = age_by_own_clock(retention, reporter.clocks().reached(), clock.wall());
                 let is_busy = cluster.tend_cdrs(Retention { age, ..retention });
-                supplies.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
-                tend_at = if is_busy { rested(began) } else { began + PAUSE };
+                supplies
+                    .records
+                    .store(cluster.cdr_bytes(), Ordering::Relaxed);
+                tend_at = if is_busy {
+                    rested(began)
+                } else {
+                    began + PAUSE
+                };
             }
             let began = clock.now();
             if began >= watch_at {
@@ -48,12 +62,21 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
             }
         }
     };
-    let thread = thread::Builder::new().name("banyan-records".to_owned()).spawn(work)?;
-    Ok(Keeper { stop: Some(stop), thread: Some(thread) })
+    let thread = thread::Builder::new()
+        .name("banyan-records".to_owned())
+        .spawn(work)?;
+    Ok(Keeper {
+        stop: Some(stop),
+        thread: Some(thread),
+    })
 }
 
 /// The age by this node's clock at which a file is old by a majority of the clocks. `None` while those are not known.
-fn age_by_own_clock(retention: Retention, reached: Option<WallTime>, own: WallTime) -> Option<Duration> {
+fn age_by_own_clock(
+    retention: Retention,
+    reached: Option<WallTime>,
+    own: WallTime,
+) -> Option<Duration> {
     let ahead_ms = u64::try_from(own.0.saturating_sub(reached?.0)).unwrap_or(0);
     Some(retention.age? + Duration::from_millis(ahead_ms))
 }
@@ -81,7 +104,10 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_ahead_removes_no_file_early() {
-        let retention = Retention { age: Some(Duration::from_secs(90)), bytes: None };
+        let retention = Retention {
+            age: Some(Duration::from_secs(90)),
+            bytes: None,
+        };
         let age = |reached| age_by_own_clock(retention, reached, WallTime(365_000));
         assert_eq!(age(Some(WallTime(0))), Some(Duration::from_secs(455)));
         assert_eq!(age(None), None);

@@ -23,7 +23,13 @@ impl CallDirectory {
     /// Adds a call; `key` finds it for a retransmitted INVITE and for CANCEL.
     pub(crate) fn insert(&mut self, id: CallId, key: InviteKey, thread: usize, is_in_setup: bool) {
         self.by_key.insert(key, id);
-        let replaced = self.by_id.insert(id, Entry { thread, is_in_setup });
+        let replaced = self.by_id.insert(
+            id,
+            Entry {
+                thread,
+                is_in_setup,
+            },
+        );
         debug_assert!(replaced.is_none(), "{id} runs twice on this node");
         self.in_setup += usize::from(is_in_setup);
     }
@@ -37,12 +43,22 @@ impl CallDirectory {
 
     /// Forgets a call.
     pub(crate) fn remove(&mut self, id: CallId, key: &InviteKey) {
-        self.in_setup -= usize::from(self.by_id.remove(&id).is_some_and(|entry| entry.is_in_setup));
+        self.in_setup -= usize::from(
+            self.by_id
+                .remove(&id)
+                .is_some_and(|entry| entry.is_in_setup),
+        );
         if self.by_key.get(key) == Some(&id) {
             self.by_key.remove(key);
         }
-        debug_assert!(self.in_setup <= self.by_id.len(), "only live calls count as unanswered");
-        debug_assert!(self.by_key.len() <= self.by_id.len(), "each INVITE key belongs to a live call");
+        debug_assert!(
+            self.in_setup <= self.by_id.len(),
+            "only live calls count as unanswered"
+        );
+        debug_assert!(
+            self.by_key.len() <= self.by_id.len(),
+            "each INVITE key belongs to a live call"
+        );
     }
 
     /// Whether a call is unanswered.

@@ -70,14 +70,20 @@ impl CallTable {
         if self.lingering.len() <= LINGERING_MAX {
             return None;
         }
-        self.lingering.pop_front().filter(|oldest| self.by_id.contains_key(oldest))
+        self.lingering
+            .pop_front()
+            .filter(|oldest| self.by_id.contains_key(oldest))
     }
 
     /// Forgets a call.
     pub(crate) fn remove(&mut self, id: CallId) -> Option<Box<Live>> {
         let live = self.by_id.remove(&id)?;
         // Removed calls leave the queue when they reach its front.
-        while self.lingering.front().is_some_and(|front| !self.by_id.contains_key(front)) {
+        while self
+            .lingering
+            .front()
+            .is_some_and(|front| !self.by_id.contains_key(front))
+        {
             self.lingering.pop_front();
         }
         Some(live)
@@ -113,7 +119,11 @@ impl CallTable {
 
     /// The calls of a home.
     pub(crate) fn of_home(&self, home: HomeId) -> Vec<CallId> {
-        self.by_id.iter().filter(|(_, live)| live.home.id == home).map(|(id, _)| *id).collect()
+        self.by_id
+            .iter()
+            .filter(|(_, live)| live.home.id == home)
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// The number of calls.

@@ -37,16 +37,37 @@ const TURNS: usize = 8;
 
 impl Dispatcher {
     /// Creates an empty call table for each thread of the world.
-    pub(crate) fn new(site: &Arc<Site>, common: Common, transport: &Arc<TransportLayer>) -> Dispatcher {
+    pub(crate) fn new(
+        site: &Arc<Site>,
+        common: Common,
+        transport: &Arc<TransportLayer>,
+    ) -> Dispatcher {
         let (common, world) = (Arc::new(common), &site.world);
-        let main = Calls::new(site.clone(), common.clone(), Outlet::main(transport.clone()), None);
-        let further = world.threads.iter().zip(&transport.further).map(|(thread, outbox)| {
-            let outlet = Outlet::further(transport.clone(), outbox.clone(), world);
-            Calls::new(site.clone(), common.clone(), outlet, Some(thread.clone()))
-        });
+        let main = Calls::new(
+            site.clone(),
+            common.clone(),
+            Outlet::main(transport.clone()),
+            None,
+        );
+        let further = world
+            .threads
+            .iter()
+            .zip(&transport.further)
+            .map(|(thread, outbox)| {
+                let outlet = Outlet::further(transport.clone(), outbox.clone(), world);
+                Calls::new(site.clone(), common.clone(), outlet, Some(thread.clone()))
+            });
         let further: Vec<_> = further.collect();
-        let shares = Mutex::new(ThreadShares::new(1 + further.len(), site.config.even_threads));
-        Dispatcher { common, main, further, shares }
+        let shares = Mutex::new(ThreadShares::new(
+            1 + further.len(),
+            site.config.even_threads,
+        ));
+        Dispatcher {
+            common,
+            main,
+            further,
+            shares,
+        }
     }
 
     /// Calls may begin from now on.
@@ -111,7 +132,11 @@ impl Dispatcher {
 
     /// The lag of the slowest thread behind the main thread.
     pub(crate) fn lag(&self) -> Lag {
-        self.further.iter().map(|calls| calls.lag()).max_by_key(|lag| lag.oldest).unwrap_or_default()
+        self.further
+            .iter()
+            .map(|calls| calls.lag())
+            .max_by_key(|lag| lag.oldest)
+            .unwrap_or_default()
     }
 
     /// Whether a call runs without a quorum, committed by this node alone.
@@ -134,10 +159,20 @@ impl Dispatcher {
         // The main thread replays the commands of a call without a majority to the next majority, and nothing may come
         // in between.
         let is_alone = self.common.emergencies.committer(call.id).is_node();
-        let thread = if is_alone { 0 } else { lock(&self.shares).next() };
-        debug_assert!(thread <= self.further.len(), "a call is assigned to an existing thread");
+        let thread = if is_alone {
+            0
+        } else {
+            lock(&self.shares).next()
+        };
+        debug_assert!(
+            thread <= self.further.len(),
+            "a call is assigned to an existing thread"
+        );
         lock(&self.common.directory).insert(call.id, call.key, thread, call.is_in_setup());
-        self.threads().nth(thread).unwrap_or(&self.main).on_its_thread(move |calls| calls.begin(call));
+        self.threads()
+            .nth(thread)
+            .unwrap_or(&self.main)
+            .on_its_thread(move |calls| calls.begin(call));
     }
 
     /// Rebuilds a call of a home from its committed record.
@@ -211,14 +246,31 @@ impl Dispatcher {
 
     /// Appends the metrics of each thread, in the Prometheus text format.
     pub(crate) fn write(&self, out: &mut String) {
-        header(out, "thread_calls", "calls that each thread carries; 0 is the main thread", "gauge");
+        header(
+            out,
+            "thread_calls",
+            "calls that each thread carries; 0 is the main thread",
+            "gauge",
+        );
         for (thread, calls) in self.threads().enumerate() {
-            let _ = writeln!(out, "banyan_thread_calls{{thread=\"{thread}\"}} {}", lock(&calls.table).len());
+            let _ = writeln!(
+                out,
+                "banyan_thread_calls{{thread=\"{thread}\"}} {}",
+                lock(&calls.table).len()
+            );
         }
-        header(out, "thread_busy_seconds_total", "how long each thread has worked", "counter");
+        header(
+            out,
+            "thread_busy_seconds_total",
+            "how long each thread has worked",
+            "counter",
+        );
         for (thread, calls) in self.threads().enumerate() {
             let seconds = calls.thread.busy().as_secs_f64();
-            let _ = writeln!(out, "banyan_thread_busy_seconds_total{{thread=\"{thread}\"}} {seconds:.6}");
+            let _ = writeln!(
+                out,
+                "banyan_thread_busy_seconds_total{{thread=\"{thread}\"}} {seconds:.6}"
+            );
         }
     }
 
@@ -237,6 +289,12 @@ impl Dispatcher {
             answer
         };
         let answers: Vec<_> = self.threads().map(ask).collect();
-        async { futures::future::join_all(answers).await.into_iter().flatten().collect() }
+        async {
+            futures::future::join_all(answers)
+                .await
+                .into_iter()
+                .flatten()
+                .collect()
+        }
     }
 }

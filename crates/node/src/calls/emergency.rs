@@ -96,30 +96,46 @@ impl Unrecorded {
             // As `apply` decides where no limit counts.
             CallCommand::Admit(_) => Outcome::Target(0),
             CallCommand::Change(Change::Attempt(attempt)) => Outcome::Target(attempt.from_target),
-            CallCommand::Refuse(_) | CallCommand::Change(_) | CallCommand::InShard(_) => Outcome::Done,
+            CallCommand::Refuse(_) | CallCommand::Change(_) | CallCommand::InShard(_) => {
+                Outcome::Done
+            }
         })
     }
 
     /// The commands that the calls of this home still have to propose.
     fn unproposed(&mut self, home: HomeId) -> Vec<(CallId, Vec<CallCommand>)> {
-        let ready = self.calls.iter_mut().filter(|(_, it)| it.home == home && it.awaited == 0);
+        let ready = self
+            .calls
+            .iter_mut()
+            .filter(|(_, it)| it.home == home && it.awaited == 0);
         let unproposed = ready.map(|(id, journal)| {
-            let commands = journal.history.get(journal.proposed..).unwrap_or_default().to_vec();
+            let commands = journal
+                .history
+                .get(journal.proposed..)
+                .unwrap_or_default()
+                .to_vec();
             (journal.proposed, journal.awaited) = (journal.history.len(), commands.len());
             (*id, commands)
         });
-        unproposed.filter(|(_, commands)| !commands.is_empty()).collect()
+        unproposed
+            .filter(|(_, commands)| !commands.is_empty())
+            .collect()
     }
 
     /// Gives another home to the calls of lost homes of which nothing is proposed.
     fn rehome(&mut self, is_lost: impl Fn(HomeId) -> bool, to: HomeId) {
-        let stranded = self.calls.values_mut().filter(|it| it.proposed == 0 && is_lost(it.home));
+        let stranded = self
+            .calls
+            .values_mut()
+            .filter(|it| it.proposed == 0 && is_lost(it.home));
         stranded.for_each(|journal| journal.home = to);
     }
 
     /// A majority has decided on the next of a call's commands.
     fn settle(&mut self, id: CallId, outcome: &Outcome) -> Settled {
-        let Some(journal) = self.calls.get_mut(&id) else { return Settled::Other };
+        let Some(journal) = self.calls.get_mut(&id) else {
+            return Settled::Other;
+        };
         let is_stale = *outcome == Outcome::Stale;
         journal.stale |= is_stale;
         journal.admitted |= !is_stale && journal.proposed == journal.awaited;
@@ -144,7 +160,11 @@ impl Unrecorded {
             Some(CallCommand::Change(Change::End(_)) | CallCommand::Refuse(_))
         );
         self.close(id);
-        if is_over { Settled::Over } else { Settled::Recorded }
+        if is_over {
+            Settled::Over
+        } else {
+            Settled::Recorded
+        }
     }
 
     /// The call is like any other from now on.
@@ -165,7 +185,11 @@ pub(crate) struct EmergencyCalls {
 impl EmergencyCalls {
     /// Creates it without calls.
     pub(crate) fn new(site: Arc<Site>, homes: Arc<Homes>) -> EmergencyCalls {
-        EmergencyCalls { site, homes, unrecorded: Mutex::default() }
+        EmergencyCalls {
+            site,
+            homes,
+            unrecorded: Mutex::default(),
+        }
     }
 
     /// Registers a call that begins without a majority. False if there are too many.
@@ -183,7 +207,9 @@ impl EmergencyCalls {
     /// The committer for a call that begins or is rebuilt now.
     pub(crate) fn committer(&self, id: CallId) -> Committer {
         let solo = lock(&self.unrecorded);
-        solo.calls.get(&id).map_or(Committer::Quorum, |journal| Committer::Node(journal.recorded.clone()))
+        solo.calls.get(&id).map_or(Committer::Quorum, |journal| {
+            Committer::Node(journal.recorded.clone())
+        })
     }
 
     /// Stores a proposal and returns its local outcome, if this node commits the call alone.
@@ -197,9 +223,13 @@ impl EmergencyCalls {
             return;
         }
         let homes = self.homes.all();
-        if let Some(to) = homes.iter().max_by_key(|home| self.site.config.is_own(home.media)) {
+        if let Some(to) = homes
+            .iter()
+            .max_by_key(|home| self.site.config.is_own(home.media))
+        {
             let (cluster, node) = (&self.site.cluster, Some(self.site.cluster.node()));
-            let is_elsewhere = |home: &cluster::state::Home| home.floating().is_some() && home.holder != node;
+            let is_elsewhere =
+                |home: &cluster::state::Home| home.floating().is_some() && home.holder != node;
             let is_lost = |id| cluster.read(|state| state.home(id).is_none_or(is_elsewhere));
             lock(&self.unrecorded).rehome(is_lost, to.id);
         }
@@ -236,7 +266,9 @@ mod tests {
     }
 
     fn solo() -> Unrecorded {
-        Unrecorded { calls: [(id(1), Journal::new(HOME))].into() }
+        Unrecorded {
+            calls: [(id(1), Journal::new(HOME))].into(),
+        }
     }
 
     fn cancel() -> CallCommand {
@@ -244,7 +276,10 @@ mod tests {
     }
 
     fn attempt(from_target: u16) -> CallCommand {
-        let ended = AttemptEnd { status: 503, at: WallTime(0) };
+        let ended = AttemptEnd {
+            status: 503,
+            at: WallTime(0),
+        };
         let next = call::Attempt {
             number: 1,
             from_target,
@@ -293,7 +328,10 @@ mod tests {
         assert!(solo.unproposed(HOME).is_empty());
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);
         assert_eq!(solo.unproposed(HOME), [(id(1), vec![attempt(1), cancel()])]);
-        assert_eq!(solo.settle(id(1), &Outcome::Duplicate(id(1))), Settled::Waits);
+        assert_eq!(
+            solo.settle(id(1), &Outcome::Duplicate(id(1))),
+            Settled::Waits
+        );
         assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Recorded);
     }
 
@@ -315,7 +353,10 @@ mod tests {
         assert_eq!(solo.unproposed(HOME).len(), 1);
         solo.rehome(|home| home == HOME, HomeId(9));
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);
-        assert!(solo.unproposed(HomeId(9)).is_empty(), "its proposal might still have been applied");
+        assert!(
+            solo.unproposed(HomeId(9)).is_empty(),
+            "its proposal might still have been applied"
+        );
         solo.rehome(|home| home == HOME, HomeId(9));
         assert_eq!(solo.unproposed(HomeId(9)), [(id(1), vec![attempt(1)])]);
     }

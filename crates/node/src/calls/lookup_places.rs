@@ -24,32 +24,53 @@ pub(crate) struct LookupPlace {
 
 impl Default for LookupPlaces {
     fn default() -> LookupPlaces {
-        LookupPlaces { all: Pool::new(Share::THREE_QUARTERS), by_host: Mutex::default() }
+        LookupPlaces {
+            all: Pool::new(Share::THREE_QUARTERS),
+            by_host: Mutex::default(),
+        }
     }
 }
 
 impl LookupPlaces {
     /// Takes a place for a look-up, or gives the reason for the log.
-    pub(crate) fn take(&self, question: &Question, has_shares: bool) -> Result<LookupPlace, String> {
+    pub(crate) fn take(
+        &self,
+        question: &Question,
+        has_shares: bool,
+    ) -> Result<LookupPlace, String> {
         let mut by_host = lock(&self.by_host);
         by_host.retain(|_, pool| pool.strong_count() > 0);
-        let name = question.url.host().map(|host| host.to_string()).unwrap_or_default();
+        let name = question
+            .url
+            .host()
+            .map(|host| host.to_string())
+            .unwrap_or_default();
         let known = by_host.entry(name).or_default();
-        let host = known.upgrade().unwrap_or_else(|| Arc::new(Pool::new(Share::THREE_QUARTERS)));
+        let host = known
+            .upgrade()
+            .unwrap_or_else(|| Arc::new(Pool::new(Share::THREE_QUARTERS)));
         *known = Arc::downgrade(&host);
 
         let free_at_host = host.free(PER_HOST_MAX);
         if free_at_host == 0 {
-            return Err(format!("{PER_HOST_MAX} look-ups at this host have no answer yet"));
+            return Err(format!(
+                "{PER_HOST_MAX} look-ups at this host have no answer yet"
+            ));
         }
         if has_shares
             && let Some(tenant) = &question.tenant
-            && !(host.allows(tenant, 1, free_at_host) && self.all.allows(tenant, 1, self.all.free(THREADS)))
+            && !(host.allows(tenant, 1, free_at_host)
+                && self.all.allows(tenant, 1, self.all.free(THREADS)))
         {
-            return Err(format!("the tenant {tenant} has its share of the look-ups without an answer"));
+            return Err(format!(
+                "the tenant {tenant} has its share of the look-ups without an answer"
+            ));
         }
         let places = [&*host, &self.all].map(|pool| pool.hold(question.tenant.clone(), 1));
-        Ok(LookupPlace { _host: host, _places: places })
+        Ok(LookupPlace {
+            _host: host,
+            _places: places,
+        })
     }
 }
 
@@ -82,8 +103,13 @@ mod tests {
     fn a_tenant_leaves_look_ups_to_others_at_its_host_and_at_the_node() {
         let places = LookupPlaces::default();
         assert_eq!(fill(&places, "shop", "crm.example", false).len(), 64);
-        let shop: Vec<_> = (0..9).map(|n| fill(&places, "shop", &format!("crm{n}.example"), true)).collect();
-        assert_eq!(shop.iter().map(Vec::len).collect::<Vec<_>>(), [48, 48, 48, 48, 48, 48, 48, 0, 0]);
+        let shop: Vec<_> = (0..9)
+            .map(|n| fill(&places, "shop", &format!("crm{n}.example"), true))
+            .collect();
+        assert_eq!(
+            shop.iter().map(Vec::len).collect::<Vec<_>>(),
+            [48, 48, 48, 48, 48, 48, 48, 0, 0]
+        );
         assert_eq!(fill(&places, "cafe", "crm0.example", true).len(), 12);
         assert_eq!(fill(&places, "cafe", "other.example", true).len(), 48);
     }

@@ -18,7 +18,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{
-    CallCommand, CallId, CallRecord, Change, Context, Event, HomeId, Input, InviteKey, Phase, Remains,
+    CallCommand, CallId, CallRecord, Change, Context, Event, HomeId, Input, InviteKey, Phase,
+    Remains,
 };
 use env::Spawn;
 use machine::museum::planted;
@@ -81,8 +82,19 @@ pub(crate) struct NewCall {
 impl NewCall {
     /// A call of a home, to be rebuilt from its committed record.
     pub(crate) fn recorded(home: Arc<Home>, record: Arc<CallRecord>) -> NewCall {
-        let (id, key, party) = (record.id, record.admit.key, record.admit.party.name().clone());
-        NewCall { id, key, party, context: home.context(), home, begin: Begin::Record(record) }
+        let (id, key, party) = (
+            record.id,
+            record.admit.key,
+            record.admit.party.name().clone(),
+        );
+        NewCall {
+            id,
+            key,
+            party,
+            context: home.context(),
+            home,
+            begin: Begin::Record(record),
+        }
     }
 
     /// Whether the call is still unanswered.
@@ -122,7 +134,9 @@ impl Calls {
         further: Option<Arc<dyn Spawn>>,
     ) -> Arc<Calls> {
         Arc::new(Calls {
-            inbox: further.is_some().then(|| Mailbox::new(site.world.clock.clone())),
+            inbox: further
+                .is_some()
+                .then(|| Mailbox::new(site.world.clock.clone())),
             thread: further.unwrap_or_else(|| site.world.spawn.clone()),
             site,
             common,
@@ -140,9 +154,15 @@ impl Calls {
         let fire = move |call| _ = calls.tell(call, Msg::Due);
         self.thread.spawn(
             "timers",
-            Box::pin(self.wheel.clone().run(world.clock.clone(), self.thread.clone(), fire)),
+            Box::pin(
+                self.wheel
+                    .clone()
+                    .run(world.clock.clone(), self.thread.clone(), fire),
+            ),
         );
-        let (Some(inbox), calls) = (&self.inbox, self.clone()) else { return };
+        let (Some(inbox), calls) = (&self.inbox, self.clone()) else {
+            return;
+        };
         inbox.open(&*world.spawn, &*self.thread, move |job| match job {
             Job::Tell(id, msg) => drop(calls.tell(id, msg)),
             Job::Do(work) => work(&calls),
@@ -155,7 +175,10 @@ impl Calls {
     }
 
     /// Runs `work` on the thread of these calls, after everything that the main thread has posted before.
-    pub(crate) fn on_its_thread(self: &Arc<Calls>, work: impl FnOnce(&Arc<Calls>) + Send + 'static) {
+    pub(crate) fn on_its_thread(
+        self: &Arc<Calls>,
+        work: impl FnOnce(&Arc<Calls>) + Send + 'static,
+    ) {
         match &self.inbox {
             Some(inbox) => inbox.post(Job::Do(Box::new(work))),
             None => work(self),
@@ -167,9 +190,16 @@ impl Calls {
         let Some(inbox) = &self.inbox else {
             return self.tell(id, msg);
         };
-        let is_from_outside = matches!(&msg, Msg::Input(input) if matches!(**input, Input::Received { .. }));
-        let is_posted =
-            inbox.post_within(if is_from_outside { QUEUED_MAX } else { usize::MAX }, Job::Tell(id, msg));
+        let is_from_outside =
+            matches!(&msg, Msg::Input(input) if matches!(**input, Input::Received { .. }));
+        let is_posted = inbox.post_within(
+            if is_from_outside {
+                QUEUED_MAX
+            } else {
+                usize::MAX
+            },
+            Job::Tell(id, msg),
+        );
         if !is_posted {
             self.site.metrics.dropped(Drop::Ignored);
         }
@@ -178,7 +208,10 @@ impl Calls {
 
     /// The lag of this thread behind the main thread.
     pub(crate) fn lag(&self) -> Lag {
-        self.inbox.as_ref().map(|inbox| inbox.lag()).unwrap_or_default()
+        self.inbox
+            .as_ref()
+            .map(|inbox| inbox.lag())
+            .unwrap_or_default()
     }
 
     /// The actor that carries a call, unless the call is passivated.
@@ -188,17 +221,31 @@ impl Calls {
 
     /// Whether a call runs without a quorum, committed by this node alone.
     pub(crate) fn is_unrecorded(&self, id: CallId) -> bool {
-        lock(&self.table).get(id).is_some_and(|live| live.committer.is_node())
+        lock(&self.table)
+            .get(id)
+            .is_some_and(|live| live.committer.is_node())
     }
 
     // The life cycle of a call.
 
     /// Gives a call an actor under the thread's supervisor. While the node stops there is none, and the call is forgotten.
     pub(crate) fn begin(self: &Arc<Calls>, call: NewCall) {
-        let NewCall { id, key, party, home, context, begin } = call;
+        let NewCall {
+            id,
+            key,
+            party,
+            home,
+            context,
+            begin,
+        } = call;
         let committer = self.common.emergencies.committer(id);
-        let carrier =
-            self.spawn_actor(State::new(&self.site, id, home.clone(), committer.clone(), (context, begin)));
+        let carrier = self.spawn_actor(State::new(
+            &self.site,
+            id,
+            home.clone(),
+            committer.clone(),
+            (context, begin),
+        ));
         if carrier.actor().is_none() {
             self.forget(id, Vec::new());
             return lock(&self.common.directory).remove(id, &key);
@@ -231,12 +278,22 @@ impl Calls {
     }
 
     /// Proposes a command of a call; its outcome comes to the call's actor.
-    pub(crate) fn propose(self: &Arc<Calls>, by: &Committer, id: CallId, home: &Home, command: CallCommand) {
+    pub(crate) fn propose(
+        self: &Arc<Calls>,
+        by: &Committer,
+        id: CallId,
+        home: &Home,
+        command: CallCommand,
+    ) {
         if matches!(command, CallCommand::Change(Change::End(_))) {
             // No successor sends the BYE of a call whose end is committed.
             self.outlet.flush_before_proposal();
         }
-        let known = if by.is_node() { self.common.emergencies.note(id, &command) } else { None };
+        let known = if by.is_node() {
+            self.common.emergencies.note(id, &command)
+        } else {
+            None
+        };
         match known {
             Some(outcome) => drop(self.tell(id, Msg::input(Input::Applied(outcome)))),
             None => self.site.cluster.propose(id, home.id, home.epoch, command),
@@ -251,14 +308,21 @@ impl Calls {
                 tenant_shares::end_setup(self, id);
                 let leaving = lock(&self.table).linger(id);
                 // The evicted call's peer never sent its ACK, and newer calls need the room.
-                leaving.into_iter().for_each(|leaving| self.abandon(leaving));
+                leaving
+                    .into_iter()
+                    .for_each(|leaving| self.abandon(leaving));
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
-            Event::ContactSilent { host, is_probed } => self.common.silent_contacts.insert(host, is_probed),
+            Event::ContactSilent { host, is_probed } => {
+                self.common.silent_contacts.insert(host, is_probed)
+            }
             Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
             Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::Rests(host, seconds) => {
-                self.common.resting.note(host, Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX));
+                self.common.resting.note(
+                    host,
+                    Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX),
+                );
             }
             _ => {}
         }
@@ -267,7 +331,9 @@ impl Calls {
 
     /// Removes a call that has ended, and caches its final responses.
     pub(crate) fn forget(&self, id: CallId, remains: Vec<Remains>) {
-        let Some(live) = lock(&self.table).remove(id) else { return };
+        let Some(live) = lock(&self.table).remove(id) else {
+            return;
+        };
         sub(&self.site.metrics.calls);
         if let Carrier::Passivated(state) = &live.carrier {
             self.wheel.set(id, state.deadline(), None);
@@ -289,7 +355,9 @@ impl Calls {
         }
         let now = self.site.now();
         live.home.ports.release(now, &live.ports);
-        live.borrowed.iter().for_each(|(home, ports)| home.ports.release(now, ports));
+        live.borrowed
+            .iter()
+            .for_each(|(home, ports)| home.ports.release(now, ports));
         if !remains.is_empty() {
             self.common.responses.insert(now, remains);
         }
@@ -314,7 +382,11 @@ impl Calls {
         }
         // No other node knows an emergency call that began without a majority, so it stays here.
         let gone = |call: &CallId| !self.is_unrecorded(*call);
-        calls.iter().copied().filter(gone).for_each(|call| self.abandon(call));
+        calls
+            .iter()
+            .copied()
+            .filter(gone)
+            .for_each(|call| self.abandon(call));
         calls.len()
     }
 
@@ -352,9 +424,13 @@ impl Calls {
     fn restore(self: &Arc<Calls>, id: CallId) {
         let (failed, again) = {
             let mut table = lock(&self.table);
-            let Some(live) = table.get_mut(id) else { return };
+            let Some(live) = table.get_mut(id) else {
+                return;
+            };
             // A passivated call has no actor that could have failed.
-            let Some(actor) = live.carrier.actor() else { return };
+            let Some(actor) = live.carrier.actor() else {
+                return;
+            };
             (actor.get_id(), std::mem::replace(&mut live.restored, true))
         };
         let calls = self.clone();
@@ -396,10 +472,16 @@ impl Calls {
 
     /// Starts a new actor from the call's record. False if there is no record.
     fn restart_from_record(self: &Arc<Calls>, id: CallId) -> bool {
-        let Some(record) = self.site.cluster.record(id) else { return false };
-        let Some(home) = self.common.homes.get(record.home) else { return false };
+        let Some(record) = self.site.cluster.record(id) else {
+            return false;
+        };
+        let Some(home) = self.common.homes.get(record.home) else {
+            return false;
+        };
         // An emergency call of a lost floating home is recorded at another home, and needs ports there.
-        let has_moved = lock(&self.table).get(id).is_some_and(|it| it.home.id != home.id);
+        let has_moved = lock(&self.table)
+            .get(id)
+            .is_some_and(|it| it.home.id != home.id);
         if has_moved && let Some(media) = self.release_media(id) {
             media.send(media::Msg::Remove(None));
         }

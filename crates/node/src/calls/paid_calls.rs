@@ -22,13 +22,21 @@ pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
     limit_rules(site, calls);
     let now = site.cluster.cluster().time();
     let own = own_calls(site, calls);
-    let ending = site.cluster.read(|state| state.paid_until(&own, now, RENEW_MS));
-    let renewed: Vec<CallId> =
-        ending.iter().filter(|(_, has_more, _)| *has_more).map(|(id, ..)| *id).collect();
+    let ending = site
+        .cluster
+        .read(|state| state.paid_until(&own, now, RENEW_MS));
+    let renewed: Vec<CallId> = ending
+        .iter()
+        .filter(|(_, has_more, _)| *has_more)
+        .map(|(id, ..)| *id)
+        .collect();
     if !renewed.is_empty() {
         site.cluster.cluster().renew_reserves(renewed);
     }
-    for (id, ..) in ending.iter().filter(|(_, has_more, left_ms)| !has_more && *left_ms <= END_MS) {
+    for (id, ..) in ending
+        .iter()
+        .filter(|(_, has_more, left_ms)| !has_more && *left_ms <= END_MS)
+    {
         let reason = match site.cluster.read(|state| state.money_limit(*id)) {
             LimitedBy::CapPerHour => "tenant.cap_per_hour: the cap is reached",
             LimitedBy::CapPerDay => "tenant.cap_per_day: the cap is reached",
@@ -48,13 +56,24 @@ pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
     let mut all = site.cluster.read(|state| state.paid_ends(&own));
     // The earliest of a call's reservations comes last, and stays in the map.
     all.sort_by_key(|(_, end)| std::cmp::Reverse(*end));
-    let left =
-        all.into_iter().map(|(id, end)| (id.original(), Duration::from_millis(end.0.saturating_sub(time.0))));
+    let left = all.into_iter().map(|(id, end)| {
+        (
+            id.original(),
+            Duration::from_millis(end.0.saturating_sub(time.0)),
+        )
+    });
     let near = left.filter(|(_, left)| *left < env::RULE_LIFE + AHEAD);
-    site.world.relay.set_paid_until(near.map(|(id, left)| (id.0, now + left)).collect::<BTreeMap<_, _>>());
+    site.world.relay.set_paid_until(
+        near.map(|(id, left)| (id.0, now + left))
+            .collect::<BTreeMap<_, _>>(),
+    );
 }
 
 /// The calls of this node, unless no call of the cluster has a reservation.
 fn own_calls(site: &Site, calls: &Dispatcher) -> Vec<CallId> {
-    if site.cluster.read(cluster::State::has_reservations) { calls.ids() } else { Vec::new() }
+    if site.cluster.read(cluster::State::has_reservations) {
+        calls.ids()
+    } else {
+        Vec::new()
+    }
 }

@@ -33,8 +33,18 @@ pub(crate) struct PortsOf<'a> {
 
 impl<'a> PortsOf<'a> {
     /// Allocates ports of this home for a call.
-    pub(crate) fn new(calls: &'a Arc<Calls>, home: &'a Home, call: CallId, now: Instant) -> PortsOf<'a> {
-        PortsOf { calls, home, call, now }
+    pub(crate) fn new(
+        calls: &'a Arc<Calls>,
+        home: &'a Home,
+        call: CallId,
+        now: Instant,
+    ) -> PortsOf<'a> {
+        PortsOf {
+            calls,
+            home,
+            call,
+            now,
+        }
     }
 
     /// Binds the pairs and gives the call a media session over them; false if another program has one.
@@ -90,19 +100,35 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
 }
 
 /// Takes pairs for `streams` streams, the caller's side first. Each side uses its own range of the home's ports.
-fn draw(home: &Home, now: Instant, streams: usize, ranges: Ranges) -> Option<(Vec<PortPair>, Ports)> {
-    let taken = home.ports.take(now, streams, &within(home, ranges), ranges.is_emergency)?;
+fn draw(
+    home: &Home,
+    now: Instant,
+    streams: usize,
+    ranges: Ranges,
+) -> Option<(Vec<PortPair>, Ports)> {
+    let taken = home
+        .ports
+        .take(now, streams, &within(home, ranges), ranges.is_emergency)?;
     let rtp = |pairs: &[PortPair]| pairs.iter().map(|pair| pair.rtp()).collect();
-    assert_eq!(taken.len(), 2 * streams, "each stream has a pair of ports on each side");
+    assert_eq!(
+        taken.len(),
+        2 * streams,
+        "each stream has a pair of ports on each side"
+    );
     let (ingress, egress) = taken.split_at(streams);
-    let ports = Ports { ingress: rtp(ingress), egress: rtp(egress) };
+    let ports = Ports {
+        ingress: rtp(ingress),
+        egress: rtp(egress),
+    };
     Some((taken, ports))
 }
 
 /// The ports of a home that each side may use. A range outside the home's ports is ignored; `check` warns about it.
 fn within(home: &Home, ranges: Ranges) -> [RangeInclusive<u16>; 2] {
     let all = &home.media_ports;
-    let own = ranges.sides.map(|own| own.filter(|own| all.contains(&own.first) && all.contains(&own.last)));
+    let own = ranges
+        .sides
+        .map(|own| own.filter(|own| all.contains(&own.first) && all.contains(&own.last)));
     own.map(|own| own.map_or_else(|| all.clone(), |own| own.first..=own.last))
 }
 
@@ -114,12 +140,21 @@ pub(crate) fn borrow(
     (side, streams): (Side, usize),
     ranges: Ranges,
 ) -> Option<Vec<u16>> {
-    let own = calls.common.homes.get(home.context().fallback.as_ref()?.home)?;
+    let own = calls
+        .common
+        .homes
+        .get(home.context().fallback.as_ref()?.home)?;
     let [ingress, egress] = within(&own, ranges);
     let mut table = lock(&calls.table);
     let live = table.get_mut(call)?;
-    let range = if side == Side::Ingress { ingress } else { egress };
-    let pairs = own.ports.take(calls.site.now(), streams, &[range], ranges.is_emergency)?;
+    let range = if side == Side::Ingress {
+        ingress
+    } else {
+        egress
+    };
+    let pairs = own
+        .ports
+        .take(calls.site.now(), streams, &[range], ranges.is_emergency)?;
     let ports = pairs.iter().map(|pair| pair.rtp()).collect();
     live.borrowed.push((own, pairs));
     Some(ports)
@@ -167,8 +202,15 @@ pub(crate) fn track_waiting(
         return;
     };
     let pairs = 2 * usize::from(calls.streams(call));
-    if counted.as_ref().is_none_or(|counted| !counted.is(trunk, pairs)) {
-        *counted = Some(Box::new(home.ports.count_waiting(trunk, &home.context().resources, pairs)));
+    if counted
+        .as_ref()
+        .is_none_or(|counted| !counted.is(trunk, pairs))
+    {
+        *counted = Some(Box::new(home.ports.count_waiting(
+            trunk,
+            &home.context().resources,
+            pairs,
+        )));
     }
 }
 
@@ -188,7 +230,10 @@ impl TakePorts for PortsOf<'_> {
             return true; // Its actor failed, and the call still holds the ports.
         }
         let pairs = ports.ingress.iter().chain(&ports.egress);
-        let Some(pairs) = pairs.map(|port| PortPair::new(*port)).collect::<Option<Vec<_>>>() else {
+        let Some(pairs) = pairs
+            .map(|port| PortPair::new(*port))
+            .collect::<Option<Vec<_>>>()
+        else {
             return false;
         };
         let claimed = self.home.ports.claim(pairs.iter().copied());
@@ -227,7 +272,11 @@ impl Calls {
 
     /// The media session of a call, if it has one.
     pub(crate) fn session(&self, id: CallId) -> Option<Session> {
-        lock(&self.table).get(id)?.media.as_ref().map(|(session, _)| *session)
+        lock(&self.table)
+            .get(id)?
+            .media
+            .as_ref()
+            .map(|(session, _)| *session)
     }
 
     /// Registers a media session.
@@ -246,7 +295,11 @@ impl Calls {
             let mut table = lock(&self.table);
             let live = table.get_mut(id)?;
             live.release_media_places();
-            (std::mem::take(&mut live.ports), live.home.clone(), live.media.take())
+            (
+                std::mem::take(&mut live.ports),
+                live.home.clone(),
+                live.media.take(),
+            )
         };
         home.ports.release(self.site.now(), &ports);
         media.map(|(_, handle)| handle)
@@ -261,7 +314,10 @@ impl Calls {
     /// Adds ports to those that a call holds until it releases them or ends.
     fn hold_ports(&self, id: CallId, ports: Vec<PortPair>) {
         if let Some(live) = lock(&self.table).get_mut(id) {
-            debug_assert!(ports.iter().all(|pair| !live.ports.contains(pair)), "{id} holds a port twice");
+            debug_assert!(
+                ports.iter().all(|pair| !live.ports.contains(pair)),
+                "{id} holds a port twice"
+            );
             live.ports.extend(ports);
             live.count_ports();
         }

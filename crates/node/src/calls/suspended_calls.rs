@@ -26,17 +26,34 @@ impl SuspendedCalls {
         if !resources.suspensions().ends_any_calls() {
             return;
         }
-        let now = (resources.version, site.metrics.restored.load(std::sync::atomic::Ordering::Relaxed));
-        self.ticks = if std::mem::replace(&mut self.seen, now) == now { self.ticks + 1 } else { 1 };
+        let now = (
+            resources.version,
+            site.metrics
+                .restored
+                .load(std::sync::atomic::Ordering::Relaxed),
+        );
+        self.ticks = if std::mem::replace(&mut self.seen, now) == now {
+            self.ticks + 1
+        } else {
+            1
+        };
         // Later rounds find calls that were screened before the suspension and committed after it.
         if !self.ticks.is_power_of_two() && !self.ticks.is_multiple_of(TICKS_MAX) {
             return;
         }
-        let records: Vec<_> = calls.ids().into_iter().filter_map(|id| site.cluster.record(id)).collect();
+        let records: Vec<_> = calls
+            .ids()
+            .into_iter()
+            .filter_map(|id| site.cluster.record(id))
+            .collect();
         let emergencies = records.iter().filter(|it| it.admit.emergency);
-        let transferred: BTreeSet<CallId> =
-            emergencies.filter_map(|it| Some(it.admit.facts.link?.call)).collect();
-        for record in records.iter().filter(|it| must_end(it, &resources) && !transferred.contains(&it.id)) {
+        let transferred: BTreeSet<CallId> = emergencies
+            .filter_map(|it| Some(it.admit.facts.link?.call))
+            .collect();
+        for record in records
+            .iter()
+            .filter(|it| must_end(it, &resources) && !transferred.contains(&it.id))
+        {
             calls.tell(record.id, Msg::input(Input::Hangup("suspended")));
         }
     }
@@ -48,16 +65,28 @@ fn must_end(record: &CallRecord, resources: &Resources) -> bool {
     let forwarded = last.and_then(|it| it.forwarded.as_deref());
     // A transfer gives a side another party, while the first one may still pay.
     let present = [Side::Ingress, Side::Egress].map(|side| record.party(side));
-    let parties = [Some(&record.admit.party), last.map(|it| &it.party)].into_iter().chain(present).flatten();
-    let mut trunks = parties.filter_map(Party::trunk).chain(forwarded.map(|it| &it.trunk));
+    let parties = [Some(&record.admit.party), last.map(|it| &it.party)]
+        .into_iter()
+        .chain(present)
+        .flatten();
+    let mut trunks = parties
+        .filter_map(Party::trunk)
+        .chain(forwarded.map(|it| &it.trunk));
     // The tenant pays on if its trunk is deleted during the call.
-    let payers = [record.admit.plan.tenant.as_ref(), forwarded.and_then(|leg| leg.tenant.as_ref())];
+    let payers = [
+        record.admit.plan.tenant.as_ref(),
+        forwarded.and_then(|leg| leg.tenant.as_ref()),
+    ];
     let suspensions = resources.suspensions();
     let is_suspended = trunks.any(|trunk| suspensions.ends_calls_of(trunk))
-        || payers.into_iter().flatten().any(|tenant| suspensions.ends_calls_of_tenant(tenant));
+        || payers
+            .into_iter()
+            .flatten()
+            .any(|tenant| suspensions.ends_calls_of_tenant(tenant));
     is_suspended
         && !record.admit.emergency
-        && !forwarded.is_some_and(|it| trunk::DialPlan::is_emergency(resources, &it.trunk, &it.called))
+        && !forwarded
+            .is_some_and(|it| trunk::DialPlan::is_emergency(resources, &it.trunk, &it.called))
 }
 
 /// The most ticks between two rounds.

@@ -20,7 +20,11 @@ pub(crate) struct CallPools {
 impl Default for CallPools {
     fn default() -> CallPools {
         let pool = || Pool::new(Share::NINE_TENTHS);
-        CallPools { calls: pool(), unanswered: pool(), transcoding: pool() }
+        CallPools {
+            calls: pool(),
+            unanswered: pool(),
+            transcoding: pool(),
+        }
     }
 }
 
@@ -43,7 +47,10 @@ pub(super) fn exceeded_share(calls: &Calls, tenant: &Name) -> Option<&'static st
     let free = |limit: usize, used: usize| limit.saturating_sub(used.saturating_sub(1));
     if !pools.calls.allows(tenant, 1, free(limits.calls, live)) {
         Some("overload.calls")
-    } else if !pools.unanswered.allows(tenant, 1, free(limits.unanswered_calls, unanswered)) {
+    } else if !pools
+        .unanswered
+        .allows(tenant, 1, free(limits.unanswered_calls, unanswered))
+    {
         Some("overload.unanswered_calls")
     } else {
         None
@@ -55,7 +62,9 @@ pub(super) fn count_for(calls: &Calls, id: CallId, tenant: &Name) {
     let is_unanswered = lock(&calls.common.directory).is_in_setup(id);
     let pools = &calls.common.pools;
     let mut table = lock(&calls.table);
-    let Some(live) = table.get_mut(id) else { return };
+    let Some(live) = table.get_mut(id) else {
+        return;
+    };
     // A call whose actor has failed is counted already.
     live.places.get_or_insert_with(|| {
         Box::new(CallPlaces {
@@ -77,7 +86,10 @@ pub(super) fn tenant_of(calls: &Calls, id: CallId) -> Option<Name> {
 /// A call is answered, or is over.
 pub(super) fn end_setup(calls: &Calls, id: CallId) {
     lock(&calls.common.directory).end_setup(id);
-    if let Some(places) = lock(&calls.table).get_mut(id).and_then(|live| live.places.as_mut()) {
+    if let Some(places) = lock(&calls.table)
+        .get_mut(id)
+        .and_then(|live| live.places.as_mut())
+    {
         places.unanswered = None;
     }
 }
@@ -85,7 +97,9 @@ pub(super) fn end_setup(calls: &Calls, id: CallId) {
 /// Counts a stream of a call as the relay will, once it has this entry.
 pub(super) fn count_transcoding(calls: &Calls, id: CallId, index: u8, entry: &RelayEntry) {
     let mut table = lock(&calls.table);
-    let Some(places) = table.get_mut(id).and_then(|live| live.places.as_mut()) else { return };
+    let Some(places) = table.get_mut(id).and_then(|live| live.places.as_mut()) else {
+        return;
+    };
     let bit = 1_u32.checked_shl(index.into()).unwrap_or(0);
     let streams = if entry.audio.as_ref().is_some_and(|audio| audio.is_costly()) {
         places.transcoded_streams | bit

@@ -34,9 +34,20 @@ const STEP: u32 = 12;
 impl ThreadShares {
     /// Shares for `threads` threads. With `is_even` they take turns regardless of load.
     pub(crate) fn new(threads: usize, is_even: bool) -> ThreadShares {
-        let share = |thread| if is_even { 1 } else { ROUND * u32::from(thread == 0) };
+        let share = |thread| {
+            if is_even {
+                1
+            } else {
+                ROUND * u32::from(thread == 0)
+            }
+        };
         let looked = (Instant::ZERO, vec![Duration::ZERO; threads]);
-        ThreadShares { shares: (0..threads).map(share).collect(), is_even, turn: 0, looked }
+        ThreadShares {
+            shares: (0..threads).map(share).collect(),
+            is_even,
+            turn: 0,
+            looked,
+        }
     }
 
     /// The thread of the next call.
@@ -69,7 +80,8 @@ impl ThreadShares {
     /// The source thread, the destination thread and the number of shares to move.
     fn wanted(&self, loads: &[u32]) -> Option<(usize, usize, u32)> {
         let all = || loads.iter().copied().enumerate();
-        let in_use = || all().filter(|(thread, _)| self.shares.get(*thread).is_some_and(|share| *share > 0));
+        let in_use =
+            || all().filter(|(thread, _)| self.shares.get(*thread).is_some_and(|share| *share > 0));
         let (busiest, most) = in_use().max_by_key(|(_, load)| *load)?;
         if most > BUSY {
             let roomy = all().find(|(_, load)| *load < ROOMY);
@@ -97,8 +109,10 @@ mod tests {
             loads[0] += percent / 10;
             let (at, before) = shares.looked.clone();
             let tick = Duration::from_millis(50);
-            let worked =
-                before.iter().zip(&loads).map(|(before, load)| *before + tick * *load.min(&100) / 100);
+            let worked = before
+                .iter()
+                .zip(&loads)
+                .map(|(before, load)| *before + tick * *load.min(&100) / 100);
             shares.look(at + tick, worked.collect());
         }
         loads
@@ -115,18 +129,27 @@ mod tests {
         for (percent, threads) in [(100, 2..=2), (300, 5..=7), (20, 1..=1)] {
             let loads = settled(&mut shares, percent);
             assert!(loads.iter().all(|load| *load <= 75), "{loads:?}");
-            assert!(threads.contains(&loads.iter().filter(|load| **load > 0).count()), "{loads:?}");
+            assert!(
+                threads.contains(&loads.iter().filter(|load| **load > 0).count()),
+                "{loads:?}"
+            );
         }
     }
 
     #[test]
     fn where_all_are_busy_none_is_overloaded_while_another_has_time() {
         let loads = settled(&mut ThreadShares::new(2, false), 170);
-        assert!(loads.iter().all(|load| (85..=100).contains(load)), "{loads:?}");
+        assert!(
+            loads.iter().all(|load| (85..=100).contains(load)),
+            "{loads:?}"
+        );
     }
 
     #[test]
     fn even_shares_stay_even() {
-        assert_eq!(settled(&mut ThreadShares::new(4, true), 40), [14, 10, 10, 10]);
+        assert_eq!(
+            settled(&mut ThreadShares::new(4, true), 40),
+            [14, 10, 10, 10]
+        );
     }
 }

@@ -51,12 +51,19 @@ impl Archive {
         find: Find,
         stats: Arc<Stats>,
     ) -> Archive {
-        Archive { writer, directory, find, stats, is_on: AtomicBool::new(false) }
+        Archive {
+            writer,
+            directory,
+            find,
+            stats,
+            is_on: AtomicBool::new(false),
+        }
     }
 
     /// The resources have changed.
     pub(crate) fn reconfigure(&self, resources: &Resources) {
-        self.is_on.store(resources.is_any_traced(), Ordering::Relaxed);
+        self.is_on
+            .store(resources.is_any_traced(), Ordering::Relaxed);
     }
 
     /// Whether messages are wanted at all.
@@ -66,16 +73,30 @@ impl Archive {
 
     /// Queues a message that was sent or received.
     pub(crate) fn pass(&self, head: &Head, message: &[u8]) {
-        if self.is_on() && self.writer.try_send(Entry::Message(*head, message.to_vec())).is_err() {
+        if self.is_on()
+            && self
+                .writer
+                .try_send(Entry::Message(*head, message.to_vec()))
+                .is_err()
+        {
             self.stats.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// A call has ended.
     pub(crate) fn end(&self, cdr: &Cdr, resources: &Resources) {
-        let is_chosen = cdr.trunk.as_ref().is_some_and(|name| keeps_trunk(resources, name))
-            || cdr.gateway.as_ref().is_some_and(|name| keeps_gateway(resources, name));
-        let known = Known { is_chosen, call_id: cdr.call_id_a.clone() };
+        let is_chosen = cdr
+            .trunk
+            .as_ref()
+            .is_some_and(|name| keeps_trunk(resources, name))
+            || cdr
+                .gateway
+                .as_ref()
+                .is_some_and(|name| keeps_gateway(resources, name));
+        let known = Known {
+            is_chosen,
+            call_id: cdr.call_id_a.clone(),
+        };
         // If this is dropped, the writer falls back on the call's record.
         let _ = self.writer.try_send(Entry::Ended(cdr.id, known));
     }
@@ -84,14 +105,21 @@ impl Archive {
     pub(crate) async fn find(&self, names: Vec<Vec<u8>>) -> Found {
         let (directory, find) = (self.directory.clone(), self.find);
         // A search that panicked has found nothing.
-        tokio::task::spawn_blocking(move || find(&directory, names)).await.unwrap_or_default()
+        tokio::task::spawn_blocking(move || find(&directory, names))
+            .await
+            .unwrap_or_default()
     }
 
     /// Appends the metrics of the trace files.
     pub(crate) fn write(&self, out: &mut String) {
         let Stats { bytes, lost } = &*self.stats;
         let get = |figure: &AtomicU64| figure.load(Ordering::Relaxed);
-        gauge(out, "trace_files_bytes", "what SIP messages of chosen trunks take of the disk", get(bytes));
+        gauge(
+            out,
+            "trace_files_bytes",
+            "what SIP messages of chosen trunks take of the disk",
+            get(bytes),
+        );
         let help = "SIP messages of chosen trunks that could not be written to the disk";
         counter(out, "trace_messages_lost_total", help, get(lost));
     }
@@ -106,15 +134,24 @@ pub(crate) fn known(record: &CallRecord, resources: &Resources) -> Known {
         Party::Trunk { name, .. } => keeps_trunk(resources, name),
         Party::Gateway { name } => keeps_gateway(resources, name),
     });
-    Known { is_chosen, call_id: record.admit.facts.call_id.clone() }
+    Known {
+        is_chosen,
+        call_id: record.admit.facts.call_id.clone(),
+    }
 }
 
 fn keeps_trunk(resources: &Resources, name: &Name) -> bool {
-    resources.trunks.get(name).is_some_and(|trunk| is_disk(&trunk.settings))
+    resources
+        .trunks
+        .get(name)
+        .is_some_and(|trunk| is_disk(&trunk.settings))
 }
 
 fn keeps_gateway(resources: &Resources, name: &Name) -> bool {
-    resources.gateways.get(name).is_some_and(|gateway| is_disk(&gateway.settings))
+    resources
+        .gateways
+        .get(name)
+        .is_some_and(|gateway| is_disk(&gateway.settings))
 }
 
 fn is_disk(settings: &trunk::Settings) -> bool {

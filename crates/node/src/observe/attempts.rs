@@ -27,7 +27,10 @@ impl Attempts {
     pub(crate) fn add(&mut self, cdr: &Cdr) {
         for attempt in cdr.gateway_attempts() {
             let gateway = self.0.entry(attempt.gateway.clone()).or_default();
-            *gateway.counts.entry((attempt.result, attempt.status)).or_default() += 1;
+            *gateway
+                .counts
+                .entry((attempt.result, attempt.status))
+                .or_default() += 1;
             if let Some(ms) = attempt.delay_ms {
                 gateway.delay.add(&DELAYS_MS, ms);
             }
@@ -39,8 +42,13 @@ impl Attempts {
 
     /// Appends the metrics of existing gateways, and drops those of deleted ones.
     pub(crate) fn write(&mut self, out: &mut String, resources: &Resources) {
-        self.0.retain(|name, _| resources.gateways.contains_key(name));
-        let all: Vec<_> = self.0.iter().map(|(name, it)| (format!("gateway=\"{name}\""), it)).collect();
+        self.0
+            .retain(|name, _| resources.gateways.contains_key(name));
+        let all: Vec<_> = self
+            .0
+            .iter()
+            .map(|(name, it)| (format!("gateway=\"{name}\""), it))
+            .collect();
         let help = "attempts at each gateway in calls that have ended, by result and SIP status";
         header(out, "gateway_attempts_total", help, "counter");
         for (label, gateway) in &all {
@@ -50,19 +58,45 @@ impl Attempts {
             }
         }
         let name = "gateway_attempt_delay_seconds";
-        header(out, name, "PDD: from the INVITE to a gateway until its first 18x or its answer", "histogram");
-        all.iter().for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
+        header(
+            out,
+            name,
+            "PDD: from the INVITE to a gateway until its first 18x or its answer",
+            "histogram",
+        );
+        all.iter()
+            .for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
         let name = "gateway_call_duration_seconds";
-        header(out, name, "ACD: from a gateway's answer to the end of the call", "histogram");
-        all.iter().for_each(|(label, it)| it.duration.write(out, name, label, &DURATIONS_MS));
+        header(
+            out,
+            name,
+            "ACD: from a gateway's answer to the end of the call",
+            "histogram",
+        );
+        all.iter()
+            .for_each(|(label, it)| it.duration.write(out, name, label, &DURATIONS_MS));
     }
 }
 
 /// Appends the demotions, which are the same on all nodes.
 pub(crate) fn write_demotions(state: &State, out: &mut String) {
-    header(out, "gateway_demoted", "whether a gateway with limits in `quality` is tried last", "gauge");
-    for name in state.resources().gateways.values().filter(|it| it.quality.is_on()).map(|it| &it.name) {
+    header(
+        out,
+        "gateway_demoted",
+        "whether a gateway with limits in `quality` is tried last",
+        "gauge",
+    );
+    for name in state
+        .resources()
+        .gateways
+        .values()
+        .filter(|it| it.quality.is_on())
+        .map(|it| &it.name)
+    {
         let is_demoted = u8::from(state.demotion(name).is_some());
-        let _ = writeln!(out, "banyan_gateway_demoted{{gateway=\"{name}\"}} {is_demoted}");
+        let _ = writeln!(
+            out,
+            "banyan_gateway_demoted{{gateway=\"{name}\"}} {is_demoted}"
+        );
     }
 }

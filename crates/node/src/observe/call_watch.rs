@@ -30,7 +30,10 @@ pub(crate) struct CallWatch<T = CallChange> {
 
 impl<T> Default for CallWatch<T> {
     fn default() -> CallWatch<T> {
-        CallWatch { is_on: AtomicBool::new(false), to: Mutex::default() }
+        CallWatch {
+            is_on: AtomicBool::new(false),
+            to: Mutex::default(),
+        }
     }
 }
 
@@ -50,7 +53,8 @@ impl<T> CallWatch<T> {
         }
         let mut to = lock(&self.to);
         let Some(sender) = &*to else { return };
-        if let Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) = sender.try_send(news()) {
+        if let Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) = sender.try_send(news())
+        {
             *to = None;
             self.is_on.store(false, Ordering::Release);
         }

@@ -52,7 +52,10 @@ impl EndedCalls {
     pub(crate) fn listen(&self, waiting_max: usize) -> Audience {
         let (sender, calls) = sync_channel(waiting_max);
         let _ = self.listener.set(sender);
-        Audience { calls, told: self.told.clone() }
+        Audience {
+            calls,
+            told: self.told.clone(),
+        }
     }
 
     /// A call has ended in a shard.
@@ -64,14 +67,25 @@ impl EndedCalls {
 
     /// A call has ended. `record` is that of the call which ended last.
     pub(crate) fn tell(&self, cdr: &Arc<Cdr>, record: Option<&Arc<CallRecord>>) {
-        let Some(listener) = self.listener.get() else { return };
-        let record = record.filter(|record| record.id == cdr.id.original()).cloned().or_else(|| {
-            let mut expected = lock(&self.expected);
-            // CDRs arrive in the order in which the calls ended, so earlier entries got their CDR in another way.
-            let at = expected.iter().position(|record| record.id == cdr.id)?;
-            expected.drain(..=at).next_back()
-        });
-        if listener.try_send(EndedCall { cdr: cdr.clone(), record }).is_err() {
+        let Some(listener) = self.listener.get() else {
+            return;
+        };
+        let record = record
+            .filter(|record| record.id == cdr.id.original())
+            .cloned()
+            .or_else(|| {
+                let mut expected = lock(&self.expected);
+                // CDRs arrive in the order in which the calls ended, so earlier entries got their CDR in another way.
+                let at = expected.iter().position(|record| record.id == cdr.id)?;
+                expected.drain(..=at).next_back()
+            });
+        if listener
+            .try_send(EndedCall {
+                cdr: cdr.clone(),
+                record,
+            })
+            .is_err()
+        {
             self.told.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -84,9 +98,15 @@ impl EndedCalls {
             "ended calls for the collector of `trace.otlp`, by outcome",
             "counter",
         );
-        for (outcome, count) in [("delivered", &self.told.delivered), ("lost", &self.told.lost)] {
+        for (outcome, count) in [
+            ("delivered", &self.told.delivered),
+            ("lost", &self.told.lost),
+        ] {
             let count = count.load(Ordering::Relaxed);
-            let _ = writeln!(out, "banyan_otlp_calls_total{{outcome=\"{outcome}\"}} {count}");
+            let _ = writeln!(
+                out,
+                "banyan_otlp_calls_total{{outcome=\"{outcome}\"}} {count}"
+            );
         }
     }
 }

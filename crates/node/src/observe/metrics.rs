@@ -161,7 +161,10 @@ impl Metrics {
 
     /// The number of received messages that were junk.
     pub(crate) fn junk(&self) -> u64 {
-        [Drop::UnknownSource, Drop::Malformed, Drop::KeepAlive].into_iter().map(|why| self.drops(why)).sum()
+        [Drop::UnknownSource, Drop::Malformed, Drop::KeepAlive]
+            .into_iter()
+            .map(|why| self.drops(why))
+            .sum()
     }
 
     /// The number of requests rejected with this status.
@@ -180,34 +183,106 @@ impl Metrics {
             gauge(out, name, help, get(value));
         }
         let counters: [(&str, &str, &AtomicU64); 29] = [
-            ("requests_received_total", "SIP requests received", &self.requests_in),
-            ("responses_received_total", "SIP responses received", &self.responses_in),
+            (
+                "requests_received_total",
+                "SIP requests received",
+                &self.requests_in,
+            ),
+            (
+                "responses_received_total",
+                "SIP responses received",
+                &self.responses_in,
+            ),
             ("invites_total", "INVITEs that began a call", &self.invites),
             ("calls_admitted_total", "calls let in", &self.admitted),
             ("calls_answered_total", "calls answered", &self.answered),
             ("calls_ended_total", "calls ended", &self.ended),
-            ("calls_restored_total", "calls rebuilt from their records", &self.restored),
-            ("emergency_calls_alone_total", "emergency calls that began without a majority", &self.solo),
-            ("rehomed_calls_total", "adopted calls whose peers know their new home", &self.rehomed),
-            ("rehome_failures_total", "peers that can't be told of a new home", &self.not_rehomed),
-            ("messages_forwarded_total", "messages passed on to the node of their call", &self.forwarded),
-            ("evictions_total", "nodes that were held dead or left, as this node saw", &self.evictions),
-            ("takeovers_total", "homes that came to this node from another", &self.takeovers),
-            ("call_failures_total", "call actors that failed", &self.failed),
-            ("peer_errors_total", "messages of peers that broke the protocol", &self.peer_errors),
-            ("challenges_total", "digest challenges sent", &self.challenges),
-            ("wrong_credentials_total", "digest credentials that were wrong", &self.wrong_credentials),
-            ("bans_total", "sources that were banned for wrong credentials", &self.bans),
-            ("replayed_credentials_total", "digest credentials that were used before", &self.replays),
-            ("registrations_total", "registrations of trunk accounts taken", &self.registrations),
-            ("carrier_registers_total", "REGISTERs sent to carriers", &self.carrier_registers),
+            (
+                "calls_restored_total",
+                "calls rebuilt from their records",
+                &self.restored,
+            ),
+            (
+                "emergency_calls_alone_total",
+                "emergency calls that began without a majority",
+                &self.solo,
+            ),
+            (
+                "rehomed_calls_total",
+                "adopted calls whose peers know their new home",
+                &self.rehomed,
+            ),
+            (
+                "rehome_failures_total",
+                "peers that can't be told of a new home",
+                &self.not_rehomed,
+            ),
+            (
+                "messages_forwarded_total",
+                "messages passed on to the node of their call",
+                &self.forwarded,
+            ),
+            (
+                "evictions_total",
+                "nodes that were held dead or left, as this node saw",
+                &self.evictions,
+            ),
+            (
+                "takeovers_total",
+                "homes that came to this node from another",
+                &self.takeovers,
+            ),
+            (
+                "call_failures_total",
+                "call actors that failed",
+                &self.failed,
+            ),
+            (
+                "peer_errors_total",
+                "messages of peers that broke the protocol",
+                &self.peer_errors,
+            ),
+            (
+                "challenges_total",
+                "digest challenges sent",
+                &self.challenges,
+            ),
+            (
+                "wrong_credentials_total",
+                "digest credentials that were wrong",
+                &self.wrong_credentials,
+            ),
+            (
+                "bans_total",
+                "sources that were banned for wrong credentials",
+                &self.bans,
+            ),
+            (
+                "replayed_credentials_total",
+                "digest credentials that were used before",
+                &self.replays,
+            ),
+            (
+                "registrations_total",
+                "registrations of trunk accounts taken",
+                &self.registrations,
+            ),
+            (
+                "carrier_registers_total",
+                "REGISTERs sent to carriers",
+                &self.carrier_registers,
+            ),
             (
                 "carrier_register_failures_total",
                 "times a carrier did not register us",
                 &self.carrier_failures,
             ),
             ("probes_total", "OPTIONS sent to targets", &self.probes),
-            ("probe_failures_total", "OPTIONS to targets that had no answer", &self.probe_failures),
+            (
+                "probe_failures_total",
+                "OPTIONS to targets that had no answer",
+                &self.probe_failures,
+            ),
             (
                 "portability_lookups_total",
                 "numbers that a portability service was asked for",
@@ -218,9 +293,21 @@ impl Metrics {
                 "portability look-ups without a result in time",
                 &self.number_lookup_failures,
             ),
-            ("one_way_audio_total", "calls with one silent side", &self.one_way_audio),
-            ("srtp_forged_total", "SRTP packets dropped for a wrong tag", &self.srtp_forged),
-            ("media_failures_total", "media ports that could not be bound", &self.media_failed),
+            (
+                "one_way_audio_total",
+                "calls with one silent side",
+                &self.one_way_audio,
+            ),
+            (
+                "srtp_forged_total",
+                "SRTP packets dropped for a wrong tag",
+                &self.srtp_forged,
+            ),
+            (
+                "media_failures_total",
+                "media ports that could not be bound",
+                &self.media_failed,
+            ),
         ];
         for (name, help, value) in counters {
             counter(out, name, help, get(value));
@@ -231,15 +318,38 @@ impl Metrics {
     }
 
     fn write_rejections(&self, out: &mut String) {
-        header(out, "drops_total", "messages thrown away without an answer", "counter");
+        header(
+            out,
+            "drops_total",
+            "messages thrown away without an answer",
+            "counter",
+        );
         for (why, label) in Drop::ALL {
-            let _ = writeln!(out, "banyan_drops_total{{reason=\"{label}\"}} {}", self.drops(why));
+            let _ = writeln!(
+                out,
+                "banyan_drops_total{{reason=\"{label}\"}} {}",
+                self.drops(why)
+            );
         }
-        header(out, "invites_shed_total", "INVITEs refused before they cost anything", "counter");
+        header(
+            out,
+            "invites_shed_total",
+            "INVITEs refused before they cost anything",
+            "counter",
+        );
         for ((_, label), count) in Full::ALL.iter().zip(&self.shed) {
-            let _ = writeln!(out, "banyan_invites_shed_total{{reason=\"{label}\"}} {}", get(count));
+            let _ = writeln!(
+                out,
+                "banyan_invites_shed_total{{reason=\"{label}\"}} {}",
+                get(count)
+            );
         }
-        header(out, "refusals_total", "requests refused, by status", "counter");
+        header(
+            out,
+            "refusals_total",
+            "requests refused, by status",
+            "counter",
+        );
         for (status, count) in self.refusals.0.iter().enumerate() {
             let count = get(count);
             if count > 0 {
@@ -282,7 +392,10 @@ pub(crate) fn counter(out: &mut String, name: &str, help: &str, value: u64) {
 
 /// Appends the two lines that introduce a metric.
 pub(crate) fn header(out: &mut String, name: &str, help: &str, kind: &str) {
-    let _ = writeln!(out, "# HELP banyan_{name} {help}\n# TYPE banyan_{name} {kind}");
+    let _ = writeln!(
+        out,
+        "# HELP banyan_{name} {help}\n# TYPE banyan_{name} {kind}"
+    );
 }
 
 #[cfg(test)]

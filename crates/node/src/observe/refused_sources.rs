@@ -89,7 +89,11 @@ impl Wanted {
         let method = message.method();
         let to = message.to().ok().and_then(|to| to.parse_uri().ok());
         // The Request-URI of a REGISTER names the registrar (RFC 3261 §10.2).
-        let called = if method == Some(Method::Register) { to } else { message.request_uri().ok() };
+        let called = if method == Some(Method::Register) {
+            to
+        } else {
+            message.request_uri().ok()
+        };
         let from = message.from().ok().and_then(|from| from.parse_uri().ok());
         let address = |uri: Uri<'_>| match uri.user {
             Some(user) if !uri.host.is_empty() => [user, uri.host].join(&b'@'),
@@ -205,14 +209,21 @@ impl RefusedSources {
 
     /// A source has responded to its challenge, which therefore does not count as a rejection.
     pub(crate) fn proved(&mut self, source: IpAddr) {
-        if let Some(row) = self.rows.remove(&(source.to_canonical(), Rule::NoCredentials)) {
+        if let Some(row) = self
+            .rows
+            .remove(&(source.to_canonical(), Rule::NoCredentials))
+        {
             self.order.remove(&row.place);
         }
     }
 
     /// All entries, most recent first. `wall` is the current wall-clock time.
     pub(crate) fn list(&self, now: Instant, wall: WallTime) -> Vec<Refusal> {
-        let rows = self.order.values().rev().filter_map(|key| Some((key, self.rows.get(key)?)));
+        let rows = self
+            .order
+            .values()
+            .rev()
+            .filter_map(|key| Some((key, self.rows.get(key)?)));
         rows.filter(|(key, row)| row.is_refusal(key.1, now))
             .map(|(key, row)| row.show(*key, now, wall))
             .collect()
@@ -220,7 +231,13 @@ impl RefusedSources {
 
     /// The entries to log: one line a minute per source and rule, and a bounded number in total.
     pub(crate) fn due_lines(&mut self, now: Instant, wall: WallTime) -> LogBatch {
-        while self.order.values().next().and_then(|key| self.rows.get(key)).is_some_and(|it| it.is_old(now)) {
+        while self
+            .order
+            .values()
+            .next()
+            .and_then(|key| self.rows.get(key))
+            .is_some_and(|it| it.is_old(now))
+        {
             self.forget_oldest();
         }
         let (is_new, mut left) = match self.minute {
@@ -230,24 +247,40 @@ impl RefusedSources {
         if left == 0 || self.rows.is_empty() {
             return LogBatch::default();
         }
-        let due = self.rows.iter().filter(|(key, row)| row.is_refusal(key.1, now) && row.is_news(now));
+        let due = self
+            .rows
+            .iter()
+            .filter(|(key, row)| row.is_refusal(key.1, now) && row.is_news(now));
         let mut due: Vec<(u64, Key)> = due.map(|(key, row)| (row.unlogged, *key)).collect();
         if due.is_empty() {
             return LogBatch::default();
         }
         // The most frequent source comes first: a misconfigured phone keeps retrying, while a scanner moves on.
         due.sort_unstable_by(|a, b| b.cmp(a));
-        let more = if is_new { due.len().saturating_sub(left) } else { 0 };
+        let more = if is_new {
+            due.len().saturating_sub(left)
+        } else {
+            0
+        };
         due.truncate(left);
         left -= due.len();
-        let began = self.minute.filter(|_| !is_new).map_or(now, |(began, _)| began);
+        let began = self
+            .minute
+            .filter(|_| !is_new)
+            .map_or(now, |(began, _)| began);
         self.minute = Some((began, left));
         let line = |(count, key): (u64, Key)| {
             let row = self.rows.get_mut(&key)?;
             (row.unlogged, row.said) = (0, Some(now));
-            Some(Refusal { count, ..row.show(key, now, wall) })
+            Some(Refusal {
+                count,
+                ..row.show(key, now, wall)
+            })
         };
-        LogBatch { lines: due.into_iter().filter_map(line).collect(), more }
+        LogBatch {
+            lines: due.into_iter().filter_map(line).collect(),
+            more,
+        }
     }
 
     fn forget_oldest(&mut self) {
@@ -289,7 +322,11 @@ impl Row {
 
     fn show(&self, (source, rule): Key, now: Instant, wall: WallTime) -> Refusal {
         let at = |then: Instant| WallTime(wall.0 - now.since(then).as_millis() as i64);
-        let Wanted { method, number, from } = self.wanted.clone();
+        let Wanted {
+            method,
+            number,
+            from,
+        } = self.wanted.clone();
         Refusal {
             source,
             rule: rule.word().to_owned(),
@@ -365,13 +402,31 @@ mod tests {
         let customer = ip("192.0.2.7");
         note(&mut sources, 10, customer, Rule::UnknownSource);
         note(&mut sources, 20, customer, Rule::Malformed);
-        note(&mut sources, 70, ip("::ffff:192.0.2.7"), Rule::UnknownSource);
+        note(
+            &mut sources,
+            70,
+            ip("::ffff:192.0.2.7"),
+            Rule::UnknownSource,
+        );
         let all = sources.list(at(100), WALL);
-        let brief: Vec<_> = all.iter().map(|it| (it.source, it.rule.as_str(), it.count)).collect();
-        assert_eq!(brief, [(customer, "unknown_source", 2), (customer, "malformed", 1)]);
+        let brief: Vec<_> = all
+            .iter()
+            .map(|it| (it.source, it.rule.as_str(), it.count))
+            .collect();
+        assert_eq!(
+            brief,
+            [(customer, "unknown_source", 2), (customer, "malformed", 1)]
+        );
         // 90 and 30 seconds ago.
-        assert_eq!((all[0].first_at, all[0].last_at), (WallTime(WALL.0 - 90_000), WallTime(WALL.0 - 30_000)));
-        assert!(all[0].advice.starts_with("no trunk admits 192.0.2.7; add it to `access.networks`"));
+        assert_eq!(
+            (all[0].first_at, all[0].last_at),
+            (WallTime(WALL.0 - 90_000), WallTime(WALL.0 - 30_000))
+        );
+        assert!(
+            all[0]
+                .advice
+                .starts_with("no trunk admits 192.0.2.7; add it to `access.networks`")
+        );
     }
 
     #[test]
@@ -385,10 +440,19 @@ mod tests {
                 note(&mut sources, 1, steady, Rule::UnknownSource);
             }
         }
-        assert_eq!((sources.rows.len(), sources.order.len()), (SOURCES_MAX, SOURCES_MAX));
+        assert_eq!(
+            (sources.rows.len(), sources.order.len()),
+            (SOURCES_MAX, SOURCES_MAX)
+        );
         let listed = sources.list(at(1), WALL);
         assert!(listed.iter().all(|it| it.source != silent));
-        assert_eq!(listed.iter().find(|it| it.source == steady).map(|it| it.count), Some(10));
+        assert_eq!(
+            listed
+                .iter()
+                .find(|it| it.source == steady)
+                .map(|it| it.count),
+            Some(10)
+        );
     }
 
     #[test]
@@ -398,12 +462,23 @@ mod tests {
         let mut said = Vec::new();
         for s in 0..150 {
             note(&mut sources, s, source, Rule::UnknownSource);
-            said.extend(sources.due_lines(at(s), WALL).lines.iter().map(|line| (s, line.count)));
+            said.extend(
+                sources
+                    .due_lines(at(s), WALL)
+                    .lines
+                    .iter()
+                    .map(|line| (s, line.count)),
+            );
         }
         assert_eq!(said, [(0, 1), (60, 60), (120, 60)]);
         // The 29 since then are logged when their minute is over, and nothing after that.
-        let later: Vec<_> = (150..900).flat_map(|s| sources.due_lines(at(s), WALL).lines).collect();
-        assert_eq!(later.iter().map(|line| line.count).collect::<Vec<_>>(), [29]);
+        let later: Vec<_> = (150..900)
+            .flat_map(|s| sources.due_lines(at(s), WALL).lines)
+            .collect();
+        assert_eq!(
+            later.iter().map(|line| line.count).collect::<Vec<_>>(),
+            [29]
+        );
         assert_eq!(sources.list(at(900), WALL)[0].count, 150);
     }
 
@@ -414,7 +489,11 @@ mod tests {
         note(&mut sources, 1, number(49), Rule::UnknownSource);
         let first = sources.due_lines(at(1), WALL);
         assert_eq!((first.lines.len(), first.more), (20, 30));
-        assert_eq!(first.lines[0].source, number(49), "whoever knocks most is first");
+        assert_eq!(
+            first.lines[0].source,
+            number(49),
+            "whoever knocks most is first"
+        );
         note(&mut sources, 2, ip("192.0.2.7"), Rule::UnknownSource);
         assert_eq!(sources.due_lines(at(2), WALL), LogBatch::default());
         let next = sources.due_lines(at(61), WALL);
@@ -435,7 +514,10 @@ mod tests {
         };
         let source = ip("192.0.2.7");
         assert!(knock(0, source) && !knock(0, source) && knock(1, source));
-        assert_eq!((0..2_000).filter(|from| knock(1, number(*from))).count(), 499);
+        assert_eq!(
+            (0..2_000).filter(|from| knock(1, number(*from))).count(),
+            499
+        );
         assert!(knock(2, source));
     }
 
@@ -445,15 +527,31 @@ mod tests {
         let (telephone, exchange) = (ip("192.0.2.7"), ip("192.0.2.8"));
         note(&mut sources, 0, telephone, Rule::NoCredentials);
         note(&mut sources, 0, exchange, Rule::NoCredentials);
-        assert_eq!((sources.list(at(1), WALL).len(), sources.due_lines(at(1), WALL).lines.len()), (0, 0));
+        assert_eq!(
+            (
+                sources.list(at(1), WALL).len(),
+                sources.due_lines(at(1), WALL).lines.len()
+            ),
+            (0, 0)
+        );
         sources.proved(telephone);
-        assert_eq!(sources.list(at(10), WALL).iter().map(|it| it.source).collect::<Vec<_>>(), [exchange]);
+        assert_eq!(
+            sources
+                .list(at(10), WALL)
+                .iter()
+                .map(|it| it.source)
+                .collect::<Vec<_>>(),
+            [exchange]
+        );
         assert_eq!(sources.due_lines(at(10), WALL).lines.len(), 1);
         assert_eq!(sources.order.len(), 1);
         // A wrong password is an answer, too.
         note(&mut sources, 11, exchange, Rule::WrongCredentials);
         let listed = sources.list(at(30), WALL);
-        assert_eq!(listed.iter().map(|it| it.rule.as_str()).collect::<Vec<_>>(), ["wrong_credentials"]);
+        assert_eq!(
+            listed.iter().map(|it| it.rule.as_str()).collect::<Vec<_>>(),
+            ["wrong_credentials"]
+        );
     }
 
     #[test]
@@ -474,10 +572,22 @@ mod tests {
                  To: <sip:desk-1@example.org>\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\nContent-Length: 0\r\n\r\n"
             )
         };
-        let it = wanted(&request("INVITE sip:+31201234567@example.org", "\"Ann\" <sip:ann@192.0.2.7>"));
-        assert_eq!((&*it.method, &*it.number, &*it.from), ("INVITE", "+31201234567", "ann@192.0.2.7"));
-        let it = wanted(&request("REGISTER sip:example.org", "<sip:desk-1@example.org>"));
-        assert_eq!((&*it.method, &*it.number, &*it.from), ("REGISTER", "desk-1", "desk-1@example.org"));
+        let it = wanted(&request(
+            "INVITE sip:+31201234567@example.org",
+            "\"Ann\" <sip:ann@192.0.2.7>",
+        ));
+        assert_eq!(
+            (&*it.method, &*it.number, &*it.from),
+            ("INVITE", "+31201234567", "ann@192.0.2.7")
+        );
+        let it = wanted(&request(
+            "REGISTER sip:example.org",
+            "<sip:desk-1@example.org>",
+        ));
+        assert_eq!(
+            (&*it.method, &*it.number, &*it.from),
+            ("REGISTER", "desk-1", "desk-1@example.org")
+        );
     }
 
     #[test]

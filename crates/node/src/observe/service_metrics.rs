@@ -19,19 +19,57 @@ pub(crate) struct ServiceMetrics {
 impl ServiceMetrics {
     /// Appends them with the relay's gauges.
     pub(crate) fn write(&self, out: &mut String, usage: RelayUsage) {
-        let RelayUsage { costly, costly_max, recorders, bots, listeners } = usage;
+        let RelayUsage {
+            costly,
+            costly_max,
+            recorders,
+            bots,
+            listeners,
+        } = usage;
         for (name, help, value) in [
-            ("siprec_sessions", "sessions that SIPREC recorders have accepted", recorders),
-            ("bots", "streams to voice bots, with those that are connecting", bots),
-            ("listeners", "listen-only streams, with those that are connecting", listeners),
-            ("transcoded_calls", "calls that decode or encode G.722 or Opus", costly),
-            ("transcoded_calls_limit", "their limit, `media.transcoded_calls`", costly_max),
+            (
+                "siprec_sessions",
+                "sessions that SIPREC recorders have accepted",
+                recorders,
+            ),
+            (
+                "bots",
+                "streams to voice bots, with those that are connecting",
+                bots,
+            ),
+            (
+                "listeners",
+                "listen-only streams, with those that are connecting",
+                listeners,
+            ),
+            (
+                "transcoded_calls",
+                "calls that decode or encode G.722 or Opus",
+                costly,
+            ),
+            (
+                "transcoded_calls_limit",
+                "their limit, `media.transcoded_calls`",
+                costly_max,
+            ),
         ] {
             gauge(out, name, help, value as u64);
         }
-        self.recorders.write(out, "siprec_failures_total", "failures of SIPREC recorders, by reason");
-        self.bots.write(out, "bot_failures_total", "failures of voice bots, by reason");
-        self.listeners.write(out, "listener_failures_total", "failures of listen-only streams, by reason");
+        self.recorders.write(
+            out,
+            "siprec_failures_total",
+            "failures of SIPREC recorders, by reason",
+        );
+        self.bots.write(
+            out,
+            "bot_failures_total",
+            "failures of voice bots, by reason",
+        );
+        self.listeners.write(
+            out,
+            "listener_failures_total",
+            "failures of listen-only streams, by reason",
+        );
         let help = "listen-only streams that did not confirm their audio within 1 s";
         counter(out, "listener_stalls_total", help, self.listener_stalls);
     }
@@ -59,7 +97,10 @@ impl Failures {
     }
 
     pub(crate) fn add(&mut self, reason: &'static str) {
-        debug_assert!(self.0.contains_key(reason), "`{reason}` is missing from the list of reasons");
+        debug_assert!(
+            self.0.contains_key(reason),
+            "`{reason}` is missing from the list of reasons"
+        );
         *self.0.entry(reason).or_default() += 1;
     }
 

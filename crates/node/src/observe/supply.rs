@@ -41,8 +41,11 @@ pub(crate) enum Level {
 
 impl SystemResource {
     /// All of them, in the order of their numbers.
-    pub(crate) const ALL: [SystemResource; 3] =
-        [SystemResource::Disk, SystemResource::Files, SystemResource::Memory];
+    pub(crate) const ALL: [SystemResource; 3] = [
+        SystemResource::Disk,
+        SystemResource::Files,
+        SystemResource::Memory,
+    ];
 
     /// Its label in the metrics and the log.
     pub(crate) const fn name(self) -> &'static str {
@@ -104,7 +107,9 @@ struct Row {
 impl SystemResources {
     /// Stores a measurement. Returns the previous and the new level.
     pub(crate) fn note(&self, supply: SystemResource, left: Headroom) -> (Level, Level) {
-        let Some(row) = self.rows.get(supply as usize) else { return Default::default() };
+        let Some(row) = self.rows.get(supply as usize) else {
+            return Default::default();
+        };
         row.free.store(left.free, Ordering::Relaxed);
         row.size.store(left.size, Ordering::Relaxed);
         let before = row.level();
@@ -115,7 +120,10 @@ impl SystemResources {
 
     /// The level of a resource at the last check.
     pub(crate) fn level(&self, supply: SystemResource) -> Level {
-        self.rows.get(supply as usize).map(Row::level).unwrap_or_default()
+        self.rows
+            .get(supply as usize)
+            .map(Row::level)
+            .unwrap_or_default()
     }
 
     /// The reason to shed new calls, if a resource is nearly exhausted.
@@ -134,18 +142,37 @@ impl SystemResources {
         let mut each = |name: &str, help: &str, value: fn(&Row) -> u64| {
             header(out, name, help, "gauge");
             for (supply, row) in SystemResource::ALL.into_iter().zip(&self.rows) {
-                let _ = writeln!(out, "banyan_{name}{{of=\"{}\"}} {}", supply.name(), value(row));
+                let _ = writeln!(
+                    out,
+                    "banyan_{name}{{of=\"{}\"}} {}",
+                    supply.name(),
+                    value(row)
+                );
             }
         };
         let free = "bytes of disk and memory, and open files, that this node can still take";
         each("supply_free", free, |row| row.free.load(Ordering::Relaxed));
-        each("supply_size", "the same in all", |row| row.size.load(Ordering::Relaxed));
+        each("supply_size", "the same in all", |row| {
+            row.size.load(Ordering::Relaxed)
+        });
         let level = "0: enough is left; 1: little is left; 2: no new calls are taken";
         each("supply_level", level, |row| row.level() as u64);
-        let (still, jumps) =
-            (self.stood_still.load(Ordering::Relaxed), self.clock_jumps.load(Ordering::Relaxed));
-        counter(out, "stood_still_total", "times this process did not run for seconds", still);
-        counter(out, "clock_jumps_total", "times the machine's clock was set by seconds", jumps);
+        let (still, jumps) = (
+            self.stood_still.load(Ordering::Relaxed),
+            self.clock_jumps.load(Ordering::Relaxed),
+        );
+        counter(
+            out,
+            "stood_still_total",
+            "times this process did not run for seconds",
+            still,
+        );
+        counter(
+            out,
+            "clock_jumps_total",
+            "times the machine's clock was set by seconds",
+            jumps,
+        );
     }
 }
 
@@ -167,30 +194,69 @@ mod tests {
 
     #[test]
     fn a_supply_is_low_long_before_it_is_out_and_better_only_with_a_margin() {
-        let level = |free, before| SystemResource::Files.level(Headroom { free, size: 3_200 }, before);
+        let level =
+            |free, before| SystemResource::Files.level(Headroom { free, size: 3_200 }, before);
         // By hand: low below a tenth, 320, and out below a 32nd, 100.
-        assert_eq!((level(320, Level::Good), level(319, Level::Good)), (Level::Good, Level::Low));
-        assert_eq!((level(100, Level::Low), level(99, Level::Low)), (Level::Low, Level::Out));
-        assert_eq!((level(111, Level::Out), level(112, Level::Out)), (Level::Out, Level::Low));
-        assert_eq!((level(359, Level::Low), level(360, Level::Low)), (Level::Low, Level::Good));
+        assert_eq!(
+            (level(320, Level::Good), level(319, Level::Good)),
+            (Level::Good, Level::Low)
+        );
+        assert_eq!(
+            (level(100, Level::Low), level(99, Level::Low)),
+            (Level::Low, Level::Out)
+        );
+        assert_eq!(
+            (level(111, Level::Out), level(112, Level::Out)),
+            (Level::Out, Level::Low)
+        );
+        assert_eq!(
+            (level(359, Level::Low), level(360, Level::Low)),
+            (Level::Low, Level::Good)
+        );
     }
 
     #[test]
     fn a_large_disk_need_not_be_a_tenth_empty() {
-        let level = |free| SystemResource::Disk.level(Headroom { free, size: 4_096 * GIB }, Level::Good);
-        assert_eq!((level(10 * GIB), level(10 * GIB - 1)), (Level::Good, Level::Low));
-        assert_eq!((level(GIB / 4), level(GIB / 4 - 1)), (Level::Low, Level::Out));
+        let level = |free| {
+            SystemResource::Disk.level(
+                Headroom {
+                    free,
+                    size: 4_096 * GIB,
+                },
+                Level::Good,
+            )
+        };
+        assert_eq!(
+            (level(10 * GIB), level(10 * GIB - 1)),
+            (Level::Good, Level::Low)
+        );
+        assert_eq!(
+            (level(GIB / 4), level(GIB / 4 - 1)),
+            (Level::Low, Level::Out)
+        );
     }
 
     #[test]
     fn what_nobody_knows_is_never_out() {
         let supplies = SystemResources::default();
-        assert_eq!(supplies.note(SystemResource::Memory, Headroom::default()), (Level::Good, Level::Good));
+        assert_eq!(
+            supplies.note(SystemResource::Memory, Headroom::default()),
+            (Level::Good, Level::Good)
+        );
         assert_eq!(supplies.out(), None);
-        supplies.note(SystemResource::Files, Headroom { free: 1, size: 1_000 });
+        supplies.note(
+            SystemResource::Files,
+            Headroom {
+                free: 1,
+                size: 1_000,
+            },
+        );
         assert_eq!(supplies.out(), Some(Full::Files));
         let mut text = String::new();
         supplies.write(&mut text);
-        assert!(text.contains("banyan_supply_level{of=\"files\"} 2\n"), "{text}");
+        assert!(
+            text.contains("banyan_supply_level{of=\"files\"} 2\n"),
+            "{text}"
+        );
     }
 }

@@ -43,17 +43,33 @@ impl Tally {
         self.attempts.add(cdr);
         self.queues.add(cdr);
         // The call that forwards another has the same media.
-        let qualities = [cdr.ingress_quality, cdr.egress_quality].into_iter().flatten();
-        qualities.filter(|_| !cdr.is_forward()).for_each(|quality| self.add_quality(quality));
+        let qualities = [cdr.ingress_quality, cdr.egress_quality]
+            .into_iter()
+            .flatten();
+        qualities
+            .filter(|_| !cdr.is_forward())
+            .for_each(|quality| self.add_quality(quality));
     }
 
     fn add_quality(&mut self, quality: LegQuality) {
-        let LegQuality { packets, lost, jitter_us, mos_x100 } = quality;
+        let LegQuality {
+            packets,
+            lost,
+            jitter_us,
+            mos_x100,
+        } = quality;
         self.packets += packets;
         self.lost += lost;
         if mos_x100 > 0 {
-            let at = SCORES.iter().position(|bound| mos_x100 <= *bound).unwrap_or(SCORES.len());
-            self.scores.iter_mut().skip(at).take(1).for_each(|count| *count += 1);
+            let at = SCORES
+                .iter()
+                .position(|bound| mos_x100 <= *bound)
+                .unwrap_or(SCORES.len());
+            self.scores
+                .iter_mut()
+                .skip(at)
+                .take(1)
+                .for_each(|count| *count += 1);
             self.score_x100 += u64::from(mos_x100);
             self.jitter_us += u64::from(jitter_us);
         }
@@ -61,25 +77,64 @@ impl Tally {
 
     /// Appends the sums in Prometheus' text format.
     pub(crate) fn write(&self, out: &mut String) {
-        header(out, "refused_calls_total", "calls refused by a rule, by its setting", "counter");
+        header(
+            out,
+            "refused_calls_total",
+            "calls refused by a rule, by its setting",
+            "counter",
+        );
         // An alert needs this series from the start: Prometheus sees no increase in one that begins at 1.
         if !self.refused.contains_key(TRANSCODING_RULE) {
-            let _ = writeln!(out, "banyan_refused_calls_total{{reason=\"{TRANSCODING_RULE}\"}} 0");
+            let _ = writeln!(
+                out,
+                "banyan_refused_calls_total{{reason=\"{TRANSCODING_RULE}\"}} 0"
+            );
         }
         for (rule, count) in &self.refused {
-            let _ = writeln!(out, "banyan_refused_calls_total{{reason=\"{rule}\"}} {count}");
+            let _ = writeln!(
+                out,
+                "banyan_refused_calls_total{{reason=\"{rule}\"}} {count}"
+            );
         }
-        counter(out, "rtp_packets_total", "RTP packets received in calls that have ended", self.packets);
-        counter(out, "rtp_packets_lost_total", "RTP packets that were missing in them", self.lost);
+        counter(
+            out,
+            "rtp_packets_total",
+            "RTP packets received in calls that have ended",
+            self.packets,
+        );
+        counter(
+            out,
+            "rtp_packets_lost_total",
+            "RTP packets that were missing in them",
+            self.lost,
+        );
         let qualities: u64 = self.scores.iter().sum();
-        header(out, "rtp_jitter_seconds", "jitter of each direction of a call (RFC 3550)", "summary");
-        let _ = writeln!(out, "banyan_rtp_jitter_seconds_sum {}", self.jitter_us as f64 / 1e6);
+        header(
+            out,
+            "rtp_jitter_seconds",
+            "jitter of each direction of a call (RFC 3550)",
+            "summary",
+        );
+        let _ = writeln!(
+            out,
+            "banyan_rtp_jitter_seconds_sum {}",
+            self.jitter_us as f64 / 1e6
+        );
         let _ = writeln!(out, "banyan_rtp_jitter_seconds_count {qualities}");
-        header(out, "rtp_mos", "estimated opinion score of each direction of a call, 1 to 5", "histogram");
+        header(
+            out,
+            "rtp_mos",
+            "estimated opinion score of each direction of a call, 1 to 5",
+            "histogram",
+        );
         let mut below = 0;
         for (bound, count) in SCORES.iter().zip(&self.scores) {
             below += count;
-            let _ = writeln!(out, "banyan_rtp_mos_bucket{{le=\"{}\"}} {below}", f64::from(*bound) / 100.0);
+            let _ = writeln!(
+                out,
+                "banyan_rtp_mos_bucket{{le=\"{}\"}} {below}",
+                f64::from(*bound) / 100.0
+            );
         }
         let _ = writeln!(out, "banyan_rtp_mos_bucket{{le=\"+Inf\"}} {qualities}");
         let _ = writeln!(out, "banyan_rtp_mos_sum {}", self.score_x100 as f64 / 100.0);
@@ -90,7 +145,10 @@ impl Tally {
 /// The setting that a reason names first, such as `limits.concurrent`; its values may be a customer's numbers, and stay out.
 fn rule(reason: &str) -> &str {
     let name = reason.split(':').next().unwrap_or_default();
-    let is_setting = name.contains('.') && name.bytes().all(|b| b.is_ascii_lowercase() || b"._".contains(&b));
+    let is_setting = name.contains('.')
+        && name
+            .bytes()
+            .all(|b| b.is_ascii_lowercase() || b"._".contains(&b));
     if is_setting { name } else { "other" }
 }
 
@@ -104,7 +162,10 @@ mod tests {
 
     #[test]
     fn a_reason_is_counted_by_its_setting_and_never_by_a_number() {
-        assert_eq!(rule("limits.concurrent: office carries 30 calls already"), "limits.concurrent");
+        assert_eq!(
+            rule("limits.concurrent: office carries 30 calls already"),
+            "limits.concurrent"
+        );
         for reason in ["+31201234567: no", "cancelled", "", "no target answered"] {
             assert_eq!(rule(reason), "other", "{reason}");
         }
@@ -114,7 +175,12 @@ mod tests {
     fn scores_stand_in_the_first_bucket_that_holds_them() {
         let mut tally = Tally::default();
         for mos_x100 in [430, 431, 500, 0] {
-            tally.add_quality(LegQuality { packets: 50, lost: 1, jitter_us: 2_000, mos_x100 });
+            tally.add_quality(LegQuality {
+                packets: 50,
+                lost: 1,
+                jitter_us: 2_000,
+                mos_x100,
+            });
         }
         let mut text = String::new();
         tally.write(&mut text);

@@ -65,21 +65,27 @@ const PIECE: usize = 256 << 10;
 impl TraceBuffer {
     /// Creates a buffer of `bytes`, which may be 0 if only a collector is used. With a file, the messages of calls
     /// survive the process.
-    pub(crate) fn new(clock: Arc<dyn Clock>, bytes: usize, file: Option<&Path>) -> Arc<TraceBuffer> {
+    pub(crate) fn new(
+        clock: Arc<dyn Clock>,
+        bytes: usize,
+        file: Option<&Path>,
+    ) -> Arc<TraceBuffer> {
         let ring = |memory| Mutex::new(Ring::open(memory));
         let aside = bytes / SET_ASIDE;
-        let calls =
-            match file.filter(|_| bytes > 0).map(|file| (file, SharedMemory::open(file, bytes - aside))) {
-                Some((_, Ok(memory))) => Memory::Shared(memory),
-                Some((file, Err(error))) => {
-                    tracing::warn!(
-                        "trace.file {}: {error}. SIP messages are kept until this process ends",
-                        file.display()
-                    );
-                    Memory::Own(vec![0; bytes - aside])
-                }
-                None => Memory::Own(vec![0; bytes - aside]),
-            };
+        let calls = match file
+            .filter(|_| bytes > 0)
+            .map(|file| (file, SharedMemory::open(file, bytes - aside)))
+        {
+            Some((_, Ok(memory))) => Memory::Shared(memory),
+            Some((file, Err(error))) => {
+                tracing::warn!(
+                    "trace.file {}: {error}. SIP messages are kept until this process ends",
+                    file.display()
+                );
+                Memory::Own(vec![0; bytes - aside])
+            }
+            None => Memory::Own(vec![0; bytes - aside]),
+        };
         Arc::new(TraceBuffer {
             clock,
             calls: ring(calls),
@@ -117,18 +123,30 @@ impl TraceBuffer {
         message: &[u8],
         by: Standing,
     ) {
-        let ring = if by == Standing::Known { &self.calls } else { &self.strangers };
+        let ring = if by == Standing::Known {
+            &self.calls
+        } else {
+            &self.strangers
+        };
         self.keep(ring, head(at_us, MessageDirection::In, ends), message);
     }
 
     /// Stores a message that was sent.
     pub(crate) fn record_sent(&self, ends: (Transport, SocketAddr, SocketAddr), message: &[u8]) {
-        self.keep(&self.calls, head(self.now(), MessageDirection::Out, ends), message);
+        self.keep(
+            &self.calls,
+            head(self.now(), MessageDirection::Out, ends),
+            message,
+        );
     }
 
     /// Stores a message that could not be sent.
     pub(crate) fn record_unsent(&self, ends: (Transport, SocketAddr, SocketAddr), message: &[u8]) {
-        self.keep(&self.calls, head(self.now(), MessageDirection::Unsent, ends), message);
+        self.keep(
+            &self.calls,
+            head(self.now(), MessageDirection::Unsent, ends),
+            message,
+        );
     }
 
     fn keep(&self, ring: &Mutex<Ring<Memory>>, head: Head, message: &[u8]) {
@@ -144,7 +162,8 @@ impl TraceBuffer {
                 archive.pass(&head, message);
             }
         }
-        let was_on_the_wire = head.way != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
+        let was_on_the_wire =
+            head.way != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
         if let Some(collector) = self.collector.get().filter(|_| was_on_the_wire) {
             // Messages are dropped if the collector falls behind.
             let _ = collector.try_send((head, message.to_vec()));
@@ -162,7 +181,9 @@ impl TraceBuffer {
     pub(crate) async fn find(&self, names: Vec<Vec<u8>>) -> Found {
         // It is never closed.
         let _turn = self.searches.acquire().await;
-        let Some(archive) = self.archive.get() else { return self.remember(names).await };
+        let Some(archive) = self.archive.get() else {
+            return self.remember(names).await;
+        };
         let found = self.remember(names.clone()).await;
         found.with(&archive.find(names).await)
     }
@@ -192,12 +213,18 @@ impl TraceBuffer {
 
     /// The records of the reserve that are older than all messages of calls.
     fn displaced(&self) -> Vec<u8> {
-        let Some(since_us) = self.since_us() else { return Vec::new() };
+        let Some(since_us) = self.since_us() else {
+            return Vec::new();
+        };
         let (mut records, mut piece) = (Vec::new(), Vec::new());
         let mut from = 0;
         loop {
-            let Some(span) = lock(&self.reserve).ring().copy(from, PIECE, &mut piece) else { return records };
-            let later = Records::of(&piece).find(|(_, head, _)| head.at_us >= since_us).map(|(at, ..)| at);
+            let Some(span) = lock(&self.reserve).ring().copy(from, PIECE, &mut piece) else {
+                return records;
+            };
+            let later = Records::of(&piece)
+                .find(|(_, head, _)| head.at_us >= since_us)
+                .map(|(at, ..)| at);
             piece.truncate(later.unwrap_or(piece.len()));
             records.append(&mut piece);
             if later.is_some() {
@@ -217,7 +244,11 @@ impl Witness for TraceBuffer {
         for datagram in datagrams {
             self.keep(
                 &self.calls,
-                head(at_us, MessageDirection::Out, (Transport::Udp, local, datagram.to)),
+                head(
+                    at_us,
+                    MessageDirection::Out,
+                    (Transport::Udp, local, datagram.to),
+                ),
                 &datagram.bytes,
             );
         }
@@ -229,5 +260,11 @@ fn head(
     way: MessageDirection,
     (transport, local, remote): (Transport, SocketAddr, SocketAddr),
 ) -> Head {
-    Head { at_us, way, transport, local, remote }
+    Head {
+        at_us,
+        way,
+        transport,
+        local,
+        remote,
+    }
 }

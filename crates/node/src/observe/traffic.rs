@@ -25,7 +25,14 @@ enum Outcome {
     Failed6xx,
 }
 
-const OUTCOMES: [&str; 6] = ["answered", "cancelled", "refused", "failed_4xx", "failed_5xx", "failed_6xx"];
+const OUTCOMES: [&str; 6] = [
+    "answered",
+    "cancelled",
+    "refused",
+    "failed_4xx",
+    "failed_5xx",
+    "failed_6xx",
+];
 
 impl Outcome {
     fn of(cdr: &Cdr) -> Outcome {
@@ -50,13 +57,20 @@ pub(super) struct Times<const N: usize> {
 
 impl<const N: usize> Default for Times<N> {
     fn default() -> Times<N> {
-        Times { counts: [0; N], count: 0, sum_ms: 0 }
+        Times {
+            counts: [0; N],
+            count: 0,
+            sum_ms: 0,
+        }
     }
 }
 
 impl<const N: usize> Times<N> {
     pub(super) fn add(&mut self, bounds: &[u64; N], ms: u64) {
-        let slot = bounds.iter().position(|bound| ms <= *bound).and_then(|at| self.counts.get_mut(at));
+        let slot = bounds
+            .iter()
+            .position(|bound| ms <= *bound)
+            .and_then(|at| self.counts.get_mut(at));
         slot.into_iter().for_each(|count| *count += 1);
         self.count += 1;
         self.sum_ms += ms;
@@ -73,8 +87,16 @@ impl<const N: usize> Times<N> {
             let le = *bound as f64 / 1e3;
             let _ = writeln!(out, "banyan_{name}_bucket{{{label},le=\"{le}\"}} {below}");
         }
-        let _ = writeln!(out, "banyan_{name}_bucket{{{label},le=\"+Inf\"}} {}", self.count);
-        let _ = writeln!(out, "banyan_{name}_sum{{{label}}} {}", self.sum_ms as f64 / 1e3);
+        let _ = writeln!(
+            out,
+            "banyan_{name}_bucket{{{label},le=\"+Inf\"}} {}",
+            self.count
+        );
+        let _ = writeln!(
+            out,
+            "banyan_{name}_sum{{{label}}} {}",
+            self.sum_ms as f64 / 1e3
+        );
         let _ = writeln!(out, "banyan_{name}_count{{{label}}} {}", self.count);
     }
 }
@@ -122,8 +144,15 @@ impl Calls {
     }
 
     fn write_outcomes(&self, out: &mut String, name: &str, label: &str) {
-        for (outcome, count) in OUTCOMES.iter().zip(self.outcomes).filter(|(_, count)| *count > 0) {
-            let _ = writeln!(out, "banyan_{name}{{{label},outcome=\"{outcome}\"}} {count}");
+        for (outcome, count) in OUTCOMES
+            .iter()
+            .zip(self.outcomes)
+            .filter(|(_, count)| *count > 0)
+        {
+            let _ = writeln!(
+                out,
+                "banyan_{name}{{{label},outcome=\"{outcome}\"}} {count}"
+            );
         }
     }
 }
@@ -144,7 +173,11 @@ impl Traffic {
         let Some(gateway) = &cdr.gateway else { return };
         let calls = self.gateways.entry(gateway.clone()).or_default();
         calls.add(cdr);
-        let quality = if cdr.direction == Direction::In { cdr.ingress_quality } else { cdr.egress_quality };
+        let quality = if cdr.direction == Direction::In {
+            cdr.ingress_quality
+        } else {
+            cdr.egress_quality
+        };
         // The call that forwards another has the same media.
         if let Some(quality) = quality.filter(|_| !cdr.is_forward()) {
             calls.add_quality(quality);
@@ -153,45 +186,105 @@ impl Traffic {
 
     /// Appends the metrics of existing parties, and drops those of deleted ones.
     pub(crate) fn write(&mut self, out: &mut String, resources: &Resources) {
-        self.trunks.retain(|name, _| resources.trunks.contains_key(name));
-        self.gateways.retain(|name, _| resources.gateways.contains_key(name));
+        self.trunks
+            .retain(|name, _| resources.trunks.contains_key(name));
+        self.gateways
+            .retain(|name, _| resources.gateways.contains_key(name));
         // Names of resources need no escapes.
-        let trunks: Vec<_> =
-            self.trunks.iter().map(|(it, calls)| (format!("trunk=\"{it}\""), calls)).collect();
-        let gateways: Vec<_> =
-            self.gateways.iter().map(|(it, calls)| (format!("gateway=\"{it}\""), calls)).collect();
-        header(out, "trunk_calls_total", "calls of each trunk that have ended, by outcome", "counter");
-        trunks.iter().for_each(|(label, it)| it.write_outcomes(out, "trunk_calls_total", label));
+        let trunks: Vec<_> = self
+            .trunks
+            .iter()
+            .map(|(it, calls)| (format!("trunk=\"{it}\""), calls))
+            .collect();
+        let gateways: Vec<_> = self
+            .gateways
+            .iter()
+            .map(|(it, calls)| (format!("gateway=\"{it}\""), calls))
+            .collect();
+        header(
+            out,
+            "trunk_calls_total",
+            "calls of each trunk that have ended, by outcome",
+            "counter",
+        );
+        trunks
+            .iter()
+            .for_each(|(label, it)| it.write_outcomes(out, "trunk_calls_total", label));
         let help = "calls of each gateway that have ended, by outcome; a call that tried several counts for the last";
         header(out, "gateway_calls_total", help, "counter");
-        gateways.iter().for_each(|(label, it)| it.write_outcomes(out, "gateway_calls_total", label));
+        gateways
+            .iter()
+            .for_each(|(label, it)| it.write_outcomes(out, "gateway_calls_total", label));
         let name = "post_dial_delay_seconds";
-        header(out, name, "from a trunk's INVITE until it rang or was answered", "histogram");
-        trunks.iter().for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
+        header(
+            out,
+            name,
+            "from a trunk's INVITE until it rang or was answered",
+            "histogram",
+        );
+        trunks
+            .iter()
+            .for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
         let name = "gateway_post_dial_delay_seconds";
         header(out, name, "the same by gateway", "histogram");
-        gateways.iter().for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
+        gateways
+            .iter()
+            .for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
         let name = "call_duration_seconds";
-        header(out, name, "from the answer to the end of each trunk's calls", "histogram");
-        trunks.iter().for_each(|(label, it)| it.duration.write(out, name, label, &DURATIONS_MS));
+        header(
+            out,
+            name,
+            "from the answer to the end of each trunk's calls",
+            "histogram",
+        );
+        trunks
+            .iter()
+            .for_each(|(label, it)| it.duration.write(out, name, label, &DURATIONS_MS));
         write_sound(out, &gateways);
     }
 }
 
 fn write_sound(out: &mut String, gateways: &[(String, &Calls)]) {
-    let rtp = || gateways.iter().map(|(label, it)| (label, &it.rtp)).filter(|(_, it)| it.packets > 0);
-    header(out, "gateway_rtp_packets_total", "RTP packets received from each gateway", "counter");
+    let rtp = || {
+        gateways
+            .iter()
+            .map(|(label, it)| (label, &it.rtp))
+            .filter(|(_, it)| it.packets > 0)
+    };
+    header(
+        out,
+        "gateway_rtp_packets_total",
+        "RTP packets received from each gateway",
+        "counter",
+    );
     for (label, it) in rtp() {
-        let _ = writeln!(out, "banyan_gateway_rtp_packets_total{{{label}}} {}", it.packets);
+        let _ = writeln!(
+            out,
+            "banyan_gateway_rtp_packets_total{{{label}}} {}",
+            it.packets
+        );
     }
-    header(out, "gateway_rtp_packets_lost_total", "RTP packets that were missing among them", "counter");
+    header(
+        out,
+        "gateway_rtp_packets_lost_total",
+        "RTP packets that were missing among them",
+        "counter",
+    );
     for (label, it) in rtp() {
-        let _ = writeln!(out, "banyan_gateway_rtp_packets_lost_total{{{label}}} {}", it.lost);
+        let _ = writeln!(
+            out,
+            "banyan_gateway_rtp_packets_lost_total{{{label}}} {}",
+            it.lost
+        );
     }
     let help = "estimated opinion score of what each gateway sends, 1 to 5";
     header(out, "gateway_rtp_mos", help, "summary");
     for (label, it) in rtp().filter(|(_, it)| it.scored > 0) {
-        let _ = writeln!(out, "banyan_gateway_rtp_mos_sum{{{label}}} {}", it.score_x100 as f64 / 100.0);
+        let _ = writeln!(
+            out,
+            "banyan_gateway_rtp_mos_sum{{{label}}} {}",
+            it.score_x100 as f64 / 100.0
+        );
         let _ = writeln!(out, "banyan_gateway_rtp_mos_count{{{label}}} {}", it.scored);
     }
 }
@@ -217,8 +310,14 @@ mod tests {
     /// A call of a trunk that left by `carrier` and was refused there.
     fn rejected(trunk: &str, status: u16) -> Cdr {
         let refuse = Refuse {
-            key: InviteKey { dialog: 1, branch: 1 },
-            party: Party::Trunk { name: name(trunk), account: None },
+            key: InviteKey {
+                dialog: 1,
+                branch: 1,
+            },
+            party: Party::Trunk {
+                name: name(trunk),
+                account: None,
+            },
             tenant: None,
             facts: Facts::default(),
             started_at: WallTime(10_000),
@@ -245,7 +344,14 @@ mod tests {
 
     /// One that rang after 1.5 s, was answered after 5 s and took 65 s from then.
     fn answered(trunk: &str) -> Cdr {
-        let rtp = |mos_x100| Some(LegQuality { packets: 100, lost: 2, jitter_us: 0, mos_x100 });
+        let rtp = |mos_x100| {
+            Some(LegQuality {
+                packets: 100,
+                lost: 2,
+                jitter_us: 0,
+                mos_x100,
+            })
+        };
         Cdr {
             ringing_at: Some(WallTime(11_500)),
             answered_at: Some(WallTime(15_000)),
@@ -259,9 +365,13 @@ mod tests {
     fn resources(trunks: &[&str]) -> Resources {
         let mut resources = Resources::default();
         for trunk in trunks {
-            resources.trunks.insert(name(trunk), Arc::new(Trunk::new(name(trunk))));
+            resources
+                .trunks
+                .insert(name(trunk), Arc::new(Trunk::new(name(trunk))));
         }
-        resources.gateways.insert(name("carrier"), Arc::new(Gateway::new(name("carrier"))));
+        resources
+            .gateways
+            .insert(name("carrier"), Arc::new(Gateway::new(name("carrier"))));
         resources
     }
 
@@ -274,12 +384,25 @@ mod tests {
     #[test]
     fn each_call_counts_for_its_trunk_and_gateway_by_how_it_ended() {
         let mut traffic = Traffic::default();
-        let cancelled = Cdr { hangup_by: HangupBy::Caller, ..rejected("office", 487) };
-        let refused =
-            Cdr { attempts: vec![], gateway: None, hangup_by: HangupBy::System, ..rejected("office", 503) };
-        let all =
-            [answered("office"), rejected("office", 486), rejected("office", 503), rejected("shop", 603)];
-        all.iter().chain([&cancelled, &refused]).for_each(|cdr| traffic.add(cdr));
+        let cancelled = Cdr {
+            hangup_by: HangupBy::Caller,
+            ..rejected("office", 487)
+        };
+        let refused = Cdr {
+            attempts: vec![],
+            gateway: None,
+            hangup_by: HangupBy::System,
+            ..rejected("office", 503)
+        };
+        let all = [
+            answered("office"),
+            rejected("office", 486),
+            rejected("office", 503),
+            rejected("shop", 603),
+        ];
+        all.iter()
+            .chain([&cancelled, &refused])
+            .for_each(|cdr| traffic.add(cdr));
         let text = text(&mut traffic, &["office", "shop"]);
         for line in [
             "banyan_trunk_calls_total{trunk=\"office\",outcome=\"answered\"} 1",
@@ -302,9 +425,13 @@ mod tests {
     #[test]
     fn delay_duration_and_sound_are_those_of_answered_calls() {
         let mut traffic = Traffic::default();
-        [answered("office"), answered("office"), rejected("office", 486)]
-            .iter()
-            .for_each(|it| traffic.add(it));
+        [
+            answered("office"),
+            answered("office"),
+            rejected("office", 486),
+        ]
+        .iter()
+        .for_each(|it| traffic.add(it));
         let text = text(&mut traffic, &["office"]);
         for line in [
             "banyan_post_dial_delay_seconds_bucket{trunk=\"office\",le=\"1\"} 0",
@@ -328,7 +455,10 @@ mod tests {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut traffic = Traffic::default();
         let empty = text(&mut traffic, &names).len();
-        names.iter().take(10).for_each(|name| traffic.add(&answered(name)));
+        names
+            .iter()
+            .take(10)
+            .for_each(|name| traffic.add(&answered(name)));
         let few = text(&mut traffic, &names);
         assert!(few.len() < empty + 20_000, "{} and {empty}", few.len());
         names.iter().for_each(|name| traffic.add(&answered(name)));

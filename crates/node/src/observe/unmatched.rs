@@ -18,16 +18,30 @@ impl Unmatched {
         if !cdr.reason.starts_with("number: ") || !self.has_line(now) {
             return;
         }
-        let (caller, number, from) =
-            (cdr.trunk.as_ref().or(cdr.gateway.as_ref()), &cdr.facts.to, &cdr.facts.from);
-        let (caller, status) = (caller.map(ToString::to_string).unwrap_or_default(), cdr.sip_status);
+        let (caller, number, from) = (
+            cdr.trunk.as_ref().or(cdr.gateway.as_ref()),
+            &cdr.facts.to,
+            &cdr.facts.from,
+        );
+        let (caller, status) = (
+            caller.map(ToString::to_string).unwrap_or_default(),
+            cdr.sip_status,
+        );
         // Strings are logged in quotes, so that text from a caller can't imitate a log field.
-        tracing::info!(caller, number, from, status, "a call for a number that nobody has");
+        tracing::info!(
+            caller,
+            number,
+            from,
+            status,
+            "a call for a number that nobody has"
+        );
     }
 
     fn has_line(&self, now: Instant) -> bool {
         let mut minute = lock(&self.0);
-        let (began, left) = minute.filter(|(began, _)| now.since(*began) < MINUTE).unwrap_or((now, LINES));
+        let (began, left) = minute
+            .filter(|(began, _)| now.since(*began) < MINUTE)
+            .unwrap_or((now, LINES));
         *minute = Some((began, left.saturating_sub(1)));
         left > 0
     }
@@ -44,7 +58,8 @@ mod tests {
     fn a_minute_has_twenty_lines_and_the_next_has_as_many() {
         let unmatched = Unmatched::default();
         let lines = |from: u64| {
-            let at = |ms: u64| Instant::ZERO + Duration::from_secs(from) + Duration::from_millis(ms);
+            let at =
+                |ms: u64| Instant::ZERO + Duration::from_secs(from) + Duration::from_millis(ms);
             (0..100).filter(|ms| unmatched.has_line(at(*ms))).count()
         };
         assert_eq!((lines(0), lines(59), lines(61)), (20, 0, 20));

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use env::{
-    Attachment, AttachmentEvent, AttachmentOutput, AttachmentServices, BotCommand, Consumer, Feedback,
-    RelayEvent, RelayId, RelayUsage,
+    Attachment, AttachmentEvent, AttachmentOutput, AttachmentServices, BotCommand, Consumer,
+    Feedback, RelayEvent, RelayId, RelayUsage,
 };
 use media::RelaySession;
 
@@ -47,9 +47,17 @@ impl Consumers {
             Attachment::Stream(stream) if stream.is_two_way => Attached::Bot,
             Attachment::Stream(_) => Attached::Listener,
         };
-        let feedback =
-            Arc::new(Way { shared: Arc::downgrade(shared), session: Arc::downgrade(session), id, number });
-        match consumers.services.get().and_then(|services| services.open(attachment, feedback.clone())) {
+        let feedback = Arc::new(Way {
+            shared: Arc::downgrade(shared),
+            session: Arc::downgrade(session),
+            id,
+            number,
+        });
+        match consumers
+            .services
+            .get()
+            .and_then(|services| services.open(attachment, feedback.clone()))
+        {
             Some(consumer) => drop(lock(&consumers.open).insert((id, number), attached(consumer))),
             None => feedback.report(AttachmentEvent::Failed("unavailable")),
         }
@@ -57,14 +65,16 @@ impl Consumers {
 
     /// Hands over what a session has for its files and streams. `is_mute`: another node may have the call, so it is dropped.
     pub(super) fn deliver(&self, id: RelayId, session: &mut RelaySession, is_mute: bool) {
-        let outputs: Vec<(u16, AttachmentOutput)> = std::iter::from_fn(|| session.poll_attached()).collect();
+        let outputs: Vec<(u16, AttachmentOutput)> =
+            std::iter::from_fn(|| session.poll_attached()).collect();
         if outputs.is_empty() || is_mute {
             return;
         }
         let open = lock(&self.open);
         for (number, output) in outputs {
-            if let Some(Attached::File(consumer) | Attached::Bot(consumer) | Attached::Listener(consumer)) =
-                open.get(&(id, number))
+            if let Some(
+                Attached::File(consumer) | Attached::Bot(consumer) | Attached::Listener(consumer),
+            ) = open.get(&(id, number))
             {
                 consumer.take(output);
             }
@@ -103,13 +113,21 @@ struct Way {
 
 impl Feedback for Way {
     fn command(&self, command: BotCommand) -> bool {
-        let Some(session) = self.session.upgrade() else { return true };
-        lock(&session).as_mut().is_none_or(|session| session.command(self.number, command))
+        let Some(session) = self.session.upgrade() else {
+            return true;
+        };
+        lock(&session)
+            .as_mut()
+            .is_none_or(|session| session.command(self.number, command))
     }
 
     fn report(&self, event: AttachmentEvent) {
         if let Some(shared) = self.shared.upgrade() {
-            lock(&shared.events).push(RelayEvent::Attachment { id: self.id, number: self.number, event });
+            lock(&shared.events).push(RelayEvent::Attachment {
+                id: self.id,
+                number: self.number,
+                event,
+            });
         }
     }
 }

@@ -31,9 +31,16 @@ pub(super) struct Batch {
 impl Batch {
     pub fn new(ring: Ring) -> Batch {
         let buffers = vec![[0; _]; BATCH_MAX];
-        let generated =
-            Generated { spare: vec![0; size_of::<Buffer>()], bytes: Vec::new(), packets: Vec::new() };
-        Batch { ring, buffers, generated }
+        let generated = Generated {
+            spare: vec![0; size_of::<Buffer>()],
+            bytes: Vec::new(),
+            packets: Vec::new(),
+        };
+        Batch {
+            ring,
+            buffers,
+            generated,
+        }
     }
 
     /// Sends the packets of these streams' players and processors that are due. Calls `stopped` with the index of each stream that
@@ -45,7 +52,9 @@ impl Batch {
         streams: &[Open<'_>],
         mut stopped: impl FnMut(usize),
     ) {
-        let Batch { ring, generated, .. } = self;
+        let Batch {
+            ring, generated, ..
+        } = self;
         let mut locks = Vec::with_capacity(streams.len());
         for (index, stream) in streams.iter().enumerate() {
             let mut locked = stream.session().try_lock().ok().unwrap_or_else(|| {
@@ -55,7 +64,10 @@ impl Batch {
             });
             let step = stream.step(now, shared);
             let (buffer, keep) = generated.collect(index);
-            if !locked.as_mut().is_some_and(|session| step.play(session, buffer, keep)) {
+            if !locked
+                .as_mut()
+                .is_some_and(|session| step.play(session, buffer, keep))
+            {
                 stopped(index);
             }
             locks.push(locked);
@@ -64,18 +76,35 @@ impl Batch {
     }
 
     /// Relays one packet of each socket, up to [`BATCH_MAX`]; false if none had one. Sockets of one stream should be neighbours.
-    pub fn relay(&mut self, now: Instant, shared: &Shared, sockets: &[(Open<'_>, SocketId)]) -> bool {
-        let Batch { ring, buffers, generated } = self;
-        let requests = sockets.iter().zip(buffers.iter_mut()).map(|((stream, which), buffer)| {
-            let (socket, peer) = stream.socket(*which);
-            (socket, peer, buffer.split_at_mut(PACKET_MAX).0)
-        });
+    pub fn relay(
+        &mut self,
+        now: Instant,
+        shared: &Shared,
+        sockets: &[(Open<'_>, SocketId)],
+    ) -> bool {
+        let Batch {
+            ring,
+            buffers,
+            generated,
+        } = self;
+        let requests = sockets
+            .iter()
+            .zip(buffers.iter_mut())
+            .map(|((stream, which), buffer)| {
+                let (socket, peer) = stream.socket(*which);
+                (socket, peer, buffer.split_at_mut(PACKET_MAX).0)
+            });
         let mut received = [None; BATCH_MAX];
-        received.iter_mut().zip(ring.receive(requests)).for_each(|(place, it)| *place = it);
+        received
+            .iter_mut()
+            .zip(ring.receive(requests))
+            .for_each(|(place, it)| *place = it);
 
         let mut pending = Pending::new(now, shared, sockets.len());
         for (((stream, which), buffer), received) in sockets.iter().zip(buffers).zip(received) {
-            let Some(received) = received.filter(|(_, length)| *length <= PACKET_MAX) else { continue };
+            let Some(received) = received.filter(|(_, length)| *length <= PACKET_MAX) else {
+                continue;
+            };
             if !pending.try_lock(stream) {
                 pending.send(ring, generated);
                 pending.sessions.push((stream, lock(stream.session())));
@@ -97,7 +126,12 @@ struct Pending<'a> {
 
 impl<'a> Pending<'a> {
     fn new(now: Instant, shared: &'a Shared, count: usize) -> Pending<'a> {
-        Pending { now, shared, sessions: Vec::with_capacity(count), packets: Vec::with_capacity(count) }
+        Pending {
+            now,
+            shared,
+            sessions: Vec::with_capacity(count),
+            packets: Vec::with_capacity(count),
+        }
     }
 
     /// Makes a stream's session the last of those locked, unless that means waiting.
@@ -108,16 +142,35 @@ impl<'a> Pending<'a> {
             *last = stream;
             return true;
         }
-        stream.session().try_lock().map(|it| self.sessions.push((stream, it))).is_ok()
+        stream
+            .session()
+            .try_lock()
+            .map(|it| self.sessions.push((stream, it)))
+            .is_ok()
     }
 
     /// Gives a packet to the session that was locked last, and keeps it if it is to be forwarded.
-    fn judge(&mut self, which: SocketId, (from, length): (SocketAddr, usize), buffer: &'a mut [u8]) {
-        let Some((stream, session)) = self.sessions.last_mut() else { return };
-        let Some(session) = session.as_mut() else { return };
+    fn judge(
+        &mut self,
+        which: SocketId,
+        (from, length): (SocketAddr, usize),
+        buffer: &'a mut [u8],
+    ) {
+        let Some((stream, session)) = self.sessions.last_mut() else {
+            return;
+        };
+        let Some(session) = session.as_mut() else {
+            return;
+        };
         let step = stream.step(self.now, self.shared);
-        if let Some(transmit) = step.receive(session, which.side(), which.component(), from, buffer, length)
-            && let Some(packet) = buffer.get(..transmit.length)
+        if let Some(transmit) = step.receive(
+            session,
+            which.side(),
+            which.component(),
+            from,
+            buffer,
+            length,
+        ) && let Some(packet) = buffer.get(..transmit.length)
         {
             self.packets.push((stream, transmit, packet));
         }
@@ -125,11 +178,17 @@ impl<'a> Pending<'a> {
 
     /// Sends the packets, then what processors have generated, and unlocks the sessions.
     fn send(&mut self, ring: &mut Ring, generated: &mut Generated) {
-        ring.send(self.packets.drain(..).map(|(stream, transmit, packet)| stream.datagram(transmit, packet)));
+        ring.send(
+            self.packets
+                .drain(..)
+                .map(|(stream, transmit, packet)| stream.datagram(transmit, packet)),
+        );
         for (index, (stream, session)) in self.sessions.iter_mut().enumerate() {
             if let Some(session) = session.as_mut() {
                 let (buffer, keep) = generated.collect(index);
-                stream.step(self.now, self.shared).flush(session, buffer, keep);
+                stream
+                    .step(self.now, self.shared)
+                    .flush(session, buffer, keep);
             }
         }
         generated.send(ring, |index| self.sessions[index].0);
@@ -149,7 +208,11 @@ struct Generated {
 impl Generated {
     /// A buffer for the packets of one stream, and a function that keeps each.
     fn collect(&mut self, stream: usize) -> (&mut [u8], impl FnMut(Transmit, &[u8])) {
-        let Generated { spare, bytes, packets } = self;
+        let Generated {
+            spare,
+            bytes,
+            packets,
+        } = self;
         let keep = move |transmit: Transmit, packet: &[u8]| {
             packets.push((stream, transmit, bytes.len()..bytes.len() + packet.len()));
             bytes.extend_from_slice(packet);
@@ -161,7 +224,9 @@ impl Generated {
         let bytes = &self.bytes;
         let datagrams = self.packets.drain(..);
         ring.send(
-            datagrams.map(|(stream, transmit, range)| stream_at(stream).datagram(transmit, &bytes[range])),
+            datagrams.map(|(stream, transmit, range)| {
+                stream_at(stream).datagram(transmit, &bytes[range])
+            }),
         );
         self.bytes.clear();
     }

@@ -30,7 +30,11 @@ pub(super) struct Kernel {
 }
 
 impl Kernel {
-    pub fn new(forwarder: Box<dyn RuleTable>, clock: Arc<dyn Clock>, own: BTreeSet<IpAddr>) -> Kernel {
+    pub fn new(
+        forwarder: Box<dyn RuleTable>,
+        clock: Arc<dyn Clock>,
+        own: BTreeSet<IpAddr>,
+    ) -> Kernel {
         Kernel {
             forwarder: forwarder.into(),
             clock,
@@ -61,8 +65,11 @@ impl Kernel {
     pub fn renew(&self, shared: &Shared) {
         let mut forwarder = lock(&self.forwarder);
         let now = self.clock.now();
-        forwarder.renew(&*self.clock, &|local| lease(shared, now, local, self.own.contains(&local)));
-        self.host_revision.store(forwarder.poll_host(now), Ordering::Relaxed);
+        forwarder.renew(&*self.clock, &|local| {
+            lease(shared, now, local, self.own.contains(&local))
+        });
+        self.host_revision
+            .store(forwarder.poll_host(now), Ordering::Relaxed);
     }
 }
 
@@ -74,7 +81,10 @@ fn lease(shared: &Shared, now: Instant, local: IpAddr, is_own: bool) -> Lease {
         (false, false) if now < leased => leased.min(now + RULE_LIFE),
         (false, false) => now + KEPT,
     };
-    Lease { until, needs_process: !is_own }
+    Lease {
+        until,
+        needs_process: !is_own,
+    }
 }
 
 /// A session with the rules of its two sides.
@@ -98,7 +108,12 @@ struct Rule {
 
 impl Relayed {
     pub(super) const fn new(session: RelaySession) -> Relayed {
-        Relayed { session, rules: [None, None], may_be_connected: false, host_revision: 0 }
+        Relayed {
+            session,
+            rules: [None, None],
+            may_be_connected: false,
+            host_revision: 0,
+        }
     }
 
     pub(super) const fn note_connected(&mut self) {
@@ -112,7 +127,11 @@ impl Relayed {
 
     const fn rule(&mut self, side: RelaySide) -> &mut Option<Box<Rule>> {
         let [ingress, egress] = &mut self.rules;
-        if matches!(side, RelaySide::Ingress) { ingress } else { egress }
+        if matches!(side, RelaySide::Ingress) {
+            ingress
+        } else {
+            egress
+        }
     }
 
     /// Whether the kernel forwards any of the stream.
@@ -127,11 +146,14 @@ impl Relayed {
 
     /// Brings the session's statistics up to date.
     pub fn read(&mut self, shared: &Shared) {
-        let Some(kernel) = shared.kernel.get() else { return };
+        let Some(kernel) = shared.kernel.get() else {
+            return;
+        };
         for (side, rule) in SIDES.into_iter().zip(&mut self.rules) {
             let Some(rule) = rule else { continue };
             let counters = lock(&kernel.forwarder).read(rule.offload.receiver);
-            if let Some((counters, forwarded)) = counters.and_then(|it| Some((it, it.since(&rule.counters)?)))
+            if let Some((counters, forwarded)) =
+                counters.and_then(|it| Some((it, it.since(&rule.counters)?)))
             {
                 self.session.forwarded(side, &forwarded);
                 rule.counters = counters;
@@ -141,7 +163,9 @@ impl Relayed {
 
     /// Removes the rule of a side.
     pub(super) fn withdraw(&mut self, shared: &Shared, side: RelaySide) {
-        let Some((kernel, rule)) = shared.kernel.get().zip(self.rule(side).take()) else { return };
+        let Some((kernel, rule)) = shared.kernel.get().zip(self.rule(side).take()) else {
+            return;
+        };
         kernel.rules.fetch_sub(1, Ordering::Relaxed);
         let counters = lock(&kernel.forwarder).remove(rule.offload.receiver);
         if let Some(forwarded) = counters.and_then(|it| it.since(&rule.counters)) {
@@ -168,7 +192,9 @@ impl Relayed {
 
     /// Removes both rules.
     pub(super) fn withdraw_all(&mut self, shared: &Shared) {
-        SIDES.into_iter().for_each(|side| self.withdraw(shared, side));
+        SIDES
+            .into_iter()
+            .for_each(|side| self.withdraw(shared, side));
     }
 
     /// Removes the rules that the session would not give any more, as after a peer has moved.
@@ -195,7 +221,11 @@ impl Relayed {
 
     /// The peer that a side's RTP socket should be connected to: a steady one for which the kernel has no rule.
     pub fn peer_to_connect(&mut self, now: Instant, side: RelaySide) -> Option<SocketAddr> {
-        if self.has_rule(side) { None } else { self.session.steady(now, side) }
+        if self.has_rule(side) {
+            None
+        } else {
+            self.session.steady(now, side)
+        }
     }
 
     /// Detects silence, replaces rules whose route, host or paid time has changed, and gives steady sides one.
@@ -208,10 +238,17 @@ impl Relayed {
     }
 
     fn sweep_with_rules(&mut self, shared: &Shared, kernel: &Kernel, now: Instant) {
-        let is_due = self.rules.iter().flatten().any(|it| now.since(it.read_at) >= READ_EVERY);
+        let is_due = self
+            .rules
+            .iter()
+            .flatten()
+            .any(|it| now.since(it.read_at) >= READ_EVERY);
         if is_due || self.session.poll_timeout().is_some_and(|at| at <= now) {
             self.read(shared);
-            self.rules.iter_mut().flatten().for_each(|it| it.read_at = now);
+            self.rules
+                .iter_mut()
+                .flatten()
+                .for_each(|it| it.read_at = now);
         }
         self.session.handle_timeout(now);
         let until = self.paid_until(kernel);
@@ -219,7 +256,8 @@ impl Relayed {
         let has_host_changed = std::mem::replace(&mut self.host_revision, revision) != revision;
         for side in SIDES {
             let is_replaced = self.rule(side).as_ref().is_some_and(|rule| {
-                let has_moved = || lock(&kernel.forwarder).route(now, &rule.offload) != Some(rule.interface);
+                let has_moved =
+                    || lock(&kernel.forwarder).route(now, &rule.offload) != Some(rule.interface);
                 !covers(rule.until, until) || ((is_due || has_host_changed) && has_moved())
             });
             if is_replaced {
@@ -236,7 +274,9 @@ impl Relayed {
 
     /// Gives both sides a rule before any packet has come: an earlier process may still be forwarding them.
     pub(super) fn adopt(&mut self, shared: &Shared, now: Instant) {
-        SIDES.into_iter().for_each(|side| self.insert(shared, now, side));
+        SIDES
+            .into_iter()
+            .for_each(|side| self.insert(shared, now, side));
     }
 
     fn paid_until(&self, kernel: &Kernel) -> Option<Instant> {
@@ -244,8 +284,12 @@ impl Relayed {
     }
 
     fn insert(&mut self, shared: &Shared, now: Instant, side: RelaySide) {
-        let Some((kernel, offload)) = shared.kernel.get().zip(self.session.offload(side)) else { return };
-        let until = self.paid_until(kernel).map(|it| Instant::ZERO + it.since(Instant::ZERO + PAID_MARGIN));
+        let Some((kernel, offload)) = shared.kernel.get().zip(self.session.offload(side)) else {
+            return;
+        };
+        let until = self
+            .paid_until(kernel)
+            .map(|it| Instant::ZERO + it.since(Instant::ZERO + PAID_MARGIN));
         if self.has_rule(side)
             || shared.is_mute(now, offload.sender.ip())
             || until.is_some_and(|it| it <= now)
@@ -253,9 +297,18 @@ impl Relayed {
             return;
         }
         let mut forwarder = lock(&kernel.forwarder);
-        let Some(interface) = forwarder.route(now, &offload) else { return };
+        let Some(interface) = forwarder.route(now, &offload) else {
+            return;
+        };
         let has_lease = forwarder.has_sender(offload.sender.ip());
-        if forwarder.insert(&*kernel.clock, (&offload, interface), self.session.position(side), until).is_ok()
+        if forwarder
+            .insert(
+                &*kernel.clock,
+                (&offload, interface),
+                self.session.position(side),
+                until,
+            )
+            .is_ok()
         {
             kernel.rules.fetch_add(1, Ordering::Relaxed);
             *self.rule(side) = Some(Box::new(Rule {
@@ -314,8 +367,16 @@ mod tests {
             |ms| Instant::ZERO + Duration::from_millis(ms),
             [1, 2, 3].map(|it| IpAddr::from([192, 0, 2, it])),
         );
-        let except = Exempt { kept: [kept].into(), ..Exempt::default() }.into();
-        let shared = Shared { until: at(1_500).as_nanos().into(), except, ..Shared::default() };
+        let except = Exempt {
+            kept: [kept].into(),
+            ..Exempt::default()
+        }
+        .into();
+        let shared = Shared {
+            until: at(1_500).as_nanos().into(),
+            except,
+            ..Shared::default()
+        };
         let ends = |ms| [own, floating, kept].map(|it| lease(&shared, at(ms), it, it == own).until);
         assert_eq!(ends(1_000), [at(61_000), at(1_500), at(1_500)]);
         assert_eq!(ends(1_500), [at(0), at(0), at(1_650)]);

@@ -30,8 +30,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{
-    Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
-    RelaySide, RelayUsage, Speech, SrtpMark, UploadedAudio,
+    Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures,
+    RelayId, RelaySide, RelayUsage, Speech, SrtpMark, UploadedAudio,
 };
 use machine::Instant;
 use media::RelaySession;
@@ -94,9 +94,16 @@ impl SocketRelay {
     ) -> io::Result<SocketRelay> {
         let shared = Shared::new(sound);
         let start = |name: &str| {
-            let start =
-                |number| Shard::start(format!("{name}-{number}"), Arc::clone(&clock), Arc::clone(&shared));
-            (0..shards.max(1)).map(start).collect::<io::Result<Vec<_>>>()
+            let start = |number| {
+                Shard::start(
+                    format!("{name}-{number}"),
+                    Arc::clone(&clock),
+                    Arc::clone(&shared),
+                )
+            };
+            (0..shards.max(1))
+                .map(start)
+                .collect::<io::Result<Vec<_>>>()
         };
         let (shards, codec_shards) = (start("rtp")?, start("codec")?);
         let (entries, floating, prompts, costly) = Default::default();
@@ -135,7 +142,10 @@ impl SocketRelay {
         own: BTreeSet<IpAddr>,
     ) -> SocketRelay {
         match forwarder {
-            Ok(forwarder) => self.shared.set_kernel(Box::new(forwarder), Arc::clone(&self.clock), own),
+            Ok(forwarder) => {
+                self.shared
+                    .set_kernel(Box::new(forwarder), Arc::clone(&self.clock), own)
+            }
             Err(why) => self.no_kernel = why,
         }
         self
@@ -160,8 +170,14 @@ impl SocketRelay {
     }
 
     fn shard(&self, id: RelayId, is_processed: bool) -> &Shard {
-        let shards = if is_processed { &self.codec_shards } else { &self.shards };
-        shards.get((id.0 % shards.len() as u64) as usize).expect("there is at least one")
+        let shards = if is_processed {
+            &self.codec_shards
+        } else {
+            &self.shards
+        };
+        shards
+            .get((id.0 % shards.len() as u64) as usize)
+            .expect("there is at least one")
     }
 
     /// Binds what an entry needs, keeping sockets that are bound already.
@@ -173,10 +189,18 @@ impl SocketRelay {
             Some(old) if old.sockets.serve(&entry) => Arc::clone(&old.sockets),
             _ => {
                 let old = old.map(|old| &*old.sockets);
-                Arc::new(Sockets::bind(&entry, old, &self.floating, self.traffic_class)?)
+                Arc::new(Sockets::bind(
+                    &entry,
+                    old,
+                    &self.floating,
+                    self.traffic_class,
+                )?)
             }
         };
-        let (now, is_costly) = (self.clock.now(), entry.audio.as_ref().is_some_and(|it| it.is_costly()));
+        let (now, is_costly) = (
+            self.clock.now(),
+            entry.audio.as_ref().is_some_and(|it| it.is_costly()),
+        );
         let step = sockets.step(now, &self.shared, id);
         let session = match old {
             Some(old) if keep_session => {
@@ -190,7 +214,9 @@ impl SocketRelay {
                 step.begin(entry)
             }
         };
-        let state = lock(&session).as_mut().map(|it| (it.is_processed(), it.take_connected()));
+        let state = lock(&session)
+            .as_mut()
+            .map(|it| (it.is_processed(), it.take_connected()));
         let (is_processed, is_connected) = state.unwrap_or_default();
         match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &sockets)) {
             Some(old) if (old.is_processed, old.is_costly) == (is_processed, is_costly) => {
@@ -212,21 +238,30 @@ impl SocketRelay {
         is_costly: bool,
     ) -> Installed {
         old.into_iter().for_each(|old| self.withdraw(id, old, true));
-        let state = lock(&session).as_ref().map(|it| (it.is_processed(), it.playback_side().is_some()));
+        let state = lock(&session)
+            .as_ref()
+            .map(|it| (it.is_processed(), it.playback_side().is_some()));
         let (is_processed, is_playing) = state.unwrap_or_default();
         let shard = self.shard(id, is_processed);
-        let installed =
-            Installed { slot: shard.add(id, &session, &sockets), session, sockets, is_processed, is_costly };
+        let installed = Installed {
+            slot: shard.add(id, &session, &sockets),
+            session,
+            sockets,
+            is_processed,
+            is_costly,
+        };
         if is_processed || is_playing {
             shard.play(installed.slot);
         }
-        self.costly.fetch_add(usize::from(is_costly), Ordering::Relaxed);
+        self.costly
+            .fetch_add(usize::from(is_costly), Ordering::Relaxed);
         lock(&self.entries).insert(id, installed.clone());
         installed
     }
 
     fn withdraw(&self, id: RelayId, installed: &Installed, keeps_sockets: bool) {
-        self.costly.fetch_sub(usize::from(installed.is_costly), Ordering::Relaxed);
+        self.costly
+            .fetch_sub(usize::from(installed.is_costly), Ordering::Relaxed);
         self.shard(id, installed.is_processed)
             .remove(installed.slot, keeps_sockets.then_some(&installed.sockets));
     }
@@ -241,7 +276,11 @@ impl SocketRelay {
     }
 
     /// Changes a session, and moves it to a codec thread if it needs one from now on.
-    fn change(&self, id: RelayId, change: impl FnOnce(&mut RelaySession, Instant)) -> Option<Installed> {
+    fn change(
+        &self,
+        id: RelayId,
+        change: impl FnOnce(&mut RelaySession, Instant),
+    ) -> Option<Installed> {
         let installed = lock(&self.entries).get(&id).cloned()?;
         let is_processed = lock(&installed.session).as_mut().map(|session| {
             self.step(id, &installed).change(session, change);
@@ -250,13 +289,20 @@ impl SocketRelay {
         if installed.is_processed == is_processed {
             return Some(installed);
         }
-        let parts = (Arc::clone(&installed.session), Arc::clone(&installed.sockets));
+        let parts = (
+            Arc::clone(&installed.session),
+            Arc::clone(&installed.sockets),
+        );
         Some(self.hand_over(id, Some(&installed), parts, installed.is_costly))
     }
 
     fn play(&self, id: RelayId, speech: Option<Speech>, uploaded: Option<UploadedAudio>) {
-        let file = speech.as_ref().and_then(|speech| Some((speech.number, speech.file()?.to_owned())));
-        let Some(installed) = self.change(id, |session, now| session.speak(now, speech)) else { return };
+        let file = speech
+            .as_ref()
+            .and_then(|speech| Some((speech.number, speech.file()?.to_owned())));
+        let Some(installed) = self.change(id, |session, now| session.speak(now, speech)) else {
+            return;
+        };
         self.shard(id, installed.is_processed).play(installed.slot);
         if let Some((number, name)) = file {
             let session = installed.session;
@@ -314,14 +360,19 @@ impl Relay for SocketRelay {
     }
 
     fn attach(&self, id: RelayId, number: u16, attachment: Option<&Attachment>) {
-        let Some(installed) = self.change(id, |session, now| session.attach(now, number, attachment)) else {
+        let Some(installed) =
+            self.change(id, |session, now| session.attach(now, number, attachment))
+        else {
             return;
         };
-        self.shared.set_consumer(id, number, &installed.session, attachment);
+        self.shared
+            .set_consumer(id, number, &installed.session, attachment);
     }
 
     fn set_paused(&self, id: RelayId, is_paused: bool, except: &[u16]) {
-        self.change(id, |session, now| session.set_paused(now, is_paused, except));
+        self.change(id, |session, now| {
+            session.set_paused(now, is_paused, except)
+        });
     }
 
     fn has_codec_capacity(&self) -> bool {
@@ -329,7 +380,8 @@ impl Relay for SocketRelay {
     }
 
     fn usage(&self) -> RelayUsage {
-        self.shared.usage(self.costly.load(Ordering::Relaxed), self.costly_max)
+        self.shared
+            .usage(self.costly.load(Ordering::Relaxed), self.costly_max)
     }
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {
@@ -341,7 +393,9 @@ impl Relay for SocketRelay {
     }
 
     fn kernel_rules(&self) -> Result<usize, String> {
-        self.shared.kernel_rules().ok_or_else(|| self.no_kernel.clone())
+        self.shared
+            .kernel_rules()
+            .ok_or_else(|| self.no_kernel.clone())
     }
 
     fn kernel_obstacle(&self) -> Option<String> {
@@ -349,7 +403,10 @@ impl Relay for SocketRelay {
     }
 
     fn adopt_rules(&self) {
-        let sessions: Vec<_> = lock(&self.entries).values().map(|it| Arc::clone(&it.session)).collect();
+        let sessions: Vec<_> = lock(&self.entries)
+            .values()
+            .map(|it| Arc::clone(&it.session))
+            .collect();
         self.shared.adopt_rules(self.clock.now(), &sessions);
     }
 

@@ -28,7 +28,10 @@ pub(super) struct Prompts {
 
 impl Prompts {
     pub(super) fn new(folder: PathBuf) -> Prompts {
-        Prompts { folder, ..Prompts::default() }
+        Prompts {
+            folder,
+            ..Prompts::default()
+        }
     }
 
     /// Loads `uploaded`, or else the file, on a separate thread and passes its samples to `then`. If it cannot be played, passes `None` and
@@ -41,14 +44,18 @@ impl Prompts {
     ) {
         let prompts = Arc::clone(self);
         let found = move || {
-            let found = uploaded.map_or_else(|| prompts.find(&name), |audio| Ok(prompts.decode(&audio)));
+            let found =
+                uploaded.map_or_else(|| prompts.find(&name), |audio| Ok(prompts.decode(&audio)));
             if let Err(why) = &found {
                 let file = prompts.folder.join(&name);
                 tracing::error!(file = %file.display(), %why, "a prompt can't be played");
             }
             then(found.ok());
         };
-        if let Err(error) = std::thread::Builder::new().name("prompt".into()).spawn(found) {
+        if let Err(error) = std::thread::Builder::new()
+            .name("prompt".into())
+            .spawn(found)
+        {
             tracing::error!(%error, "no thread to read a prompt");
         }
     }
@@ -59,7 +66,10 @@ impl Prompts {
             return prompt.clone();
         }
         playing.retain(|_, prompt| prompt.is_shared());
-        playing.entry(audio.digest).or_insert_with(|| decode(audio)).clone()
+        playing
+            .entry(audio.digest)
+            .or_insert_with(|| decode(audio))
+            .clone()
     }
 
     fn find(&self, name: &str) -> Result<Prompt, String> {
@@ -82,7 +92,11 @@ impl Prompts {
 /// Decodes an uploaded prompt.
 pub fn decode(audio: &UploadedAudio) -> Prompt {
     let octets = audio.pieces.iter().flat_map(|piece| piece.iter());
-    Prompt::new(&octets.map(|octet| media::decode(Law::Mu, *octet)).collect::<Vec<_>>())
+    Prompt::new(
+        &octets
+            .map(|octet| media::decode(Law::Mu, *octet))
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Reads a sound file.
@@ -95,8 +109,13 @@ pub fn read(path: &Path) -> Result<Prompt, String> {
         return Err("this is no file".to_owned());
     }
     if file.len() > BYTES_MAX {
-        return Err(format!("{} MiB are too much for a prompt", file.len() >> 20));
+        return Err(format!(
+            "{} MiB are too much for a prompt",
+            file.len() >> 20
+        ));
     }
     let bytes = fs::read(path).map_err(|error| error.to_string())?;
-    read_wave(&bytes).map(|samples| Prompt::new(&samples)).map_err(|error| error.to_string())
+    read_wave(&bytes)
+        .map(|samples| Prompt::new(&samples))
+        .map_err(|error| error.to_string())
 }

@@ -68,7 +68,13 @@ impl RuleTable for Forwarder {
         position: Option<Position>,
         until: Option<Instant>,
     ) -> io::Result<()> {
-        Forwarder::insert(self, Clocks::compare(|| clock.now()), route, position, until)
+        Forwarder::insert(
+            self,
+            Clocks::compare(|| clock.now()),
+            route,
+            position,
+            until,
+        )
     }
 
     fn read(&self, receiver: SocketAddr) -> Option<Counters> {

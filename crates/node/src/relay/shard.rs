@@ -72,16 +72,38 @@ struct Posted {
 }
 
 impl Shard {
-    pub(super) fn start(name: String, clock: Arc<dyn Clock>, shared: Arc<Shared>) -> io::Result<Shard> {
+    pub(super) fn start(
+        name: String,
+        clock: Arc<dyn Clock>,
+        shared: Arc<Shared>,
+    ) -> io::Result<Shard> {
         let wake = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        epoll::add(&poll, &wake, epoll::EventData::new_u64(MAILBOX), epoll::EventFlags::IN)?;
-        let mailbox =
-            Arc::new(Mailbox { posted: Mutex::default(), has_changes: AtomicBool::new(false), wake, poll });
-        let mut relay =
-            Worker { mailbox: Arc::clone(&mailbox), shared, streams: Vec::new(), playing: BTreeSet::new() };
-        let thread = std::thread::Builder::new().name(name).spawn(move || relay.run(&*clock))?;
-        Ok(Shard { mailbox, thread: Some(thread) })
+        epoll::add(
+            &poll,
+            &wake,
+            epoll::EventData::new_u64(MAILBOX),
+            epoll::EventFlags::IN,
+        )?;
+        let mailbox = Arc::new(Mailbox {
+            posted: Mutex::default(),
+            has_changes: AtomicBool::new(false),
+            wake,
+            poll,
+        });
+        let mut relay = Worker {
+            mailbox: Arc::clone(&mailbox),
+            shared,
+            streams: Vec::new(),
+            playing: BTreeSet::new(),
+        };
+        let thread = std::thread::Builder::new()
+            .name(name)
+            .spawn(move || relay.run(&*clock))?;
+        Ok(Shard {
+            mailbox,
+            thread: Some(thread),
+        })
     }
 
     /// Serves a stream from now on.
@@ -97,7 +119,12 @@ impl Shard {
         for which in SocketId::ALL {
             let data = epoll::EventData::new_u64((slot.0 as u64) << 2 | which.bits());
             // A system out of memory for this leaves a silent stream; the silence is reported.
-            let _ = epoll::add(&self.mailbox.poll, sockets.at(which), data, epoll::EventFlags::IN);
+            let _ = epoll::add(
+                &self.mailbox.poll,
+                sockets.at(which),
+                data,
+                epoll::EventFlags::IN,
+            );
         }
         slot
     }
@@ -168,14 +195,29 @@ impl Worker {
         let mut sweep_at = clock.now() + SWEEP;
         let (mut play_at, mut is_busy) = (sweep_at, false);
         loop {
-            let next = if self.playing.is_empty() { sweep_at } else { sweep_at.min(play_at) };
+            let next = if self.playing.is_empty() {
+                sweep_at
+            } else {
+                sweep_at.min(play_at)
+            };
             let began = clock.now();
             // A busy thread empties its sockets before it pauses.
-            let left = if is_busy { Duration::ZERO } else { next.since(began).min(SWEEP) };
-            let timeout = rustix::event::Timespec { tv_sec: 0, tv_nsec: i64::from(left.subsec_nanos()) };
+            let left = if is_busy {
+                Duration::ZERO
+            } else {
+                next.since(began).min(SWEEP)
+            };
+            let timeout = rustix::event::Timespec {
+                tv_sec: 0,
+                tv_nsec: i64::from(left.subsec_nanos()),
+            };
             events.clear();
-            if epoll::wait(&self.mailbox.poll, rustix::buffer::spare_capacity(&mut events), Some(&timeout))
-                .is_err()
+            if epoll::wait(
+                &self.mailbox.poll,
+                rustix::buffer::spare_capacity(&mut events),
+                Some(&timeout),
+            )
+            .is_err()
             {
                 // Only a signal can end the wait; nothing was lost.
                 continue;
@@ -211,7 +253,10 @@ impl Worker {
     /// in the next round, after all others: a flood on one port takes no other call's turn.
     fn serve(&self, now: Instant, keys: impl Iterator<Item = u64>, batch: &mut Batch) -> bool {
         let open = |key: u64| {
-            let stream = self.streams.get(usize::try_from(key >> 2).ok()?)?.as_ref()?;
+            let stream = self
+                .streams
+                .get(usize::try_from(key >> 2).ok()?)?
+                .as_ref()?;
             Some((stream.open()?, SocketId::from_bits(key)))
         };
         let mut sockets = Vec::with_capacity(keys.size_hint().0);
@@ -229,20 +274,27 @@ impl Worker {
         for change in changes {
             match change {
                 Change::Add(Slot(index), stream) => {
-                    self.streams.resize_with(self.streams.len().max(index + 1), || None);
+                    self.streams
+                        .resize_with(self.streams.len().max(index + 1), || None);
                     self.streams
                         .get_mut(index)
                         .into_iter()
                         .zip([stream])
                         .for_each(|(it, new)| *it = Some(new));
                 }
-                Change::Disconnect(Slot(index)) => {
-                    self.streams.get_mut(index).into_iter().flatten().for_each(Stream::disconnect)
-                }
+                Change::Disconnect(Slot(index)) => self
+                    .streams
+                    .get_mut(index)
+                    .into_iter()
+                    .flatten()
+                    .for_each(Stream::disconnect),
                 Change::Play(Slot(index)) => _ = self.playing.insert(index),
-                Change::Remove(Slot(index), _kept) => {
-                    self.streams.get_mut(index).and_then(Option::take).iter_mut().for_each(Stream::disconnect)
-                }
+                Change::Remove(Slot(index), _kept) => self
+                    .streams
+                    .get_mut(index)
+                    .and_then(Option::take)
+                    .iter_mut()
+                    .for_each(Stream::disconnect),
                 Change::Stop => return false,
             }
         }
@@ -256,7 +308,12 @@ impl Worker {
             let mut open_indices = Vec::with_capacity(indices.len());
             let mut streams = Vec::with_capacity(indices.len());
             for index in indices {
-                match self.streams.get(*index).and_then(Option::as_ref).and_then(Stream::open) {
+                match self
+                    .streams
+                    .get(*index)
+                    .and_then(Option::as_ref)
+                    .and_then(Stream::open)
+                {
                     Some(stream) => {
                         open_indices.push(*index);
                         streams.push(stream);
@@ -276,14 +333,24 @@ impl Worker {
     fn sweep(&mut self, now: Instant, batch: &mut Batch) {
         self.shared.renew_kernel_leases();
         for index in 0..self.streams.len() {
-            let Some(Some(stream)) = self.streams.get_mut(index) else { continue };
+            let Some(Some(stream)) = self.streams.get_mut(index) else {
+                continue;
+            };
             let is_new = stream.take_new();
             let steady = match lock(stream.session()).as_mut() {
                 None => continue,
                 Some(session) => {
                     session.sweep(&self.shared, now);
-                    let steady = [RelaySide::Ingress, RelaySide::Egress]
-                        .map(|side| (side, if is_new { None } else { session.peer_to_connect(now, side) }));
+                    let steady = [RelaySide::Ingress, RelaySide::Egress].map(|side| {
+                        (
+                            side,
+                            if is_new {
+                                None
+                            } else {
+                                session.peer_to_connect(now, side)
+                            },
+                        )
+                    });
                     if steady.iter().any(|(_, peer)| peer.is_some()) {
                         session.note_connected();
                     }

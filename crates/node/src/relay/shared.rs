@@ -29,7 +29,11 @@ pub struct Shared {
 impl Shared {
     /// The state of a relay whose lease has no end yet. It captures RTP into `sound`.
     pub fn new(sound: Option<Arc<Sound>>) -> Arc<Shared> {
-        Arc::new(Shared { until: AtomicU64::new(u64::MAX), sound, ..Shared::default() })
+        Arc::new(Shared {
+            until: AtomicU64::new(u64::MAX),
+            sound,
+            ..Shared::default()
+        })
     }
 
     /// Sets what stores recordings and connects streams.
@@ -38,7 +42,12 @@ impl Shared {
     }
 
     /// Lets the kernel forward plain streams. No other node can hold the addresses in `own`.
-    pub fn set_kernel(&self, table: Box<dyn RuleTable>, clock: Arc<dyn Clock>, own: BTreeSet<IpAddr>) {
+    pub fn set_kernel(
+        &self,
+        table: Box<dyn RuleTable>,
+        clock: Arc<dyn Clock>,
+        own: BTreeSet<IpAddr>,
+    ) {
         self.kernel.get_or_init(|| Kernel::new(table, clock, own));
     }
 
@@ -58,7 +67,11 @@ impl Shared {
 
     /// See [`env::Relay::usage`]. The relay itself counts its costly streams.
     pub fn usage(&self, costly: usize, costly_max: usize) -> RelayUsage {
-        RelayUsage { costly, costly_max, ..self.consumers.usage() }
+        RelayUsage {
+            costly,
+            costly_max,
+            ..self.consumers.usage()
+        }
     }
 
     /// See [`env::Relay::poll_events`].
@@ -92,7 +105,9 @@ impl Shared {
 
     /// See [`env::Relay::adopt_rules`].
     pub fn adopt_rules(&self, now: Instant, sessions: &[SharedSession]) {
-        let Some(kernel) = self.kernel.get() else { return };
+        let Some(kernel) = self.kernel.get() else {
+            return;
+        };
         for session in sessions {
             if let Some(session) = lock(session).as_mut() {
                 session.adopt(self, now);
@@ -115,6 +130,7 @@ impl Shared {
 
     /// Whether they may send prompts and tones.
     pub(super) fn may_play(&self, now: Instant, local: IpAddr) -> bool {
-        now.as_nanos() < self.until.load(Ordering::Relaxed) || lock(&self.except).own.contains(&local)
+        now.as_nanos() < self.until.load(Ordering::Relaxed)
+            || lock(&self.except).own.contains(&local)
     }
 }

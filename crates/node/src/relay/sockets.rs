@@ -44,11 +44,19 @@ impl SocketId {
     }
 
     pub(super) fn side(self) -> RelaySide {
-        if self.0 < 2 { RelaySide::Ingress } else { RelaySide::Egress }
+        if self.0 < 2 {
+            RelaySide::Ingress
+        } else {
+            RelaySide::Egress
+        }
     }
 
     pub(super) fn component(self) -> Component {
-        if self.0 & 1 == 0 { Component::Rtp } else { Component::Rtcp }
+        if self.0 & 1 == 0 {
+            Component::Rtp
+        } else {
+            Component::Rtcp
+        }
     }
 }
 
@@ -91,7 +99,13 @@ impl Sockets {
 
     /// The context for a step of the stream that has these sockets.
     pub(super) fn step<'a>(&self, now: Instant, shared: &'a Shared, id: RelayId) -> Step<'a> {
-        Step { now, shared, id, ingress: self.ingress.local.ip(), egress: self.egress.local.ip() }
+        Step {
+            now,
+            shared,
+            id,
+            ingress: self.ingress.local.ip(),
+            egress: self.egress.local.ip(),
+        }
     }
 
     /// One of them.
@@ -117,13 +131,19 @@ impl Pair {
 
 /// The odd port after an RTP port.
 fn next(rtp: SocketAddr) -> io::Result<SocketAddr> {
-    let port = rtp.port().checked_add(1).ok_or(io::ErrorKind::AddrNotAvailable)?;
+    let port = rtp
+        .port()
+        .checked_add(1)
+        .ok_or(io::ErrorKind::AddrNotAvailable)?;
     Ok(SocketAddr::new(rtp.ip(), port))
 }
 
 fn bind(at: SocketAddr, early: bool, traffic_class: u8) -> io::Result<OwnedFd> {
-    let socket =
-        Socket::new(Domain::for_address(at), Type::DGRAM.nonblocking().cloexec(), Some(Protocol::UDP))?;
+    let socket = Socket::new(
+        Domain::for_address(at),
+        Type::DGRAM.nonblocking().cloexec(),
+        Some(Protocol::UDP),
+    )?;
     if at.is_ipv6() {
         socket.set_only_v6(true)?;
     }

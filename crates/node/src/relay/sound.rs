@@ -23,8 +23,16 @@ pub struct Sound {
 impl Sound {
     /// A buffer of `bytes` bytes. Packets received on the first address of `advertised` are recorded as sent to the
     /// second.
-    pub fn new(clock: Arc<dyn Clock>, bytes: usize, advertised: Option<(IpAddr, IpAddr)>) -> Arc<Sound> {
-        Arc::new(Sound { clock, advertised, ring: Mutex::new(Ring::open(vec![0; bytes])) })
+    pub fn new(
+        clock: Arc<dyn Clock>,
+        bytes: usize,
+        advertised: Option<(IpAddr, IpAddr)>,
+    ) -> Arc<Sound> {
+        Arc::new(Sound {
+            clock,
+            advertised,
+            ring: Mutex::new(Ring::open(vec![0; bytes])),
+        })
     }
 
     /// Stores a received packet.
@@ -35,7 +43,13 @@ impl Sound {
             local.set_ip(seen);
         }
         let at_us = self.clock.wall_us();
-        let head = Head { at_us, way: MessageDirection::In, transport: Transport::Udp, local, remote: from };
+        let head = Head {
+            at_us,
+            way: MessageDirection::In,
+            transport: Transport::Udp,
+            local,
+            remote: from,
+        };
         let record = [&copy.call.to_be_bytes(), copy.packet].concat();
         lock(&self.ring).push(&head, &record);
     }
@@ -48,14 +62,18 @@ impl Sound {
             let span = lock(&self.ring).copy(from, PIECE, &mut piece);
             let Some(span) = span else { return found };
             for (_, head, message) in Records::of(&piece) {
-                let Some((call, packet)) = message.split_first_chunk::<8>() else { continue };
+                let Some((call, packet)) = message.split_first_chunk::<8>() else {
+                    continue;
+                };
                 if calls.contains(&CallId(u64::from_be_bytes(*call)).original()) {
                     push_record(&mut found.records, &head, packet);
                 }
             }
             if found.records.len() > ANSWER_MAX {
                 let too_much = found.records.len() - ANSWER_MAX / 2;
-                let next = Records::of(&found.records).map(|(at, ..)| at).find(|at| *at >= too_much);
+                let next = Records::of(&found.records)
+                    .map(|(at, ..)| at)
+                    .find(|at| *at >= too_much);
                 found.records.drain(..next.unwrap_or_default());
                 found.is_cut = true;
             }
@@ -87,15 +105,27 @@ mod tests {
         let (bound, seen) = (at("0.0.0.0:9").ip(), at("192.0.2.1:9").ip());
         let sound = Sound::new(Arc::new(SystemClock::start()), 2_000, Some((bound, seen)));
         for number in 0..100u8 {
-            let copy =
-                CapturedPacket { call: u64::from(number % 2), local: at("0.0.0.0:9"), packet: &[number; 40] };
+            let copy = CapturedPacket {
+                call: u64::from(number % 2),
+                local: at("0.0.0.0:9"),
+                packet: &[number; 40],
+            };
             sound.keep(at("192.0.2.7:4000"), &copy);
         }
         // 52 bytes of head, 8 of the call's id and 40 of the packet: the last 19 fit.
         let found = sound.find(&BTreeSet::from([CallId(1)])).await;
-        let packets: Vec<_> = found.messages().map(|(head, packet)| (head.ends(), packet[0])).collect();
+        let packets: Vec<_> = found
+            .messages()
+            .map(|(head, packet)| (head.ends(), packet[0]))
+            .collect();
         let ends = (at("192.0.2.7:4000"), at("192.0.2.1:9"));
-        assert_eq!(packets, (81..100).step_by(2).map(|it| (ends, it)).collect::<Vec<_>>());
+        assert_eq!(
+            packets,
+            (81..100)
+                .step_by(2)
+                .map(|it| (ends, it))
+                .collect::<Vec<_>>()
+        );
         assert_eq!(sound.find(&BTreeSet::new()).await, Found::default());
     }
 }

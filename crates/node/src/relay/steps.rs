@@ -33,7 +33,11 @@ impl Step<'_> {
     /// Creates the session of a new entry.
     pub fn begin(&self, entry: RelayEntry) -> SharedSession {
         let session = RelaySession::new(self.now, self.id, entry);
-        let session = if self.shared.sound.is_some() { session.with_capture() } else { session };
+        let session = if self.shared.sound.is_some() {
+            session.with_capture()
+        } else {
+            session
+        };
         Arc::new(Mutex::new(Some(Relayed::new(session))))
     }
 
@@ -87,14 +91,26 @@ impl Step<'_> {
         {
             sound.keep(from, &copy);
         }
-        let Verdict::Forward { to, length } = verdict else { return None };
+        let Verdict::Forward { to, length } = verdict else {
+            return None;
+        };
         let side = side.other();
-        self.may_forward(session, side).then_some(Transmit { side, component, to, length })
+        self.may_forward(session, side).then_some(Transmit {
+            side,
+            component,
+            to,
+            length,
+        })
     }
 
     /// Sends what a session's processor has generated, and hands over what it has for files and streams.
     #[inline]
-    pub fn flush(&self, session: &mut Relayed, buffer: &mut [u8], mut send: impl FnMut(Transmit, &[u8])) {
+    pub fn flush(
+        &self,
+        session: &mut Relayed,
+        buffer: &mut [u8],
+        mut send: impl FnMut(Transmit, &[u8]),
+    ) {
         if !session.is_processed() {
             return;
         }
@@ -122,7 +138,15 @@ impl Step<'_> {
             if may_play || !session.is_processed() {
                 while let Some((to, length)) = session.poll_playback(self.now, buffer) {
                     if may_play && let Some(packet) = buffer.get(..length) {
-                        send(Transmit { side, component: Component::Rtp, to, length }, packet);
+                        send(
+                            Transmit {
+                                side,
+                                component: Component::Rtp,
+                                to,
+                                length,
+                            },
+                            packet,
+                        );
                     }
                 }
             }
@@ -155,7 +179,11 @@ impl Step<'_> {
 /// The time of the playback round after one that was due at `due`. The rate is fixed, unless the thread was stalled.
 pub fn next_playback(now: Instant, due: Instant) -> Instant {
     let next = due + PLAYBACK_INTERVAL;
-    if (now..now + PLAYBACK_INTERVAL).contains(&next) { next } else { now + PLAYBACK_INTERVAL }
+    if (now..now + PLAYBACK_INTERVAL).contains(&next) {
+        next
+    } else {
+        now + PLAYBACK_INTERVAL
+    }
 }
 
 /// The interval between calls of [`Relayed::sweep`].

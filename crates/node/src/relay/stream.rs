@@ -33,7 +33,14 @@ pub(super) struct Stream {
 impl Stream {
     pub fn new(id: RelayId, session: &SharedSession, sockets: &Arc<Sockets>) -> Stream {
         let (session, sockets) = (Arc::clone(session), Arc::downgrade(sockets));
-        Stream { id, is_new: true, session, sockets, ingress: None, egress: None }
+        Stream {
+            id,
+            is_new: true,
+            session,
+            sockets,
+            ingress: None,
+            egress: None,
+        }
     }
 
     pub fn session(&self) -> &Mutex<Option<Relayed>> {
@@ -46,11 +53,18 @@ impl Stream {
     }
 
     pub fn open(&self) -> Option<Open<'_>> {
-        Some(Open { stream: self, sockets: self.sockets.upgrade()? })
+        Some(Open {
+            stream: self,
+            sockets: self.sockets.upgrade()?,
+        })
     }
 
     const fn peer(&mut self, side: RelaySide) -> &mut Option<SocketAddr> {
-        if matches!(side, RelaySide::Ingress) { &mut self.ingress } else { &mut self.egress }
+        if matches!(side, RelaySide::Ingress) {
+            &mut self.ingress
+        } else {
+            &mut self.egress
+        }
     }
 
     /// Connects or disconnects a side's RTP socket; true if it is newly connected to `peer`.
@@ -60,7 +74,9 @@ impl Stream {
             return false;
         }
         *self.peer(side) = None;
-        let Some(sockets) = self.sockets.upgrade() else { return false };
+        let Some(sockets) = self.sockets.upgrade() else {
+            return false;
+        };
         let socket = sockets.at(SocketId::rtp(side));
         match peer {
             Some(peer) => connect(socket, &peer).is_ok(),
@@ -113,8 +129,21 @@ impl<'a> Open<'a> {
         transmit: Transmit,
         packet: &'b [u8],
     ) -> (BorrowedFd<'b>, Destination, &'b [u8]) {
-        let Transmit { side, component, to, .. } = transmit;
+        let Transmit {
+            side,
+            component,
+            to,
+            ..
+        } = transmit;
         let (socket, peer) = self.socket(SocketId::of(side, component));
-        (socket, if peer == Some(to) { Destination::Connected } else { Destination::Address(to) }, packet)
+        (
+            socket,
+            if peer == Some(to) {
+                Destination::Connected
+            } else {
+                Destination::Address(to)
+            },
+            packet,
+        )
     }
 }

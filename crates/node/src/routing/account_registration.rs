@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use call::{Flow, Remains, reject, route};
-use cluster::{Binding, Command, ContactUpdate, Device, Outcome, Place, Rebind, Register, Registered};
+use cluster::{
+    Binding, Command, ContactUpdate, Device, Outcome, Place, Rebind, Register, Registered,
+};
 use machine::{ClusterTime, WallTime};
 use sip::{Contact, Name, NameAddr, OwnedMessage, Uri};
 use transport::Standing;
@@ -67,7 +69,15 @@ impl AccountRegistrations {
         responder: Arc<Responder>,
     ) -> AccountRegistrations {
         let (waiting, places) = (Mutex::default(), Pool::new(Share::THREE_QUARTERS));
-        AccountRegistrations { site, lease, overload, authenticator, responder, waiting, places }
+        AccountRegistrations {
+            site,
+            lease,
+            overload,
+            authenticator,
+            responder,
+            waiting,
+            places,
+        }
     }
 
     /// Handles a REGISTER.
@@ -82,10 +92,16 @@ impl AccountRegistrations {
             return self.responder.refuse_for_now(incoming);
         }
         match self.authenticator.identify(incoming) {
-            Caller::Admitted(Admission { party, proof: Some(proof), .. }) => {
+            Caller::Admitted(Admission {
+                party,
+                proof: Some(proof),
+                ..
+            }) => {
                 self.registrant(incoming, &party, proof);
             }
-            Caller::Challenged(challenges) => self.responder.ask_for_credentials(incoming, &challenges),
+            Caller::Challenged(challenges) => {
+                self.responder.ask_for_credentials(incoming, &challenges)
+            }
             Caller::Refused(answer) => self.responder.refuse_with(incoming, &answer),
             Caller::Admitted(_) => self.reject(incoming, &Reject::NotIdentified),
             Caller::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
@@ -106,21 +122,40 @@ impl AccountRegistrations {
         party: &Party,
         proof: auth::Use,
     ) {
-        let Party::Trunk { name, account: Some(account) } = party else { return };
-        let Some(trunk) = incoming.context.resources.trunks.get(name) else { return };
+        let Party::Trunk {
+            name,
+            account: Some(account),
+        } = party
+        else {
+            return;
+        };
+        let Some(trunk) = incoming.context.resources.trunks.get(name) else {
+            return;
+        };
         let access = &trunk.settings.access;
         if !access.methods.iter().any(|method| method == "REGISTER") {
             return self.responder.refuse_method(incoming, Some(access));
         }
         if !access.register {
-            return self.reject(incoming, &Reject::RegisterRefused { trunk: name.clone() });
+            return self.reject(
+                incoming,
+                &Reject::RegisterRefused {
+                    trunk: name.clone(),
+                },
+            );
         }
         if !self.responder.accepts(incoming, &rules_of(access)) {
             return;
         }
         let index = usize::from(*account).saturating_sub(1);
-        let Some(username) = trunk.accounts.get(index).map(|it| it.username.clone()) else { return };
-        let to = incoming.message.to().ok().and_then(|to| to.parse_uri().ok());
+        let Some(username) = trunk.accounts.get(index).map(|it| it.username.clone()) else {
+            return;
+        };
+        let to = incoming
+            .message
+            .to()
+            .ok()
+            .and_then(|to| to.parse_uri().ok());
         let user = to.and_then(|uri| uri.user_decoded());
         // Many PBXs register the number, and have another name for their credentials.
         let is_number = |user: &[u8]| {
@@ -134,7 +169,15 @@ impl AccountRegistrations {
         match read(incoming, trunk, self.site.wall()) {
             Ok((call_id, cseq, change)) => {
                 let trunk = name.clone();
-                let register = Register { trunk, account: *account, username, call_id, cseq, proof, change };
+                let register = Register {
+                    trunk,
+                    account: *account,
+                    username,
+                    call_id,
+                    cseq,
+                    proof,
+                    change,
+                };
                 self.record(incoming, register);
             }
             Err(Bad::TooBrief(least)) => {
@@ -144,33 +187,46 @@ impl AccountRegistrations {
                 self.responder.refuse(incoming, 423, bytes);
             }
             Err(Bad::Request(why)) => {
-                self.responder.refuse_with(incoming, &reject::Answer::new(400, why));
+                self.responder
+                    .refuse_with(incoming, &reject::Answer::new(400, why));
             }
         }
     }
 
     /// Commits the REGISTER, then responds. A retransmission that arrives meanwhile is absorbed.
     fn record(self: &Arc<AccountRegistrations>, incoming: &Incoming<'_>, register: Register) {
-        let Some(key) = route::transaction_key(&incoming.context.secret, &incoming.message) else { return };
+        let Some(key) = route::transaction_key(&incoming.context.secret, &incoming.message) else {
+            return;
+        };
         let resources = &incoming.context.resources;
-        let tenant = resources.trunks.get(&register.trunk).and_then(|trunk| trunk.tenant.clone());
+        let tenant = resources
+            .trunks
+            .get(&register.trunk)
+            .and_then(|trunk| trunk.tenant.clone());
         {
             let mut waiting = lock(&self.waiting);
             if waiting.contains(&key) {
                 return;
             }
             let free = WAITING_MAX.saturating_sub(waiting.len());
-            let is_within_share = tenant.as_ref().is_none_or(|tenant| self.places.allows(tenant, 1, free));
+            let is_within_share = tenant
+                .as_ref()
+                .is_none_or(|tenant| self.places.allows(tenant, 1, free));
             if free == 0 || (resources.has_shares() && !is_within_share) {
                 drop(waiting);
                 return self.responder.refuse_for_now(incoming);
             }
             waiting.insert(key);
         }
-        let (registrations, message, flow) = (self.clone(), incoming.message.to_owned(), incoming.flow);
+        let (registrations, message, flow) =
+            (self.clone(), incoming.message.to_owned(), incoming.flow);
         let (home, place) = (incoming.home.clone(), self.places.hold(tenant, 1));
         let recorded = async move {
-            let outcome = registrations.site.cluster.commit(Command::Register(Box::new(register))).await;
+            let outcome = registrations
+                .site
+                .cluster
+                .commit(Command::Register(Box::new(register)))
+                .await;
             lock(&registrations.waiting).remove(&key);
             drop(place);
             if let Some(Outcome::Registered(registered)) = outcome {
@@ -189,7 +245,12 @@ impl AccountRegistrations {
         registered: &Registered,
     ) {
         let context = home.context();
-        let incoming = Incoming { message: message.view(), flow, home, context: &context };
+        let incoming = Incoming {
+            message: message.view(),
+            flow,
+            home,
+            context: &context,
+        };
         let (status, bytes) = match registered {
             Registered::Bound(bindings) => {
                 add(&self.site.metrics.registrations);
@@ -211,7 +272,11 @@ impl AccountRegistrations {
             Registered::Unknown => return self.reject(&incoming, &Reject::NotIdentified),
         };
         if let Some(flow) = self.responder.way_back(&incoming) {
-            self.responder.remember(Remains { key, flow, bytes: bytes.clone() });
+            self.responder.remember(Remains {
+                key,
+                flow,
+                bytes: bytes.clone(),
+            });
         }
         if status == 200 {
             self.responder.answer(&incoming, bytes);
@@ -225,7 +290,9 @@ impl AccountRegistrations {
 fn bound(incoming: &Incoming<'_>, bindings: &[Arc<Binding>], now: ClusterTime) -> Bytes {
     let message = &incoming.message;
     let is_own = |it: &&Arc<Binding>| {
-        message.call_id().is_ok_and(|id| id == it.call_id.as_bytes())
+        message
+            .call_id()
+            .is_ok_and(|id| id == it.call_id.as_bytes())
             && message.cseq().is_ok_and(|(cseq, _)| cseq == it.cseq)
     };
     let own = bindings.iter().find(|it| bindings.len() == 1 || is_own(it));
@@ -236,7 +303,10 @@ fn bound(incoming: &Incoming<'_>, bindings: &[Arc<Binding>], now: ClusterTime) -
             if binding.device.q < 1000 {
                 parameters.extend(format!(";q=0.{:03}", binding.device.q).bytes());
             }
-            writer.header(Name::Contact, &[b"<", binding.place.contact.as_bytes(), &parameters]);
+            writer.header(
+                Name::Contact,
+                &[b"<", binding.place.contact.as_bytes(), &parameters],
+            );
         }
         for path in own.iter().flat_map(|it| &it.place.path) {
             writer.header(Name::Path, &[path.as_bytes()]);
@@ -250,18 +320,26 @@ pub(crate) fn seconds_left(binding: &Binding, now: ClusterTime) -> u32 {
 }
 
 /// Parses a REGISTER into its Call-ID, its CSeq and the requested change.
-fn read(incoming: &Incoming<'_>, trunk: &Trunk, at: WallTime) -> Result<(String, u32, Rebind), Bad> {
+fn read(
+    incoming: &Incoming<'_>,
+    trunk: &Trunk,
+    at: WallTime,
+) -> Result<(String, u32, Rebind), Bad> {
     let message = &incoming.message;
     let call_id = text(message.call_id().ok()).ok_or(Bad::Request("Call-ID"))?;
     let (cseq, _) = message.cseq().map_err(|_| Bad::Request("CSeq"))?;
     let header = message.expires().map_err(|_| Bad::Request("Expires"))?;
-    let contacts: Vec<Contact<'_>> =
-        message.contacts().collect::<Result<_, _>>().map_err(|_| Bad::Request("Contact"))?;
+    let contacts: Vec<Contact<'_>> = message
+        .contacts()
+        .collect::<Result<_, _>>()
+        .map_err(|_| Bad::Request("Contact"))?;
     let change = match contacts.as_slice() {
         [] => Rebind::Query,
         // RFC 3261 §10.3, step 6: alone, and with Expires 0.
         [Contact::All] if header == Some(0) => Rebind::Clear,
-        _ if trunk.access.bindings > 1 => Rebind::Each(updates(incoming, trunk, &contacts, header, at)?),
+        _ if trunk.access.bindings > 1 => {
+            Rebind::Each(updates(incoming, trunk, &contacts, header, at)?)
+        }
         _ => rebind(incoming, trunk, &contacts, header, at)?,
     };
     Ok((call_id, cseq, change))
@@ -317,8 +395,13 @@ fn update(
     at: WallTime,
 ) -> Result<ContactUpdate, Bad> {
     let access = &trunk.settings.access;
-    let Contact::Address(address) = contact else { return Err(Bad::Request("Contact: * is not alone")) };
-    let uri = address.parse_uri().ok().filter(|uri| uri.is_sip() && !uri.host.is_empty());
+    let Contact::Address(address) = contact else {
+        return Err(Bad::Request("Contact: * is not alone"));
+    };
+    let uri = address
+        .parse_uri()
+        .ok()
+        .filter(|uri| uri.is_sip() && !uri.host.is_empty());
     let uri = uri.ok_or(Bad::Request("Contact: no SIP URI"))?;
     let contact = text(Some(uri.raw)).ok_or(Bad::Request("Contact"))?;
     let place = match wanted(address, header, access) {
@@ -326,16 +409,34 @@ fn update(
         wanted if wanted < access.expires_min => return Err(Bad::TooBrief(access.expires_min)),
         wanted => Some(place(incoming, trunk, (&uri, contact.clone()), wanted, at)?),
     };
-    Ok(ContactUpdate { contact, source: incoming.flow.remote.ip(), device: device(address), place })
+    Ok(ContactUpdate {
+        contact,
+        source: incoming.flow.remote.ip(),
+        device: device(address),
+        place,
+    })
 }
 
 /// The parameters of a Contact that identify and rank its device. A malformed one counts as absent.
 fn device(address: &NameAddr<'_>) -> Device {
-    let get =
-        |name: &[u8]| text(address.params.get(name).filter(|it| !it.is_empty() && it.len() <= PARAMETER_MAX));
-    let q = get(b"q").and_then(|q| q.parse::<f32>().ok()).filter(|q| (0.0..=1.0).contains(q));
-    let instance = get(b"+sip.instance").map(|it| format!("{it};{}", get(b"reg-id").unwrap_or_default()));
-    Device { id: 0, q: q.map_or(1000, |q| (q * 1000.0).round() as u16), instance }
+    let get = |name: &[u8]| {
+        text(
+            address
+                .params
+                .get(name)
+                .filter(|it| !it.is_empty() && it.len() <= PARAMETER_MAX),
+        )
+    };
+    let q = get(b"q")
+        .and_then(|q| q.parse::<f32>().ok())
+        .filter(|q| (0.0..=1.0).contains(q));
+    let instance =
+        get(b"+sip.instance").map(|it| format!("{it};{}", get(b"reg-id").unwrap_or_default()));
+    Device {
+        id: 0,
+        q: q.map_or(1000, |q| (q * 1000.0).round() as u16),
+        instance,
+    }
 }
 
 /// The requested expiry: from the Contact, else from Expires, else our default (RFC 3261 §10.2.1.1).
@@ -343,7 +444,10 @@ fn wanted(address: &NameAddr<'_>, header: Option<u32>, access: &Access) -> u32 {
     let own = address.params.get(b"expires").and_then(|digits| {
         let digits = std::str::from_utf8(digits).ok()?;
         // An overflowing number means the maximum; a value that is not a number counts as absent (§20.10).
-        digits.bytes().all(|b| b.is_ascii_digit()).then(|| digits.parse().unwrap_or(u32::MAX))
+        digits
+            .bytes()
+            .all(|b| b.is_ascii_digit())
+            .then(|| digits.parse().unwrap_or(u32::MAX))
     });
     own.or(header).unwrap_or(access.expires_max)
 }
@@ -362,7 +466,9 @@ fn place(
         .collect::<Option<_>>()
         .ok_or(Bad::Request("Path"))?;
     let first = message.values(Name::Path).next().and_then(NameAddr::parse);
-    let first = first.map(|it| it.parse_uri().map_err(|_| Bad::Request("Path"))).transpose()?;
+    let first = first
+        .map(|it| it.parse_uri().map_err(|_| Bad::Request("Path")))
+        .transpose()?;
     let hop = first.as_ref().unwrap_or(uri);
     let (host, port, transport) = next_hop(hop).ok_or(Bad::Request("Contact: no host"))?;
     // With a Path, the proxy that added it is assumed to be reachable at that address.
@@ -370,24 +476,36 @@ fn place(
         && match trunk.settings.media.nat {
             Nat::Always => true,
             Nat::Never => false,
-            Nat::Auto => host.ip().is_some_and(|ip| ip != flow.remote.ip().to_canonical()),
+            Nat::Auto => host
+                .ip()
+                .is_some_and(|ip| ip != flow.remote.ip().to_canonical()),
         };
     // A phone's certificate could not be verified on an outbound connection, so its own connection is the only route to
     // it.
     let by_its_connection = behind_nat || (first.is_none() && flow.transport == Transport::Tls);
     let is_fragile = by_its_connection || transport != Transport::Udp;
-    let longest = if is_fragile { NAT_EXPIRES_MAX.max(access.expires_min) } else { access.expires_max };
+    let longest = if is_fragile {
+        NAT_EXPIRES_MAX.max(access.expires_min)
+    } else {
+        access.expires_max
+    };
     let (host, port, transport) = if by_its_connection {
-        (Host::Ip(flow.remote.ip().to_canonical()), Some(flow.remote.port()), flow.transport)
+        (
+            Host::Ip(flow.remote.ip().to_canonical()),
+            Some(flow.remote.port()),
+            flow.transport,
+        )
     } else {
         (host, port, transport)
     };
     let is_elsewhere = |ip: &std::net::IpAddr| *ip != flow.remote.ip().to_canonical();
-    if host
-        .ip()
-        .filter(is_elsewhere)
-        .is_some_and(|ip| incoming.context.resources.gate().is_carrier_address(trunk, ip))
-    {
+    if host.ip().filter(is_elsewhere).is_some_and(|ip| {
+        incoming
+            .context
+            .resources
+            .gate()
+            .is_carrier_address(trunk, ip)
+    }) {
         return Err(Bad::Request("Contact or Path: the address of a carrier"));
     }
     Ok(Place {

@@ -95,7 +95,9 @@ impl Invites {
         }
         match caller {
             Caller::Admitted(admission) => self.begin(incoming, key, admission, false),
-            Caller::Challenged(challenges) => self.responder.ask_for_credentials(incoming, &challenges),
+            Caller::Challenged(challenges) => {
+                self.responder.ask_for_credentials(incoming, &challenges)
+            }
             Caller::Refused(answer) => self.responder.refuse_with(incoming, &answer),
             Caller::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
             Caller::Banned => self.site.metrics.dropped(Drop::Banned),
@@ -104,11 +106,18 @@ impl Invites {
 
     /// The INVITE of a transfer: it replaces a leg of another call, or begins a call of the transferor.
     fn receive_internal(&self, incoming: &Incoming<'_>, key: InviteKey) {
-        let Some(Voucher { party, .. }) = Voucher::read(&incoming.context.secret, &incoming.message) else {
+        let Some(Voucher { party, .. }) =
+            Voucher::read(&incoming.context.secret, &incoming.message)
+        else {
             return;
         };
-        let admission = Admission { party, strip: 0, proof: None };
-        let is_exempt = || is_emergency(incoming, &admission) && self.has_room_for_emergency(incoming, &key);
+        let admission = Admission {
+            party,
+            strip: 0,
+            proof: None,
+        };
+        let is_exempt =
+            || is_emergency(incoming, &admission) && self.has_room_for_emergency(incoming, &key);
         match self.no_room(&key) {
             _ if call::replaced_call(&incoming.message).is_some() => self.replace(incoming),
             Some(why) if !is_exempt() => self.refuse(incoming, &key, why),
@@ -119,10 +128,13 @@ impl Invites {
     /// Hands an INVITE with Replaces to the call that it names (RFC 3891 §3).
     fn replace(&self, incoming: &Incoming<'_>) {
         match call::replaced_call(&incoming.message) {
-            _ if !call::has_valid_replaces(&incoming.message) => self.responder.refuse_plainly(incoming, 400),
+            _ if !call::has_valid_replaces(&incoming.message) => {
+                self.responder.refuse_plainly(incoming, 400)
+            }
             Some(call) if self.calls.has(call) => incoming.deliver(&self.calls, call),
             // A live call that can't be reached is about to be restored, and gets the retransmission.
-            Some(call) if self.forwarding.pass_on(call, incoming) || self.site.cluster.is_live(call) => {}
+            Some(call)
+                if self.forwarding.pass_on(call, incoming) || self.site.cluster.is_live(call) => {}
             _ => self.responder.refuse_plainly(incoming, 481),
         }
     }
@@ -140,10 +152,12 @@ impl Invites {
             return self.responder.replay(incoming) == Standing::Known
                 || self.forwarding.pass_on_copy(Some(*key), incoming);
         };
-        let gives_up = self.lease.answers_at(incoming.flow.local.ip()) && !self.calls.is_unrecorded(call);
+        let gives_up =
+            self.lease.answers_at(incoming.flow.local.ip()) && !self.calls.is_unrecorded(call);
         if gives_up && self.lease.is_cut_off() && self.site.cluster.record(call).is_none() {
             // The caller need not wait any longer. If a majority admits the call after all, it ends.
-            self.calls.tell(call, Msg::input(Input::Hangup("no quorum")));
+            self.calls
+                .tell(call, Msg::input(Input::Hangup("no quorum")));
             self.overload.refuse_unleased(incoming);
         } else {
             incoming.deliver(&self.calls, call);
@@ -166,7 +180,10 @@ impl Invites {
             return Emergency::No;
         }
         // A connection ends with the address, and its requests are not retransmitted.
-        if self.lease.keeps(local) && !self.lease.is_cut_off() && incoming.flow.transport == Transport::Udp {
+        if self.lease.keeps(local)
+            && !self.lease.is_cut_off()
+            && incoming.flow.transport == Transport::Udp
+        {
             return Emergency::Early;
         }
         match self.authenticator.identify(incoming) {
@@ -178,16 +195,22 @@ impl Invites {
 
     /// Sends 407 to an emergency call. It commits to nothing, so it needs no lease.
     fn ask_unleased(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
-        let Some(flow) = self.responder.way_back(incoming) else { return };
+        let Some(flow) = self.responder.way_back(incoming) else {
+            return;
+        };
         add(&self.site.metrics.challenges);
         self.site.metrics.refused(407);
-        let bytes = incoming.stateless().challenge(&incoming.message, 407, challenges);
+        let bytes = incoming
+            .stateless()
+            .challenge(&incoming.message, 407, challenges);
         self.transport.send_unleased(flow, bytes);
     }
 
     /// The reason to shed this INVITE, now or when it was first received.
     fn no_room(&self, key: &InviteKey) -> Option<Full> {
-        self.overload.full().or_else(|| self.overload.has_refused(key).then_some(Full::Busy))
+        self.overload
+            .full()
+            .or_else(|| self.overload.has_refused(key).then_some(Full::Busy))
     }
 
     /// The reason to shed this INVITE so that other tenants can still call.
@@ -201,7 +224,9 @@ impl Invites {
     /// Overload and resource limits leave a reserve for emergency calls. These still need a running node that can write
     /// its log, and a retransmission of a rejected INVITE gets the same response.
     fn has_room_for_emergency(&self, incoming: &Incoming<'_>, key: &InviteKey) -> bool {
-        may_be_emergency(incoming) && self.site.readiness.takes_calls() && !self.overload.has_refused(key)
+        may_be_emergency(incoming)
+            && self.site.readiness.takes_calls()
+            && !self.overload.has_refused(key)
     }
 
     fn refuse(&self, incoming: &Incoming<'_>, key: &InviteKey, why: Full) {
@@ -224,12 +249,22 @@ impl Invites {
     /// Applies the last check, the rules of the identified caller's trunk, and begins the call. With `alone` it needs
     /// no majority.
     fn begin(&self, incoming: &Incoming<'_>, key: InviteKey, admission: Admission, alone: bool) {
-        if self.site.cluster.call_of(&key).is_some_and(|call| !self.site.cluster.is_live(call)) {
+        if self
+            .site
+            .cluster
+            .call_of(&key)
+            .is_some_and(|call| !self.site.cluster.is_live(call))
+        {
             // A late copy of an answered call's INVITE must not be refused by rules that have changed since.
             return self.site.metrics.dropped(Drop::Ignored);
         }
-        self.transport.protect_connection(incoming.flow, || is_emergency(incoming, &admission));
-        let Admission { party, strip, proof } = admission;
+        self.transport
+            .protect_connection(incoming.flow, || is_emergency(incoming, &admission));
+        let Admission {
+            party,
+            strip,
+            proof,
+        } = admission;
         let proof = proof.map(|used| self.prove(incoming, &party, used));
         if let Some(trunk) = trunk_of(incoming, &party).filter(|_| !incoming.flow.is_internal()) {
             let access = &trunk.settings.access;
@@ -245,10 +280,19 @@ impl Invites {
             && call::takes_replaces(incoming.context, &party, &incoming.message)
         {
             let voucher = Voucher::new(party, proof.map(|proof| proof.used));
-            let Some(vouched) = voucher.attach(&incoming.context.secret, &incoming.message) else { return };
-            return self.replace(&Incoming { message: vouched.view(), ..*incoming });
+            let Some(vouched) = voucher.attach(&incoming.context.secret, &incoming.message) else {
+                return;
+            };
+            return self.replace(&Incoming {
+                message: vouched.view(),
+                ..*incoming
+            });
         }
-        let home = if alone { incoming.home.clone() } else { self.home_of(incoming, &party, strip) };
+        let home = if alone {
+            incoming.home.clone()
+        } else {
+            self.home_of(incoming, &party, strip)
+        };
         let (id, seed) = self.site.chance.call();
         if alone && !self.emergencies.begin(id, incoming.home.id) {
             return self.overload.refuse_unleased(incoming);
@@ -259,9 +303,26 @@ impl Invites {
         let secures = self.site.cluster.secures();
         let (has_details, findings) = (self.site.cluster.has_details(), Findings::default());
         let flow = incoming.flow;
-        let arrival = Arrival { invite, flow, party, strip, seed, proof, secures, has_details, findings };
+        let arrival = Arrival {
+            invite,
+            flow,
+            party,
+            strip,
+            seed,
+            proof,
+            secures,
+            has_details,
+            findings,
+        };
         let begin = self.inquiries.begin(&home, incoming.context, arrival);
-        self.calls.begin(NewCall { id, key, party: scope, context: home.context(), home, begin });
+        self.calls.begin(NewCall {
+            id,
+            key,
+            party: scope,
+            context: home.context(),
+            home,
+            begin,
+        });
     }
 
     /// The home that serves a call: the one that received it, unless another home of this node has the addresses that
@@ -272,19 +333,30 @@ impl Invites {
             return incoming.home.clone();
         }
         let called = call::called_number(&incoming.message, party, strip, resources);
-        self.homes.serving(incoming.home, &call::concerned(party, &called, resources))
+        self.homes
+            .serving(incoming.home, &call::concerned(party, &called, resources))
     }
 
     /// Builds a proof, with the challenge to send if its nonce use turns out to be a replay.
     fn prove(&self, incoming: &Incoming<'_>, party: &Party, used: auth::Use) -> Proof {
         let offered = trunk_of(incoming, party).map(|trunk| trunk.access.digest.clone());
         let offered = offered.unwrap_or_default();
-        Proof { used, again: self.authenticator.challenge_lines(incoming, &offered, 0, true) }
+        Proof {
+            used,
+            again: self
+                .authenticator
+                .challenge_lines(incoming, &offered, 0, true),
+        }
     }
 }
 
 fn is_emergency(incoming: &Incoming<'_>, admission: &Admission) -> bool {
-    call::is_emergency(&incoming.message, &admission.party, admission.strip, &incoming.context.resources)
+    call::is_emergency(
+        &incoming.message,
+        &admission.party,
+        admission.strip,
+        &incoming.context.resources,
+    )
 }
 
 /// The tenant of the calling trunk, or else of the called number.
@@ -293,9 +365,16 @@ fn tenant_of<'a>(incoming: &'a Incoming<'_>, admission: &Admission) -> Option<&'
     let trunk = match &admission.party {
         Party::Trunk { name, .. } => resources.trunks.get(name)?,
         Party::Gateway { name } => {
-            let called = call::called_number(&incoming.message, &admission.party, admission.strip, resources);
+            let called = call::called_number(
+                &incoming.message,
+                &admission.party,
+                admission.strip,
+                resources,
+            );
             let called = resources.gateways.get(name)?.identity.number(&called);
-            resources.trunks.get(resources.number(&called)?.trunk.as_ref()?)?
+            resources
+                .trunks
+                .get(resources.number(&called)?.trunk.as_ref()?)?
         }
     };
     trunk.tenant.as_ref()

@@ -47,12 +47,19 @@ impl Sink for StreamSink {
         if switch.authenticator.is_banned(peer.remote.ip()) {
             return Some(Standing::Stranger);
         }
-        Some(if is_known(&context, &flow) { Standing::Known } else { Standing::Stranger })
+        Some(if is_known(&context, &flow) {
+            Standing::Known
+        } else {
+            Standing::Stranger
+        })
     }
 
     fn asks_certificate(&self, peer: Peer) -> bool {
-        self.context(peer)
-            .is_some_and(|context| context.resources.demands_certificate(peer.remote, peer.local.port()))
+        self.context(peer).is_some_and(|context| {
+            context
+                .resources
+                .demands_certificate(peer.remote, peer.local.port())
+        })
     }
 
     fn client_certificate(&self, peer: Peer, message: &[u8]) -> ClientCertificate {
@@ -63,17 +70,24 @@ impl Sink for StreamSink {
 
     /// Only for messages whose hosts the peer has chosen, in its Contact or Via. Any other names its target.
     fn party_names(&self, peer: Peer, message: &[u8]) -> Vec<String> {
-        let follows_peer = Message::parse(message, Framing::Stream)
-            .is_ok_and(|message| !message.is_request() || message.to_tag().is_ok_and(|tag| tag.is_some()));
+        let follows_peer = Message::parse(message, Framing::Stream).is_ok_and(|message| {
+            !message.is_request() || message.to_tag().is_ok_and(|tag| tag.is_some())
+        });
         match self.context(peer) {
-            Some(context) if follows_peer => context.resources.names_at(peer.remote.ip().to_canonical()),
+            Some(context) if follows_peer => {
+                context.resources.names_at(peer.remote.ip().to_canonical())
+            }
             _ => Vec::new(),
         }
     }
 
     fn message(&self, peer: Peer, message: Bytes) -> Standing {
-        let Some(switch) = self.switch() else { return Standing::Stranger };
-        let Some(home) = switch.homes.at(peer.local) else { return Standing::Stranger };
+        let Some(switch) = self.switch() else {
+            return Standing::Stranger;
+        };
+        let Some(home) = switch.homes.at(peer.local) else {
+            return Standing::Stranger;
+        };
         switch.received(&home, flow(peer), &message, Framing::Stream)
     }
 
@@ -122,18 +136,25 @@ impl Sink for StreamSink {
         }
         let calls = lock(&switch.connection_calls).remove(peer.connection);
         for call in calls {
-            switch.calls.tell(call, Msg::input(Input::Disconnected(flow)));
+            switch
+                .calls
+                .tell(call, Msg::input(Input::Disconnected(flow)));
         }
     }
 }
 
 /// Notes what depends on the connection of a message of ours: its call, and its transaction if it is a request.
 fn note_message(switch: &Switch, flow: Flow, bytes: &[u8]) {
-    let Ok(message) = Message::parse(bytes, Framing::Stream) else { return };
+    let Ok(message) = Message::parse(bytes, Framing::Stream) else {
+        return;
+    };
     switch.transport.note_request(flow, &message);
     // A 100 has no tag.
-    let call = sender_of(&message)
-        .or_else(|| switch.calls.by_key(&route::invite_key(&switch.site.secret, &message)?));
+    let call = sender_of(&message).or_else(|| {
+        switch
+            .calls
+            .by_key(&route::invite_key(&switch.site.secret, &message)?)
+    });
     if let Some(call) = call.filter(|call| switch.calls.has(*call)) {
         lock(&switch.connection_calls).insert(flow, call, |call| switch.calls.has(call));
     }

@@ -37,7 +37,10 @@ impl Incoming<'_> {
     /// Sends the message to a call's actor.
     pub(crate) fn deliver(&self, calls: &Dispatcher, call: CallId) {
         let message = self.message.to_owned();
-        let input = Input::Received { message, flow: self.flow };
+        let input = Input::Received {
+            message,
+            flow: self.flow,
+        };
         // An actor that just failed: the peer retransmits, and the restored one answers.
         calls.tell(call, Msg::input(input));
     }
@@ -65,12 +68,23 @@ pub(crate) struct Switch {
 
 impl Switch {
     /// Handles a datagram received at the address `local` of a home.
-    pub(crate) fn datagram(&self, home: &Arc<Home>, local: SocketAddr, from: SocketAddr, bytes: &[u8]) {
+    pub(crate) fn datagram(
+        &self,
+        home: &Arc<Home>,
+        local: SocketAddr,
+        from: SocketAddr,
+        bytes: &[u8],
+    ) {
         // CRLF keep-alives, and the empty datagrams that some send instead.
         if bytes.len() <= 4 && bytes.iter().all(|b| matches!(b, b'\r' | b'\n' | 0)) {
             return self.site.metrics.dropped(Drop::KeepAlive);
         }
-        let flow = Flow { transport: Transport::Udp, local, remote: from, connection: 0 };
+        let flow = Flow {
+            transport: Transport::Udp,
+            local,
+            remote: from,
+            connection: 0,
+        };
         if !flow.is_internal() {
             self.received(home, flow, bytes, Framing::Datagram);
         }
@@ -80,9 +94,15 @@ impl Switch {
     pub(crate) fn receive_internal_messages(self: &Arc<Switch>) {
         let switch = Arc::downgrade(self);
         self.transport.loop_back_to(move |flow, bytes| {
-            let Some(switch) = switch.upgrade() else { return };
+            let Some(switch) = switch.upgrade() else {
+                return;
+            };
             // A response has the local address of its request, which may be that of another node.
-            if let Some(home) = switch.homes.at(flow.local).or_else(|| switch.homes.all().pop()) {
+            if let Some(home) = switch
+                .homes
+                .at(flow.local)
+                .or_else(|| switch.homes.all().pop())
+            {
                 switch.received(&home, flow, bytes, Framing::Datagram);
             }
         });
@@ -90,26 +110,54 @@ impl Switch {
 
     /// Begins a call that the API places, and gives the key of its INVITE. A floating home is preferred, as it keeps its calls.
     pub(crate) fn place(&self, placing: &call::Placing) -> Option<call::InviteKey> {
-        let home = self.homes.all().into_iter().min_by_key(|it| self.site.config.is_own(it.media))?;
+        let home = self
+            .homes
+            .all()
+            .into_iter()
+            .min_by_key(|it| self.site.config.is_own(it.media))?;
         let context = home.context();
         let (invite, local) = (placing.invite(&context)?, context.addresses.first()?.1);
-        let flow = Flow { transport: Transport::Udp, local, remote: Flow::INTERNAL, connection: 0 };
-        let key = route::invite_key(&context.secret, &Message::parse(&invite, Framing::Datagram).ok()?)?;
-        if self.site.cluster.read(|state| state.placement(&key)).is_none() {
+        let flow = Flow {
+            transport: Transport::Udp,
+            local,
+            remote: Flow::INTERNAL,
+            connection: 0,
+        };
+        let key = route::invite_key(
+            &context.secret,
+            &Message::parse(&invite, Framing::Datagram).ok()?,
+        )?;
+        if self
+            .site
+            .cluster
+            .read(|state| state.placement(&key))
+            .is_none()
+        {
             self.received(&home, flow, &invite, Framing::Datagram);
         }
         Some(key)
     }
 
     /// Routes one message. Returns whether its source is known.
-    pub(super) fn received(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> Standing {
+    pub(super) fn received(
+        &self,
+        home: &Arc<Home>,
+        flow: Flow,
+        bytes: &[u8],
+        framing: Framing,
+    ) -> Standing {
         let Some(trace_buffer) = &self.site.trace_buffer else {
             return self.route(home, flow, bytes, framing);
         };
         // The timestamp must precede that of an immediate response.
         let at = trace_buffer.now();
         let standing = self.route(home, flow, bytes, framing);
-        trace_buffer.record_received(at, (flow.transport, flow.local, flow.remote), bytes, standing);
+        trace_buffer.record_received(
+            at,
+            (flow.transport, flow.local, flow.remote),
+            bytes,
+            standing,
+        );
         standing
     }
 
@@ -117,8 +165,17 @@ impl Switch {
         let context = home.context();
         match Message::parse(bytes, framing) {
             Ok(message) => {
-                let incoming = Incoming { message, flow, home, context: &context };
-                if incoming.message.is_request() { self.request(&incoming) } else { self.response(&incoming) }
+                let incoming = Incoming {
+                    message,
+                    flow,
+                    home,
+                    context: &context,
+                };
+                if incoming.message.is_request() {
+                    self.request(&incoming)
+                } else {
+                    self.response(&incoming)
+                }
             }
             Err(error) => self.broken(home, flow, bytes, error, &context),
         }
@@ -139,7 +196,13 @@ impl Switch {
         } else {
             (Rule::UnknownSource, String::new())
         };
-        lock(&self.site.refused).note(self.site.now(), flow.remote.ip(), rule, Wanted::default, &why);
+        lock(&self.site.refused).note(
+            self.site.now(),
+            flow.remote.ip(),
+            rule,
+            Wanted::default,
+            &why,
+        );
         if !is_named {
             self.site.metrics.dropped(Drop::UnknownSource);
             return Standing::Stranger;
@@ -147,8 +210,16 @@ impl Switch {
         let reading = verdict::unreadable(bytes, error);
         match (reading.message, reading.verdict) {
             (Some(message), Verdict::Reject(reject)) => {
-                let incoming = Incoming { message, flow, home, context };
-                let answer = incoming.stateless().verdict(&incoming.message, &reject, &Rules::default());
+                let incoming = Incoming {
+                    message,
+                    flow,
+                    home,
+                    context,
+                };
+                let answer =
+                    incoming
+                        .stateless()
+                        .verdict(&incoming.message, &reject, &Rules::default());
                 self.responder.refuse(&incoming, reject.status, answer);
             }
             _ => self.site.metrics.dropped(Drop::Malformed),
@@ -209,8 +280,14 @@ impl Switch {
     /// An emergency call can continue on another connection than that of its INVITE, as after a takeover.
     fn protect_connection(&self, incoming: &Incoming<'_>, call: Option<CallId>) {
         let Some(call) = call else { return };
-        let is_emergency = || self.site.cluster.record(call).is_some_and(|record| record.admit.emergency);
-        self.transport.protect_connection(incoming.flow, is_emergency);
+        let is_emergency = || {
+            self.site
+                .cluster
+                .record(call)
+                .is_some_and(|record| record.admit.emergency)
+        };
+        self.transport
+            .protect_connection(incoming.flow, is_emergency);
     }
 
     /// A request with a tag in To: for the call that the tag names.
@@ -247,12 +324,19 @@ impl Switch {
             } else {
                 return self.stranger(incoming);
             }
-            return if known { Standing::Known } else { Standing::Stranger };
+            return if known {
+                Standing::Known
+            } else {
+                Standing::Stranger
+            };
         };
         // A recorder repeats `Require: siprec` in its own requests (RFC 7866 §6.2).
         if self.responder.accepts(
             incoming,
-            &Rules { extensions: self.rules.extensions.and(sip::verdict::Extensions::SIPREC), ..self.rules },
+            &Rules {
+                extensions: self.rules.extensions.and(sip::verdict::Extensions::SIPREC),
+                ..self.rules
+            },
         ) {
             self.transport.follow_dialog(call, incoming.flow, message);
             incoming.deliver(&self.calls, call);
@@ -297,19 +381,33 @@ impl Switch {
 
     /// A request that begins no call and belongs to none.
     fn outside(&self, incoming: &Incoming<'_>, method: Method<'_>) {
-        let Flow { remote, transport, local, .. } = incoming.flow;
-        let access = incoming.context.resources.access_at(remote, transport, local.port());
+        let Flow {
+            remote,
+            transport,
+            local,
+            ..
+        } = incoming.flow;
+        let access = incoming
+            .context
+            .resources
+            .access_at(remote, transport, local.port());
         if method == Method::Options {
             // RFC 3261 §11.2: what an INVITE would get. A PBX places no call over a trunk whose OPTIONS has no answer.
             if !self.is_heard(incoming) {
                 match self.authenticator.identify(incoming) {
                     Caller::Admitted(_) => {}
                     Caller::Challenged(_)
-                        if incoming.context.resources.answers_options(remote, transport, local.port()) => {}
+                        if incoming.context.resources.answers_options(
+                            remote,
+                            transport,
+                            local.port(),
+                        ) => {}
                     Caller::Challenged(challenges) => {
                         return self.responder.ask_for_credentials(incoming, &challenges);
                     }
-                    Caller::Refused(answer) => return self.responder.refuse_with(incoming, &answer),
+                    Caller::Refused(answer) => {
+                        return self.responder.refuse_with(incoming, &answer);
+                    }
                     Caller::Banned => return self.site.metrics.dropped(Drop::Banned),
                     Caller::Unknown => return self.site.metrics.dropped(Drop::UnknownSource),
                 }
@@ -320,7 +418,9 @@ impl Switch {
         let name = std::str::from_utf8(method.as_bytes()).unwrap_or_default();
         let is_of_a_dialog = match method {
             Method::Bye => true,
-            Method::Prack | Method::Update | Method::Info => access.is_none_or(|access| access.serves(name)),
+            Method::Prack | Method::Update | Method::Info => {
+                access.is_none_or(|access| access.serves(name))
+            }
             _ => false,
         };
         if is_of_a_dialog {
@@ -328,7 +428,8 @@ impl Switch {
         }
         // Allow lists REFER for this party, so 405 would be wrong (RFC 3261 §8.2.1).
         if method == Method::Refer && access.is_some_and(|access| access.serves(name)) {
-            let answer = call::reject::Answer::new(403, "transfer: send REFER in the dialog of the call");
+            let answer =
+                call::reject::Answer::new(403, "transfer: send REFER in the dialog of the call");
             return self.responder.refuse_with(incoming, &answer);
         }
         self.responder.refuse_method(incoming, access);
@@ -339,8 +440,10 @@ impl Switch {
         match self.forwarding.receive(from, bytes) {
             Some(Forwarded::Leaves(flow, message)) => self.transport.send(flow, message),
             Some(Forwarded::Unsent(flow, message)) => {
-                if let Some(call) =
-                    Message::parse(&message, Framing::Stream).ok().as_ref().and_then(sender_of)
+                if let Some(call) = Message::parse(&message, Framing::Stream)
+                    .ok()
+                    .as_ref()
+                    .and_then(sender_of)
                 {
                     self.calls.tell(call, Msg::input(Input::Unreachable(flow)));
                 }
@@ -355,18 +458,30 @@ impl Switch {
 
     /// Handles a message for a local call that another node received.
     fn came_elsewhere(&self, flow: Flow, message: Bytes) {
-        let framing = if flow.transport == Transport::Udp { Framing::Datagram } else { Framing::Stream };
-        let Ok(message) = OwnedMessage::parse(message, framing) else { return };
+        let framing = if flow.transport == Transport::Udp {
+            Framing::Datagram
+        } else {
+            Framing::Stream
+        };
+        let Ok(message) = OwnedMessage::parse(message, framing) else {
+            return;
+        };
         let view = message.view();
         self.transport.forget_request(&view);
-        let named = if view.is_request() { route::request(&view) } else { route::response(&view) };
-        let call =
-            named.or_else(|| call::replaced_call(&view).filter(|call| self.calls.has(*call))).or_else(|| {
+        let named = if view.is_request() {
+            route::request(&view)
+        } else {
+            route::response(&view)
+        };
+        let call = named
+            .or_else(|| call::replaced_call(&view).filter(|call| self.calls.has(*call)))
+            .or_else(|| {
                 let key = route::invite_key(&self.site.secret, &view)?;
                 self.calls.by_key(&key)
             });
         if let Some(call) = call {
-            self.calls.tell(call, Msg::input(Input::Received { message, flow }));
+            self.calls
+                .tell(call, Msg::input(Input::Received { message, flow }));
         }
     }
 
@@ -378,10 +493,14 @@ impl Switch {
         if let Some(trace_buffer) = &self.site.trace_buffer {
             trace_buffer.record_unsent((flow.transport, flow.local, flow.remote), &bytes);
         }
-        let Ok(message) = OwnedMessage::parse(bytes, Framing::Stream) else { return };
+        let Ok(message) = OwnedMessage::parse(bytes, Framing::Stream) else {
+            return;
+        };
         let view = message.view();
         self.transport.forget_request(&view);
-        if let Some(request) = route::client_request(&self.site.secret, &view).filter(|_| view.is_request()) {
+        if let Some(request) =
+            route::client_request(&self.site.secret, &view).filter(|_| view.is_request())
+        {
             self.requests.tell(request, || Heard::Unreachable);
             return;
         }
@@ -399,10 +518,16 @@ impl Switch {
 
 /// The call that has sent a message. Our requests name it in the branch, our responses in the To tag.
 pub(super) fn sender_of(message: &Message<'_>) -> Option<CallId> {
-    if message.is_request() { route::response(message) } else { route::request(message) }
+    if message.is_request() {
+        route::response(message)
+    } else {
+        route::request(message)
+    }
 }
 
 /// Whether any trunk or gateway admits the source.
 pub(super) fn is_known(context: &Context, flow: &Flow) -> bool {
-    context.resources.is_known(flow.remote, flow.transport, flow.local.port())
+    context
+        .resources
+        .is_known(flow.remote, flow.transport, flow.local.port())
 }

@@ -87,8 +87,13 @@ impl<T: Send + 'static> Mailbox<T> {
     /// The reader's backlog.
     pub(crate) fn lag(&self) -> Lag {
         let queue = lock(&self.queue);
-        let oldest = queue.front().map_or(Duration::ZERO, |(at, _)| self.clock.now().since(*at));
-        Lag { items: queue.len(), oldest }
+        let oldest = queue
+            .front()
+            .map_or(Duration::ZERO, |(at, _)| self.clock.now().since(*at));
+        Lag {
+            items: queue.len(),
+            oldest,
+        }
     }
 
     async fn read(self: Arc<Self>, take: impl Fn(T) + Send) {
@@ -137,9 +142,18 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_nobody_reads_is_bounded_and_shows_as_lag() {
         let mailbox = Mailbox::new(Arc::new(SystemClock::start()));
-        assert_eq!([1, 2, 3].map(|item| mailbox.post_within(2, item)), [true, true, false]);
+        assert_eq!(
+            [1, 2, 3].map(|item| mailbox.post_within(2, item)),
+            [true, true, false]
+        );
         tokio::time::advance(Duration::from_millis(70)).await;
         mailbox.post(4);
-        assert_eq!(mailbox.lag(), Lag { items: 3, oldest: Duration::from_millis(70) });
+        assert_eq!(
+            mailbox.lag(),
+            Lag {
+                items: 3,
+                oldest: Duration::from_millis(70)
+            }
+        );
     }
 }

@@ -22,12 +22,22 @@ struct Counts<K> {
 impl<K: Ord + Clone> Pool<K> {
     /// A pool in which nothing is held.
     pub fn new(share: Share) -> Pool<K> {
-        Pool { share, counts: Arc::new(Mutex::new(Counts { by_holder: BTreeMap::new(), total: 0 })) }
+        Pool {
+            share,
+            counts: Arc::new(Mutex::new(Counts {
+                by_holder: BTreeMap::new(),
+                total: 0,
+            })),
+        }
     }
 
     /// The places that a holder has.
     pub fn held(&self, holder: &K) -> usize {
-        lock(&self.counts).by_holder.get(holder).copied().unwrap_or(0)
+        lock(&self.counts)
+            .by_holder
+            .get(holder)
+            .copied()
+            .unwrap_or(0)
     }
 
     /// The places that are left of `capacity`, if every user of the pool holds a [`Place`].
@@ -37,7 +47,8 @@ impl<K: Ord + Clone> Pool<K> {
 
     /// Whether `wanted` more places are within a holder's share while `free` are unused.
     pub fn allows(&self, holder: &K, wanted: usize, free: usize) -> bool {
-        self.share.allows(self.held(holder) as u64, wanted as u64, free as u64)
+        self.share
+            .allows(self.held(holder) as u64, wanted as u64, free as u64)
     }
 
     /// Counts places until the result is dropped. Those without a holder are in no share.
@@ -47,7 +58,11 @@ impl<K: Ord + Clone> Pool<K> {
         if let Some(holder) = &holder {
             *counts.by_holder.entry(holder.clone()).or_default() += amount;
         }
-        Place { counts: self.counts.clone(), holder, amount }
+        Place {
+            counts: self.counts.clone(),
+            holder,
+            amount,
+        }
     }
 }
 
@@ -69,7 +84,9 @@ impl<K: Ord> Drop for Place<K> {
     fn drop(&mut self) {
         let mut counts = lock(&self.counts);
         counts.total -= self.amount;
-        let Some(holder) = self.holder.take() else { return };
+        let Some(holder) = self.holder.take() else {
+            return;
+        };
         let left = counts.by_holder.remove(&holder).unwrap_or(0) - self.amount;
         if left > 0 {
             counts.by_holder.insert(holder, left);

@@ -105,7 +105,11 @@ mod tests {
     use crate::world::TokioSpawn;
     use tokio::sync::mpsc;
 
-    fn turning() -> (Arc<Wheel>, Arc<SystemClock>, mpsc::UnboundedReceiver<CallId>) {
+    fn turning() -> (
+        Arc<Wheel>,
+        Arc<SystemClock>,
+        mpsc::UnboundedReceiver<CallId>,
+    ) {
         let clock = Arc::new(SystemClock::start());
         let wheel = Arc::new(Wheel::default());
         let (tell, told) = mpsc::unbounded_channel();
@@ -128,7 +132,10 @@ mod tests {
         wheel.set(CallId(2), None, at(500));
         assert_eq!(told.recv().await, Some(CallId(2)));
         let late = clock.now().since(Instant::ZERO);
-        assert!(late >= Duration::from_millis(500) && late < Duration::from_millis(510), "{late:?}");
+        assert!(
+            late >= Duration::from_millis(500) && late < Duration::from_millis(510),
+            "{late:?}"
+        );
         assert_eq!(told.recv().await, Some(CallId(1)));
         assert_eq!(wheel.len(), 0);
     }

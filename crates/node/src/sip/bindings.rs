@@ -66,7 +66,8 @@ impl Located {
         // RFC 5626 §4.3: nothing listens at such a Contact.
         let names_connection = flow.transport == Transport::Tcp
             && (place.host.ip(), place.port) == (Some(flow.remote.ip()), Some(flow.remote.port()))
-            && sip::Uri::parse(place.contact.as_bytes()).is_ok_and(|uri| uri.param(b"ob").is_some());
+            && sip::Uri::parse(place.contact.as_bytes())
+                .is_ok_and(|uri| uri.param(b"ob").is_some());
         let mut found = Registered {
             uri: place.contact.clone(),
             host: place.host.clone(),
@@ -78,9 +79,16 @@ impl Located {
         };
         // While the connection of its REGISTER is open, that is the route to the account, regardless of its Contact
         // (RFC 5626 §5.3).
-        let is_over_tcp = is_direct && (flow.transport, place.transport) == (Transport::Tcp, Transport::Tcp);
-        if is_over_tcp && place.home == self.home && self.streams.is_connected(flow.local, flow.remote) {
-            (found.host, found.port) = (Host::Ip(flow.remote.ip().to_canonical()), Some(flow.remote.port()));
+        let is_over_tcp =
+            is_direct && (flow.transport, place.transport) == (Transport::Tcp, Transport::Tcp);
+        if is_over_tcp
+            && place.home == self.home
+            && self.streams.is_connected(flow.local, flow.remote)
+        {
+            (found.host, found.port) = (
+                Host::Ip(flow.remote.ip().to_canonical()),
+                Some(flow.remote.port()),
+            );
         }
         if found.is_source
             && let Some(new) = self.reconnections.get(flow.remote)
@@ -96,12 +104,16 @@ impl Located {
 
 impl Bindings for Located {
     fn of(&self, trunk: &Name, account: u8) -> Option<Registered> {
-        self.cluster.read(|state| state.binding(trunk, account)).map(|it| self.registered(&it))
+        self.cluster
+            .read(|state| state.binding(trunk, account))
+            .map(|it| self.registered(&it))
     }
 
     fn all_of(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
         let all = self.cluster.read(|state| state.bindings_of(trunk, account));
-        all.iter().map(|it| (it.device.id, self.registered(it))).collect()
+        all.iter()
+            .map(|it| (it.device.id, self.registered(it)))
+            .collect()
     }
 
     fn is_down(&self, target: &SipTarget) -> bool {
@@ -128,7 +140,10 @@ impl Bindings for Located {
     fn led(&self, gateway: &Name, target: &SipTarget) -> Option<Registration> {
         self.cluster.read(|state| {
             let (it, way) = state.way(gateway, target, self.home)?;
-            Some(Registration { route: way.route.clone(), user: it.username.clone() })
+            Some(Registration {
+                route: way.route.clone(),
+                user: it.username.clone(),
+            })
         })
     }
 
@@ -149,7 +164,8 @@ impl Bindings for Located {
     }
 
     fn has_numbered_fields(&self) -> bool {
-        self.cluster.read(|state| state.version().has_numbered_fields())
+        self.cluster
+            .read(|state| state.version().has_numbered_fields())
     }
 
     fn matching(&self) -> trunk::Matching {
@@ -166,11 +182,14 @@ impl Bindings for Located {
     }
 
     fn paused_tenants(&self, call: u64) -> Vec<Option<Name>> {
-        self.cluster.read(cluster::State::live).paused_tenants(call::CallId(call))
+        self.cluster
+            .read(cluster::State::live)
+            .paused_tenants(call::CallId(call))
     }
 
     fn deleted_parties(&self, call: u64) -> Vec<trunk::PartyResource> {
-        self.cluster.read(|state| state.deleted_parties(call::CallId(call)).to_vec())
+        self.cluster
+            .read(|state| state.deleted_parties(call::CallId(call)).to_vec())
     }
 
     fn passes_channels(&self) -> bool {
@@ -178,15 +197,20 @@ impl Bindings for Located {
     }
 
     fn deleted_tenant(&self, call: u64, name: &Name) -> Option<trunk::TenantId> {
-        self.cluster.read(cluster::State::owners).deleted_tenant(call::CallId(call), name)
+        self.cluster
+            .read(cluster::State::owners)
+            .deleted_tenant(call::CallId(call), name)
     }
 
     fn handed_over_trunks(&self, call: u64) -> Vec<Name> {
-        self.cluster.read(cluster::State::owners).handed_over(call::CallId(call))
+        self.cluster
+            .read(cluster::State::owners)
+            .handed_over(call::CallId(call))
     }
 
     fn separates_tenants(&self) -> bool {
-        self.cluster.read(|state| state.version().separates_tenants())
+        self.cluster
+            .read(|state| state.version().separates_tenants())
     }
 
     fn records_events(&self) -> bool {
@@ -200,7 +224,8 @@ impl Bindings for Located {
         match tenant {
             Some(tenant) if self.cluster.read(|state| state.resources().has_shares()) => {
                 let usage = self.relay.usage();
-                self.transcoding.allows(tenant, 1, usage.costly_max.saturating_sub(usage.costly))
+                self.transcoding
+                    .allows(tenant, 1, usage.costly_max.saturating_sub(usage.costly))
             }
             _ => true,
         }
@@ -211,12 +236,17 @@ impl Bindings for Located {
     }
 
     fn registered_sources(&self) -> Claims {
-        self.cluster.read(|state| state.registered_sources().clone())
+        self.cluster
+            .read(|state| state.registered_sources().clone())
     }
 
     fn sources_behind(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr> {
         self.cluster.read(|state| {
-            let accounts = state.resources().trunks.get(trunk).map_or(0, |trunk| trunk.accounts.len());
+            let accounts = state
+                .resources()
+                .trunks
+                .get(trunk)
+                .map_or(0, |trunk| trunk.accounts.len());
             (1..=u8::MAX)
                 .take(accounts)
                 .flat_map(|account| state.bindings_of(trunk, account))
@@ -232,14 +262,23 @@ impl Bindings for Located {
 
     fn is_cluster_address(&self, address: IpAddr) -> bool {
         let is_floating = self.cluster.read(|state| {
-            state.homes().filter_map(|(_, home)| home.floating()).any(|it| it.address == address)
+            state
+                .homes()
+                .filter_map(|(_, home)| home.floating())
+                .any(|it| it.address == address)
         });
         is_floating
-            || self.cluster.status().members.iter().any(|it| it.at.is_some_and(|at| at.ip() == address))
+            || self
+                .cluster
+                .status()
+                .members
+                .iter()
+                .any(|it| it.at.is_some_and(|at| at.ip() == address))
     }
 
     fn restricts_targets(&self) -> bool {
-        self.cluster.read(|state| state.version().restricts_targets())
+        self.cluster
+            .read(|state| state.version().restricts_targets())
     }
 
     fn is_open(&self, connection: u64) -> bool {
@@ -247,7 +286,8 @@ impl Bindings for Located {
     }
 
     fn records_reinvites(&self) -> bool {
-        self.cluster.read(|state| state.version().records_reinvites())
+        self.cluster
+            .read(|state| state.version().records_reinvites())
     }
 
     fn records_moves(&self) -> bool {
@@ -264,7 +304,10 @@ impl Bindings for Located {
     }
 
     fn kept_elsewhere_for(&self) -> Option<Duration> {
-        self.kept_for.filter(|_| self.cluster.read(|state| state.nodes().any(|(_, node)| !node.alive)))
+        self.kept_for.filter(|_| {
+            self.cluster
+                .read(|state| state.nodes().any(|(_, node)| !node.alive))
+        })
     }
 
     fn awaits_address(&self) -> Option<Duration> {
@@ -280,13 +323,18 @@ pub(crate) struct ExpiringAddresses {
 
 impl ExpiringAddresses {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Arc<ExpiringAddresses> {
-        Arc::new(ExpiringAddresses { clock, until: Mutex::default() })
+        Arc::new(ExpiringAddresses {
+            clock,
+            until: Mutex::default(),
+        })
     }
 
     /// Whether the address is in the set now.
     pub(crate) fn has(&self, address: SocketAddr) -> bool {
         let now = self.clock.now();
-        lock(&self.until).get(&address).is_some_and(|until| now < *until)
+        lock(&self.until)
+            .get(&address)
+            .is_some_and(|until| now < *until)
     }
 
     /// Adds an address for the time `lasts`.
@@ -321,7 +369,10 @@ struct Seen {
 impl RegisteredAddresses {
     /// Creates an empty cache.
     pub(crate) fn new(site: Arc<Site>) -> RegisteredAddresses {
-        RegisteredAddresses { site, seen: Mutex::default() }
+        RegisteredAddresses {
+            site,
+            seen: Mutex::default(),
+        }
     }
 
     /// Whether an account is registered at an address. The result may be a second old.
@@ -331,7 +382,10 @@ impl RegisteredAddresses {
         if seen.at.is_none_or(|at| now.since(at) >= REFRESH) {
             seen.at = Some(now);
             seen.addresses = self.site.cluster.read(|state| {
-                state.bindings().filter_map(|(_, _, binding)| binding.place.host.ip()).collect()
+                state
+                    .bindings()
+                    .filter_map(|(_, _, binding)| binding.place.host.ip())
+                    .collect()
             });
         }
         seen.addresses.contains(&address.to_canonical())

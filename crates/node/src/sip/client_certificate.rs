@@ -11,8 +11,13 @@ use trunk::{Resources, TlsIdentities};
 /// The certificate for a message of ours.
 pub(crate) fn of(resources: &Resources, bytes: &[u8]) -> ClientCertificate {
     let identities = resources.tls_identities();
-    let message = (!identities.is_empty()).then(|| Message::parse(bytes, Framing::Stream).ok()).flatten();
-    match message.and_then(|it| settings(identities, &it)).map(|tls| tls.client_certificate.as_str()) {
+    let message = (!identities.is_empty())
+        .then(|| Message::parse(bytes, Framing::Stream).ok())
+        .flatten();
+    match message
+        .and_then(|it| settings(identities, &it))
+        .map(|tls| tls.client_certificate.as_str())
+    {
         None | Some("auto") => ClientCertificate::Auto,
         Some("node") => ClientCertificate::Node,
         Some("none") => ClientCertificate::None,
@@ -26,9 +31,20 @@ fn settings<'r>(identities: &'r TlsIdentities, message: &Message<'_>) -> Option<
         let from = || text(message.from().ok()?.parse_uri().ok()?.host);
         return identities.first(via).or_else(|| identities.first(from()?));
     }
-    let route = message.routes().next().and_then(|route| route.ok()?.parse_uri().ok());
-    let uris = [route, message.request_uri().ok(), message.to().and_then(|to| to.parse_uri()).ok()];
-    let hosts: Vec<&str> = uris.iter().flatten().filter_map(|uri| text(uri.host)).collect();
+    let route = message
+        .routes()
+        .next()
+        .and_then(|route| route.ok()?.parse_uri().ok());
+    let uris = [
+        route,
+        message.request_uri().ok(),
+        message.to().and_then(|to| to.parse_uri()).ok(),
+    ];
+    let hosts: Vec<&str> = uris
+        .iter()
+        .flatten()
+        .filter_map(|uri| text(uri.host))
+        .collect();
     identities.towards(&hosts, via)
 }
 

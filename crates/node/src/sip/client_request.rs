@@ -35,7 +35,11 @@ pub(crate) enum Heard {
 impl ClientRequests {
     /// Creates it with no pending requests.
     pub(crate) fn new(site: Arc<Site>, transport: Arc<TransportLayer>) -> ClientRequests {
-        ClientRequests { site, transport, waiting: Mutex::default() }
+        ClientRequests {
+            site,
+            transport,
+            waiting: Mutex::default(),
+        }
     }
 
     /// The open connections between a flow's addresses, the newest first.
@@ -49,12 +53,15 @@ impl ClientRequests {
         lock(&self.waiting).insert(id, tell);
         let _open = Open { requests: self, id };
         let reliable = flow.transport != Transport::Udp;
-        let mut client = NonInviteClient::start(self.site.now(), self.site.config.times, reliable, request);
+        let mut client =
+            NonInviteClient::start(self.site.now(), self.site.config.times, reliable, request);
         loop {
             while let Some(output) = client.poll_output() {
                 match output {
                     Output::Send(bytes) => self.transport.send(flow, bytes),
-                    Output::TimedOut(_) | Output::TransportFailed | Output::Terminated => return None,
+                    Output::TimedOut(_) | Output::TransportFailed | Output::Terminated => {
+                        return None;
+                    }
                     // Only the final response matters, and it is handled below.
                     _ => {}
                 }
@@ -68,7 +75,9 @@ impl ClientRequests {
                     }
                     client.handle(self.site.now(), ClientInput::Response { status });
                 }
-                Some(Heard::Unreachable) => client.handle(self.site.now(), ClientInput::TransportError),
+                Some(Heard::Unreachable) => {
+                    client.handle(self.site.now(), ClientInput::TransportError)
+                }
                 None => client.handle_timeout(self.site.now()),
             }
         }
@@ -87,7 +96,8 @@ impl ClientRequests {
         lock(&self.waiting).insert(id, tell);
         let _open = Open { requests: self, id };
         let reliable = flow.transport != Transport::Udp;
-        let mut client = InviteClient::start(self.site.now(), self.site.config.times, reliable, invite);
+        let mut client =
+            InviteClient::start(self.site.now(), self.site.config.times, reliable, invite);
         let mut until = Some(until);
         loop {
             while let Some(output) = client.poll_output() {
@@ -99,15 +109,20 @@ impl ClientRequests {
                     _ => {}
                 }
             }
-            let Some(due) = client.poll_timeout().into_iter().chain(until).min() else { return };
+            let Some(due) = client.poll_timeout().into_iter().chain(until).min() else {
+                return;
+            };
             let heard = self.heard(&mut told, due).await;
             let now = self.site.now();
             match heard {
                 // The response to the CANCEL has the same branch.
-                Some(Heard::Answer(it)) if !it.view().cseq().is_ok_and(|(_, of)| of == Method::Invite) => {}
+                Some(Heard::Answer(it))
+                    if !it.view().cseq().is_ok_and(|(_, of)| of == Method::Invite) => {}
                 Some(Heard::Answer(message)) => {
-                    let (status, is_first) =
-                        (message.view().status().unwrap_or_default(), !client.is_final());
+                    let (status, is_first) = (
+                        message.view().status().unwrap_or_default(),
+                        !client.is_final(),
+                    );
                     client.handle(now, ClientInput::Response { status });
                     match status {
                         200..300 => self.transport.send(flow, on_final(&message.view())),
@@ -126,7 +141,11 @@ impl ClientRequests {
         }
     }
 
-    async fn heard(&self, told: &mut UnboundedReceiver<Heard>, due: machine::Instant) -> Option<Heard> {
+    async fn heard(
+        &self,
+        told: &mut UnboundedReceiver<Heard>,
+        due: machine::Instant,
+    ) -> Option<Heard> {
         tokio::select! {
             biased;
             heard = told.recv() => heard,
@@ -141,7 +160,9 @@ impl ClientRequests {
 
     /// Delivers an event to a pending request. False if there is none.
     pub(crate) fn tell(&self, id: CallId, heard: impl FnOnce() -> Heard) -> bool {
-        lock(&self.waiting).get(&id).is_some_and(|tell| tell.send(heard()).is_ok())
+        lock(&self.waiting)
+            .get(&id)
+            .is_some_and(|tell| tell.send(heard()).is_ok())
     }
 }
 

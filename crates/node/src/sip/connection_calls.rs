@@ -22,8 +22,15 @@ struct Users {
 impl ConnectionCalls {
     /// Notes that a call has sent a message along a flow.
     pub(crate) fn insert(&mut self, flow: Flow, call: CallId, is_live: impl Fn(CallId) -> bool) {
-        let new = || Users { local: flow.local, calls: BTreeSet::new(), prune_at: PRUNE_AT_MIN };
-        let users = self.by_connection.entry(flow.connection).or_insert_with(new);
+        let new = || Users {
+            local: flow.local,
+            calls: BTreeSet::new(),
+            prune_at: PRUNE_AT_MIN,
+        };
+        let users = self
+            .by_connection
+            .entry(flow.connection)
+            .or_insert_with(new);
         users.calls.insert(call);
         if users.calls.len() >= users.prune_at {
             users.calls.retain(|call| is_live(*call));
@@ -33,12 +40,18 @@ impl ConnectionCalls {
 
     /// Forgets a connection, and returns its calls.
     pub(crate) fn remove(&mut self, connection: u64) -> BTreeSet<CallId> {
-        self.by_connection.remove(&connection).map(|users| users.calls).unwrap_or_default()
+        self.by_connection
+            .remove(&connection)
+            .map(|users| users.calls)
+            .unwrap_or_default()
     }
 
     /// The calls on the connections of these addresses of ours.
     pub(crate) fn at(&self, is_ours: impl Fn(SocketAddr) -> bool) -> impl Iterator<Item = CallId> {
-        let connections = self.by_connection.values().filter(move |users| is_ours(users.local));
+        let connections = self
+            .by_connection
+            .values()
+            .filter(move |users| is_ours(users.local));
         connections.flat_map(|users| users.calls.iter().copied())
     }
 }

@@ -28,7 +28,11 @@ type Failures = BTreeMap<(SocketAddr, HostFailure), Instant>;
 
 impl FailedHosts {
     pub(crate) fn new(site: Arc<Site>) -> FailedHosts {
-        FailedHosts { site, reported: Mutex::default(), received: Mutex::default() }
+        FailedHosts {
+            site,
+            reported: Mutex::default(),
+            received: Mutex::default(),
+        }
     }
 
     /// Reports a failure to the nodes that are registered at that host.
@@ -55,16 +59,32 @@ impl FailedHosts {
 
     /// Handles a frame from another node. Returns whether it is a report.
     pub(crate) fn receive(&self, frame: &[u8]) -> bool {
-        let [HOST_FAILED, is_silent, address @ ..] = frame else { return false };
+        let [HOST_FAILED, is_silent, address @ ..] = frame else {
+            return false;
+        };
         if let Some(host) = read_address(address) {
-            self.note(host, if *is_silent == 1 { HostFailure::Silent } else { HostFailure::Rejected });
+            self.note(
+                host,
+                if *is_silent == 1 {
+                    HostFailure::Silent
+                } else {
+                    HostFailure::Rejected
+                },
+            );
         }
         true
     }
 
     /// Whether a host has failed in this way after `since`.
-    pub(crate) fn has_failed(&self, host: SocketAddr, failure: HostFailure, since: Instant) -> bool {
-        lock(&self.received).get(&(host, failure)).is_some_and(|at| *at > since)
+    pub(crate) fn has_failed(
+        &self,
+        host: SocketAddr,
+        failure: HostFailure,
+        since: Instant,
+    ) -> bool {
+        lock(&self.received)
+            .get(&(host, failure))
+            .is_some_and(|at| *at > since)
     }
 
     fn note(&self, host: SocketAddr, failure: HostFailure) {
@@ -78,7 +98,11 @@ impl FailedHosts {
         self.site.cluster.read(|state| {
             let mut nodes = BTreeSet::new();
             for (_, _, registration) in state.enrolments() {
-                if registration.way.as_ref().is_some_and(|(way, _)| way.address == host) {
+                if registration
+                    .way
+                    .as_ref()
+                    .is_some_and(|(way, _)| way.address == host)
+                {
                     nodes.insert(registration.node);
                 }
             }

@@ -52,7 +52,10 @@ pub(crate) enum Forwarded {
 impl Forwarding {
     /// The links of this node.
     pub(crate) fn new(site: Arc<Site>) -> Forwarding {
-        Forwarding { site, ways: Mutex::default() }
+        Forwarding {
+            site,
+            ways: Mutex::default(),
+        }
     }
 
     /// Forwards a message to the node that holds its call. False if no other node does. A message for a call that a
@@ -61,7 +64,10 @@ impl Forwarding {
         let Some(holder) = self.site.cluster.holder_of(call) else {
             return self.site.cluster.is_on_its_way(call);
         };
-        let passed = self.site.cluster.forward(holder, frame(CAME, &incoming.flow, incoming.message.bytes()));
+        let passed = self.site.cluster.forward(
+            holder,
+            frame(CAME, &incoming.flow, incoming.message.bytes()),
+        );
         if passed {
             add(&self.site.metrics.forwarded);
         }
@@ -74,15 +80,23 @@ impl Forwarding {
         if self.pass_on(call, incoming) {
             return true;
         }
-        let (Some(_), Some(node)) = (self.registered_connection(&incoming.flow), self.origin_of(call)) else {
+        let (Some(_), Some(node)) = (
+            self.registered_connection(&incoming.flow),
+            self.origin_of(call),
+        ) else {
             return false;
         };
-        self.site.cluster.forward(node, frame(CAME, &incoming.flow, incoming.message.bytes()))
+        self.site
+            .cluster
+            .forward(node, frame(CAME, &incoming.flow, incoming.message.bytes()))
     }
 
     /// The node that has admitted a call, if that is another.
     fn origin_of(&self, call: CallId) -> Option<NodeId> {
-        self.site.cluster.read(|state| state.node_of(call)).filter(|node| *node != self.site.cluster.node())
+        self.site
+            .cluster
+            .read(|state| state.node_of(call))
+            .filter(|node| *node != self.site.cluster.node())
     }
 
     /// Forwards a retransmitted INVITE, or its CANCEL, to the node that holds the call.
@@ -97,7 +111,9 @@ impl Forwarding {
         // it.
         let way = || lock(&self.ways).get(&flow.local).copied();
         let named = self.site.config.home_with(flow.local.ip());
-        let Some(holder) = self.site.cluster.holder_at(flow.local, named).or_else(way) else { return false };
+        let Some(holder) = self.site.cluster.holder_at(flow.local, named).or_else(way) else {
+            return false;
+        };
         self.leave_by(holder, flow, bytes)
     }
 
@@ -110,7 +126,13 @@ impl Forwarding {
             let binding = state.binding_connected_from(flow.transport, flow.remote)?;
             // A home that has moved has lost its connections.
             let is_open = state.home(binding.place.home)?.holder == Some(binding.node);
-            is_open.then_some((binding.node, Flow { connection: Flow::CAME, ..binding.place.flow }))
+            is_open.then_some((
+                binding.node,
+                Flow {
+                    connection: Flow::CAME,
+                    ..binding.place.flow
+                },
+            ))
         })
     }
 
@@ -121,10 +143,19 @@ impl Forwarding {
 
     /// Returns a message that could not be sent to the node that holds its call, if that is another.
     pub(crate) fn return_unsent(&self, call: CallId, flow: &Flow, message: &[u8]) {
-        if let Some(holder) = self.site.cluster.holder_of(call).or_else(|| self.origin_of(call))
-            && self.site.cluster.read(|state| state.version().shares_connections())
+        if let Some(holder) = self
+            .site
+            .cluster
+            .holder_of(call)
+            .or_else(|| self.origin_of(call))
+            && self
+                .site
+                .cluster
+                .read(|state| state.version().shares_connections())
         {
-            self.site.cluster.forward(holder, frame(UNSENT, flow, message));
+            self.site
+                .cluster
+                .forward(holder, frame(UNSENT, flow, message));
         }
     }
 
@@ -173,7 +204,11 @@ fn read_end(bytes: &[u8]) -> Option<(CallId, Side, WallTime)> {
         _ => return None,
     };
     let (at, call) = rest.split_first_chunk()?;
-    Some((CallId::from_hex(call)?, side, WallTime(i64::from_be_bytes(*at))))
+    Some((
+        CallId::from_hex(call)?,
+        side,
+        WallTime(i64::from_be_bytes(*at)),
+    ))
 }
 
 fn frame(kind: u8, flow: &Flow, message: &[u8]) -> Vec<u8> {
@@ -200,8 +235,15 @@ fn read(bytes: &[u8]) -> Option<(u8, Flow, &[u8])> {
         _ => return None,
     };
     let (local, remote) = addresses.split_at_checked(ADDRESS)?;
-    let flow = Flow { transport, local: read_address(local)?, remote: read_address(remote)?, connection: 0 };
-    [CAME, LEAVES, UNSENT].contains(kind).then_some((*kind, flow, message))
+    let flow = Flow {
+        transport,
+        local: read_address(local)?,
+        remote: read_address(remote)?,
+        connection: 0,
+    };
+    [CAME, LEAVES, UNSENT]
+        .contains(kind)
+        .then_some((*kind, flow, message))
 }
 
 #[cfg(test)]
@@ -215,16 +257,29 @@ mod tests {
             (Transport::Tcp, "[2001:db8::1]:5060", "[2001:db8::2]:5061"),
         ] {
             let parse = |text: &str| text.parse().expect("an address");
-            let flow = Flow { transport, local: parse(local), remote: parse(remote), connection: 0 };
+            let flow = Flow {
+                transport,
+                local: parse(local),
+                remote: parse(remote),
+                connection: 0,
+            };
             let bytes = frame(LEAVES, &flow, b"SIP/2.0 200 OK\r\n\r\n");
-            assert_eq!(read(&bytes), Some((LEAVES, flow, &b"SIP/2.0 200 OK\r\n\r\n"[..])));
+            assert_eq!(
+                read(&bytes),
+                Some((LEAVES, flow, &b"SIP/2.0 200 OK\r\n\r\n"[..]))
+            );
         }
     }
 
     #[test]
     fn a_torn_or_foreign_frame_is_nothing() {
         let at = "192.0.2.1:5060".parse().expect("an address");
-        let flow = Flow { transport: Transport::Udp, local: at, remote: at, connection: 0 };
+        let flow = Flow {
+            transport: Transport::Udp,
+            local: at,
+            remote: at,
+            connection: 0,
+        };
         let whole = frame(CAME, &flow, b"");
         assert!((0..whole.len()).all(|len| read(&whole[..len]).is_none()));
         for (index, value) in [(0, 2), (1, 3), (2, 5)] {
@@ -236,7 +291,11 @@ mod tests {
 
     #[test]
     fn a_frame_carries_the_end_of_a_call() {
-        let end = (CallId::new(call::Incarnation(3), 7), Side::Egress, WallTime(258));
+        let end = (
+            CallId::new(call::Incarnation(3), 7),
+            Side::Egress,
+            WallTime(258),
+        );
         let bytes = end_frame(end.0, end.1, end.2);
         assert_eq!(bytes, b"\x02\x01\0\0\0\0\0\0\x01\x020000030000000007");
         assert_eq!(read_end(&bytes), Some(end));

@@ -82,10 +82,14 @@ impl HeldSends {
     /// The connection on which the peer of a held request has continued, if there is one.
     fn newer_connection(&self, held: &HeldMessage) -> Option<u64> {
         // Without a number, a TLS request is meant for a connection that we open.
-        if self.newest.is_empty() || (held.flow.transport, held.flow.connection) == (Transport::Tls, 0) {
+        if self.newest.is_empty()
+            || (held.flow.transport, held.flow.connection) == (Transport::Tls, 0)
+        {
             return None;
         }
-        let request = Message::parse(&held.bytes, Framing::Stream).ok().filter(Message::is_request)?;
+        let request = Message::parse(&held.bytes, Framing::Stream)
+            .ok()
+            .filter(Message::is_request)?;
         let newest = self.newest.get(request.call_id().ok()?)?;
         newest.has_same_ends(held.flow).then_some(newest.connection)
     }
@@ -99,8 +103,9 @@ impl HeldSends {
         let is_free = |HeldMessage { flow, .. }: &HeldMessage| {
             !self.awaited.contains(&flow.local) && may_send(flow.local)
         };
-        let (mut free, waiting): (Vec<_>, _) =
-            std::mem::take(&mut self.waiting).into_iter().partition(is_free);
+        let (mut free, waiting): (Vec<_>, _) = std::mem::take(&mut self.waiting)
+            .into_iter()
+            .partition(is_free);
         self.waiting = waiting;
         for held in &mut free {
             if let Some(connection) = self.newer_connection(held) {
@@ -112,7 +117,11 @@ impl HeldSends {
 
     /// Counts one periodic check. After `checks_max` of them, the messages outside calls are dropped.
     pub(crate) fn look(&mut self, checks_max: u32) {
-        self.looks = if self.waiting.is_empty() { 0 } else { self.looks + 1 };
+        self.looks = if self.waiting.is_empty() {
+            0
+        } else {
+            self.looks + 1
+        };
         if self.looks > 0 && self.looks.is_multiple_of(checks_max + 1) {
             let keeps_calls = self.looks < checks_max * CALL_FACTOR;
             self.waiting.retain(|held| {
@@ -137,11 +146,20 @@ mod tests {
 
     fn flow(local: &str) -> Flow {
         let local = local.parse().expect("literal");
-        Flow { transport: Transport::Tcp, local, remote: local, connection: 0 }
+        Flow {
+            transport: Transport::Tcp,
+            local,
+            remote: local,
+            connection: 0,
+        }
     }
 
     fn message(local: &str, text: &'static str) -> HeldMessage {
-        HeldMessage { owner: None, flow: flow(local), bytes: text.into() }
+        HeldMessage {
+            owner: None,
+            flow: flow(local),
+            bytes: text.into(),
+        }
     }
 
     fn held(words: &[(&str, &'static str)]) -> HeldSends {
@@ -173,7 +191,10 @@ mod tests {
     fn what_waited_is_said_in_its_order_and_once() {
         let mut sends = held(&[(HERE, "first"), (THERE, "elsewhere"), (HERE, "second")]);
         assert!(sends.take(|_| false).is_empty());
-        assert_eq!(words(sends.take(|local| local == flow(HERE).local)), ["first", "second"]);
+        assert_eq!(
+            words(sends.take(|local| local == flow(HERE).local)),
+            ["first", "second"]
+        );
         assert_eq!(words(sends.take(|_| true)), ["elsewhere"]);
         assert!(sends.take(|_| true).is_empty());
     }
@@ -182,7 +203,11 @@ mod tests {
     fn a_node_that_counts_as_dead_has_nothing_left_to_say() {
         let mut sends = held(&[(HERE, "late")]);
         (0..20).for_each(|_| sends.look(20));
-        assert_eq!(words(sends.take(|_| true)), ["late"], "the last look that it may wait for");
+        assert_eq!(
+            words(sends.take(|_| true)),
+            ["late"],
+            "the last look that it may wait for"
+        );
         sends = held(&[(HERE, "too late")]);
         (0..21).for_each(|_| sends.look(20));
         assert!(sends.take(|_| true).is_empty());
@@ -192,7 +217,10 @@ mod tests {
     fn a_message_of_a_call_outlasts_an_election_but_not_its_transaction() {
         for (seconds, expected) in [(30, vec!["BYE"]), (34, vec![])] {
             let mut sends = held(&[(HERE, "OPTIONS")]);
-            sends.hold(HeldMessage { owner: Some((HomeId(1), Epoch(1))), ..message(HERE, "BYE") });
+            sends.hold(HeldMessage {
+                owner: Some((HomeId(1), Epoch(1))),
+                ..message(HERE, "BYE")
+            });
             for _ in 0..seconds * 50 {
                 sends.look(25);
             }
@@ -206,7 +234,14 @@ mod tests {
             To: <sip:c@d>;tag=2\r\nCall-ID: x\r\nCSeq: 1 BYE\r\nContent-Length: 0\r\n\r\n";
         for (call_id, local, expected) in [("x", HERE, 9), ("y", HERE, 0), ("x", THERE, 0)] {
             let mut sends = held(&[(HERE, bye)]);
-            sends.follow(call_id.as_bytes(), Flow { connection: 9, ..flow(local) }, true);
+            sends.follow(
+                call_id.as_bytes(),
+                Flow {
+                    connection: 9,
+                    ..flow(local)
+                },
+                true,
+            );
             assert_eq!(sends.take(|_| true)[0].flow.connection, expected);
         }
     }

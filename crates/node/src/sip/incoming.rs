@@ -19,11 +19,17 @@ pub(crate) struct Incoming<'a> {
 impl Incoming<'_> {
     /// A writer of stateless responses to this message.
     pub(crate) fn stateless(&self) -> Stateless<'_> {
-        Stateless { secret: &self.context.secret, domain: &self.context.domain, source: self.flow.remote }
+        Stateless {
+            secret: &self.context.secret,
+            domain: &self.context.domain,
+            source: self.flow.remote,
+        }
     }
 }
 
 /// Whether any trunk or gateway names the source by its address.
 pub(crate) fn is_named(context: &Context, flow: &Flow) -> bool {
-    context.resources.is_named(flow.remote, flow.transport, flow.local.port())
+    context
+        .resources
+        .is_named(flow.remote, flow.transport, flow.local.port())
 }

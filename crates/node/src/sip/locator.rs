@@ -37,9 +37,18 @@ impl Locator {
         let home = context.home;
         let led = self.site.cluster.read(|state| {
             let (_, way) = state.way_to(home, |target| {
-                context.resources.proxy_to(target).unwrap_or(target).wanted().as_ref() == Some(&wanted)
+                context
+                    .resources
+                    .proxy_to(target)
+                    .unwrap_or(target)
+                    .wanted()
+                    .as_ref()
+                    == Some(&wanted)
             })?;
-            Some(Hop { transport: way.transport, address: way.address })
+            Some(Hop {
+                transport: way.transport,
+                address: way.address,
+            })
         });
         let mut hops = self.hosts(&context, wanted, draw).await;
         if let Some(led) = led {
@@ -65,7 +74,10 @@ impl Locator {
                 Ok(hops) => return hops,
                 Err(missing) => {
                     let asked = missing.into_iter().map(|question| async move {
-                        (question.clone(), self.resolver.look_up(question, deadline).await)
+                        (
+                            question.clone(),
+                            self.resolver.look_up(question, deadline).await,
+                        )
                     });
                     known.extend(join_all(asked).await);
                 }
@@ -78,17 +90,34 @@ impl Locator {
     pub(crate) async fn flows_to(&self, home: &Home, target: &SipTarget) -> Vec<Flow> {
         let context = home.context();
         let found = match (target.address(), target.wanted()) {
-            (Some(address), _) => vec![Hop { transport: target.transport(), address }],
+            (Some(address), _) => vec![Hop {
+                transport: target.transport(),
+                address,
+            }],
             // A fixed order for each target, so that an index selects the same host again.
             (None, Some(wanted)) => self.hosts(&context, wanted, 0).await,
             (None, None) => Vec::new(),
         };
-        found.into_iter().filter_map(|hop| way(&context, hop)).collect()
+        found
+            .into_iter()
+            .filter_map(|hop| way(&context, hop))
+            .collect()
     }
 }
 
 /// The flow from a home to a host, if the home has a suitable socket.
-pub(crate) fn way(context: &Context, Hop { transport, address: remote }: Hop) -> Option<Flow> {
+pub(crate) fn way(
+    context: &Context,
+    Hop {
+        transport,
+        address: remote,
+    }: Hop,
+) -> Option<Flow> {
     let local = context.address(transport, remote)?;
-    Some(Flow { transport, local, remote, connection: 0 })
+    Some(Flow {
+        transport,
+        local,
+        remote,
+        connection: 0,
+    })
 }

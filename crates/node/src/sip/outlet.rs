@@ -36,12 +36,24 @@ enum ToMain {
 impl Outlet {
     /// The outlet of the main thread.
     pub(crate) fn main(transport: Arc<TransportLayer>) -> Outlet {
-        Outlet { outbox: transport.outbox.clone(), transport, to_main: None }
+        Outlet {
+            outbox: transport.outbox.clone(),
+            transport,
+            to_main: None,
+        }
     }
 
     /// The outlet of another thread.
-    pub(crate) fn further(transport: Arc<TransportLayer>, outbox: Arc<Outbox>, world: &World) -> Outlet {
-        Outlet { transport, outbox, to_main: Some(Mailbox::new(world.clock.clone())) }
+    pub(crate) fn further(
+        transport: Arc<TransportLayer>,
+        outbox: Arc<Outbox>,
+        world: &World,
+    ) -> Outlet {
+        Outlet {
+            transport,
+            outbox,
+            to_main: Some(Mailbox::new(world.clock.clone())),
+        }
     }
 
     /// Starts its tasks.
@@ -70,7 +82,9 @@ impl Outlet {
             _ if flow.transport == Transport::Udp && !flow.is_internal() => {
                 self.transport.send_datagram(&self.outbox, flow, bytes)
             }
-            None => self.transport.send_for(Some((home.id, home.epoch)), flow, bytes),
+            None => self
+                .transport
+                .send_for(Some((home.id, home.epoch)), flow, bytes),
             Some(main) => main.post(ToMain::Message(home.clone(), flow, bytes)),
         }
     }

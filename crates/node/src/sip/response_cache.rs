@@ -30,7 +30,11 @@ const RESPONSES_MAX: usize = 200_000;
 impl ResponseCache {
     /// Keeps each response for `keep`.
     pub(crate) fn new(keep: Duration) -> ResponseCache {
-        ResponseCache { keep, responses_max: RESPONSES_MAX, table: Mutex::default() }
+        ResponseCache {
+            keep,
+            responses_max: RESPONSES_MAX,
+            table: Mutex::default(),
+        }
     }
 
     /// Caches the final responses of a call. When the cache is full, the oldest are evicted.
@@ -73,7 +77,11 @@ impl Table {
         if let Some((_, key)) = self.queue.pop_front() {
             self.responses.remove(&key);
         }
-        debug_assert_eq!(self.responses.len(), self.queue.len(), "each cached response expires once");
+        debug_assert_eq!(
+            self.responses.len(),
+            self.queue.len(),
+            "each cached response expires once"
+        );
     }
 }
 
@@ -84,8 +92,17 @@ mod tests {
 
     fn remains(key: u64) -> Vec<Remains> {
         let at = "192.0.2.1:5060".parse().expect("literal");
-        let flow = Flow { transport: Transport::Udp, local: at, remote: at, connection: 0 };
-        vec![Remains { key, flow, bytes: Bytes::from_static(b"SIP/2.0 200 OK\r\n") }]
+        let flow = Flow {
+            transport: Transport::Udp,
+            local: at,
+            remote: at,
+            connection: 0,
+        };
+        vec![Remains {
+            key,
+            flow,
+            bytes: Bytes::from_static(b"SIP/2.0 200 OK\r\n"),
+        }]
     }
 
     fn at(s: u64) -> Instant {
@@ -105,7 +122,10 @@ mod tests {
 
     #[test]
     fn the_oldest_response_makes_room() {
-        let cache = ResponseCache { responses_max: 2, ..ResponseCache::new(Duration::from_secs(32)) };
+        let cache = ResponseCache {
+            responses_max: 2,
+            ..ResponseCache::new(Duration::from_secs(32))
+        };
         for key in 1..=3 {
             cache.insert(at(0), remains(key));
         }

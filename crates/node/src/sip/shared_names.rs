@@ -23,7 +23,10 @@ pub(crate) struct SharedNames {
 
 impl SharedNames {
     pub(crate) fn new(site: Arc<Site>) -> SharedNames {
-        SharedNames { site, shared: Mutex::default() }
+        SharedNames {
+            site,
+            shared: Mutex::default(),
+        }
     }
 
     /// Sends the answers that were used since the last call, and that no node has sent recently.
@@ -43,10 +46,15 @@ impl SharedNames {
             return;
         }
         let mut frame = vec![NAMES];
-        serde_json::to_writer(&mut frame, &Vec::from_iter(answers)).expect("a list of structs is JSON");
+        serde_json::to_writer(&mut frame, &Vec::from_iter(answers))
+            .expect("a list of structs is JSON");
         let own = self.site.cluster.node();
         let others: Vec<_> = self.site.cluster.read(|state| {
-            state.nodes().filter(|(id, node)| *id != own && node.alive).map(|(id, _)| id).collect()
+            state
+                .nodes()
+                .filter(|(id, node)| *id != own && node.alive)
+                .map(|(id, _)| id)
+                .collect()
         });
         for node in others {
             self.site.cluster.ask(node, frame.clone());
@@ -55,7 +63,9 @@ impl SharedNames {
 
     /// Handles a frame from another node. Returns whether it is a list of names.
     pub(crate) fn receive(&self, frame: &[u8]) -> bool {
-        let [NAMES, list @ ..] = frame else { return false };
+        let [NAMES, list @ ..] = frame else {
+            return false;
+        };
         for (question, records) in
             serde_json::from_slice::<Vec<(Question, Records)>>(list).unwrap_or_default()
         {

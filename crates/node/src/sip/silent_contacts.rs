@@ -27,7 +27,10 @@ struct Silent {
 
 impl SilentContacts {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> SilentContacts {
-        SilentContacts { clock, hosts: Mutex::default() }
+        SilentContacts {
+            clock,
+            hosts: Mutex::default(),
+        }
     }
 
     /// Notes that a host has not responded.
@@ -36,11 +39,19 @@ impl SilentContacts {
         let mut hosts = lock(&self.hosts);
         if hosts.len() < HOSTS_MAX {
             let silent = if is_probed {
-                Silent { until: now + PROBED_FOR, probe_at: Some(now + PROBE_INTERVAL) }
+                Silent {
+                    until: now + PROBED_FOR,
+                    probe_at: Some(now + PROBE_INTERVAL),
+                }
             } else {
-                Silent { until: now + UNPROBED_FOR, probe_at: None }
+                Silent {
+                    until: now + UNPROBED_FOR,
+                    probe_at: None,
+                }
             };
-            hosts.entry((host.transport, host.address)).or_insert(silent);
+            hosts
+                .entry((host.transport, host.address))
+                .or_insert(silent);
         }
     }
 

@@ -89,7 +89,8 @@ impl SourceNames {
             return;
         }
         let names_of = self.clone();
-        self.site.spawn("hosts", async move { names_of.follow(names).await });
+        self.site
+            .spawn("hosts", async move { names_of.follow(names).await });
     }
 
     async fn follow(self: Arc<SourceNames>, names: BTreeSet<String>) {
@@ -109,12 +110,18 @@ impl SourceNames {
     fn add_registrars(&self, hosts: &mut Hosts) {
         let mut registrars = lock(&self.registrars);
         self.site.cluster.read(|state| {
-            for (way, expires) in
-                state.enrolments().filter_map(|(_, _, registration)| registration.way.as_ref())
+            for (way, expires) in state
+                .enrolments()
+                .filter_map(|(_, _, registration)| registration.way.as_ref())
             {
-                let next_hop = state.resources().proxy_to(&way.target).unwrap_or(&way.target);
+                let next_hop = state
+                    .resources()
+                    .proxy_to(&way.target)
+                    .unwrap_or(&way.target);
                 if let Host::Name(name) = &next_hop.host {
-                    let until = registrars.entry((name.clone(), way.address.ip())).or_default();
+                    let until = registrars
+                        .entry((name.clone(), way.address.ip()))
+                        .or_default();
                     *until = (*until).max(*expires);
                 }
             }
@@ -132,12 +139,29 @@ impl SourceNames {
 
     /// All addresses of a name: its own, and those of the servers that serve it (RFC 3263 §4).
     pub(crate) async fn addresses_of(&self, name: &str) -> Vec<IpAddr> {
-        let question = Question { name: name.to_owned(), kind: RecordKind::Address };
+        let question = Question {
+            name: name.to_owned(),
+            kind: RecordKind::Address,
+        };
         let resolver = &self.site.world.resolver;
-        let mut found = resolver.look_up(question, resolver.deadline()).await.addresses;
-        let wanted = Wanted { host: name.to_owned(), port: None, transport: None, secure: false };
+        let mut found = resolver
+            .look_up(question, resolver.deadline())
+            .await
+            .addresses;
+        let wanted = Wanted {
+            host: name.to_owned(),
+            port: None,
+            transport: None,
+            secure: false,
+        };
         let all = [Transport::Udp, Transport::Tcp, Transport::Tls];
-        found.extend(self.locator.servers(&wanted, &all, 0).await.into_iter().map(|hop| hop.address.ip()));
+        found.extend(
+            self.locator
+                .servers(&wanted, &all, 0)
+                .await
+                .into_iter()
+                .map(|hop| hop.address.ip()),
+        );
         found.sort_unstable();
         found.dedup();
         found
@@ -147,7 +171,10 @@ impl SourceNames {
     /// sees the current value of both.
     pub(crate) fn publish(&self) {
         loop {
-            let (resources, hosts) = (self.site.cluster.resources(), lock(&self.resolved).hosts.clone());
+            let (resources, hosts) = (
+                self.site.cluster.resources(),
+                lock(&self.resolved).hosts.clone(),
+            );
             self.homes.set_resources(&seen(&resources, &hosts));
             let is_latest = Arc::ptr_eq(&hosts, &lock(&self.resolved).hosts);
             if is_latest && Arc::ptr_eq(&resources, &self.site.cluster.resources()) {
@@ -164,7 +191,11 @@ impl SourceNames {
 }
 
 fn seen(resources: &Arc<Resources>, hosts: &Hosts) -> Arc<Resources> {
-    if hosts.is_empty() { resources.clone() } else { Arc::new(resources.with_hosts(hosts.clone())) }
+    if hosts.is_empty() {
+        resources.clone()
+    } else {
+        Arc::new(resources.with_hosts(hosts.clone()))
+    }
 }
 
 /// The interval at which expired DNS answers are refreshed.
@@ -184,7 +215,11 @@ mod tests {
         assert!(resolved.begin(at(0), 1));
         // No second refresh starts while one is running, whatever changes.
         assert!(!resolved.begin(at(5_000), 2));
-        let hosts: Hosts = [("a".to_owned(), vec!["192.0.2.1".parse().expect("an address")])].into();
+        let hosts: Hosts = [(
+            "a".to_owned(),
+            vec!["192.0.2.1".parse().expect("an address")],
+        )]
+        .into();
         assert!(resolved.end(hosts.clone()));
         assert!(resolved.begin(at(5_000), 2));
         assert!(!resolved.end(hosts));

@@ -38,7 +38,14 @@ impl Stateless<'_> {
             let mut code = Vec::with_capacity(4);
             sip::push_number(&mut code, u32::from(answer.warning));
             let text = answer.text.replace(['"', '\\'], "'");
-            let parts: [&[u8]; 6] = [&code, b" ", self.domain.as_bytes(), b" \"", text.as_bytes(), b"\""];
+            let parts: [&[u8]; 6] = [
+                &code,
+                b" ",
+                self.domain.as_bytes(),
+                b" \"",
+                text.as_bytes(),
+                b"\"",
+            ];
             writer.header(Name::Warning, &parts);
             if let Some(cause) = answer.q850 {
                 let mut number = Vec::with_capacity(3);
@@ -60,7 +67,9 @@ impl Stateless<'_> {
 
     /// 401 or 407, with challenges (RFC 3261 §22.2, §22.3).
     pub(crate) fn challenge(&self, request: &Message<'_>, status: u16, challenges: &[u8]) -> Bytes {
-        self.write(request, status, |writer| writer.buffer().extend_from_slice(challenges))
+        self.write(request, status, |writer| {
+            writer.buffer().extend_from_slice(challenges)
+        })
     }
 
     /// A status and a header.
@@ -87,9 +96,13 @@ impl Stateless<'_> {
 
     /// 200 to OPTIONS, with the capabilities offered to the source (§11.2).
     pub(crate) fn capabilities(&self, request: &Message<'_>, access: Option<&Access>) -> Bytes {
-        let extensions = access.map_or(SUPPORTED.into(), |access| Cow::Owned(access.extensions.join(", ")));
+        let extensions = access.map_or(SUPPORTED.into(), |access| {
+            Cow::Owned(access.extensions.join(", "))
+        });
         self.write(request, 200, |writer| {
-            writer.header(Name::Allow, &[methods(access).as_bytes()]).header(Name::Accept, &[ACCEPT]);
+            writer
+                .header(Name::Allow, &[methods(access).as_bytes()])
+                .header(Name::Accept, &[ACCEPT]);
             // An empty header is omitted.
             if !extensions.is_empty() {
                 writer.header(Name::Supported, &[extensions.as_bytes()]);
@@ -101,11 +114,18 @@ impl Stateless<'_> {
     pub(crate) fn verdict(&self, request: &Message<'_>, reject: &Reject, rules: &Rules) -> Bytes {
         let mut out = Vec::with_capacity(512);
         let tag = self.tag(request);
-        reject.answer(&mut out, request, rules, &tag, self.source).end();
+        reject
+            .answer(&mut out, request, rules, &tag, self.source)
+            .end();
         out.into()
     }
 
-    fn write(&self, request: &Message<'_>, status: u16, more: impl FnOnce(&mut Writer<'_>)) -> Bytes {
+    fn write(
+        &self,
+        request: &Message<'_>,
+        status: u16,
+        more: impl FnOnce(&mut Writer<'_>),
+    ) -> Bytes {
         let mut out = Vec::with_capacity(512);
         let tag = self.tag(request);
         let mut writer = response_to(&mut out, request, status, b"", Some(&tag), self.source);
@@ -116,12 +136,20 @@ impl Stateless<'_> {
 
     /// The same tag for every retransmission of a request (§8.2.7). It identifies no call.
     fn tag(&self, request: &Message<'_>) -> [u8; 16] {
-        let branch = request.top_via().ok().and_then(|via| via.branch).unwrap_or_default();
+        let branch = request
+            .top_via()
+            .ok()
+            .and_then(|via| via.branch)
+            .unwrap_or_default();
         let parts = [b"stateless", request.call_id().unwrap_or_default(), branch];
         let digest = self.secret.digest(&parts);
         std::array::from_fn(|i| {
             let nibble = (digest >> (i * 4)) as u8 & 0xF;
-            if nibble < 10 { b'0' + nibble } else { b'a' + nibble - 10 }
+            if nibble < 10 {
+                b'0' + nibble
+            } else {
+                b'a' + nibble - 10
+            }
         })
     }
 }

@@ -39,7 +39,11 @@ struct Table {
 impl TargetNames {
     pub(crate) fn new(site: Arc<Site>) -> TargetNames {
         let locator = Locator::new(site.clone(), site.world.resolver.with_own_cache());
-        TargetNames { locator, site, table: Mutex::default() }
+        TargetNames {
+            locator,
+            site,
+            table: Mutex::default(),
+        }
     }
 
     /// The addresses as last resolved.
@@ -94,7 +98,9 @@ impl Table {
         let mut due: Vec<Key> = self.new.drain(..room.min(self.new.len())).collect();
         if now >= self.refresh_at {
             self.refresh_at = now + Duration::from_secs(1);
-            let count = REFRESHES_PER_SECOND.min(room - due.len()).min(self.resolved.len());
+            let count = REFRESHES_PER_SECOND
+                .min(room - due.len())
+                .min(self.resolved.len());
             due.extend(self.resolved.drain(..count));
         }
         self.running += due.len();
@@ -118,7 +124,11 @@ impl Table {
         for at in &addresses {
             self.claims.add(*at, &key.1);
         }
-        for at in self.addresses.insert(key.clone(), addresses).unwrap_or_default() {
+        for at in self
+            .addresses
+            .insert(key.clone(), addresses)
+            .unwrap_or_default()
+        {
             self.claims.remove(at, &key.1);
         }
     }

@@ -67,10 +67,16 @@ impl TransportLayer {
         let outbox = || {
             let speaker = lease.clone();
             let may_send = move |local: SocketAddr| speaker.may_send_from(local);
-            let witness = site.trace_buffer.clone().map(|trace_buffer| trace_buffer as Arc<dyn Witness>);
+            let witness = site
+                .trace_buffer
+                .clone()
+                .map(|trace_buffer| trace_buffer as Arc<dyn Witness>);
             Arc::new(Outbox::new(counters.clone(), Box::new(may_send)).seen_by(witness))
         };
-        let (outbox, further) = (outbox(), site.world.threads.iter().map(|_| outbox()).collect());
+        let (outbox, further) = (
+            outbox(),
+            site.world.threads.iter().map(|_| outbox()).collect(),
+        );
         TransportLayer {
             counters,
             outbox,
@@ -141,7 +147,9 @@ impl TransportLayer {
         for HeldMessage { owner, flow, bytes } in free {
             // A node that was evicted may get a lease before it has released its former homes.
             let is_held = |(home, epoch)| {
-                self.site.cluster.read(|state| state.holds(self.site.cluster.node(), home, epoch))
+                self.site
+                    .cluster
+                    .read(|state| state.holds(self.site.cluster.node(), home, epoch))
             };
             if owner.is_none_or(is_held) {
                 self.send_for(owner, flow, bytes);
@@ -180,7 +188,14 @@ impl TransportLayer {
         let requests = lock(&self.unanswered).connection_lost(self.site.now(), lost.connection);
         // Nothing listens at the source of a registration.
         let is_registered = self.forwarding.registered_connection(&lost).is_some();
-        let flow = if is_registered { Flow { connection: Flow::CAME, ..lost } } else { lost };
+        let flow = if is_registered {
+            Flow {
+                connection: Flow::CAME,
+                ..lost
+            }
+        } else {
+            lost
+        };
         for request in requests {
             match request {
                 Lost::Resend(bytes) => self.send(flow, bytes),
@@ -200,7 +215,8 @@ impl TransportLayer {
         lock(&self.held).follow(call_id, flow, self.lease.may_send_from(flow.local));
         let may_move = |old: Flow| {
             // Only the call knows whether an inbound TLS connection may replace one that we have opened.
-            let is_allowed = flow.transport == Transport::Tcp || self.streams.is_inbound(old.connection);
+            let is_allowed =
+                flow.transport == Transport::Tcp || self.streams.is_inbound(old.connection);
             is_allowed && old.has_same_ends(flow)
         };
         let requests = lock(&self.unanswered).superseded(call, call_id, flow, may_move);
@@ -216,7 +232,10 @@ impl TransportLayer {
 
     /// Protects the connection of a received message from eviction, if that message belongs to an emergency call.
     pub(crate) fn protect_connection(&self, flow: Flow, is_emergency: impl FnOnce() -> bool) {
-        if flow.transport != Transport::Udp && self.streams.is_evictable(peer(flow)) && is_emergency() {
+        if flow.transport != Transport::Udp
+            && self.streams.is_evictable(peer(flow))
+            && is_emergency()
+        {
             self.streams.protect(peer(flow));
         }
     }
@@ -224,12 +243,14 @@ impl TransportLayer {
     /// The connection to use for a peer that has registered at another home, and the node that has it.
     fn connection_elsewhere(&self, flow: Flow, message: &[u8]) -> Option<(NodeId, Flow)> {
         // Any other message over TLS is for a peer that must show a certificate.
-        let takes_inbound =
-            flow.connection == Flow::CAME || (flow.transport, flow.connection) == (Transport::Tcp, 0);
+        let takes_inbound = flow.connection == Flow::CAME
+            || (flow.transport, flow.connection) == (Transport::Tcp, 0);
         if !takes_inbound || self.streams.reaches(peer(flow), message) {
             return None;
         }
-        self.forwarding.registered_connection(&flow).filter(|(_, registered)| registered.local != flow.local)
+        self.forwarding
+            .registered_connection(&flow)
+            .filter(|(_, registered)| registered.local != flow.local)
     }
 
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
@@ -252,12 +273,23 @@ impl TransportLayer {
     /// The address to dial for a message whose connection is gone. A Contact with `ob` names only that connection
     /// (RFC 5626 §4.3), so its party's target takes its place.
     fn dialled(&self, flow: Flow, message: &Message<'_>) -> SocketAddr {
-        let address = Heard { flow, nat: Nat::Auto }.dialled(message);
+        let address = Heard {
+            flow,
+            nat: Nat::Auto,
+        }
+        .dialled(message);
         let names_connection = address == flow.remote
             && message.routes().next().is_none()
-            && message.request_uri().is_ok_and(|uri| uri.param(b"ob").is_some());
-        let target =
-            || self.homes.at(flow.local)?.context().resources.target_at(address.ip(), flow.transport);
+            && message
+                .request_uri()
+                .is_ok_and(|uri| uri.param(b"ob").is_some());
+        let target = || {
+            self.homes
+                .at(flow.local)?
+                .context()
+                .resources
+                .target_at(address.ip(), flow.transport)
+        };
         names_connection.then(target).flatten().unwrap_or(address)
     }
 
@@ -275,7 +307,11 @@ impl TransportLayer {
     pub(crate) fn send_reaction(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
             _ if !self.lease.keeps(flow.local.ip()) => self.send(flow, bytes),
-            _ if flow.is_internal() => self.loopback.get().into_iter().for_each(|it| it(flow, &bytes)),
+            _ if flow.is_internal() => self
+                .loopback
+                .get()
+                .into_iter()
+                .for_each(|it| it(flow, &bytes)),
             Transport::Udp => drop(self.outbox.say(flow.local, flow.remote, bytes)),
             Transport::Tcp | Transport::Tls => self.send_over_stream(flow, bytes),
         }
@@ -296,19 +332,31 @@ impl TransportLayer {
     /// Starts to queue the messages from a home's addresses.
     pub(crate) fn bind(&self, sockets: &Sockets) {
         for outbox in self.outboxes() {
-            sockets.datagrams.iter().for_each(|socket| outbox.add(socket.clone()));
+            sockets
+                .datagrams
+                .iter()
+                .for_each(|socket| outbox.add(socket.clone()));
         }
         if self.brings_addresses {
-            sockets.addresses.iter().for_each(|(_, at)| lock(&self.held).expect(*at));
+            sockets
+                .addresses
+                .iter()
+                .for_each(|(_, at)| lock(&self.held).expect(*at));
         }
     }
 
     /// Sends the queued messages, now that the home's addresses are on this machine.
     pub(crate) fn open(&self, sockets: &Sockets) {
         for outbox in self.outboxes() {
-            sockets.addresses.iter().for_each(|(_, at)| outbox.open(*at));
+            sockets
+                .addresses
+                .iter()
+                .for_each(|(_, at)| outbox.open(*at));
         }
-        sockets.addresses.iter().for_each(|(_, at)| lock(&self.held).open(*at));
+        sockets
+            .addresses
+            .iter()
+            .for_each(|(_, at)| lock(&self.held).open(*at));
         self.send_held();
     }
 
@@ -324,7 +372,9 @@ impl TransportLayer {
     /// Waits until the sockets of a home's connections are closed. Once its address is gone, no FIN can leave.
     pub(crate) async fn connections_closed(&self, home: &Home) {
         let deadline = self.site.now() + CLOSE_MAX;
-        while self.streams.has_connections(|local| home.listens_at(local)) && self.site.now() < deadline {
+        while self.streams.has_connections(|local| home.listens_at(local))
+            && self.site.now() < deadline
+        {
             self.site.sleep(CLOSE_POLL).await;
         }
     }
@@ -334,12 +384,26 @@ const _: () = assert!(Flow::CAME == Peer::CAME);
 
 /// Converts a connection to a call's flow.
 pub(crate) fn flow(peer: Peer) -> Flow {
-    let transport = if peer.secure { Transport::Tls } else { Transport::Tcp };
-    Flow { transport, local: peer.local, remote: peer.remote, connection: peer.connection }
+    let transport = if peer.secure {
+        Transport::Tls
+    } else {
+        Transport::Tcp
+    };
+    Flow {
+        transport,
+        local: peer.local,
+        remote: peer.remote,
+        connection: peer.connection,
+    }
 }
 
 /// Converts a call's flow to a connection.
 fn peer(flow: Flow) -> Peer {
     let secure = flow.transport == Transport::Tls;
-    Peer { local: flow.local, remote: flow.remote, connection: flow.connection, secure }
+    Peer {
+        local: flow.local,
+        remote: flow.remote,
+        connection: flow.connection,
+        secure,
+    }
 }

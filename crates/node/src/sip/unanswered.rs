@@ -65,16 +65,24 @@ impl Unanswered {
             Some(Method::Invite) => request.to_tag().is_ok_and(|tag| tag.is_none()),
             Some(_) => false,
         };
-        let Some(key) = Key::of(sender, request) else { return };
+        let Some(key) = Key::of(sender, request) else {
+            return;
+        };
         let losses = self.take(&key).map_or(0, |earlier| earlier.losses);
         self.written += 1;
-        self.by_connection.insert((flow.connection, self.written), key.clone());
+        self.by_connection
+            .insert((flow.connection, self.written), key.clone());
         let request = Request {
             flow,
             bytes: Bytes::copy_from_slice(request.bytes()),
             call_id: request.call_id().unwrap_or_default().to_vec(),
             number: self.written,
-            expires: now + if is_initial_invite { INVITE_RESEND_MAX } else { timeout },
+            expires: now
+                + if is_initial_invite {
+                    INVITE_RESEND_MAX
+                } else {
+                    timeout
+                },
             losses,
         };
         self.requests.insert(key, request);
@@ -96,12 +104,19 @@ impl Unanswered {
         let on_connection = (connection, 0)..=(connection, u64::MAX);
         let mut lost = Vec::new();
         for (_, key) in self.by_connection.extract_if(on_connection, |_, _| true) {
-            let request = self.requests.get_mut(&key).expect("the index has only known requests");
+            let request = self
+                .requests
+                .get_mut(&key)
+                .expect("the index has only known requests");
             if now >= request.expires {
                 continue;
             }
             let bytes = request.bytes.clone();
-            lost.push(if request.losses < RESENDS_MAX { Lost::Resend(bytes) } else { Lost::GivenUp(bytes) });
+            lost.push(if request.losses < RESENDS_MAX {
+                Lost::Resend(bytes)
+            } else {
+                Lost::GivenUp(bytes)
+            });
             request.losses = request.losses.saturating_add(1);
         }
         lost
@@ -116,12 +131,21 @@ impl Unanswered {
         flow: Flow,
         may_move: impl Fn(Flow) -> bool,
     ) -> Vec<Bytes> {
-        let first = Key { sender: call, branch: Vec::new(), is_cancel: false };
+        let first = Key {
+            sender: call,
+            branch: Vec::new(),
+            is_cancel: false,
+        };
         let mut moved = BTreeMap::new();
-        for (_, request) in self.requests.range_mut(first..).take_while(|(key, _)| key.sender == call) {
+        for (_, request) in self
+            .requests
+            .range_mut(first..)
+            .take_while(|(key, _)| key.sender == call)
+        {
             let is_older = request.flow.connection < flow.connection && request.call_id == call_id;
             if is_older && may_move(request.flow) {
-                self.by_connection.remove(&(request.flow.connection, request.number));
+                self.by_connection
+                    .remove(&(request.flow.connection, request.number));
                 request.flow = flow;
                 moved.insert(request.number, request.bytes.clone());
             }
@@ -131,15 +155,23 @@ impl Unanswered {
 
     /// Forgets the requests whose time has passed.
     pub(crate) fn expire(&mut self, now: Instant) {
-        for (_, request) in self.requests.extract_if(.., |_, request| now >= request.expires) {
-            self.by_connection.remove(&(request.flow.connection, request.number));
+        for (_, request) in self
+            .requests
+            .extract_if(.., |_, request| now >= request.expires)
+        {
+            self.by_connection
+                .remove(&(request.flow.connection, request.number));
         }
-        debug_assert!(self.by_connection.len() <= self.requests.len(), "the index has only known requests");
+        debug_assert!(
+            self.by_connection.len() <= self.requests.len(),
+            "the index has only known requests"
+        );
     }
 
     fn take(&mut self, key: &Key) -> Option<Request> {
         let request = self.requests.remove(key)?;
-        self.by_connection.remove(&(request.flow.connection, request.number));
+        self.by_connection
+            .remove(&(request.flow.connection, request.number));
         Some(request)
     }
 }
@@ -148,7 +180,11 @@ impl Key {
     fn of(sender: CallId, message: &Message<'_>) -> Option<Key> {
         let branch = message.top_via().ok()?.branch?.to_vec();
         let (_, method) = message.cseq().ok()?;
-        Some(Key { sender, branch, is_cancel: method == Method::Cancel })
+        Some(Key {
+            sender,
+            branch,
+            is_cancel: method == Method::Cancel,
+        })
     }
 }
 
@@ -171,7 +207,12 @@ mod tests {
 
     fn flow(connection: u64) -> Flow {
         let address = "192.0.2.1:5060".parse().unwrap();
-        Flow { transport: Transport::Tcp, local: address, remote: address, connection }
+        Flow {
+            transport: Transport::Tcp,
+            local: address,
+            remote: address,
+            connection,
+        }
     }
 
     fn request(method: &str, branch: &str, to_tag: &str) -> Bytes {
@@ -184,21 +225,36 @@ mod tests {
 
     fn write(table: &mut Unanswered, connection: u64, request: &Bytes) {
         let message = Message::parse(request, Framing::Stream).unwrap();
-        table.insert(at(0), Duration::from_secs(32), CALL, flow(connection), &message);
+        table.insert(
+            at(0),
+            Duration::from_secs(32),
+            CALL,
+            flow(connection),
+            &message,
+        );
     }
 
     #[test]
     fn a_request_is_sent_again_three_times_and_in_order() {
-        let (info, bye) = (request("INFO", "z", ";tag=2"), request("BYE", "a", ";tag=2"));
+        let (info, bye) = (
+            request("INFO", "z", ";tag=2"),
+            request("BYE", "a", ";tag=2"),
+        );
         let mut table = Unanswered::default();
         write(&mut table, 1, &info);
         write(&mut table, 1, &request("ACK", "b", ";tag=2"));
         write(&mut table, 1, &bye);
-        assert_eq!(table.connection_lost(at(1), 1), [Lost::Resend(info), Lost::Resend(bye.clone())]);
+        assert_eq!(
+            table.connection_lost(at(1), 1),
+            [Lost::Resend(info), Lost::Resend(bye.clone())]
+        );
         assert_eq!(table.connection_lost(at(1), 1), []);
         for connection in [2, 3] {
             write(&mut table, connection, &bye);
-            assert_eq!(table.connection_lost(at(2), connection), [Lost::Resend(bye.clone())]);
+            assert_eq!(
+                table.connection_lost(at(2), connection),
+                [Lost::Resend(bye.clone())]
+            );
         }
         write(&mut table, 4, &bye);
         assert_eq!(table.connection_lost(at(2), 4), [Lost::GivenUp(bye)]);
@@ -231,7 +287,11 @@ mod tests {
         let mut table = Unanswered::default();
         write(&mut table, 2, &bye);
         assert!(table.superseded(CALL, b"x", flow(1), |_| true).is_empty());
-        assert!(table.superseded(CALL, b"other leg", flow(3), |_| true).is_empty());
+        assert!(
+            table
+                .superseded(CALL, b"other leg", flow(3), |_| true)
+                .is_empty()
+        );
         assert_eq!(table.superseded(CALL, b"x", flow(3), |_| true), [bye]);
         assert_eq!(table.connection_lost(at(1), 2), []);
     }

@@ -19,7 +19,11 @@ pub(crate) struct Chance {
 impl Chance {
     /// Creates it for a process that has booted as this incarnation.
     pub(crate) fn new(rng: Rng, incarnation: Incarnation, first_id: u64) -> Chance {
-        Chance { rng: Mutex::new(rng), incarnation, named: AtomicU64::new(first_id % FIRST_ID_END) }
+        Chance {
+            rng: Mutex::new(rng),
+            incarnation,
+            named: AtomicU64::new(first_id % FIRST_ID_END),
+        }
     }
 
     /// Forks an independent generator.

@@ -110,8 +110,12 @@ impl Health {
     /// Replaces the problems of one aspect, and logs a change.
     pub(crate) fn set(&self, now: Instant, aspect: Aspect, problems: Vec<Problem>) {
         // A message may have a number that changes all the time.
-        let levels =
-            |problems: &[Problem]| problems.iter().map(|problem| problem.severity).collect::<Vec<_>>();
+        let levels = |problems: &[Problem]| {
+            problems
+                .iter()
+                .map(|problem| problem.severity)
+                .collect::<Vec<_>>()
+        };
         if levels(lock(&self.found).entry(aspect).or_default()) != levels(&problems) {
             log(aspect, &problems);
         }
@@ -124,7 +128,11 @@ impl Health {
         found.insert(aspect, problems);
         let is_disconnected = found.values().flatten().any(Problem::stops_calls);
         lock(&self.hold_down).update(now, is_disconnected);
-        if !self.is_disconnected.swap(is_disconnected, Ordering::Relaxed) && is_disconnected {
+        if !self
+            .is_disconnected
+            .swap(is_disconnected, Ordering::Relaxed)
+            && is_disconnected
+        {
             self.disconnected.notify_one();
         }
     }
@@ -153,12 +161,16 @@ impl Health {
 
     /// The time since a network has failed.
     pub(crate) fn disconnected_for(&self, now: Instant) -> Option<Duration> {
-        lock(&self.hold_down).failing_since.map(|since| now.since(since))
+        lock(&self.hold_down)
+            .failing_since
+            .map(|since| now.since(since))
     }
 
     /// Whether every other live node has this fault of an interface too.
     pub(crate) fn is_everywhere(&self, fault: &str) -> bool {
-        lock(&self.faults_elsewhere).iter().all(|faults| faults.contains(fault))
+        lock(&self.faults_elsewhere)
+            .iter()
+            .all(|faults| faults.contains(fault))
     }
 }
 
@@ -166,7 +178,10 @@ fn log(aspect: Aspect, problems: &[Problem]) {
     if problems.is_empty() {
         tracing::info!(of = aspect.name(), "health problem resolved");
     }
-    for Problem { severity, message, .. } in problems {
+    for Problem {
+        severity, message, ..
+    } in problems
+    {
         if *severity == Severity::StopsCalls {
             tracing::error!("this node can't carry calls: {message}");
         } else {
@@ -187,7 +202,11 @@ impl HoldDown {
     fn update(&mut self, now: Instant, is_failing: bool) {
         let was_failing = self.failing_since.is_some();
         if is_failing && !was_failing {
-            let doubled = if now < self.until + STABLE { self.length * 2 } else { Duration::ZERO };
+            let doubled = if now < self.until + STABLE {
+                self.length * 2
+            } else {
+                Duration::ZERO
+            };
             self.length = doubled.clamp(HOLD_DOWN_MIN, HOLD_DOWN_MAX);
         }
         if is_failing || was_failing {
@@ -216,7 +235,10 @@ mod tests {
             hold_down.update(at(fails_s + 6), false);
             hold_down.until.since(at(fails_s + 5)).as_secs()
         };
-        assert_eq!([10, 20, 30, 40, 50, 60, 70].map(&mut held_s), [30, 60, 120, 240, 480, 960, 960]);
+        assert_eq!(
+            [10, 20, 30, 40, 50, 60, 70].map(&mut held_s),
+            [30, 60, 120, 240, 480, 960, 960]
+        );
         assert_eq!(held_s(75 + 960 + 1_800), 30);
     }
 }

@@ -32,10 +32,22 @@ impl Sockets {
     ///
     /// # Errors
     /// An address is in use or not local, or TLS is configured without a certificate.
-    pub(crate) fn bind(world: &World, config: &HomeConfig, has_tls: bool) -> Result<Sockets, StartError> {
-        let mut sockets = Sockets { datagrams: Vec::new(), listeners: Vec::new(), addresses: Vec::new() };
+    pub(crate) fn bind(
+        world: &World,
+        config: &HomeConfig,
+        has_tls: bool,
+    ) -> Result<Sockets, StartError> {
+        let mut sockets = Sockets {
+            datagrams: Vec::new(),
+            listeners: Vec::new(),
+            addresses: Vec::new(),
+        };
         for &(transport, at) in &config.listen {
-            let failed = |error| StartError::Listen { transport, at, error };
+            let failed = |error| StartError::Listen {
+                transport,
+                at,
+                error,
+            };
             let local = match transport {
                 Transport::Udp => {
                     let socket = world.network.bind(at).map_err(failed)?;
@@ -47,13 +59,19 @@ impl Sockets {
                 Transport::Tcp | Transport::Tls => {
                     let listener = world.network.listen(at).map_err(failed)?;
                     let local = listener.local();
-                    sockets.listeners.push((listener, transport == Transport::Tls));
+                    sockets
+                        .listeners
+                        .push((listener, transport == Transport::Tls));
                     local
                 }
             };
             sockets.addresses.push((transport, local));
         }
-        if sockets.addresses.is_empty() { Err(StartError::NothingToListenOn) } else { Ok(sockets) }
+        if sockets.addresses.is_empty() {
+            Err(StartError::NothingToListenOn)
+        } else {
+            Ok(sockets)
+        }
     }
 }
 
@@ -108,7 +126,10 @@ impl Home {
             id: context.home,
             name: config.name.clone(),
             epoch: context.epoch,
-            media: config.interfaces.first().map_or(IpAddr::from([0; 4]), |it| it.media),
+            media: config
+                .interfaces
+                .first()
+                .map_or(IpAddr::from([0; 4]), |it| it.media),
             has_hook: config.has_hook,
             media_ports: config.media_ports.clone(),
             context: Mutex::new(Arc::new(context)),
@@ -151,12 +172,19 @@ impl Home {
 
     /// The addresses that its sockets are bound to.
     pub(crate) fn ips(&self) -> BTreeSet<IpAddr> {
-        self.context().interfaces.iter().flat_map(|it| [it.bound, it.media]).collect()
+        self.context()
+            .interfaces
+            .iter()
+            .flat_map(|it| [it.bound, it.media])
+            .collect()
     }
 
     /// Whether this is one of its SIP addresses.
     pub(crate) fn listens_at(&self, local: SocketAddr) -> bool {
-        lock(&self.context).addresses.iter().any(|(_, at)| *at == local)
+        lock(&self.context)
+            .addresses
+            .iter()
+            .any(|(_, at)| *at == local)
     }
 
     /// Whether a hook is still moving its addresses to this machine.
@@ -167,7 +195,10 @@ impl Home {
     /// New resources, for calls that begin from now on.
     pub(crate) fn set_resources(&self, resources: Arc<Resources>) {
         let mut context = lock(&self.context);
-        let renewed = |it: &Context| Context { resources: resources.clone(), ..it.clone() };
+        let renewed = |it: &Context| Context {
+            resources: resources.clone(),
+            ..it.clone()
+        };
         *context = Arc::new(Context {
             fallback: context.fallback.as_ref().map(|it| Arc::new(renewed(it))),
             ..renewed(&context)
@@ -203,7 +234,10 @@ impl Homes {
             table.by_address.insert(*at, home.id);
         }
         let replaced = table.by_id.insert(home.id, home);
-        debug_assert!(replaced.is_none(), "a home is released before it is acquired again");
+        debug_assert!(
+            replaced.is_none(),
+            "a home is released before it is acquired again"
+        );
     }
 
     /// Removes a home.
@@ -239,21 +273,36 @@ impl Homes {
     pub(crate) fn serving(&self, first: &Arc<Home>, parties: &[Option<Party>; 2]) -> Arc<Home> {
         let serves = |home: &Arc<Home>| {
             let context = home.context();
-            parties.iter().flatten().all(|party| context.outside_region(party, true).is_none())
+            parties
+                .iter()
+                .flatten()
+                .all(|party| context.outside_region(party, true).is_none())
         };
         // The address that the caller has seen stays valid only in a home that advertises the same one.
-        let shown = |home: &Arc<Home>| home.context().interfaces.first().and_then(|it| it.advertise.clone());
+        let shown = |home: &Arc<Home>| {
+            home.context()
+                .interfaces
+                .first()
+                .and_then(|it| it.advertise.clone())
+        };
         let others = || {
             self.all()
                 .into_iter()
                 .find(|home| shown(home) == shown(first) && serves(home) && !home.awaits_address())
         };
-        if serves(first) { first.clone() } else { others().unwrap_or_else(|| first.clone()) }
+        if serves(first) {
+            first.clone()
+        } else {
+            others().unwrap_or_else(|| first.clone())
+        }
     }
 
     /// New resources, for calls that begin from now on.
     pub(crate) fn set_resources(&self, resources: &Arc<Resources>) {
-        lock(&self.0).by_id.values().for_each(|home| home.set_resources(resources.clone()));
+        lock(&self.0)
+            .by_id
+            .values()
+            .for_each(|home| home.set_resources(resources.clone()));
     }
 
     /// The numbers of free and of all port pairs.

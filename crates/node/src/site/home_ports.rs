@@ -43,7 +43,10 @@ impl HomePorts {
             return None;
         }
         let mut taken = Vec::with_capacity(wanted);
-        for range in ranges.iter().flat_map(|range| std::iter::repeat_n(range, count)) {
+        for range in ranges
+            .iter()
+            .flat_map(|range| std::iter::repeat_n(range, count))
+        {
             let mut pair = pool.allocate_within(now, range);
             if pair.is_none() && is_emergency {
                 pair = pool.allocate(now);
@@ -112,13 +115,26 @@ impl HomePorts {
         if self.waiting.allows(&customer, 0, free) {
             return true;
         }
-        resources.trunks.keys().all(|other| Customer::of(other, resources) == customer)
+        resources
+            .trunks
+            .keys()
+            .all(|other| Customer::of(other, resources) == customer)
     }
 
     /// Counts the pairs of a caller that waits for a trunk, until the result is dropped.
-    pub(crate) fn count_waiting(&self, trunk: &Name, resources: &Resources, pairs: usize) -> WaitingCaller {
-        let place = self.waiting.hold(Some(Customer::of(trunk, resources)), pairs);
-        WaitingCaller { trunk: trunk.clone(), place }
+    pub(crate) fn count_waiting(
+        &self,
+        trunk: &Name,
+        resources: &Resources,
+        pairs: usize,
+    ) -> WaitingCaller {
+        let place = self
+            .waiting
+            .hold(Some(Customer::of(trunk, resources)), pairs);
+        WaitingCaller {
+            trunk: trunk.clone(),
+            place,
+        }
     }
 }
 
@@ -144,7 +160,11 @@ enum Customer {
 
 impl Customer {
     fn of(trunk: &Name, resources: &Resources) -> Customer {
-        match resources.trunks.get(trunk).and_then(|trunk| trunk.tenant.clone()) {
+        match resources
+            .trunks
+            .get(trunk)
+            .and_then(|trunk| trunk.tenant.clone())
+        {
             Some(tenant) => Customer::Tenant(tenant),
             None => Customer::Trunk(trunk.clone()),
         }

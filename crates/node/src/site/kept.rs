@@ -23,7 +23,12 @@ pub(crate) struct Kept {
 impl Kept {
     /// Keeps addresses for this long after the end of a lease.
     pub(crate) fn new(limit: Duration) -> Kept {
-        Kept { limit, addresses: BTreeSet::new(), absent: BTreeSet::new(), removed_until: Instant::ZERO }
+        Kept {
+            limit,
+            addresses: BTreeSet::new(),
+            absent: BTreeSet::new(),
+            removed_until: Instant::ZERO,
+        }
     }
 
     /// The addresses that stay without a lease.
@@ -39,7 +44,10 @@ impl Kept {
         members: &[(NodeId, bool)],
         guard: &dyn Addresses,
     ) -> Vec<IpAddr> {
-        let keeping = Keeping { limit: self.limit, repeats: self.repeats(now, members) };
+        let keeping = Keeping {
+            limit: self.limit,
+            repeats: self.repeats(now, members),
+        };
         let before = std::mem::replace(&mut self.addresses, guard.keep(keeping));
         before.difference(&self.addresses).copied().collect()
     }
@@ -47,10 +55,18 @@ impl Kept {
     /// Whether another node may keep an address of this one. Any absent node may, since a home can move several times
     /// while its first holder is away.
     fn repeats(&mut self, now: Instant, members: &[(NodeId, bool)]) -> bool {
-        if self.absent.iter().any(|absent| members.iter().all(|(id, _)| id != absent)) {
+        if self
+            .absent
+            .iter()
+            .any(|absent| members.iter().all(|(id, _)| id != absent))
+        {
             self.removed_until = now + self.limit;
         }
-        self.absent = members.iter().filter(|(_, is_alive)| !is_alive).map(|(id, _)| *id).collect();
+        self.absent = members
+            .iter()
+            .filter(|(_, is_alive)| !is_alive)
+            .map(|(id, _)| *id)
+            .collect();
         !self.absent.is_empty() || now < self.removed_until
     }
 }

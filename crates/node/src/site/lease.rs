@@ -38,10 +38,23 @@ pub(crate) struct Lease {
 impl Lease {
     /// The lease of this node.
     pub(crate) fn new(site: Arc<Site>) -> Lease {
-        let limit = site.config.cluster.as_ref().and_then(|it| it.keeps_floating);
+        let limit = site
+            .config
+            .cluster
+            .as_ref()
+            .and_then(|it| it.keeps_floating);
         let home = site.config.own_home().ok().filter(|_| site.config.keeps());
-        let own = home.iter().flat_map(|home| &home.interfaces).map(|it| it.media).collect();
-        Lease { site, lost: Mutex::default(), kept: limit.map(|limit| Mutex::new(Kept::new(limit))), own }
+        let own = home
+            .iter()
+            .flat_map(|home| &home.interfaces)
+            .map(|it| it.media)
+            .collect();
+        Lease {
+            site,
+            lost: Mutex::default(),
+            kept: limit.map(|limit| Mutex::new(Kept::new(limit))),
+            own,
+        }
     }
 
     /// Whether this local address may send now.
@@ -70,7 +83,11 @@ impl Lease {
     /// Passes the lease's end to the relay, so that media stops then even if this process stalls, and resumes with the
     /// next lease. Returns whether a majority of a multi-node cluster is reachable.
     pub(crate) fn propagate(&self) -> bool {
-        let (site, now, until) = (&self.site, self.site.now(), self.site.cluster.cluster().sends_until());
+        let (site, now, until) = (
+            &self.site,
+            self.site.now(),
+            self.site.cluster.cluster().sends_until(),
+        );
         if let Some(addresses) = &site.world.addresses {
             addresses.renew(until);
         }
@@ -78,11 +95,19 @@ impl Lease {
             return false;
         }
         let mut lost = lock(&self.lost);
-        *lost = if until.is_some() { None } else { lost.or(Some(now)) };
+        *lost = if until.is_some() {
+            None
+        } else {
+            lost.or(Some(now))
+        };
         let own = self.own.clone();
-        site.world
-            .relay
-            .send_until(until.unwrap_or(now), Exempt { own, kept: self.update_kept(until.is_some()) });
+        site.world.relay.send_until(
+            until.unwrap_or(now),
+            Exempt {
+                own,
+                kept: self.update_kept(until.is_some()),
+            },
+        );
         until.is_some()
     }
 
@@ -91,10 +116,16 @@ impl Lease {
         let (Some(kept), Some(guard)) = (&self.kept, &self.site.world.addresses) else {
             return BTreeSet::new();
         };
-        let members: Vec<_> =
-            self.site.cluster.read(|state| state.nodes().map(|(id, it)| (id, it.alive)).collect());
+        let members: Vec<_> = self
+            .site
+            .cluster
+            .read(|state| state.nodes().map(|(id, it)| (id, it.alive)).collect());
         let mut kept = lock(kept);
-        for address in kept.update(self.site.now(), &members, &**guard).iter().filter(|_| !is_leased) {
+        for address in kept
+            .update(self.site.now(), &members, &**guard)
+            .iter()
+            .filter(|_| !is_leased)
+        {
             tracing::warn!(%address, "an address is given up: another machine has it, or keep_floating_for has passed");
         }
         kept.addresses().clone()
@@ -109,7 +140,9 @@ impl Lease {
 
     /// Whether there has been no majority for longer than an election takes.
     pub(crate) fn is_cut_off(&self) -> bool {
-        let Some(cluster) = &self.site.config.cluster else { return false };
+        let Some(cluster) = &self.site.config.cluster else {
+            return false;
+        };
         // The lease may have been regained since the last check.
         let since = lock(&self.lost).filter(|_| !self.site.cluster.may_send());
         since.is_some_and(|since| self.site.now().since(since) > cluster.detect * CUT_OFF_FACTOR)

@@ -91,7 +91,9 @@ impl Site {
     pub(crate) fn follow_clocks(&self, survey: Survey) {
         let cluster = self.cluster.cluster();
         let leads = cluster.leads();
-        if let Some(report) = self.with_time(|keeper, readings| keeper.update(readings, survey, leads)) {
+        if let Some(report) =
+            self.with_time(|keeper, readings| keeper.update(readings, survey, leads))
+        {
             cluster.report_calendar(report);
         }
         let offset_ms = self.clock_offset_ms();
@@ -104,7 +106,11 @@ impl Site {
             let message = format!(
                 "the clock is {seconds} s {direction} the majority of the nodes: check its time server"
             );
-            problems.push(Problem { aspect: Aspect::Clock, severity: Severity::Note, message });
+            problems.push(Problem {
+                aspect: Aspect::Clock,
+                severity: Severity::Note,
+                message,
+            });
         }
         self.health.set(self.now(), Aspect::Clock, problems);
     }
@@ -112,14 +118,25 @@ impl Site {
     /// How far this node's wall clock is ahead of the majority.
     pub(crate) fn clock_offset_ms(&self) -> i64 {
         let majority = lock(&self.time).majority_at(self.now());
-        majority.map_or(0, |majority| self.world.clock.wall().0.saturating_sub(majority.0))
+        majority.map_or(0, |majority| {
+            self.world.clock.wall().0.saturating_sub(majority.0)
+        })
     }
 
     fn with_time<T>(&self, act: impl FnOnce(&mut Timekeeper, Readings<'_>) -> T) -> T {
         let (now, own, elapsed) = (self.now(), self.world.clock.wall(), self.cluster.time());
         self.cluster.read(|state| {
             let (calendar, is_settled) = (state.calendar(), state.is_calendar_settled());
-            act(&mut lock(&self.time), Readings { now, own, elapsed, calendar, is_settled })
+            act(
+                &mut lock(&self.time),
+                Readings {
+                    now,
+                    own,
+                    elapsed,
+                    calendar,
+                    is_settled,
+                },
+            )
         })
     }
 
@@ -156,13 +173,21 @@ impl Site {
                 Aspect::Files,
                 "the process is near its open file limit: raise LimitNOFILE",
             ),
-            (SystemResource::Memory, Aspect::Memory, "little memory is left: add some, or raise the limit"),
+            (
+                SystemResource::Memory,
+                Aspect::Memory,
+                "little memory is left: add some, or raise the limit",
+            ),
         ] {
             let level = self.metrics.supplies.level(resource);
             if level != Level::Good {
                 problems.push(Problem {
                     aspect,
-                    severity: if level == Level::Out { Severity::StopsCalls } else { Severity::Note },
+                    severity: if level == Level::Out {
+                        Severity::StopsCalls
+                    } else {
+                        Severity::Note
+                    },
                     message: message.to_owned(),
                 });
             }
@@ -173,12 +198,18 @@ impl Site {
     /// Tells the cluster whether this node's floating homes should go to other nodes.
     pub(crate) fn report_impairment(&self) {
         let node = self.cluster.node();
-        let (first_able, is_needed) =
-            self.cluster.read(|state| (state.first_able_node(), state.needs_for_homes(node)));
+        let (first_able, is_needed) = self
+            .cluster
+            .read(|state| (state.first_able_node(), state.needs_for_homes(node)));
         let is_last_resort = self.health.update_last_resort(node, first_able);
         let is_held_down = self.health.is_held_down(self.now()) && !is_needed && !is_last_resort;
-        let is_unproven = self.health.is_unproven.load(std::sync::atomic::Ordering::Relaxed);
-        self.cluster.cluster().set_exhausted(self.is_impaired() || is_held_down || is_unproven);
+        let is_unproven = self
+            .health
+            .is_unproven
+            .load(std::sync::atomic::Ordering::Relaxed);
+        self.cluster
+            .cluster()
+            .set_exhausted(self.is_impaired() || is_held_down || is_unproven);
     }
 
     /// Stops accepting calls, because another process runs as this node or the node has been removed.

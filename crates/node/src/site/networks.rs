@@ -36,27 +36,41 @@ impl InterfaceConfig {
     /// that a wildcard socket has no other for media.
     fn by_address(&self) -> impl Iterator<Item = Interface> {
         let is_first = |(at, (_, it)): &(usize, &(Transport, SocketAddr))| {
-            self.listen.iter().take(*at).all(|(_, before)| before.ip() != it.ip())
+            self.listen
+                .iter()
+                .take(*at)
+                .all(|(_, before)| before.ip() != it.ip())
         };
-        self.listen.iter().enumerate().filter(is_first).map(|(_, (_, socket))| {
-            let bound = socket.ip();
-            let fits = |other: &IpAddr| other.is_ipv4() == bound.is_ipv4();
-            let media = self.media.filter(|it| fits(it) || bound.is_unspecified()).unwrap_or(bound);
-            let advertise = self.advertise.as_deref().filter(|host| {
-                host.trim_matches(['[', ']']).parse().map_or(true, |it| fits(&it) || bound.is_unspecified())
-            });
-            let media_advertise = self.media_advertise.filter(|it| self.media == Some(media) || fits(it));
-            let (name, local_networks) = (self.name.clone(), self.local_networks.clone());
-            Interface {
-                name,
-                bound,
-                advertise: advertise.map(Into::into),
-                tls_name: self.tls_name.as_deref().map(Into::into),
-                media,
-                media_advertise,
-                local_networks,
-            }
-        })
+        self.listen
+            .iter()
+            .enumerate()
+            .filter(is_first)
+            .map(|(_, (_, socket))| {
+                let bound = socket.ip();
+                let fits = |other: &IpAddr| other.is_ipv4() == bound.is_ipv4();
+                let media = self
+                    .media
+                    .filter(|it| fits(it) || bound.is_unspecified())
+                    .unwrap_or(bound);
+                let advertise = self.advertise.as_deref().filter(|host| {
+                    host.trim_matches(['[', ']'])
+                        .parse()
+                        .map_or(true, |it| fits(&it) || bound.is_unspecified())
+                });
+                let media_advertise = self
+                    .media_advertise
+                    .filter(|it| self.media == Some(media) || fits(it));
+                let (name, local_networks) = (self.name.clone(), self.local_networks.clone());
+                Interface {
+                    name,
+                    bound,
+                    advertise: advertise.map(Into::into),
+                    tls_name: self.tls_name.as_deref().map(Into::into),
+                    media,
+                    media_advertise,
+                    local_networks,
+                }
+            })
     }
 }
 
@@ -107,16 +121,26 @@ impl HomeConfig {
             let has_local = !interface.local_networks.is_empty();
             let bound = (has_local || interface.advertise.is_none())
                 .then(|| trunk::Host::Ip(interface.bound).to_string());
-            for host in interface.advertise.iter().map(ToString::to_string).chain(bound) {
-                let sockets = self.listen.iter().filter(|(_, at)| at.ip() == interface.bound);
+            for host in interface
+                .advertise
+                .iter()
+                .map(ToString::to_string)
+                .chain(bound)
+            {
+                let sockets = self
+                    .listen
+                    .iter()
+                    .filter(|(_, at)| at.ip() == interface.bound);
                 all.extend(
-                    sockets.map(|(transport, at)| Published::Sip(*transport, host.clone(), at.port())),
+                    sockets
+                        .map(|(transport, at)| Published::Sip(*transport, host.clone(), at.port())),
                 );
             }
-            let media = std::iter::once(interface.public_media()).chain(has_local.then_some(interface.media));
-            all.extend(
-                media.map(|it| Published::Media(it, *self.media_ports.start(), *self.media_ports.end())),
-            );
+            let media = std::iter::once(interface.public_media())
+                .chain(has_local.then_some(interface.media));
+            all.extend(media.map(|it| {
+                Published::Media(it, *self.media_ports.start(), *self.media_ports.end())
+            }));
         }
         all
     }
@@ -130,7 +154,9 @@ impl NodeConfig {
         media_ports: RangeInclusive<u16>,
         has_hook: bool,
     ) -> HomeConfig {
-        let all = || std::iter::once(first).chain(self.interfaces.iter().filter(|it| it.home == first.home));
+        let all = || {
+            std::iter::once(first).chain(self.interfaces.iter().filter(|it| it.home == first.home))
+        };
         let listen = all().flat_map(|it| it.listen.iter().copied()).collect();
         HomeConfig {
             name,
@@ -155,13 +181,27 @@ impl NodeConfig {
             local_networks: self.local_networks.clone(),
             ..InterfaceConfig::default()
         };
-        Ok(self.home(Name::new(&self.name)?, &first, self.media_ports.clone(), false))
+        Ok(self.home(
+            Name::new(&self.name)?,
+            &first,
+            self.media_ports.clone(),
+            false,
+        ))
     }
 
     /// A floating home as this node serves it.
     pub fn floating_home(&self, home: &FloatingHome) -> HomeConfig {
-        let HomeNetwork { advertise, tls_name, media_advertise, local_networks, has_hook } =
-            self.home_networks.get(&home.name).cloned().unwrap_or_default();
+        let HomeNetwork {
+            advertise,
+            tls_name,
+            media_advertise,
+            local_networks,
+            has_hook,
+        } = self
+            .home_networks
+            .get(&home.name)
+            .cloned()
+            .unwrap_or_default();
         let listen = home
             .sip
             .iter()
@@ -177,14 +217,23 @@ impl NodeConfig {
             media_advertise,
             local_networks,
         };
-        self.home(home.name.clone(), &first, home.media_ports.first..=home.media_ports.last, has_hook)
+        self.home(
+            home.name.clone(),
+            &first,
+            home.media_ports.first..=home.media_ports.last,
+            has_hook,
+        )
     }
 
     /// The floating home that has a further interface with this address.
     pub(crate) fn home_with(&self, ip: IpAddr) -> Option<&Name> {
-        let has =
-            |it: &&InterfaceConfig| it.media == Some(ip) || it.listen.iter().any(|(_, at)| at.ip() == ip);
-        self.interfaces.iter().filter(has).find_map(|it| it.home.as_ref())
+        let has = |it: &&InterfaceConfig| {
+            it.media == Some(ip) || it.listen.iter().any(|(_, at)| at.ip() == ip)
+        };
+        self.interfaces
+            .iter()
+            .filter(has)
+            .find_map(|it| it.home.as_ref())
     }
 }
 
@@ -194,24 +243,48 @@ mod tests {
 
     fn addresses(listen: &[&str], advertise: &str, media: &str) -> Vec<String> {
         let config = InterfaceConfig {
-            listen: listen.iter().map(|it| (Transport::Udp, it.parse().unwrap())).collect(),
+            listen: listen
+                .iter()
+                .map(|it| (Transport::Udp, it.parse().unwrap()))
+                .collect(),
             advertise: Some(advertise.to_owned()),
             media: media.parse().ok(),
             ..InterfaceConfig::default()
         };
         config
             .by_address()
-            .map(|it| format!("{} {} {}", it.bound, it.advertise.as_deref().unwrap_or("-"), it.media))
+            .map(|it| {
+                format!(
+                    "{} {} {}",
+                    it.bound,
+                    it.advertise.as_deref().unwrap_or("-"),
+                    it.media
+                )
+            })
             .collect()
     }
 
     #[test]
     fn an_address_applies_to_the_sockets_of_its_family() {
-        let both = ["10.0.0.1:5060", "10.0.0.1:5070", "10.0.1.1:5060", "[2001:db8::1]:5060"];
-        let expected =
-            ["10.0.0.1 192.0.2.1 10.0.0.9", "10.0.1.1 192.0.2.1 10.0.0.9", "2001:db8::1 - 2001:db8::1"];
+        let both = [
+            "10.0.0.1:5060",
+            "10.0.0.1:5070",
+            "10.0.1.1:5060",
+            "[2001:db8::1]:5060",
+        ];
+        let expected = [
+            "10.0.0.1 192.0.2.1 10.0.0.9",
+            "10.0.1.1 192.0.2.1 10.0.0.9",
+            "2001:db8::1 - 2001:db8::1",
+        ];
         assert_eq!(addresses(&both, "192.0.2.1", "10.0.0.9"), expected);
-        assert_eq!(addresses(&both[3..], "sip.example", ""), ["2001:db8::1 sip.example 2001:db8::1"]);
-        assert_eq!(addresses(&["[::]:5060"], "192.0.2.1", "10.0.0.9"), [":: 192.0.2.1 10.0.0.9"]);
+        assert_eq!(
+            addresses(&both[3..], "sip.example", ""),
+            ["2001:db8::1 sip.example 2001:db8::1"]
+        );
+        assert_eq!(
+            addresses(&["[::]:5060"], "192.0.2.1", "10.0.0.9"),
+            [":: 192.0.2.1 10.0.0.9"]
+        );
     }
 }

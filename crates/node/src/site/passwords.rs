@@ -30,10 +30,14 @@ impl PasswordCheck {
         let mut accounts = gateway.accounts.clone();
         let mut is_readable = true;
         for account in &mut accounts {
-            match account.password.open(&gateway.name, &account.username, seal) {
+            match account
+                .password
+                .open(&gateway.name, &account.username, seal)
+            {
                 // The same key gives the same bytes, so only a password under the other key changes.
                 Some(clear) if seal.has_secondary() => {
-                    account.password = Secret::Sealed(seal.close(&gateway.name, &account.username, &clear));
+                    account.password =
+                        Secret::Sealed(seal.close(&gateway.name, &account.username, &clear));
                 }
                 Some(_) => {}
                 None => is_readable = false,
@@ -64,7 +68,9 @@ impl PasswordCheck {
 
 /// The seal of a node's passwords.
 pub(crate) fn seal(site: &Site) -> Seal {
-    let Some(cluster) = &site.config.cluster else { return Seal::new(site.secret.bytes()) };
+    let Some(cluster) = &site.config.cluster else {
+        return Seal::new(site.secret.bytes());
+    };
     let seal = Seal::new(cluster.password_key.bytes());
     match &cluster.secondary_password_key {
         Some(secondary) => seal.with_secondary(secondary.bytes()),

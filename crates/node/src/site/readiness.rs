@@ -47,7 +47,9 @@ impl Readiness {
 
     /// The reason for not being ready, if the node is being removed.
     pub(crate) fn leaves(&self) -> Option<&'static str> {
-        self.leaving.load(Ordering::Relaxed).then_some("this node is being removed from the cluster")
+        self.leaving
+            .load(Ordering::Relaxed)
+            .then_some("this node is being removed from the cluster")
     }
 
     /// Whether an operator has drained it, and its homes have moved.
@@ -110,6 +112,9 @@ mod tests {
         readiness.drain();
         assert!(!readiness.takes_calls() && !readiness.is_active() && readiness.leaves().is_none());
         readiness.leave();
-        assert_eq!(readiness.leaves(), Some("this node is being removed from the cluster"));
+        assert_eq!(
+            readiness.leaves(),
+            Some("this node is being removed from the cluster")
+        );
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use call::{CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Incarnation, InviteKey, Phase};
 use call::{NodeId, Secret, Side};
-use cluster::{Cluster, Command, DrainedUntil, FloatingHome, Health, Held, Outcome, Seams, State, Urgency};
+use cluster::{
+    Cluster, Command, DrainedUntil, FloatingHome, Health, Held, Outcome, Seams, State, Urgency,
+};
 use env::{Disk, DiskOp, Lane, Purpose};
 use futures::channel::oneshot;
 use machine::museum::planted;
@@ -49,7 +51,11 @@ impl Replica {
     ) -> Result<Opened, StartError> {
         let secret = match &config.cluster {
             Some(cluster) => cluster.secret,
-            None => Secret::new(secret(&*world.disk, rng).await.map_err(StartError::Secret)?),
+            None => Secret::new(
+                secret(&*world.disk, rng)
+                    .await
+                    .map_err(StartError::Secret)?,
+            ),
         };
         let name = Name::new(&config.name).map_err(StartError::Name)?;
         let mut settings = cluster::Config::alone(config.id, name.clone());
@@ -76,7 +82,11 @@ impl Replica {
         let cluster = Cluster::open(settings, seams, Box::new(listener), frames).await?;
         let booted = cluster.booted();
         let incarnation = booted.incarnation;
-        Ok(Opened { replica: Replica { cluster }, incarnation, secret })
+        Ok(Opened {
+            replica: Replica { cluster },
+            incarnation,
+            secret,
+        })
     }
 
     /// The membership itself.
@@ -110,7 +120,13 @@ impl Replica {
     }
 
     /// Proposes a command of a call; its outcome comes to the call's actor.
-    pub(crate) fn propose(&self, call: CallId, home: HomeId, epoch: Epoch, mut command: CallCommand) {
+    pub(crate) fn propose(
+        &self,
+        call: CallId,
+        home: HomeId,
+        epoch: Epoch,
+        mut command: CallCommand,
+    ) {
         let is_tag = matches!(command, CallCommand::Change(Change::Tagged(_)));
         if is_tag && !self.cluster.read(|state| state.version().keeps_tags()) {
             // Older releases can't apply it. The call waits for an outcome, so a no-op takes its place.
@@ -124,13 +140,17 @@ impl Replica {
             command if command.is_urgent() => Urgency::Soon,
             _ => Urgency::Lazy,
         };
-        self.cluster.shards().propose(home, epoch, call, command, urgency);
+        self.cluster
+            .shards()
+            .propose(home, epoch, call, command, urgency);
     }
 
     /// Whether a call holds a slot of something that is at least 90 % full: then its end can't wait.
     fn is_near_limit(&self, call: CallId) -> bool {
         self.cluster.read(|state| {
-            let Some(call) = state.live_call(call) else { return false };
+            let Some(call) = state.live_call(call) else {
+                return false;
+            };
             // A call has at most two slots of a scope, so this bound settles most cases.
             let slots_max = state.call_counts().all() as u64 * 2;
             call.slots().iter().any(|slot| {
@@ -138,9 +158,13 @@ impl Replica {
                 if matches!(call, cluster::LiveCall::Summary(_)) && state.is_awaited(&slot.scope) {
                     return false;
                 }
-                let limit = state.resources().concurrent(&slot.scope).map_or(u64::MAX, u64::from);
+                let limit = state
+                    .resources()
+                    .concurrent(&slot.scope)
+                    .map_or(u64::MAX, u64::from);
                 let nine_tenths = limit.saturating_mul(9) / 10;
-                slots_max >= nine_tenths && u64::from(state.usage(&slot.scope).concurrent) >= nine_tenths
+                slots_max >= nine_tenths
+                    && u64::from(state.usage(&slot.scope).concurrent) >= nine_tenths
             })
         })
     }
@@ -167,7 +191,9 @@ impl Replica {
 
     /// The Call-ID that its caller gave a live call of any node.
     pub(crate) fn call_id(&self, call: CallId) -> Option<String> {
-        let known = self.cluster.read(|state| Some(state.live_call(call)?.call_id().to_owned()));
+        let known = self
+            .cluster
+            .read(|state| Some(state.live_call(call)?.call_id().to_owned()));
         known.or_else(|| Some(self.record(call)?.admit.facts.call_id.clone()))
     }
 
@@ -180,8 +206,16 @@ impl Replica {
     pub(crate) fn held(&self) -> Vec<(Held, Option<FloatingHome>)> {
         let node = self.cluster.node();
         self.cluster.read(|state| {
-            let spec = |held: &Held| state.home(held.home).and_then(|home| home.floating().cloned());
-            state.held(node).into_iter().map(|held| (held.clone(), spec(&held))).collect()
+            let spec = |held: &Held| {
+                state
+                    .home(held.home)
+                    .and_then(|home| home.floating().cloned())
+            };
+            state
+                .held(node)
+                .into_iter()
+                .map(|held| (held.clone(), spec(&held)))
+                .collect()
         })
     }
 
@@ -192,7 +226,9 @@ impl Replica {
 
     /// The other node that holds the home of a call.
     pub(crate) fn holder_of(&self, call: CallId) -> Option<NodeId> {
-        let holder = self.cluster.read(|state| state.home(state.live_call(call)?.home())?.holder);
+        let holder = self
+            .cluster
+            .read(|state| state.home(state.live_call(call)?.home())?.holder);
         holder.filter(|holder| *holder != self.cluster.node())
     }
 
@@ -203,18 +239,30 @@ impl Replica {
 
     /// Whether a shard has yet to hand over this call, whose home is held by this node or by none.
     pub(crate) fn is_on_its_way(&self, call: CallId) -> bool {
-        self.cluster
-            .read(|state| state.summary(call).is_some_and(|it| !state.holds(self.node(), it.home, it.epoch)))
+        self.cluster.read(|state| {
+            state
+                .summary(call)
+                .is_some_and(|it| !state.holds(self.node(), it.home, it.epoch))
+        })
     }
 
     /// The other node that holds the home of an address. `named`: the home that has it as a further interface.
-    pub(crate) fn holder_at(&self, local: SocketAddr, named: Option<&trunk::Name>) -> Option<NodeId> {
+    pub(crate) fn holder_at(
+        &self,
+        local: SocketAddr,
+        named: Option<&trunk::Name>,
+    ) -> Option<NodeId> {
         let holder = self.cluster.read(|state| {
             let is_there = |home: &FloatingHome| {
                 Some(&home.name) == named
-                    || (home.address == local.ip() && home.sip.iter().any(|(_, port)| *port == local.port()))
+                    || (home.address == local.ip()
+                        && home.sip.iter().any(|(_, port)| *port == local.port()))
             };
-            state.homes().find(|(_, home)| home.floating().is_some_and(is_there))?.1.holder
+            state
+                .homes()
+                .find(|(_, home)| home.floating().is_some_and(is_there))?
+                .1
+                .holder
         });
         holder.filter(|holder| *holder != self.cluster.node())
     }
@@ -225,7 +273,11 @@ impl Replica {
         self.cluster.read(|state| {
             let id = state.next_yield(self.cluster.node(), now)?;
             let home = state.home(id)?;
-            Some(Leaving { id, epoch: home.epoch, is_own: home.floating().is_none() })
+            Some(Leaving {
+                id,
+                epoch: home.epoch,
+                is_own: home.floating().is_none(),
+            })
         })
     }
 
@@ -233,7 +285,11 @@ impl Replica {
     pub(crate) fn to_evacuate(&self) -> Option<Leaving> {
         self.cluster.read(|state| {
             let id = state.own_home_to_evacuate(self.cluster.node())?;
-            Some(Leaving { id, epoch: state.home(id)?.epoch, is_own: true })
+            Some(Leaving {
+                id,
+                epoch: state.home(id)?.epoch,
+                is_own: true,
+            })
         })
     }
 
@@ -244,7 +300,10 @@ impl Replica {
             matches!(it.phase, Phase::Ringing { .. }) || forbids_reinvite(it, &resources)
         };
         let staying: Vec<CallId> = records.iter().filter(stays).map(|it| it.id).collect();
-        Adoptability { movable: records.len() - staying.len(), staying }
+        Adoptability {
+            movable: records.len() - staying.len(),
+            staying,
+        }
     }
 
     /// Announces that this node has stopped sending for a home. False if no node takes it.
@@ -258,7 +317,10 @@ impl Replica {
         if planted("resumed-without-address") {
             return;
         }
-        if self.cluster.read(|state| state.is_homeless(self.cluster.node())) {
+        if self
+            .cluster
+            .read(|state| state.is_homeless(self.cluster.node()))
+        {
             self.commit(Command::Return).await;
         }
     }
@@ -267,7 +329,10 @@ impl Replica {
     pub(crate) async fn drain(&self) {
         let node = self.cluster.node();
         if self.cluster.read(|state| state.nodes().len() > 1) {
-            let command = Command::Drain { node, until: DrainedUntil::Boot };
+            let command = Command::Drain {
+                node,
+                until: DrainedUntil::Boot,
+            };
             // Whether or not the command is accepted, the homes that can move will.
             let _ = self.commit(command).await;
         }
@@ -276,8 +341,9 @@ impl Replica {
     /// Whether the state marks this node as drained, or no other node could take its homes.
     pub(crate) fn gives_up(&self) -> bool {
         let node = self.cluster.node();
-        self.cluster
-            .read(|state| state.nodes().len() <= 1 || state.node(node).is_some_and(|it| it.drained.is_some()))
+        self.cluster.read(|state| {
+            state.nodes().len() <= 1 || state.node(node).is_some_and(|it| it.drained.is_some())
+        })
     }
 
     /// Sends a frame to another node. If it is lost, the SIP peer retransmits.
@@ -292,15 +358,21 @@ impl Replica {
 
     /// Whether this node is one of the cluster.
     pub(crate) fn is_known(&self) -> bool {
-        self.cluster.read(|state| state.node(self.cluster.node()).is_some())
+        self.cluster
+            .read(|state| state.node(self.cluster.node()).is_some())
     }
 
     /// Whether an operator has drained this node, and it has no floating home any more.
     pub(crate) fn is_drained(&self) -> bool {
         let node = self.cluster.node();
         self.cluster.read(|state| {
-            let drained = state.node(node).is_some_and(|it| it.drained == Some(DrainedUntil::Resume));
-            drained && !state.homes().any(|(_, home)| home.holder == Some(node) && home.floating().is_some())
+            let drained = state
+                .node(node)
+                .is_some_and(|it| it.drained == Some(DrainedUntil::Resume));
+            drained
+                && !state
+                    .homes()
+                    .any(|(_, home)| home.holder == Some(node) && home.floating().is_some())
         })
     }
 
@@ -355,7 +427,10 @@ async fn secret(disk: &dyn Disk, rng: &mut Rng) -> io::Result<[u8; 16]> {
     let mut key = [0; 16];
     rng.fill(&mut key);
     let (sender, receiver) = oneshot::channel();
-    let op = DiskOp::WriteWhole { file: SECRET_FILE.into(), chunks: Box::new(std::iter::once(key.to_vec())) };
+    let op = DiskOp::WriteWhole {
+        file: SECRET_FILE.into(),
+        chunks: Box::new(std::iter::once(key.to_vec())),
+    };
     disk.submit(
         Lane::Bulk,
         op,
@@ -364,7 +439,9 @@ async fn secret(disk: &dyn Disk, rng: &mut Rng) -> io::Result<[u8; 16]> {
             let _ = sender.send(result);
         }),
     );
-    receiver.await.map_err(|_| io::Error::from(io::ErrorKind::Interrupted))??;
+    receiver
+        .await
+        .map_err(|_| io::Error::from(io::ErrorKind::Interrupted))??;
     Ok(key)
 }
 
@@ -382,9 +459,16 @@ fn forbids_reinvite(record: &CallRecord, resources: &Resources) -> bool {
     let forbids = |party: &Party| {
         let settings = match party {
             Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
-            Party::Gateway { name } => resources.gateways.get(name).map(|gateway| &gateway.settings),
+            Party::Gateway { name } => resources
+                .gateways
+                .get(name)
+                .map(|gateway| &gateway.settings),
         };
         settings.is_some_and(|settings| settings.media.reinvite == Reinvite::Never)
     };
-    forbids(&record.admit.party) || record.attempts.last().is_some_and(|tried| forbids(&tried.party))
+    forbids(&record.admit.party)
+        || record
+            .attempts
+            .last()
+            .is_some_and(|tried| forbids(&tried.party))
 }

@@ -29,12 +29,17 @@ struct Known {
 impl SigningKey {
     /// No key is known yet.
     pub(crate) fn new(site: Arc<Site>) -> SigningKey {
-        SigningKey { site, known: Mutex::default() }
+        SigningKey {
+            site,
+            known: Mutex::default(),
+        }
     }
 
     /// Reads the file when `[stir]` has changed, and periodically.
     pub(crate) fn tend(&self) {
-        let Some(documents) = &self.site.world.documents else { return };
+        let Some(documents) = &self.site.world.documents else {
+            return;
+        };
         let (now, stir) = (self.site.now(), self.site.cluster.resources().stir.clone());
         let mut known = lock(&self.known);
         let is_new = known.by != stir;
@@ -48,17 +53,22 @@ impl SigningKey {
             return;
         };
         let read = documents.read(&stir.key).map_err(|error| error.to_string());
-        let signer =
-            read.and_then(|pem| Signer::new(&pem, &stir.certificate_url).map_err(|it| it.to_string()));
+        let signer = read
+            .and_then(|pem| Signer::new(&pem, &stir.certificate_url).map_err(|it| it.to_string()));
         match signer {
             Ok(signer) => {
                 if !had_one {
-                    tracing::info!(certificate = stir.certificate_url, "calls to carriers are signed");
+                    tracing::info!(
+                        certificate = stir.certificate_url,
+                        "calls to carriers are signed"
+                    );
                 }
                 known.signer = Some(Arc::new(signer));
             }
             // A file that is being replaced: the last key is still good.
-            Err(error) if had_one => tracing::warn!(file = stir.key, error, "[stir] key can't be read again"),
+            Err(error) if had_one => {
+                tracing::warn!(file = stir.key, error, "[stir] key can't be read again")
+            }
             Err(error) => {
                 tracing::warn!(file = stir.key, error, "[stir] key: calls are not signed");
                 known.signer = None;

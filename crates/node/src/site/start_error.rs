@@ -25,7 +25,9 @@ pub enum StartError {
     #[error("sip.listen names no address")]
     NothingToListenOn,
     /// TLS without a certificate.
-    #[error("tls://{at}: there is no certificate; this node's file needs [sip.tls] with certificate and key")]
+    #[error(
+        "tls://{at}: there is no certificate; this node's file needs [sip.tls] with certificate and key"
+    )]
     NoCertificate {
         /// The address.
         at: SocketAddr,

@@ -74,7 +74,9 @@ impl Timekeeper {
     /// reading. Later ones correct it.
     pub(super) fn may_be_delay(&self, now: Instant, lead_ms: i64) -> bool {
         (1..=DELAY_MS_MAX).contains(&lead_ms)
-            && self.first_read_at.is_none_or(|at| now.since(at) < 3 * STEP_AFTER)
+            && self
+                .first_read_at
+                .is_none_or(|at| now.since(at) < 3 * STEP_AFTER)
     }
 
     /// The time of the majority, if there are other nodes and it was ever known.
@@ -94,12 +96,23 @@ impl Timekeeper {
         survey: Survey,
         leads: Option<u64>,
     ) -> Option<CalendarReport> {
-        let Readings { now, elapsed, calendar, is_settled, .. } = readings;
+        let Readings {
+            now,
+            elapsed,
+            calendar,
+            is_settled,
+            ..
+        } = readings;
         self.follow(now, survey.majority);
         if is_settled {
             // A batch that is applied late shows an old time. So the last reading counts on, as slowly as a clock may.
-            let last = self.counted.map(|(time, at)| time + now.since(at) * 97 / 100);
-            self.counted = Some((calendar.with_outages(elapsed).max(last.unwrap_or_default()), now));
+            let last = self
+                .counted
+                .map(|(time, at)| time + now.since(at) * 97 / 100);
+            self.counted = Some((
+                calendar.with_outages(elapsed).max(last.unwrap_or_default()),
+                now,
+            ));
             if self.majority.is_none() && !self.is_alone {
                 // The node has just started, and the reports of the others have not arrived yet.
                 self.majority = Some((calendar.date(elapsed), now));
@@ -111,8 +124,19 @@ impl Timekeeper {
         self.report(readings, survey, leads?)
     }
 
-    fn report(&mut self, readings: Readings<'_>, survey: Survey, term: u64) -> Option<CalendarReport> {
-        let Readings { now, own, elapsed, calendar, is_settled } = readings;
+    fn report(
+        &mut self,
+        readings: Readings<'_>,
+        survey: Survey,
+        term: u64,
+    ) -> Option<CalendarReport> {
+        let Readings {
+            now,
+            own,
+            elapsed,
+            calendar,
+            is_settled,
+        } = readings;
         if self.counted.is_none() {
             // Only wall clocks can tell how long this node was down, unless another has kept running.
             let has_waited = now.since(*self.waits_since.get_or_insert(now)) >= REPORTS_WITHIN;
@@ -121,11 +145,18 @@ impl Timekeeper {
                 return None;
             }
         }
-        let lost_ms = u64::try_from(self.unreported_outage(readings).as_millis()).unwrap_or(u64::MAX);
+        let lost_ms =
+            u64::try_from(self.unreported_outage(readings).as_millis()).unwrap_or(u64::MAX);
         let (offset_ms, is_agreed) = if survey.majority == Majority::Unknown {
-            (calendar.offset_ms().saturating_add_unsigned(lost_ms), calendar.is_agreed())
+            (
+                calendar.offset_ms().saturating_add_unsigned(lost_ms),
+                calendar.is_agreed(),
+            )
         } else {
-            (self.date(now, own).0.saturating_sub_unsigned(elapsed.0), self.is_agreed)
+            (
+                self.date(now, own).0.saturating_sub_unsigned(elapsed.0),
+                self.is_agreed,
+            )
         };
         let mut is_billed = self.counted.is_some() || is_agreed && calendar.is_agreed();
         if planted("disputed-outage-billed") {
@@ -133,10 +164,16 @@ impl Timekeeper {
         }
         // Until an entry of this term is applied, the calendar is settled for an earlier one.
         let is_first = !is_settled && !calendar.is_settled(term);
-        let has_changed =
-            offset_ms.abs_diff(calendar.offset_ms()) > DRIFT_MS_MAX || is_agreed && !calendar.is_agreed();
+        let has_changed = offset_ms.abs_diff(calendar.offset_ms()) > DRIFT_MS_MAX
+            || is_agreed && !calendar.is_agreed();
         let is_due = is_first || calendar.is_settled(term) && has_changed;
-        is_due.then_some(CalendarReport { term, offset_ms, lost_ms, is_agreed, is_billed })
+        is_due.then_some(CalendarReport {
+            term,
+            offset_ms,
+            lost_ms,
+            is_agreed,
+            is_billed,
+        })
     }
 
     fn follow(&mut self, now: Instant, majority: Majority) {
@@ -150,7 +187,10 @@ impl Timekeeper {
             }
             Majority::Unknown => return,
         };
-        if self.majority_at(now).is_some_and(|known| known.0.abs_diff(wall.0) > AGREEMENT_MS) {
+        if self
+            .majority_at(now)
+            .is_some_and(|known| known.0.abs_diff(wall.0) > AGREEMENT_MS)
+        {
             // Reports that were delayed look like clocks that are behind.
             let since = *self.differs_since.get_or_insert(now);
             if now.since(since) < STEP_AFTER {
@@ -165,14 +205,23 @@ impl Timekeeper {
 
     /// The time that elapsed time has lost since the calendar was last settled.
     fn unreported_outage(&self, readings: Readings<'_>) -> Duration {
-        let Readings { now, own, elapsed, calendar, is_settled } = readings;
+        let Readings {
+            now,
+            own,
+            elapsed,
+            calendar,
+            is_settled,
+        } = readings;
         if is_settled {
             return Duration::ZERO;
         }
         match self.counted(now) {
             Some(time) => time.since(calendar.with_outages(elapsed)),
             None => {
-                let ahead_ms = self.date(now, own).0.saturating_sub(calendar.date(elapsed).0);
+                let ahead_ms = self
+                    .date(now, own)
+                    .0
+                    .saturating_sub(calendar.date(elapsed).0);
                 Duration::from_millis(u64::try_from(ahead_ms).unwrap_or(0))
             }
         }
@@ -180,7 +229,10 @@ impl Timekeeper {
 
     /// Whether the times of calls lack an outage that only the leader's report can tell.
     pub(crate) fn awaits_outage(&self, readings: Readings<'_>) -> bool {
-        readings.calendar.is_kept() && !readings.is_settled && self.counted.is_none() && !self.is_alone
+        readings.calendar.is_kept()
+            && !readings.is_settled
+            && self.counted.is_none()
+            && !self.is_alone
     }
 
     /// The present time of a recorded call: the times in its record, continued by elapsed time. So its duration does not
@@ -190,18 +242,34 @@ impl Timekeeper {
         if planted("successor-uses-its-clock") {
             return date;
         }
-        let attempt = record.attempts.last().map(|tried| (tried.started_at, record.moments.attempt));
+        let attempt = record
+            .attempts
+            .last()
+            .map(|tried| (tried.started_at, record.moments.attempt));
         let answer = match &record.phase {
             Phase::Answered { confirm, .. } => Some((confirm.answered_at, record.moments.answered)),
             Phase::Ringing { .. } => None,
         };
-        let unreported =
-            if self.awaits_outage(readings) { Duration::ZERO } else { self.unreported_outage(readings) };
+        let unreported = if self.awaits_outage(readings) {
+            Duration::ZERO
+        } else {
+            self.unreported_outage(readings)
+        };
         let continued = |(wall, committed_at): (WallTime, ClusterTime)| {
-            Some(later(wall, readings.calendar.billed_between(committed_at, readings.elapsed, unreported)?))
+            Some(later(
+                wall,
+                readings
+                    .calendar
+                    .billed_between(committed_at, readings.elapsed, unreported)?,
+            ))
         };
         // Each result is too early by the time that its commit took.
-        match attempt.into_iter().chain(answer).filter_map(continued).max() {
+        match attempt
+            .into_iter()
+            .chain(answer)
+            .filter_map(continued)
+            .max()
+        {
             // An emergency call may have been committed long after it began.
             Some(time) if record.admit.emergency => time.max(date),
             Some(time) => time,
@@ -212,7 +280,10 @@ impl Timekeeper {
 
 /// A wall time plus a duration.
 pub(crate) fn later(wall: WallTime, by: Duration) -> WallTime {
-    WallTime(wall.0.saturating_add(i64::try_from(by.as_millis()).unwrap_or(i64::MAX)))
+    WallTime(
+        wall.0
+            .saturating_add(i64::try_from(by.as_millis()).unwrap_or(i64::MAX)),
+    )
 }
 
 /// Two clocks agree if they differ by at most this.
@@ -235,7 +306,10 @@ mod tests {
     }
 
     fn agreed(ms: i64) -> Majority {
-        Majority::At { median: WallTime(ms), is_agreed: true }
+        Majority::At {
+            median: WallTime(ms),
+            is_agreed: true,
+        }
     }
 
     #[test]

@@ -12,24 +12,35 @@ pub(crate) fn write(addresses: &[Published]) -> Vec<u8> {
         Published::Sip(transport, host, port) => format!("{transport} {host} {port}\n"),
         Published::Media(address, first, last) => format!("rtp {address} {first} {last}\n"),
     };
-    std::iter::once(ADDRESSES).chain(addresses.iter().flat_map(|it| line(it).into_bytes())).collect()
+    std::iter::once(ADDRESSES)
+        .chain(addresses.iter().flat_map(|it| line(it).into_bytes()))
+        .collect()
 }
 
 /// Reads a frame without its kind. Lines of a newer release are skipped.
 pub(crate) fn read(bytes: &[u8]) -> Vec<Published> {
     let read = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
-        ["rtp", address, first, last] => {
-            Some(Published::Media(address.parse().ok()?, first.parse().ok()?, last.parse().ok()?))
-        }
+        ["rtp", address, first, last] => Some(Published::Media(
+            address.parse().ok()?,
+            first.parse().ok()?,
+            last.parse().ok()?,
+        )),
         [word, host, port] => {
             let transport = [Transport::Udp, Transport::Tcp, Transport::Tls]
                 .into_iter()
                 .find(|it| it.to_string() == word)?;
-            Some(Published::Sip(transport, host.to_owned(), port.parse().ok()?))
+            Some(Published::Sip(
+                transport,
+                host.to_owned(),
+                port.parse().ok()?,
+            ))
         }
         _ => None,
     };
-    String::from_utf8_lossy(bytes).lines().filter_map(read).collect()
+    String::from_utf8_lossy(bytes)
+        .lines()
+        .filter_map(read)
+        .collect()
 }
 
 #[cfg(test)]
@@ -43,7 +54,13 @@ mod tests {
             Published::Media("192.0.2.1".parse().unwrap(), 10_000, 20_000),
         ];
         let frame = write(&all);
-        assert_eq!(&frame[1..], b"tls [2001:db8::1] 5061\nrtp 192.0.2.1 10000 20000\n");
-        assert_eq!(read(&[&frame[1..], b"quic host 1\nrtp x 1 2\n"].concat()), all);
+        assert_eq!(
+            &frame[1..],
+            b"tls [2001:db8::1] 5061\nrtp 192.0.2.1 10000 20000\n"
+        );
+        assert_eq!(
+            read(&[&frame[1..], b"quic host 1\nrtp x 1 2\n"].concat()),
+            all
+        );
     }
 }

@@ -50,7 +50,13 @@ impl Clocks {
         let committed = site.cluster.read(|state| state.calendar().date(elapsed));
         // A report that was delayed shows too little time.
         let counted = counts.into_iter().max();
-        Clocks { known, members: members.len(), has_lease: site.cluster.may_send(), committed, counted }
+        Clocks {
+            known,
+            members: members.len(),
+            has_lease: site.cluster.may_send(),
+            committed,
+            counted,
+        }
     }
 
     /// The time that the clocks of a majority of the members have reached. `None` without a majority.
@@ -78,10 +84,17 @@ impl Clocks {
         }
         let (lower, upper) = (self.known[(count - 1) / 2].0, self.known[count / 2].0);
         // A reading of a clock, so that the calendar follows the clocks and not itself.
-        let is_upper_nearer = upper.0.abs_diff(self.committed.0) < lower.0.abs_diff(self.committed.0);
+        let is_upper_nearer =
+            upper.0.abs_diff(self.committed.0) < lower.0.abs_diff(self.committed.0);
         let median = if is_upper_nearer { upper } else { lower };
-        let agreeing = self.known.iter().filter(|(wall, _)| wall.0.abs_diff(median.0) <= AGREEMENT_MS);
-        Majority::At { median, is_agreed: agreeing.count() * 2 > self.members }
+        let agreeing = self
+            .known
+            .iter()
+            .filter(|(wall, _)| wall.0.abs_diff(median.0) <= AGREEMENT_MS);
+        Majority::At {
+            median,
+            is_agreed: agreeing.count() * 2 > self.members,
+        }
     }
 
     /// The nodes with the earliest and the latest clock, and their difference in seconds, if that is more than a minute.

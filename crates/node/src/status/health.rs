@@ -33,7 +33,11 @@ struct HealthReport {
 impl HealthReports {
     pub(crate) fn new(site: Arc<Site>) -> HealthReports {
         let reachability = Reachability::new(site.clone());
-        let reports = HealthReports { reachability, site, received: Mutex::default() };
+        let reports = HealthReports {
+            reachability,
+            site,
+            received: Mutex::default(),
+        };
         reports.compare_interfaces();
         reports
     }
@@ -44,10 +48,19 @@ impl HealthReports {
             return;
         }
         loop {
-            self.site.world.spawn.sleep_until(self.site.now().next_tick(PROBE_EVERY)).await;
+            self.site
+                .world
+                .spawn
+                .sleep_until(self.site.now().next_tick(PROBE_EVERY))
+                .await;
             let mut others: Vec<Reported> = Vec::new();
             for (node, report, age) in self.fresh() {
-                others.extend(report.endpoints.into_iter().map(|endpoint| (node, endpoint, age)));
+                others.extend(
+                    report
+                        .endpoints
+                        .into_iter()
+                        .map(|endpoint| (node, endpoint, age)),
+                );
             }
             self.reachability.probe(&others);
         }
@@ -56,8 +69,12 @@ impl HealthReports {
     fn fresh(&self) -> Vec<(NodeId, HealthReport, Duration)> {
         let now = self.site.now();
         let received = lock(&self.received);
-        let all = received.iter().map(|(node, (report, at))| (*node, report, now.since(*at)));
-        all.filter(|(.., age)| *age < FRESH).map(|(node, report, age)| (node, report.clone(), age)).collect()
+        let all = received
+            .iter()
+            .map(|(node, (report, at))| (*node, report, now.since(*at)));
+        all.filter(|(.., age)| *age < FRESH)
+            .map(|(node, report, age)| (node, report.clone(), age))
+            .collect()
     }
 
     /// The problems of all nodes. A silent one keeps those of its keys, which may explain its silence.
@@ -92,8 +109,10 @@ impl HealthReports {
             }
         });
         for (node, report, _) in self.fresh() {
-            let of_interfaces =
-                report.problems.into_iter().filter(|problem| problem.aspect == Aspect::Interface);
+            let of_interfaces = report
+                .problems
+                .into_iter()
+                .filter(|problem| problem.aspect == Aspect::Interface);
             if let Some(known) = faults.get_mut(&node) {
                 known.extend(of_interfaces.map(|problem| problem.message));
             }
@@ -104,7 +123,11 @@ impl HealthReports {
     fn others_alive(&self) -> BTreeSet<NodeId> {
         let own = self.site.cluster.node();
         self.site.cluster.read(|state| {
-            state.nodes().filter(|(id, node)| node.alive && *id != own).map(|(id, _)| id).collect()
+            state
+                .nodes()
+                .filter(|(id, node)| node.alive && *id != own)
+                .map(|(id, _)| id)
+                .collect()
         })
     }
 
@@ -115,8 +138,10 @@ impl HealthReports {
 
     /// The frame for the other nodes; `None` if there is nothing to report.
     pub(crate) fn frame(&self) -> Option<Vec<u8>> {
-        let report =
-            HealthReport { problems: self.site.problems(), endpoints: self.reachability.endpoints() };
+        let report = HealthReport {
+            problems: self.site.problems(),
+            endpoints: self.reachability.endpoints(),
+        };
         (report != HealthReport::default()).then(|| write(&report))
     }
 
@@ -136,17 +161,34 @@ impl HealthReports {
         );
         for aspect in Aspect::ALL {
             let of_aspect = problems.iter().filter(|problem| problem.aspect == aspect);
-            let level = of_aspect.map(|problem| 1 + u8::from(problem.stops_calls())).max().unwrap_or(0);
+            let level = of_aspect
+                .map(|problem| 1 + u8::from(problem.stops_calls()))
+                .max()
+                .unwrap_or(0);
             let _ = writeln!(out, "banyan_health{{of=\"{}\"}} {level}", aspect.name());
         }
-        header(out, "clock_offset_seconds", "how far this node's clock is ahead of the majority's", "gauge");
-        let _ = writeln!(out, "banyan_clock_offset_seconds {}", self.site.clock_offset_ms() as f64 / 1_000.0);
+        header(
+            out,
+            "clock_offset_seconds",
+            "how far this node's clock is ahead of the majority's",
+            "gauge",
+        );
+        let _ = writeln!(
+            out,
+            "banyan_clock_offset_seconds {}",
+            self.site.clock_offset_ms() as f64 / 1_000.0
+        );
     }
 }
 
 fn write(report: &HealthReport) -> Vec<u8> {
     let mut text = String::new();
-    for Problem { aspect, severity, message } in &report.problems {
+    for Problem {
+        aspect,
+        severity,
+        message,
+    } in &report.problems
+    {
         let message = message.replace('\n', " ");
         let severity = match severity {
             Severity::Note => "note",
@@ -155,7 +197,12 @@ fn write(report: &HealthReport) -> Vec<u8> {
         };
         let _ = writeln!(text, "problem {} {severity} {message}", aspect.name());
     }
-    for Endpoint { interface, at, reaches } in &report.endpoints {
+    for Endpoint {
+        interface,
+        at,
+        reaches,
+    } in &report.endpoints
+    {
         let _ = writeln!(text, "probe {at} {} {interface}", u8::from(*reaches));
     }
     [&[HEALTH], text.as_bytes()].concat()
@@ -172,7 +219,11 @@ fn read(bytes: &[u8]) -> HealthReport {
                     _ => Severity::Note,
                 };
                 if let Some(aspect) = Aspect::ALL.into_iter().find(|aspect| aspect.name() == name) {
-                    report.problems.push(Problem { aspect, severity, message: message.to_owned() });
+                    report.problems.push(Problem {
+                        aspect,
+                        severity,
+                        message: message.to_owned(),
+                    });
                 }
             }
             ["probe", at, flag, interface] => {
@@ -203,7 +254,11 @@ mod tests {
     fn a_report_is_read_back_and_unknown_lines_are_skipped() {
         let message = "eth0 has no link".to_owned();
         let report = HealthReport {
-            problems: vec![Problem { aspect: Aspect::Interface, severity: Severity::StopsCalls, message }],
+            problems: vec![Problem {
+                aspect: Aspect::Interface,
+                severity: Severity::StopsCalls,
+                message,
+            }],
             endpoints: vec![Endpoint {
                 interface: String::new(),
                 at: "[2001:db8::1]:40000".parse().unwrap(),
@@ -215,6 +270,9 @@ mod tests {
             &frame[1..],
             b"problem interface stops-calls eth0 has no link\nprobe [2001:db8::1]:40000 0 \n"
         );
-        assert_eq!(read(&[&frame[1..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()), report);
+        assert_eq!(
+            read(&[&frame[1..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()),
+            report
+        );
     }
 }

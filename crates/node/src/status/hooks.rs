@@ -44,7 +44,10 @@ pub(crate) struct Hooks {
 
 impl Hooks {
     pub(crate) fn new(site: Arc<Site>) -> Hooks {
-        Hooks { site, received: Mutex::default() }
+        Hooks {
+            site,
+            received: Mutex::default(),
+        }
     }
 
     /// This node's reports.
@@ -70,7 +73,11 @@ impl Hooks {
         let (own, now) = ((self.site.cluster.node(), self.own()), self.site.now());
         let mut received = lock(&self.received);
         received.retain(|_, (_, at)| now.since(*at) < FRESH);
-        received.iter().map(|(node, (reports, _))| (*node, reports.clone())).chain([own]).collect()
+        received
+            .iter()
+            .map(|(node, (reports, _))| (*node, reports.clone()))
+            .chain([own])
+            .collect()
     }
 
     /// The frame for the other nodes; `None` if no hook has been run.
@@ -102,9 +109,12 @@ impl Hooks {
                 );
             }
         };
-        metric("hook_running", "whether a home's hook runs", "gauge", &|it| {
-            f64::from(it.phase == HookPhase::Running)
-        });
+        metric(
+            "hook_running",
+            "whether a home's hook runs",
+            "gauge",
+            &|it| f64::from(it.phase == HookPhase::Running),
+        );
         metric(
             "hook_seconds",
             "how long the last run of a home's hook took, or has taken so far",
@@ -126,7 +136,12 @@ impl Hooks {
     }
 
     fn states(&self) -> Vec<HookState> {
-        self.site.world.addresses.as_ref().map(|addresses| addresses.hooks()).unwrap_or_default()
+        self.site
+            .world
+            .addresses
+            .as_ref()
+            .map(|addresses| addresses.hooks())
+            .unwrap_or_default()
     }
 }
 
@@ -135,8 +150,16 @@ fn write(reports: &[HookReport]) -> Vec<u8> {
     for report in reports {
         out.extend([report.action as u8, report.phase as u8]);
         out.extend(report.began.0.to_be_bytes());
-        out.extend(u64::try_from(report.elapsed.as_millis()).unwrap_or(u64::MAX).to_be_bytes());
-        for text in [&report.home, &report.address.to_string(), report.error.as_deref().unwrap_or_default()] {
+        out.extend(
+            u64::try_from(report.elapsed.as_millis())
+                .unwrap_or(u64::MAX)
+                .to_be_bytes(),
+        );
+        for text in [
+            &report.home,
+            &report.address.to_string(),
+            report.error.as_deref().unwrap_or_default(),
+        ] {
             let bytes = text.as_bytes().iter().take(TEXT_BYTES_MAX);
             out.extend((bytes.len() as u16).to_be_bytes());
             out.extend(bytes);
@@ -147,13 +170,22 @@ fn write(reports: &[HookReport]) -> Vec<u8> {
 
 fn read(bytes: &mut &[u8]) -> Option<HookReport> {
     let [action, phase] = take(bytes)?.map(usize::from);
-    let (began, elapsed) = (i64::from_be_bytes(take(bytes)?), u64::from_be_bytes(take(bytes)?));
+    let (began, elapsed) = (
+        i64::from_be_bytes(take(bytes)?),
+        u64::from_be_bytes(take(bytes)?),
+    );
     let (home, address, error) = (text(bytes)?, text(bytes)?, text(bytes)?);
     Some(HookReport {
         home,
         address: address.parse().ok()?,
         action: *[HookAction::Add, HookAction::Del].get(action)?,
-        phase: *[HookPhase::Running, HookPhase::Done, HookPhase::Failed, HookPhase::Cancelled].get(phase)?,
+        phase: *[
+            HookPhase::Running,
+            HookPhase::Done,
+            HookPhase::Failed,
+            HookPhase::Cancelled,
+        ]
+        .get(phase)?,
         began: WallTime(began),
         elapsed: Duration::from_millis(elapsed),
         error: Some(error).filter(|it| !it.is_empty()),

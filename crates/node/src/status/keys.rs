@@ -58,7 +58,10 @@ pub(crate) struct KeyReports {
 
 impl KeyReports {
     pub(crate) fn new(site: Arc<Site>) -> KeyReports {
-        KeyReports { site, reports: Mutex::default() }
+        KeyReports {
+            site,
+            reports: Mutex::default(),
+        }
     }
 
     /// Replaces this node's report.
@@ -69,7 +72,9 @@ impl KeyReports {
     /// The reports of the cluster's nodes.
     pub(crate) fn all(&self) -> BTreeMap<NodeId, KeyReport> {
         let mut reports = lock(&self.reports).clone();
-        self.site.cluster.read(|state| reports.retain(|node, _| state.node(*node).is_some()));
+        self.site
+            .cluster
+            .read(|state| reports.retain(|node, _| state.node(*node).is_some()));
         reports
     }
 
@@ -89,12 +94,16 @@ impl KeyReports {
     /// Appends this node's metrics.
     pub(crate) fn write_metrics(&self, out: &mut String) {
         let report = self.own().unwrap_or_default();
-        let help = "when the first certificate in the file of a setting expires, in seconds since 1970";
+        let help =
+            "when the first certificate in the file of a setting expires, in seconds since 1970";
         header(out, "certificate_expiry_seconds", help, "gauge");
         for CertificateExpiry { setting, expires } in &report.certificates {
             let setting = setting.replace(['"', '\\', '\n'], "_");
             let seconds = expires.0 / 1_000;
-            let _ = writeln!(out, "banyan_certificate_expiry_seconds{{setting=\"{setting}\"}} {seconds}");
+            let _ = writeln!(
+                out,
+                "banyan_certificate_expiry_seconds{{setting=\"{setting}\"}} {seconds}"
+            );
         }
         let help = "gateways, sinks and ACME keys whose secrets this node can't decrypt";
         gauge(out, "secrets_unreadable", help, report.unreadable as u64);

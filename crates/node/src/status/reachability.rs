@@ -57,9 +57,16 @@ impl Reachability {
             && let Ok(home) = site.config.own_home()
         {
             for interface in &home.interfaces {
-                let name = interface.name.as_ref().map(ToString::to_string).unwrap_or_default();
-                let address =
-                    if interface.bound.is_unspecified() { interface.media } else { interface.bound };
+                let name = interface
+                    .name
+                    .as_ref()
+                    .map(ToString::to_string)
+                    .unwrap_or_default();
+                let address = if interface.bound.is_unspecified() {
+                    interface.media
+                } else {
+                    interface.bound
+                };
                 if !address.is_unspecified() && !address.is_loopback() {
                     addresses.entry(address).or_insert(name);
                 }
@@ -68,8 +75,14 @@ impl Reachability {
         let mut probers = Vec::new();
         for (address, interface) in addresses {
             match site.world.network.bind(SocketAddr::new(address, 0)) {
-                Ok(socket) => probers.push(Arc::new(Prober { interface, socket, paths: Mutex::default() })),
-                Err(error) => tracing::warn!(%address, %error, "the link of this address can't be probed"),
+                Ok(socket) => probers.push(Arc::new(Prober {
+                    interface,
+                    socket,
+                    paths: Mutex::default(),
+                })),
+                Err(error) => {
+                    tracing::warn!(%address, %error, "the link of this address can't be probed")
+                }
             }
         }
         Reachability { site, probers }
@@ -101,30 +114,46 @@ impl Reachability {
             let is_peer = |(_, endpoint, _): &&Reported| {
                 endpoint.interface == prober.interface && endpoint.at.is_ipv4() == local.is_ipv4()
             };
-            let neighbours = neighbours(self.site.cluster.node(), others.iter().filter(is_peer).collect());
+            let neighbours = neighbours(
+                self.site.cluster.node(),
+                others.iter().filter(is_peer).collect(),
+            );
             let verdict = lock(&prober.paths).next_round(&neighbours);
             let request = |(_, endpoint, _): &&Reported| Outgoing {
                 to: endpoint.at,
                 bytes: Bytes::from_static(REQUEST),
             };
-            prober.socket.send(&neighbours.iter().map(request).collect::<Vec<_>>());
+            prober
+                .socket
+                .send(&neighbours.iter().map(request).collect::<Vec<_>>());
             problems.extend(verdict.problem(local.ip()));
             is_unproven |= verdict == Verdict::Unproven;
         }
-        self.site.health.is_unproven.store(is_unproven, Ordering::Relaxed);
-        self.site.health.set(self.site.now(), Aspect::Reachability, problems);
+        self.site
+            .health
+            .is_unproven
+            .store(is_unproven, Ordering::Relaxed);
+        self.site
+            .health
+            .set(self.site.now(), Aspect::Reachability, problems);
     }
 }
 
 impl Prober {
     async fn receive(self: Arc<Prober>) {
         let mut batch = Batch::default();
-        while std::future::poll_fn(|cx| self.socket.poll_recv(cx, &mut batch)).await.is_ok() {
+        while std::future::poll_fn(|cx| self.socket.poll_recv(cx, &mut batch))
+            .await
+            .is_ok()
+        {
             for (from, bytes) in batch.iter() {
                 if bytes == REPLY {
                     lock(&self.paths).answered(from);
                 } else if bytes == REQUEST && lock(&self.paths).leads_to(from) {
-                    self.socket.send(&[Outgoing { to: from, bytes: Bytes::from_static(REPLY) }]);
+                    self.socket.send(&[Outgoing {
+                        to: from,
+                        bytes: Bytes::from_static(REPLY),
+                    }]);
                 }
             }
             batch.clear();
@@ -181,14 +210,19 @@ impl Paths {
 
     fn answered(&mut self, from: SocketAddr) {
         if let Some(path) = self.by_address.get_mut(&from) {
-            *path = Path { unanswered: 0, has_worked: true };
+            *path = Path {
+                unanswered: 0,
+                has_worked: true,
+            };
             self.has_worked = true;
             self.has_witness = false;
         }
     }
 
     fn reaches(&self) -> bool {
-        self.by_address.values().any(|path| path.has_worked && path.unanswered <= 1)
+        self.by_address
+            .values()
+            .any(|path| path.has_worked && path.unanswered <= 1)
     }
 
     /// Counts a probe to each neighbour, and judges those before. Probes are counted and not timed, so that a pause of
@@ -196,17 +230,32 @@ impl Paths {
     fn next_round(&mut self, neighbours: &[&Reported]) -> Verdict {
         let mut paths = BTreeMap::new();
         for (_, endpoint, _) in neighbours {
-            let path = self.by_address.get(&endpoint.at).copied().unwrap_or_default();
-            paths.insert(endpoint.at, Path { unanswered: path.unanswered.saturating_add(1), ..path });
+            let path = self
+                .by_address
+                .get(&endpoint.at)
+                .copied()
+                .unwrap_or_default();
+            paths.insert(
+                endpoint.at,
+                Path {
+                    unanswered: path.unanswered.saturating_add(1),
+                    ..path
+                },
+            );
         }
         self.by_address = paths;
         if neighbours.is_empty() {
             self.has_witness = false;
             return Verdict::Good;
         }
-        if self.by_address.values().all(|path| path.unanswered > UNANSWERED_MAX) {
-            self.has_witness |=
-                neighbours.iter().any(|(_, endpoint, age)| endpoint.reaches && *age <= WITNESS_AGE_MAX);
+        if self
+            .by_address
+            .values()
+            .all(|path| path.unanswered > UNANSWERED_MAX)
+        {
+            self.has_witness |= neighbours
+                .iter()
+                .any(|(_, endpoint, age)| endpoint.reaches && *age <= WITNESS_AGE_MAX);
         } else if !self.has_witness {
             return Verdict::Good;
         }
@@ -240,7 +289,11 @@ impl Verdict {
             Verdict::Unproven => Severity::Urgent,
             Verdict::Good | Verdict::Unclear => Severity::Note,
         };
-        Some(Problem { aspect: Aspect::Reachability, severity, message })
+        Some(Problem {
+            aspect: Aspect::Reachability,
+            severity,
+            message,
+        })
     }
 }
 
@@ -259,7 +312,15 @@ mod tests {
 
     fn reported(node: u64, reaches: bool) -> Reported {
         let at = SocketAddr::from(([192, 0, 2, node as u8], 40_000));
-        (NodeId(node), Endpoint { interface: String::new(), at, reaches }, Duration::ZERO)
+        (
+            NodeId(node),
+            Endpoint {
+                interface: String::new(),
+                at,
+                reaches,
+            },
+            Duration::ZERO,
+        )
     }
 
     #[test]
@@ -268,11 +329,17 @@ mod tests {
             let all: Vec<Reported> = (1..=count).map(|node| reported(node, true)).collect();
             let of = |own: u64| {
                 let others = all.iter().filter(|(node, ..)| node.0 != own).collect();
-                neighbours(NodeId(own), others).iter().map(|(node, ..)| node.0).collect::<Vec<_>>()
+                neighbours(NodeId(own), others)
+                    .iter()
+                    .map(|(node, ..)| node.0)
+                    .collect::<Vec<_>>()
             };
             for own in 1..=count {
                 assert_eq!(of(own).len() as u64, (count - 1).min(4));
-                assert!(of(own).iter().all(|other| of(*other).contains(&own)), "{own} of {count}");
+                assert!(
+                    of(own).iter().all(|other| of(*other).contains(&own)),
+                    "{own} of {count}"
+                );
             }
         }
     }
@@ -291,10 +358,16 @@ mod tests {
         assert_eq!(paths.next_round(&[&failed]), Verdict::Unclear);
         assert_eq!(paths.next_round(&[&stale]), Verdict::Unclear);
         // A node that has just started has not been probed long enough.
-        assert_eq!(paths.next_round(&[&working, &reported(3, true)]), Verdict::Good);
+        assert_eq!(
+            paths.next_round(&[&working, &reported(3, true)]),
+            Verdict::Good
+        );
         assert_eq!(paths.next_round(&[&working]), Verdict::Dead);
         // Only a reply ends that.
-        assert_eq!(paths.next_round(&[&failed, &reported(3, true)]), Verdict::Dead);
+        assert_eq!(
+            paths.next_round(&[&failed, &reported(3, true)]),
+            Verdict::Dead
+        );
         paths.answered(failed.1.at);
         assert_eq!(paths.next_round(&[&failed]), Verdict::Good);
     }

@@ -99,39 +99,76 @@ pub(crate) struct Reporter {
 
 impl Reporter {
     /// Creates it with no reports.
-    pub(crate) fn new(site: Arc<Site>, calls: Arc<Dispatcher>, keeper: Arc<HomeKeeper>) -> Reporter {
+    pub(crate) fn new(
+        site: Arc<Site>,
+        calls: Arc<Dispatcher>,
+        keeper: Arc<HomeKeeper>,
+    ) -> Reporter {
         let traces = Arc::new(Traces::new(site.clone()));
         let hooks = Hooks::new(site.clone());
         let health = HealthReports::new(site.clone());
         let keys = KeyReports::new(site.clone());
-        Reporter { site, calls, keeper, reports: Mutex::default(), traces, hooks, health, keys }
+        Reporter {
+            site,
+            calls,
+            keeper,
+            reports: Mutex::default(),
+            traces,
+            hooks,
+            health,
+            keys,
+        }
     }
 
     /// Sends the report periodically. Never returns.
     pub(crate) async fn report(self: Arc<Reporter>) {
         let (began, mut informed) = (self.site.now(), BTreeMap::new());
-        let published = self.site.config.own_home().map(|home| home.published()).unwrap_or_default();
-        lock(&self.reports).addresses.insert(self.site.cluster.node(), published.clone());
+        let published = self
+            .site
+            .config
+            .own_home()
+            .map(|home| home.published())
+            .unwrap_or_default();
+        lock(&self.reports)
+            .addresses
+            .insert(self.site.cluster.node(), published.clone());
         loop {
             let now = self.site.now();
             let report = self.own_report(now.since(began));
             self.health.compare_interfaces();
-            let frames = [Some(write(&report)), self.hooks.frame(), self.health.frame(), self.keys.frame()];
+            let frames = [
+                Some(write(&report)),
+                self.hooks.frame(),
+                self.health.frame(),
+                self.keys.frame(),
+            ];
             let own = self.site.cluster.node();
             lock(&self.reports).heard.insert(own, (report, now));
-            let others = self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
+            let others = self
+                .site
+                .cluster
+                .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
             for node in others.into_iter().filter(|node| *node != own) {
                 for frame in frames.iter().flatten() {
                     self.site.cluster.ask(node, frame.clone());
                 }
                 // A node that has just started, or has missed the frame, gets it soon.
-                let is_new = lock(&self.reports).heard.get(&node).is_some_and(|(it, _)| it.up_s < 3);
-                let is_due = informed.get(&node).is_none_or(|at| now.since(*at) >= ADDRESSES_EVERY);
+                let is_new = lock(&self.reports)
+                    .heard
+                    .get(&node)
+                    .is_some_and(|(it, _)| it.up_s < 3);
+                let is_due = informed
+                    .get(&node)
+                    .is_none_or(|at| now.since(*at) >= ADDRESSES_EVERY);
                 if (is_new || is_due) && self.site.cluster.ask(node, addresses::write(&published)) {
                     informed.insert(node, now);
                 }
             }
-            self.site.world.spawn.sleep_until(now.next_tick(EVERY)).await;
+            self.site
+                .world
+                .spawn
+                .sleep_until(now.next_tick(EVERY))
+                .await;
         }
     }
 
@@ -160,8 +197,9 @@ impl Reporter {
     fn compare(self: &Arc<Reporter>, with: NodeId, marks: &[Mark]) {
         let cluster = self.site.cluster.cluster();
         let nodes = cluster.read(|state| state.nodes().count());
-        let same =
-            marks.iter().filter_map(|mark| Some((mark.index, cluster.digest_at(mark.index)? == mark.digest)));
+        let same = marks
+            .iter()
+            .filter_map(|mark| Some((mark.index, cluster.digest_at(mark.index)? == mark.digest)));
         let same: Vec<(u64, bool)> = same.collect();
         let condemned = lock(&self.reports).compared.note(with, &same, nodes);
         if let Some(agreed) = condemned {
@@ -185,14 +223,23 @@ impl Reporter {
 
     /// The addresses of the nodes' own homes.
     pub(crate) fn published(&self) -> BTreeSet<Published> {
-        lock(&self.reports).addresses.values().flatten().cloned().collect()
+        lock(&self.reports)
+            .addresses
+            .values()
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     /// The newest reports of all nodes.
     pub(crate) fn reports(&self) -> Reports {
         let now = self.site.now();
         let reports = lock(&self.reports);
-        reports.heard.iter().map(|(node, (report, at))| (*node, (report.clone(), now.since(*at)))).collect()
+        reports
+            .heard
+            .iter()
+            .map(|(node, (report, at))| (*node, (report.clone(), now.since(*at))))
+            .collect()
     }
 
     /// The wall clocks in those reports.
@@ -201,7 +248,14 @@ impl Reporter {
         let mut reported = BTreeMap::new();
         for (node, (report, at)) in &lock(&self.reports).heard {
             if let Some(wall) = report.wall {
-                reported.insert(*node, ReportedClocks { wall, counted: report.counted, age: now.since(*at) });
+                reported.insert(
+                    *node,
+                    ReportedClocks {
+                        wall,
+                        counted: report.counted,
+                        age: now.since(*at),
+                    },
+                );
             }
         }
         Clocks::read(&self.site, &reported)
@@ -212,7 +266,9 @@ impl Reporter {
         if self.calls.hang_up(call) {
             return true;
         }
-        let Some(holder) = self.site.cluster.holder_of(call) else { return false };
+        let Some(holder) = self.site.cluster.holder_of(call) else {
+            return false;
+        };
         let mut frame = vec![HANG_UP];
         frame.extend(call.0.to_be_bytes());
         self.site.cluster.ask(holder, frame)
@@ -221,11 +277,20 @@ impl Reporter {
     /// Gives an order to a call on any node; false if no node carries it.
     pub(crate) fn control_anywhere(&self, call: CallId, order: &Control) -> bool {
         if self.calls.has(call) {
-            return self.calls.tell(call, Msg::input(Input::Control(Box::new(order.clone()))));
+            return self
+                .calls
+                .tell(call, Msg::input(Input::Control(Box::new(order.clone()))));
         }
-        let frame =
-            [&[CONTROL][..], &call.0.to_be_bytes(), &serde_json::to_vec(order).unwrap_or_default()].concat();
-        self.site.cluster.holder_of(call).is_some_and(|holder| self.site.cluster.ask(holder, frame))
+        let frame = [
+            &[CONTROL][..],
+            &call.0.to_be_bytes(),
+            &serde_json::to_vec(order).unwrap_or_default(),
+        ]
+        .concat();
+        self.site
+            .cluster
+            .holder_of(call)
+            .is_some_and(|holder| self.site.cluster.ask(holder, frame))
     }
 
     /// Notifies a node, which may be this one, that it is being removed.
@@ -245,7 +310,9 @@ impl Reporter {
                 if let Some(report) = read(rest) {
                     self.keeper.note_report(from);
                     self.compare(from, &report.marks);
-                    lock(&self.reports).heard.insert(from, (report, self.site.now()));
+                    lock(&self.reports)
+                        .heard
+                        .insert(from, (report, self.site.now()));
                 }
             }
             Some((&HANG_UP, rest)) => {
@@ -258,19 +325,25 @@ impl Reporter {
                     .split_first_chunk()
                     .map(|(id, order)| (id, serde_json::from_slice::<Control>(order).ok()))
                 {
-                    self.calls
-                        .tell(CallId(u64::from_be_bytes(*id)), Msg::input(Input::Control(Box::new(order))));
+                    self.calls.tell(
+                        CallId(u64::from_be_bytes(*id)),
+                        Msg::input(Input::Control(Box::new(order))),
+                    );
                 }
             }
-            Some((&ADDRESSES, rest)) => {
-                drop(lock(&self.reports).addresses.insert(from, addresses::read(rest)))
-            }
+            Some((&ADDRESSES, rest)) => drop(
+                lock(&self.reports)
+                    .addresses
+                    .insert(from, addresses::read(rest)),
+            ),
             Some((&DEPART, _)) => self.keeper.depart(),
             Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
             Some((&KEYS, rest)) => self.keys.receive(from, rest),
             Some((&what @ (TRACE | SOUND), rest)) => {
-                let Some(answer) = self.traces.question(what, rest) else { return };
+                let Some(answer) = self.traces.question(what, rest) else {
+                    return;
+                };
                 let site = self.site.clone();
                 // If the reply is lost, the requester lists this node as silent.
                 let task = async move { _ = site.cluster.ask(from, answer.await) };
@@ -317,8 +390,15 @@ impl Compared {
     /// Records for some indexes whether both nodes had the same state. Returns the last agreed index once a majority of
     /// the nodes differs from this one.
     fn note(&mut self, with: NodeId, same: &[(u64, bool)], nodes: usize) -> Option<u64> {
-        let (agreed, other) = same.iter().partition::<Vec<(u64, bool)>, _>(|(_, same)| *same);
-        self.agreed = agreed.iter().map(|(index, _)| *index).chain([self.agreed]).max().unwrap_or_default();
+        let (agreed, other) = same
+            .iter()
+            .partition::<Vec<(u64, bool)>, _>(|(_, same)| *same);
+        self.agreed = agreed
+            .iter()
+            .map(|(index, _)| *index)
+            .chain([self.agreed])
+            .max()
+            .unwrap_or_default();
         if !other.is_empty() {
             self.differing.insert(with);
         } else if !same.is_empty() {
@@ -337,7 +417,11 @@ fn within(sample: &SyncSample, permille: u64) -> u64 {
     for (index, count) in sample.buckets.iter().enumerate() {
         seen += count;
         if seen >= wanted && wanted > 0 {
-            return SYNC_BOUNDS_US.get(index).or(SYNC_BOUNDS_US.last()).copied().unwrap_or(0);
+            return SYNC_BOUNDS_US
+                .get(index)
+                .or(SYNC_BOUNDS_US.last())
+                .copied()
+                .unwrap_or(0);
         }
     }
     0
@@ -353,13 +437,24 @@ fn write(report: &Report) -> Vec<u8> {
         report.commit_p99_us,
         report.waiting,
     ];
-    let marks = report.marks.iter().take(MARKS_MAX).flat_map(|mark| [mark.index, mark.digest]);
+    let marks = report
+        .marks
+        .iter()
+        .take(MARKS_MAX)
+        .flat_map(|mark| [mark.index, mark.digest]);
     let marks = marks.chain(std::iter::repeat(0)).take(2 * MARKS_MAX);
     let wall = report.wall.map(|wall| wall.0.cast_unsigned());
     let counted = wall.map(|_| report.counted.map_or(0, |time| time.0));
-    let numbers: Vec<u64> = numbers.into_iter().chain(marks).chain(wall).chain(counted).collect();
+    let numbers: Vec<u64> = numbers
+        .into_iter()
+        .chain(marks)
+        .chain(wall)
+        .chain(counted)
+        .collect();
     let mut out = vec![REPORT, numbers.len() as u8];
-    numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
+    numbers
+        .iter()
+        .for_each(|number| out.extend(number.to_be_bytes()));
     let lights = &report.lights[..report.lights.len().min(usize::from(u8::MAX))];
     out.push(lights.len() as u8);
     for (node, light) in lights {
@@ -373,7 +468,9 @@ fn write(report: &Report) -> Vec<u8> {
 fn read(bytes: &[u8]) -> Option<Report> {
     let (count, rest) = bytes.split_first()?;
     let (numbers, rest) = rest.split_at_checked(usize::from(*count) * 8)?;
-    let mut numbers = numbers.chunks_exact(8).filter_map(|it| Some(u64::from_be_bytes(it.try_into().ok()?)));
+    let mut numbers = numbers
+        .chunks_exact(8)
+        .filter_map(|it| Some(u64::from_be_bytes(it.try_into().ok()?)));
     let mut number = || numbers.next().unwrap_or(0);
     let (count, rest) = rest.split_first()?;
     let (lights, version) = rest.split_at_checked(usize::from(*count) * 9)?;
@@ -389,8 +486,14 @@ fn read(bytes: &[u8]) -> Option<Report> {
     let (up_s, ready, lease, applied) = (number(), number() != 0, number() != 0, number());
     let (commit_p50_us, commit_p99_us, waiting) = (number(), number(), number());
     // An index is never 0, so a shorter report from an older release yields no marks.
-    let marks = std::iter::repeat_with(|| Mark { index: number(), digest: number() });
-    let marks = marks.take(MARKS_MAX).filter(|mark| mark.index > 0).collect();
+    let marks = std::iter::repeat_with(|| Mark {
+        index: number(),
+        digest: number(),
+    });
+    let marks = marks
+        .take(MARKS_MAX)
+        .filter(|mark| mark.index > 0)
+        .collect();
     let wall = numbers.next().map(|wall| WallTime(wall.cast_signed()));
     let counted = numbers.next().filter(|ms| *ms > 0).map(ClusterTime);
     Some(Report {
@@ -424,7 +527,12 @@ mod tests {
             commit_p99_us: 4_000,
             waiting: 3,
             lights: vec![(NodeId(1), Liveness::Alive), (NodeId(3), Liveness::Dead)],
-            marks: (1..=5).map(|step| Mark { index: step * 16, digest: u64::MAX - step }).collect(),
+            marks: (1..=5)
+                .map(|step| Mark {
+                    index: step * 16,
+                    digest: u64::MAX - step,
+                })
+                .collect(),
             wall: Some(WallTime(1_767_225_600_000)),
             counted: Some(ClusterTime(9_000)),
         }
@@ -442,9 +550,19 @@ mod tests {
     #[test]
     fn the_clock_is_optional_and_follows_any_number_of_marks() {
         for report in [
-            Report { wall: None, counted: None, ..report() },
-            Report { counted: None, ..report() },
-            Report { marks: Vec::new(), ..report() },
+            Report {
+                wall: None,
+                counted: None,
+                ..report()
+            },
+            Report {
+                counted: None,
+                ..report()
+            },
+            Report {
+                marks: Vec::new(),
+                ..report()
+            },
         ] {
             assert_eq!(read(&write(&report)[1..]), Some(report));
         }
@@ -464,7 +582,11 @@ mod tests {
         let (two, three) = (NodeId(2), NodeId(3));
         let mut good = Compared::default();
         assert_eq!(good.note(two, &[(32, true), (48, true)], 3), None);
-        assert_eq!(good.note(three, &[(48, false)], 3), None, "one of three is not most of them");
+        assert_eq!(
+            good.note(three, &[(48, false)], 3),
+            None,
+            "one of three is not most of them"
+        );
         assert_eq!(good.differing.len(), 1);
         let mut bad = Compared::default();
         bad.note(two, &[(48, true), (64, false)], 3);

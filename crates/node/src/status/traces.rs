@@ -59,17 +59,25 @@ const CUT: u8 = 2;
 
 impl Traces {
     pub(crate) fn new(site: Arc<Site>) -> Traces {
-        Traces { site, asked: Mutex::default() }
+        Traces {
+            site,
+            asked: Mutex::default(),
+        }
     }
 
     /// Each node's messages of the call with this name.
     pub(crate) async fn trace(&self, name: &str) -> BTreeMap<NodeId, TraceReply> {
         let own = self.site.cluster.node();
-        let mut nodes: BTreeSet<NodeId> =
-            self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect());
+        let mut nodes: BTreeSet<NodeId> = self
+            .site
+            .cluster
+            .read(|state| state.nodes().map(|(id, _)| id).collect());
         nodes.insert(own);
         let mut names: BTreeSet<Vec<u8>> = spellings(name).into_iter().collect();
-        names.extend(other_name(&self.site.cluster.read(State::live), name.trim()));
+        names.extend(other_name(
+            &self.site.cluster.read(State::live),
+            name.trim(),
+        ));
         let mut all = BTreeMap::new();
         for _ in 0..ROUNDS {
             let others = nodes.iter().copied().filter(|node| *node != own).collect();
@@ -88,15 +96,21 @@ impl Traces {
                 all.iter().map(|(node, it)| (*node, known_by(it))).collect();
             names.extend(known.values().flatten().cloned());
             let live = self.site.cluster.read(State::live);
-            let callers: Vec<Vec<u8>> = names.iter().filter_map(|name| caller_of(&live, name)).collect();
+            let callers: Vec<Vec<u8>> = names
+                .iter()
+                .filter_map(|name| caller_of(&live, name))
+                .collect();
             names.extend(callers);
             let lacks = |node: &NodeId| {
                 let knows = known.get(node);
-                let answers = !matches!(all.get(node), Some(TraceReply::Silent | TraceReply::Off) | None);
+                let answers = !matches!(
+                    all.get(node),
+                    Some(TraceReply::Silent | TraceReply::Off) | None
+                );
                 answers
-                    && names
-                        .iter()
-                        .any(|it| !sought.contains(it) && !knows.is_some_and(|knows| knows.contains(it)))
+                    && names.iter().any(|it| {
+                        !sought.contains(it) && !knows.is_some_and(|knows| knows.contains(it))
+                    })
             };
             nodes = known.keys().copied().filter(lacks).collect();
             if nodes.is_empty() {
@@ -109,23 +123,38 @@ impl Traces {
     /// Each node's stored audio of these calls.
     pub(crate) async fn sound(&self, calls: &BTreeSet<CallId>) -> BTreeMap<NodeId, TraceReply> {
         let own = self.site.cluster.node();
-        let nodes = self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect::<BTreeSet<_>>());
+        let nodes = self
+            .site
+            .cluster
+            .read(|state| state.nodes().map(|(id, _)| id).collect::<BTreeSet<_>>());
         let others = nodes.into_iter().filter(|node| *node != own).collect();
-        let names: BTreeSet<Vec<u8>> = calls.iter().map(|call| call.to_string().into_bytes()).collect();
-        let (mut all, mine) =
-            futures::join!(self.ask(SOUND, others, &names), self.listen(names.iter().cloned().collect()));
+        let names: BTreeSet<Vec<u8>> = calls
+            .iter()
+            .map(|call| call.to_string().into_bytes())
+            .collect();
+        let (mut all, mine) = futures::join!(
+            self.ask(SOUND, others, &names),
+            self.listen(names.iter().cloned().collect())
+        );
         all.insert(own, mine);
         all
     }
 
     async fn listen(&self, names: Vec<Vec<u8>>) -> TraceReply {
-        let Some(sound) = &self.site.config.sound else { return TraceReply::Off };
+        let Some(sound) = &self.site.config.sound else {
+            return TraceReply::Off;
+        };
         let calls = names.iter().filter_map(|name| CallId::from_hex(name));
-        TraceReply::Kept(sound.find(&calls.map(CallId::original).collect()).await, None)
+        TraceReply::Kept(
+            sound.find(&calls.map(CallId::original).collect()).await,
+            None,
+        )
     }
 
     async fn look(&self, names: Vec<Vec<u8>>) -> TraceReply {
-        let Some(trace_buffer) = &self.site.trace_buffer else { return TraceReply::Off };
+        let Some(trace_buffer) = &self.site.trace_buffer else {
+            return TraceReply::Off;
+        };
         let found = trace_buffer.find(names).await;
         // The trace files may have messages even without a buffer.
         if self.site.config.trace_bytes == 0 && found.records.is_empty() {
@@ -144,7 +173,11 @@ impl Traces {
             return BTreeMap::new();
         }
         let done = Arc::new(Notify::new());
-        let question = Question { missing: nodes.clone(), answers: BTreeMap::new(), done: done.clone() };
+        let question = Question {
+            missing: nodes.clone(),
+            answers: BTreeMap::new(),
+            done: done.clone(),
+        };
         let number = {
             let mut asked = lock(&self.asked);
             asked.last += 1;
@@ -160,7 +193,9 @@ impl Traces {
         }
         select(pin!(done.notified()), self.site.sleep(REPLY_TIMEOUT)).await;
         let question = lock(&self.asked).open.remove(&number);
-        let mut answers = question.map(|question| question.answers).unwrap_or_default();
+        let mut answers = question
+            .map(|question| question.answers)
+            .unwrap_or_default();
         for node in nodes {
             answers.entry(node).or_insert(TraceReply::Silent);
         }
@@ -169,7 +204,9 @@ impl Traces {
 
     fn answered(&self, number: u64, by: NodeId, trace_reply: TraceReply) {
         let mut asked = lock(&self.asked);
-        let Some(question) = asked.open.get_mut(&number) else { return };
+        let Some(question) = asked.open.get_mut(&number) else {
+            return;
+        };
         if question.missing.remove(&by) {
             question.answers.insert(by, trace_reply);
         }
@@ -187,7 +224,11 @@ impl Traces {
         let (number, names) = read_question(bytes)?;
         let traces = self.clone();
         Some(async move {
-            let found = if what == SOUND { traces.listen(names).await } else { traces.look(names).await };
+            let found = if what == SOUND {
+                traces.listen(names).await
+            } else {
+                traces.look(names).await
+            };
             write_answer(number, &found)
         })
     }
@@ -202,8 +243,15 @@ impl Traces {
 
 /// During set-up no message contains both the call's id and its caller's Call-ID, but its record does.
 fn other_name(live: &LiveCalls, name: &str) -> Option<Vec<u8>> {
-    caller_of(live, name.as_bytes())
-        .or_else(|| Some(live.iter().find(|call| call.call_id() == name)?.id().to_string().into_bytes()))
+    caller_of(live, name.as_bytes()).or_else(|| {
+        Some(
+            live.iter()
+                .find(|call| call.call_id() == name)?
+                .id()
+                .to_string()
+                .into_bytes(),
+        )
+    })
 }
 
 /// The caller's Call-ID of a live call.
@@ -214,7 +262,10 @@ fn caller_of(live: &LiveCalls, id: &[u8]) -> Option<Vec<u8>> {
 /// The names that a node has found; it has searched for all of them.
 fn known_by(trace_reply: &TraceReply) -> BTreeSet<Vec<u8>> {
     match trace_reply {
-        TraceReply::Kept(found, _) => found.messages().flat_map(|(_, message)| names_of(message)).collect(),
+        TraceReply::Kept(found, _) => found
+            .messages()
+            .flat_map(|(_, message)| names_of(message))
+            .collect(),
         TraceReply::Off | TraceReply::Silent => BTreeSet::new(),
     }
 }
@@ -224,7 +275,9 @@ fn write_question(what: u8, number: u64, names: &BTreeSet<Vec<u8>>) -> Vec<u8> {
     out.extend(number.to_be_bytes());
     for name in names {
         // No parsed message has a longer field.
-        let Ok(length) = u16::try_from(name.len()) else { continue };
+        let Ok(length) = u16::try_from(name.len()) else {
+            continue;
+        };
         out.extend(length.to_be_bytes());
         out.extend(name);
     }
@@ -244,9 +297,11 @@ fn read_question(bytes: &[u8]) -> Option<(u64, Vec<Vec<u8>>)> {
 
 fn write_answer(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
     let (flags, since, records) = match trace_reply {
-        TraceReply::Kept(found, since) => {
-            (KEPT | if found.is_cut { CUT } else { 0 }, *since, &found.records[..])
-        }
+        TraceReply::Kept(found, since) => (
+            KEPT | if found.is_cut { CUT } else { 0 },
+            *since,
+            &found.records[..],
+        ),
         TraceReply::Off | TraceReply::Silent => (0, None, &[][..]),
     };
     let mut out = vec![TRACED];
@@ -262,8 +317,15 @@ fn read_answer(bytes: &[u8]) -> Option<(u64, TraceReply)> {
     let (flags, rest) = rest.split_first()?;
     let (since, records) = rest.split_first_chunk::<8>()?;
     let since = Some(u64::from_be_bytes(*since)).filter(|since| *since > 0);
-    let found = Found { records: records.to_vec(), is_cut: flags & CUT != 0 };
-    let trace_reply = if flags & KEPT != 0 { TraceReply::Kept(found, since) } else { TraceReply::Off };
+    let found = Found {
+        records: records.to_vec(),
+        is_cut: flags & CUT != 0,
+    };
+    let trace_reply = if flags & KEPT != 0 {
+        TraceReply::Kept(found, since)
+    } else {
+        TraceReply::Off
+    };
     Some((u64::from_be_bytes(*number), trace_reply))
 }
 
@@ -283,12 +345,20 @@ mod tests {
         let names = BTreeSet::from([b"0000010000000007".to_vec(), b"a b@c".to_vec()]);
         let bytes = write_question(TRACE, 7, &names);
         assert_eq!(bytes.first(), Some(&TRACE));
-        assert_eq!(read_question(&bytes[1..]), Some((7, names.into_iter().collect())));
+        assert_eq!(
+            read_question(&bytes[1..]),
+            Some((7, names.into_iter().collect()))
+        );
         assert_eq!(read_question(&bytes[1..bytes.len() - 1]), None);
-        let found = Found { records: b"records".to_vec(), is_cut: true };
-        for trace_reply in
-            [TraceReply::Kept(found, Some(1)), TraceReply::Kept(Found::default(), None), TraceReply::Off]
-        {
+        let found = Found {
+            records: b"records".to_vec(),
+            is_cut: true,
+        };
+        for trace_reply in [
+            TraceReply::Kept(found, Some(1)),
+            TraceReply::Kept(Found::default(), None),
+            TraceReply::Off,
+        ] {
             let bytes = write_answer(9, &trace_reply);
             assert_eq!(bytes.first(), Some(&TRACED));
             assert_eq!(read_answer(&bytes[1..]), Some((9, trace_reply)));

@@ -26,7 +26,12 @@ pub(super) struct HomeConnections {
 
 impl HomeConnections {
     pub(super) fn new(site: Arc<Site>, streams: Streams, home: Arc<Home>) -> HomeConnections {
-        HomeConnections { site, streams, home, are_reset: AtomicBool::new(false) }
+        HomeConnections {
+            site,
+            streams,
+            home,
+            are_reset: AtomicBool::new(false),
+        }
     }
 
     /// Runs for as long as the home is held.
@@ -48,7 +53,10 @@ impl HomeConnections {
                 self.site.sleep(LEASE_POLL).await;
             }
             // A peer with a fixed source port may have connected again already.
-            let lost: Vec<_> = inherited.difference(&self.open()).map(|ends| self.lost(*ends)).collect();
+            let lost: Vec<_> = inherited
+                .difference(&self.open())
+                .map(|ends| self.lost(*ends))
+                .collect();
             for burst in lost.chunks(RESET_BURST) {
                 if let Err(error) = self.site.world.network.reset(burst) {
                     tracing::warn!(
@@ -65,33 +73,66 @@ impl HomeConnections {
     }
 
     fn lost(&self, Connection { local, remote }: Connection) -> LostConnection {
-        let is_inbound = self.home.context().addresses.iter().any(|(_, at)| at.port() == local.port());
-        LostConnection { local, remote, is_inbound }
+        let is_inbound = self
+            .home
+            .context()
+            .addresses
+            .iter()
+            .any(|(_, at)| at.port() == local.port());
+        LostConnection {
+            local,
+            remote,
+            is_inbound,
+        }
     }
 
     /// Commits the changes of the open connections, at most once in an interval.
     async fn record(&self) {
         let mut recorded_version = None;
         loop {
-            self.site.world.spawn.sleep_until(self.site.now().next_tick(RECORD_INTERVAL)).await;
+            self.site
+                .world
+                .spawn
+                .sleep_until(self.site.now().next_tick(RECORD_INTERVAL))
+                .await;
             let are_reset = self.are_reset.load(Ordering::Relaxed);
             let version = Some((self.streams.known_version(), are_reset));
             if recorded_version == version
-                || !self.site.cluster.read(|state| state.version().records_connections())
+                || !self
+                    .site
+                    .cluster
+                    .read(|state| state.version().records_connections())
             {
                 continue;
             }
             let (open, recorded) = (self.open(), self.recorded());
-            let opened: Vec<_> = open.difference(&recorded).take(UPDATE_MAX).copied().collect();
+            let opened: Vec<_> = open
+                .difference(&recorded)
+                .take(UPDATE_MAX)
+                .copied()
+                .collect();
             // If this node dies too, its successor must still know the inherited ones.
             let closed_max = if are_reset { UPDATE_MAX } else { 0 };
-            let closed: Vec<_> = recorded.difference(&open).take(closed_max).copied().collect();
+            let closed: Vec<_> = recorded
+                .difference(&open)
+                .take(closed_max)
+                .copied()
+                .collect();
             if opened.is_empty() && closed.is_empty() {
                 recorded_version = version;
                 continue;
             }
-            let update = ConnectionUpdate { home: self.home.id, epoch: self.home.epoch, opened, closed };
-            if self.site.cluster.commit(Command::Connections(Box::new(update))).await
+            let update = ConnectionUpdate {
+                home: self.home.id,
+                epoch: self.home.epoch,
+                opened,
+                closed,
+            };
+            if self
+                .site
+                .cluster
+                .commit(Command::Connections(Box::new(update)))
+                .await
                 == Some(Outcome::Refused(Refused::Stale))
             {
                 // The home has moved.
@@ -101,12 +142,23 @@ impl HomeConnections {
     }
 
     fn recorded(&self) -> BTreeSet<Connection> {
-        self.site.cluster.read(|state| state.connections(self.home.id).collect())
+        self.site
+            .cluster
+            .read(|state| state.connections(self.home.id).collect())
     }
 
     fn open(&self) -> BTreeSet<Connection> {
-        let of_home = self.streams.known().into_iter().filter(|open| self.home.listens_at(open.listening));
-        of_home.map(|open| Connection { local: open.local, remote: open.remote }).collect()
+        let of_home = self
+            .streams
+            .known()
+            .into_iter()
+            .filter(|open| self.home.listens_at(open.listening));
+        of_home
+            .map(|open| Connection {
+                local: open.local,
+                remote: open.remote,
+            })
+            .collect()
     }
 }
 

@@ -43,7 +43,9 @@ impl FormerHolders {
 
     /// The former holder of a home that this node acquires.
     pub(super) fn take(&mut self, state: &State, home: HomeId, now: Instant) -> FormerHolder {
-        let Some(node) = self.holders.remove(&home) else { return FormerHolder::Unknown };
+        let Some(node) = self.holders.remove(&home) else {
+            return FormerHolder::Unknown;
+        };
         if state.node(node).is_some_and(|node| node.alive) {
             return FormerHolder::Alive;
         }

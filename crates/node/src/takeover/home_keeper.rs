@@ -129,7 +129,9 @@ impl HomeKeeper {
             while let Err(error) = self.tend_homes(&own).await {
                 // An address is not available yet: its previous holder's socket is still open, or adding it is slow.
                 let message = error.to_string();
-                if self.site.now().since(began) >= BIND_WARN_AFTER && logged.as_ref() != Some(&message) {
+                if self.site.now().since(began) >= BIND_WARN_AFTER
+                    && logged.as_ref() != Some(&message)
+                {
                     tracing::warn!(error = message, "a home can't be taken yet");
                     logged = Some(message);
                 }
@@ -156,7 +158,11 @@ impl HomeKeeper {
             *lock(&self.moves.ringing_until) = None;
             return false;
         };
-        let must_wait = if is_own { !self.may_close(id) } else { self.waits_for_ringing(id) };
+        let must_wait = if is_own {
+            !self.may_close(id)
+        } else {
+            self.waits_for_ringing(id)
+        };
         if must_wait {
             return false;
         }
@@ -167,7 +173,11 @@ impl HomeKeeper {
         self.quiesce(id).await;
         // Not sooner: `tend_homes` leaves such a home whenever any other moves.
         *lock(&self.moves.yielding) = Some(id);
-        self.homes.get(id).iter().filter(|home| home.has_hook).for_each(|home| home.linger());
+        self.homes
+            .get(id)
+            .iter()
+            .filter(|home| home.has_hook)
+            .for_each(|home| home.linger());
         self.leave(id, Release::Planned).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
@@ -195,7 +205,9 @@ impl HomeKeeper {
 
     /// Whether the move of a floating home waits for calls that ring on its connections.
     pub(crate) fn waits_for_ringing(&self, id: HomeId) -> bool {
-        let Some(home) = self.homes.get(id) else { return false };
+        let Some(home) = self.homes.get(id) else {
+            return false;
+        };
         // A node that refuses new calls must not keep the address.
         if self.site.is_impaired()
             || self.site.readiness.is_draining()
@@ -204,7 +216,9 @@ impl HomeKeeper {
             return false;
         }
         let connections = lock(&self.switch.connection_calls);
-        connections.at(|local| home.listens_at(local)).any(|call| self.calls.is_in_setup(call))
+        connections
+            .at(|local| home.listens_at(local))
+            .any(|call| self.calls.is_in_setup(call))
     }
 
     /// Ends that wait within `limit`. Returns when it ends.
@@ -224,8 +238,8 @@ impl HomeKeeper {
         if self.site.health.is_disconnected() {
             return true;
         }
-        let may_move =
-            (readiness.is_drained() || readiness.is_draining()) && cluster.mobility(home).staying.is_empty();
+        let may_move = (readiness.is_drained() || readiness.is_draining())
+            && cluster.mobility(home).staying.is_empty();
         // A call in set-up without a record is about to get one, or was rejected and waits for its ACK.
         let mut since = lock(&self.moves.movable_since);
         *since = (may_move && cluster.may_send()).then(|| since.unwrap_or(now));
@@ -242,15 +256,22 @@ impl HomeKeeper {
         if planted("sentences-cut-short") {
             return;
         }
-        let Some(home) = self.homes.get(id) else { return };
+        let Some(home) = self.homes.get(id) else {
+            return;
+        };
         let deadline = self.site.now() + OPEN_ENDS_MAX;
-        while home.has_open_ends() && self.site.now() < deadline && !self.site.health.is_disconnected() {
+        while home.has_open_ends()
+            && self.site.now() < deadline
+            && !self.site.health.is_disconnected()
+        {
             if planted("abandoned-callee-left") {
                 break;
             }
             self.site.sleep(OPEN_ENDS_POLL).await;
         }
-        self.transport.streams.ignore_attempts(|local| home.listens_at(local));
+        self.transport
+            .streams
+            .ignore_attempts(|local| home.listens_at(local));
         // Connections that are established already are accepted, so that they are closed with the others.
         tokio::task::yield_now().await;
         home.stop_receiving();
@@ -270,7 +291,9 @@ impl HomeKeeper {
         held.retain(|(held, _)| *lock(&self.moves.yielding) != Some(held.home));
         let mut lost = Vec::new();
         for home in self.homes.all() {
-            let is_held = held.iter().any(|(held, _)| held.home == home.id && held.epoch == home.epoch);
+            let is_held = held
+                .iter()
+                .any(|(held, _)| held.home == home.id && held.epoch == home.epoch);
             if planted("lost-home-kept") {
                 continue;
             }
@@ -286,19 +309,22 @@ impl HomeKeeper {
             return Ok(());
         }
         let mut result = Ok(());
-        let is_missing = |held: &Held| self.homes.get(held.home).is_none() && self.still_holds(held);
+        let is_missing =
+            |held: &Held| self.homes.get(held.home).is_none() && self.still_holds(held);
         for (held, floating) in held.iter().filter(|(held, _)| is_missing(held)) {
             let lingers = lock(&self.moves.lingering).contains(&held.home);
             if lingers || self.site.cluster.cluster().shards().awaits(held.home) {
                 self.moves.awaits.store(true, Ordering::Relaxed);
                 continue;
             }
-            let config =
-                floating.as_ref().map_or_else(|| own.clone(), |it| self.site.config.floating_home(it));
-            let entered = match Sockets::bind(&self.site.world, &config, self.site.config.tls.is_some()) {
-                Ok(sockets) => self.enter(&config, held, sockets).await,
-                Err(error) => Err(error),
-            };
+            let config = floating
+                .as_ref()
+                .map_or_else(|| own.clone(), |it| self.site.config.floating_home(it));
+            let entered =
+                match Sockets::bind(&self.site.world, &config, self.site.config.tls.is_some()) {
+                    Ok(sockets) => self.enter(&config, held, sockets).await,
+                    Err(error) => Err(error),
+                };
             result = entered.and(result);
         }
         result
@@ -310,7 +336,10 @@ impl HomeKeeper {
             return true;
         }
         let node = self.site.cluster.node();
-        let is_held = self.site.cluster.read(|state| state.holds(node, held.home, held.epoch));
+        let is_held = self
+            .site
+            .cluster
+            .read(|state| state.holds(node, held.home, held.epoch));
         is_held && *lock(&self.moves.yielding) != Some(held.home)
     }
 
@@ -326,12 +355,25 @@ impl HomeKeeper {
         sockets: Sockets,
     ) -> Result<(), StartError> {
         let ports = HomePorts::new(self.ports(config, held.home)?);
-        let former =
-            self.site.cluster.read(|state| lock(&self.moves.holders).take(state, held.home, self.site.now()));
+        let former = self
+            .site
+            .cluster
+            .read(|state| lock(&self.moves.holders).take(state, held.home, self.site.now()));
         // Calls do not wait for the hook if a living node has handed the home over.
-        let hook_wait = if matches!(former, FormerHolder::Alive) { Duration::ZERO } else { HOOK_WAIT };
+        let hook_wait = if matches!(former, FormerHolder::Alive) {
+            Duration::ZERO
+        } else {
+            HOOK_WAIT
+        };
         let awaited = Arc::new(Mutex::new(config.has_hook.then_some(hook_wait)));
-        let context = self.context(config, held, &sockets, ports.clone(), awaited.clone(), former);
+        let context = self.context(
+            config,
+            held,
+            &sockets,
+            ports.clone(),
+            awaited.clone(),
+            former,
+        );
         let home = Arc::new(Home::new(config, context, ports));
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
@@ -341,7 +383,9 @@ impl HomeKeeper {
             // Rebuilt calls must bind their media ports before the address attracts their packets.
             self.calls.settle().await;
         }
-        if config.name.as_str() == self.site.config.name && self.site.world.relay.kernel_rules().is_ok() {
+        if config.name.as_str() == self.site.config.name
+            && self.site.world.relay.kernel_rules().is_ok()
+        {
             // Before any new call gets a port that a rule of the last process has.
             self.calls.settle().await;
             paid_calls::limit_rules(&self.site, &self.calls);
@@ -363,7 +407,10 @@ impl HomeKeeper {
             self.leave(home.id, Release::Lost).await;
         } else if config.has_hook {
             // Other homes don't wait for it. Releasing the home ends the task.
-            home.listens(self.site.spawn("hook", self.clone().run_hook(home.clone(), sockets, awaited)));
+            home.listens(self.site.spawn(
+                "hook",
+                self.clone().run_hook(home.clone(), sockets, awaited),
+            ));
         } else {
             self.transport.open(&sockets);
             self.listen(&home, sockets);
@@ -380,7 +427,12 @@ impl HomeKeeper {
         awaited: Arc<Mutex<Option<Duration>>>,
         former: FormerHolder,
     ) -> Context {
-        let own = || self.homes.all().into_iter().find(|home| home.name.as_str() == self.site.config.name);
+        let own = || {
+            self.homes
+                .all()
+                .into_iter()
+                .find(|home| home.name.as_str() == self.site.config.name)
+        };
         let may_be_kept = !config.has_hook && config.name.as_str() != self.site.config.name;
         Context {
             home: held.home,
@@ -404,7 +456,10 @@ impl HomeKeeper {
                 awaited,
                 clock: self.site.world.clock.clone(),
                 death: match former {
-                    FormerHolder::Dead(seen_at) => Some(Death { seen_at, taken_over_at: self.site.now() }),
+                    FormerHolder::Dead(seen_at) => Some(Death {
+                        seen_at,
+                        taken_over_at: self.site.now(),
+                    }),
                     FormerHolder::Alive | FormerHolder::Unknown => None,
                 },
                 kept_for: self
@@ -445,7 +500,9 @@ impl HomeKeeper {
     /// Notes which other nodes hold the floating homes.
     pub(crate) fn note_holders(&self) {
         let own = self.site.cluster.node();
-        self.site.cluster.read(|state| lock(&self.moves.holders).update(state, own));
+        self.site
+            .cluster
+            .read(|state| lock(&self.moves.holders).update(state, own));
     }
 
     /// Notes that another node has sent its status report.
@@ -455,8 +512,15 @@ impl HomeKeeper {
 
     /// A home's port pool. New calls get no port that a call in a shard may hold.
     fn ports(&self, config: &HomeConfig, home: HomeId) -> Result<PortPool, StartError> {
-        let (shards, mut chance) = (self.site.cluster.cluster().shards(), self.site.chance.generator());
-        let mut ports = PortPool::new(config.media_ports.clone(), self.site.config.media_rest, &mut chance)?;
+        let (shards, mut chance) = (
+            self.site.cluster.cluster().shards(),
+            self.site.chance.generator(),
+        );
+        let mut ports = PortPool::new(
+            config.media_ports.clone(),
+            self.site.config.media_rest,
+            &mut chance,
+        )?;
         let awaited = shards.awaited_ports(home);
         let mut needs_spare = shards.is_used() || awaited.is_some();
         if planted("no-ports-spared") {
@@ -473,15 +537,26 @@ impl HomeKeeper {
 
     /// Adds a home's addresses to this machine, as far as they are floating ones.
     async fn add_addresses(&self, home: &Home) -> Result<(), StartError> {
-        let Some(addresses) = &self.site.world.addresses else { return Ok(()) };
+        let Some(addresses) = &self.site.world.addresses else {
+            return Ok(());
+        };
         addresses.renew(self.site.cluster.cluster().sends_until());
-        let add = |at| addresses.add(at).map_err(move |error| StartError::Address { at, error });
-        join_all(home.ips().into_iter().map(add)).await.into_iter().collect()
+        let add = |at| {
+            addresses
+                .add(at)
+                .map_err(move |error| StartError::Address { at, error })
+        };
+        join_all(home.ips().into_iter().map(add))
+            .await
+            .into_iter()
+            .collect()
     }
 
     /// Releases a home without sending a message; its new holder sends for it now.
     async fn leave(&self, id: HomeId, release: Release) {
-        let Some(home) = self.homes.remove(id) else { return };
+        let Some(home) = self.homes.remove(id) else {
+            return;
+        };
         let streams = &self.transport.streams;
         // A PBX reconnects as soon as its connection ends. If that were refused, it might not try again for a minute.
         streams.ignore_attempts(|local| home.listens_at(local));
@@ -534,14 +609,21 @@ impl HomeKeeper {
 
     /// The same for all calls of this node's homes.
     pub(crate) fn adopt_all(&self) {
-        self.homes.all().iter().for_each(|home| self.adopt_calls_of(home.id));
+        self.homes
+            .all()
+            .iter()
+            .for_each(|home| self.adopt_calls_of(home.id));
         self.look();
     }
 
     /// The same for homes that were entered before their frozen calls were read.
     pub(crate) fn adopt_frozen(&self) {
         let shards = self.site.cluster.cluster().shards();
-        let late = self.homes.all().into_iter().filter(|home| shards.has_read_frozen_calls(home.id));
+        let late = self
+            .homes
+            .all()
+            .into_iter()
+            .filter(|home| shards.has_read_frozen_calls(home.id));
         late.for_each(|home| self.adopt_calls_of(home.id));
         self.look();
     }
@@ -555,7 +637,10 @@ impl HomeKeeper {
     /// are rebuilt with it.
     async fn take_adopted(&self) {
         let adopted = std::mem::take(&mut *lock(&self.moves.adopted));
-        let records = adopted.into_iter().filter_map(|call| self.site.cluster.record(call)).collect();
+        let records = adopted
+            .into_iter()
+            .filter_map(|call| self.site.cluster.record(call))
+            .collect();
         let (relayed, direct) = in_order_of_rebuilding(records);
         let count = self.rebuild_all(relayed).await + self.rebuild_all(direct).await;
         if count > 0 {
@@ -569,7 +654,11 @@ impl HomeKeeper {
             return; // These calls have not claimed their ports yet.
         }
         for home in self.homes.all() {
-            if self.site.cluster.read(|state| state.shards().claimed_at(home.id).is_none()) {
+            if self
+                .site
+                .cluster
+                .read(|state| state.shards().claimed_at(home.id).is_none())
+            {
                 home.ports.end_reservations(self.site.now());
             }
         }
@@ -582,7 +671,10 @@ impl HomeKeeper {
         }
         let mut count = 0;
         for record in records {
-            let home = self.homes.get(record.home).filter(|_| !self.calls.has(record.id));
+            let home = self
+                .homes
+                .get(record.home)
+                .filter(|_| !self.calls.has(record.id));
             let Some(home) = home else { continue };
             self.calls.rebuild(home, record);
             count += 1;
@@ -596,11 +688,16 @@ impl HomeKeeper {
     /// Starts receiving at a home's addresses.
     fn listen(&self, home: &Arc<Home>, sockets: Sockets) {
         for socket in sockets.datagrams {
-            let (site, switch, overload) = (self.site.clone(), self.switch.clone(), self.overload.clone());
+            let (site, switch, overload) = (
+                self.site.clone(),
+                self.switch.clone(),
+                self.overload.clone(),
+            );
             let (home_of, counters) = (home.clone(), self.transport.counters.clone());
             let task = async move {
                 let local = socket.local();
-                let take = |from: SocketAddr, bytes: &[u8]| switch.datagram(&home_of, local, from, bytes);
+                let take =
+                    |from: SocketAddr, bytes: &[u8]| switch.datagram(&home_of, local, from, bytes);
                 let mut junk_before = 0;
                 let done = |count: usize| {
                     // Junk is cheap to drop: a flood of it is no reason to refuse calls.
@@ -618,8 +715,11 @@ impl HomeKeeper {
             home.listens(self.site.spawn("udp", task));
         }
         if !sockets.listeners.is_empty() {
-            let connections =
-                HomeConnections::new(self.site.clone(), self.transport.streams.clone(), home.clone());
+            let connections = HomeConnections::new(
+                self.site.clone(),
+                self.transport.streams.clone(),
+                home.clone(),
+            );
             home.listens(self.site.spawn("connections", connections.run()));
         }
         for (listener, secure) in sockets.listeners {
@@ -632,7 +732,9 @@ impl HomeKeeper {
         self.site.readiness.leave();
         let keeper = self.clone();
         let task = async move {
-            tracing::info!("this node is being removed from the cluster: it takes no calls any more");
+            tracing::info!(
+                "this node is being removed from the cluster: it takes no calls any more"
+            );
             keeper.farewell().await;
         };
         self.site.spawn("depart", task);
@@ -663,7 +765,9 @@ impl HomeKeeper {
 }
 
 /// Splits records into those with media ports, answered calls first, and those without, ringing calls first.
-fn in_order_of_rebuilding(records: Vec<Arc<CallRecord>>) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
+fn in_order_of_rebuilding(
+    records: Vec<Arc<CallRecord>>,
+) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
     let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
     let (mut relayed, mut direct): (Vec<_>, Vec<_>) =
         records.into_iter().partition(|it| it.admit.ports.is_some());

@@ -66,17 +66,33 @@ impl Bench {
             ..World::system(clock, Arc::new(disk), Arc::new(relay))
         };
         let at = |ip: [u8; 4]| SocketAddr::new(IpAddr::from(ip), 0);
-        let listen = [Transport::Udp, Transport::Tcp, Transport::Udp].map(|over| (over, at([127, 0, 0, 1])));
+        let listen =
+            [Transport::Udp, Transport::Tcp, Transport::Udp].map(|over| (over, at([127, 0, 0, 1])));
         let config = NodeConfig {
             even_threads: true,
             passivate_after,
             ..NodeConfig::new(NodeId(1), "test", listen.to_vec())
         };
-        let node = Node::start(world, config).await.expect("a node on free ports");
-        let (caller, callee) = (Peer::bind(at([127, 0, 0, 2])).await, Peer::bind(at([127, 0, 0, 3])).await);
+        let node = Node::start(world, config)
+            .await
+            .expect("a node on free ports");
+        let (caller, callee) = (
+            Peer::bind(at([127, 0, 0, 2])).await,
+            Peer::bind(at([127, 0, 0, 3])).await,
+        );
         let addresses = node.addresses();
-        let [(_, sip), _, (_, second)] = addresses[..] else { panic!("{addresses:?}") };
-        Bench { node, sip, second, caller, callee, _thread: thread, _directory: directory }
+        let [(_, sip), _, (_, second)] = addresses[..] else {
+            panic!("{addresses:?}")
+        };
+        Bench {
+            node,
+            sip,
+            second,
+            caller,
+            callee,
+            _thread: thread,
+            _directory: directory,
+        }
     }
 
     /// Applies the usual resources and `more`.
@@ -95,15 +111,31 @@ impl Bench {
              auth = [\"address\"]\n[trunk.media]\nmode = \"{mode}\"\n{more}",
             callee = self.callee.at
         );
-        let source = Source { path: "test.toml".to_owned(), text };
-        let set = config::read_resources(&[source], Notation::Toml, &Passwords::Refuse).expect("valid");
+        let source = Source {
+            path: "test.toml".to_owned(),
+            text,
+        };
+        let set =
+            config::read_resources(&[source], Notation::Toml, &Passwords::Refuse).expect("valid");
         let kept = self.node.with_passwords_kept(set.resources);
-        self.node.cluster().put(kept).await.expect("not fenced").expect("applied");
+        self.node
+            .cluster()
+            .put(kept)
+            .await
+            .expect("not fenced")
+            .expect("applied");
     }
 
     /// Places a call and has it answered. Returns its dialog.
     pub(crate) async fn answered(&self, name: &str) -> Dialog {
-        let invite = request("INVITE", name, 1, self.caller.at, "<sip:+493012345678@127.0.0.1>", SDP);
+        let invite = request(
+            "INVITE",
+            name,
+            1,
+            self.caller.at,
+            "<sip:+493012345678@127.0.0.1>",
+            SDP,
+        );
         self.caller.send(self.sip, &invite).await;
         let offered = self.callee.expect("INVITE ").await;
         self.callee.answer(self.sip, &offered, "200 OK", SDP).await;
@@ -114,7 +146,11 @@ impl Bench {
         self.caller.send(self.sip, &ack).await;
         let tag = to.split(";tag=").nth(1).expect("a tag of ours");
         let call = CallId::from_hex(&tag.as_bytes()[..16]).expect("the tag names its call");
-        Dialog { name: name.to_owned(), to, call }
+        Dialog {
+            name: name.to_owned(),
+            to,
+            call,
+        }
     }
 
     /// The caller hangs up; the callee must get the BYE and the caller its 200.
@@ -144,7 +180,9 @@ impl Bench {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, turns).await.unwrap_or_else(|_| panic!("waited in vain: {what}"));
+        timeout(PATIENCE, turns)
+            .await
+            .unwrap_or_else(|_| panic!("waited in vain: {what}"));
     }
 }
 
@@ -164,11 +202,17 @@ pub(crate) struct Peer {
 impl Peer {
     pub(crate) async fn bind(at: SocketAddr) -> Peer {
         let socket = UdpSocket::bind(at).await.expect("loopback");
-        Peer { at: socket.local_addr().expect("bound"), socket }
+        Peer {
+            at: socket.local_addr().expect("bound"),
+            socket,
+        }
     }
 
     pub(crate) async fn send(&self, to: SocketAddr, message: &str) {
-        self.socket.send_to(message.as_bytes(), to).await.expect("sent");
+        self.socket
+            .send_to(message.as_bytes(), to)
+            .await
+            .expect("sent");
     }
 
     /// The next message that starts with `start`. Others are retransmissions or provisional responses, and are skipped.
@@ -182,7 +226,9 @@ impl Peer {
         let mut others = Vec::new();
         loop {
             let received = timeout(PATIENCE, self.socket.recv_from(&mut buffer)).await;
-            let Ok(received) = received else { panic!("no {start:?}, only {others:#?}") };
+            let Ok(received) = received else {
+                panic!("no {start:?}, only {others:#?}")
+            };
             let (length, from) = received.expect("received");
             let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
             if text.starts_with(start) {
@@ -213,7 +259,11 @@ impl Peer {
         for name in ["Via", "From", "Call-ID", "CSeq"] {
             out += &format!("{name}: {}\r\n", header(request, name));
         }
-        let tag = if header(request, "To").contains(";tag=") { "" } else { ";tag=callee" };
+        let tag = if header(request, "To").contains(";tag=") {
+            ""
+        } else {
+            ";tag=callee"
+        };
         out += &format!("To: {}{tag}\r\n{lines}", header(request, "To"));
         self.send(to, &with_body(out, body)).await;
     }
@@ -221,13 +271,28 @@ impl Peer {
 
 /// The value of a header that stands on one line.
 pub(crate) fn header<'a>(message: &'a str, name: &str) -> &'a str {
-    let found = message.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    found.unwrap_or_else(|| panic!("no {name} in {message}")).trim()
+    let found = message
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    found
+        .unwrap_or_else(|| panic!("no {name} in {message}"))
+        .trim()
 }
 
 /// A request of the caller's (RFC 3261 §8.1.1).
-pub(crate) fn request(method: &str, name: &str, cseq: u32, from: SocketAddr, to: &str, body: &str) -> String {
-    let branch = if method == "ACK" { "ack".to_owned() } else { cseq.to_string() };
+pub(crate) fn request(
+    method: &str,
+    name: &str,
+    cseq: u32,
+    from: SocketAddr,
+    to: &str,
+    body: &str,
+) -> String {
+    let branch = if method == "ACK" {
+        "ack".to_owned()
+    } else {
+        cseq.to_string()
+    };
     let head = format!(
         "{method} sip:+493012345678@127.0.0.1 SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK-{name}-{branch}\r\n\
          Max-Forwards: 70\r\nFrom: <sip:+31201234567@127.0.0.2>;tag=caller-{name}\r\nTo: {to}\r\n\
@@ -237,7 +302,11 @@ pub(crate) fn request(method: &str, name: &str, cseq: u32, from: SocketAddr, to:
 }
 
 fn with_body(head: String, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
+    let kind = if body.is_empty() {
+        ""
+    } else {
+        "Content-Type: application/sdp\r\n"
+    };
     format!("{head}{kind}Content-Length: {}\r\n\r\n{body}", body.len())
 }
 

@@ -12,7 +12,10 @@ use crate::calls::actor::call::Msg;
 #[tokio::test]
 async fn a_call_whose_actor_panics_is_rebuilt_and_answers_a_bye() {
     let bench = Bench::start().await;
-    let (failing, other) = (bench.answered("failing").await, bench.answered("other").await);
+    let (failing, other) = (
+        bench.answered("failing").await,
+        bench.answered("other").await,
+    );
     let calls = bench.node.parts.calls.clone();
     let before = bench.actor(failing.call).expect("live");
     let neighbour = bench.actor(other.call).expect("live");
@@ -20,19 +23,30 @@ async fn a_call_whose_actor_panics_is_rebuilt_and_answers_a_bye() {
     assert!(calls.tell(failing.call, Msg::Panic));
     bench
         .until("the call has another actor", || {
-            bench.actor(failing.call).is_some_and(|actor| actor != before)
+            bench
+                .actor(failing.call)
+                .is_some_and(|actor| actor != before)
         })
         .await;
     bench.hang_up(&failing).await;
     assert_eq!(bench.actor(other.call).expect("live"), neighbour);
     bench.hang_up(&other).await;
 
-    bench.until("no call is left", || bench.node.calls() == 0).await;
+    bench
+        .until("no call is left", || bench.node.calls() == 0)
+        .await;
     let metrics = bench.node.counters();
     assert_eq!(metrics.failed.load(Ordering::Relaxed), 1);
     assert_eq!(metrics.restored.load(Ordering::Relaxed), 1);
-    let records = bench.node.cluster().cdrs(&CdrFilter::default()).expect("readable");
-    let statuses: Vec<_> = records.iter().map(|cdr| cdr["sip_status"].as_u64()).collect();
+    let records = bench
+        .node
+        .cluster()
+        .cdrs(&CdrFilter::default())
+        .expect("readable");
+    let statuses: Vec<_> = records
+        .iter()
+        .map(|cdr| cdr["sip_status"].as_u64())
+        .collect();
     assert_eq!(statuses, [Some(200), Some(200)]);
 }
 
@@ -44,16 +58,27 @@ async fn a_call_whose_actor_panics_twice_is_released_with_a_record() {
     let first = bench.actor(dialog.call).expect("live");
     assert!(calls.tell(dialog.call, Msg::Panic));
     bench
-        .until("the call has another actor", || bench.actor(dialog.call).is_some_and(|actor| actor != first))
-        .await;
-    assert!(calls.tell(dialog.call, Msg::Panic));
-    bench.until("the call is released", || bench.node.calls() == 0).await;
-    bench
-        .until("its slots are free", || {
-            bench.node.cluster().read(|state| state.slots().count() == 0 && state.calls().len() == 0)
+        .until("the call has another actor", || {
+            bench.actor(dialog.call).is_some_and(|actor| actor != first)
         })
         .await;
-    let records = bench.node.cluster().cdrs(&CdrFilter::default()).expect("readable");
+    assert!(calls.tell(dialog.call, Msg::Panic));
+    bench
+        .until("the call is released", || bench.node.calls() == 0)
+        .await;
+    bench
+        .until("its slots are free", || {
+            bench
+                .node
+                .cluster()
+                .read(|state| state.slots().count() == 0 && state.calls().len() == 0)
+        })
+        .await;
+    let records = bench
+        .node
+        .cluster()
+        .cdrs(&CdrFilter::default())
+        .expect("readable");
     assert_eq!(records.len(), 1);
     assert_eq!(records[0]["hangup_by"], "system");
 }
@@ -63,12 +88,17 @@ async fn a_call_that_is_given_up_before_its_actor_has_run_binds_no_ports() {
     let bench = Bench::beside(None).await;
     bench.apply_with_media("anchored", "").await;
     let (call, parts) = (bench.answered("short-lived").await.call, &bench.node.parts);
-    let (thread, sessions) = (parts.calls.of(call).expect("live"), &parts.calls.common.sessions);
+    let (thread, sessions) = (
+        parts.calls.of(call).expect("live"),
+        &parts.calls.common.sessions,
+    );
     let record = parts.site.cluster.record(call).expect("committed");
     let home = parts.homes.get(record.home).expect("held");
     assert_eq!(sessions.len(), 1);
     thread.on_its_thread(move |calls| calls.abandon(call));
-    bench.until("its media is gone", || sessions.is_empty()).await;
+    bench
+        .until("its media is gone", || sessions.is_empty())
+        .await;
 
     thread.on_its_thread(move |calls| {
         calls.begin(NewCall::recorded(home, record));
@@ -84,9 +114,18 @@ async fn a_home_that_the_node_no_longer_holds_is_not_opened() {
     let bench = Bench::start().await;
     let (parts, site) = (&bench.node.parts, &bench.node.parts.site);
     let config = site.config.own_home().expect("a valid name");
-    let lost = cluster::Held { home: HomeId(99), name: config.name.clone(), epoch: Epoch(1) };
-    let sockets = crate::site::home::Sockets::bind(&site.world, &config, false).expect("free ports");
-    parts.keeper.enter(&config, &lost, sockets).await.expect("losing a home is no error");
+    let lost = cluster::Held {
+        home: HomeId(99),
+        name: config.name.clone(),
+        epoch: Epoch(1),
+    };
+    let sockets =
+        crate::site::home::Sockets::bind(&site.world, &config, false).expect("free ports");
+    parts
+        .keeper
+        .enter(&config, &lost, sockets)
+        .await
+        .expect("losing a home is no error");
     assert!(parts.homes.get(lost.home).is_none());
 }
 
@@ -111,7 +150,10 @@ async fn a_draining_node_takes_no_call_and_ends_those_that_stay() {
 #[tokio::test]
 async fn a_call_whose_outcome_is_lost_goes_on_from_its_record() {
     let bench = Bench::start().await;
-    let (unsure, other) = (bench.answered("unsure").await, bench.answered("other").await);
+    let (unsure, other) = (
+        bench.answered("unsure").await,
+        bench.answered("other").await,
+    );
     let actor = |call| bench.actor(call);
     let (before, neighbour) = (actor(unsure.call), actor(other.call));
     let mut listener = ApplyListener::default();
@@ -133,15 +175,26 @@ async fn a_call_whose_outcome_is_lost_goes_on_from_its_record() {
         commands,
     };
     // The control: a call that gets its outcome keeps its actor.
-    listener.outcomes(&batch, vec![Outcome::Call(call::Outcome::Done), Outcome::Done, Outcome::Done]);
+    listener.outcomes(
+        &batch,
+        vec![
+            Outcome::Call(call::Outcome::Done),
+            Outcome::Done,
+            Outcome::Done,
+        ],
+    );
     assert_eq!(actor(unsure.call), before);
 
     listener.unknown(&batch);
     bench
-        .until("the call has another actor", || actor(unsure.call).is_some_and(|it| Some(it) != before))
+        .until("the call has another actor", || {
+            actor(unsure.call).is_some_and(|it| Some(it) != before)
+        })
         .await;
     assert_eq!((bench.node.calls(), actor(other.call)), (2, neighbour));
     bench.hang_up(&unsure).await;
     bench.hang_up(&other).await;
-    bench.until("no call is left", || bench.node.calls() == 0).await;
+    bench
+        .until("no call is left", || bench.node.calls() == 0)
+        .await;
 }

@@ -7,8 +7,13 @@ use super::Bench;
 #[tokio::test]
 async fn a_confirmed_call_takes_at_most_two_kib_of_the_state() {
     let bench = Bench::start().await;
-    let encoded =
-        |state: &State| -> usize { state.clone().into_snapshot(Vec::new()).map(|it| it.len()).sum() };
+    let encoded = |state: &State| -> usize {
+        state
+            .clone()
+            .into_snapshot(Vec::new())
+            .map(|it| it.len())
+            .sum()
+    };
     let empty = bench.node.cluster().read(encoded);
     let mut dialogs = Vec::new();
     for name in ["one", "two", "three", "four"] {
@@ -16,9 +21,16 @@ async fn a_confirmed_call_takes_at_most_two_kib_of_the_state() {
     }
     let all_acknowledged = || {
         let acked = |record: &call::CallRecord| matches!(&record.phase, call::Phase::Answered { acked, .. } if *acked);
-        bench.node.cluster().read(|state| state.calls().filter(|record| acked(record)).count())
+        bench
+            .node
+            .cluster()
+            .read(|state| state.calls().filter(|record| acked(record)).count())
     };
-    bench.until("all ACKs are recorded", || all_acknowledged() == dialogs.len()).await;
+    bench
+        .until("all ACKs are recorded", || {
+            all_acknowledged() == dialogs.len()
+        })
+        .await;
     let each = (bench.node.cluster().read(encoded) - empty) / dialogs.len();
     assert!((500..=2048).contains(&each), "{each} bytes");
     for dialog in &dialogs {

@@ -26,7 +26,11 @@ async fn strangers_hear_nothing_and_leave_nothing() {
     stranger.send(bench.sip, "INVITE junk\r\n\r\n").await;
     stranger.send(bench.sip, "\0\u{1}junk").await;
     let metrics = bench.node.counters();
-    bench.until("five datagrams are dropped", || metrics.drops(Drop::UnknownSource) == 5).await;
+    bench
+        .until("five datagrams are dropped", || {
+            metrics.drops(Drop::UnknownSource) == 5
+        })
+        .await;
     assert!(stranger.is_silent());
     assert_eq!(bench.node.calls(), 0);
 }
@@ -35,14 +39,33 @@ async fn strangers_hear_nothing_and_leave_nothing() {
 async fn malformed_requests_of_known_sources_hear_what_is_wrong() {
     let bench = Bench::start().await;
     // RFC 3261 §8.1.1: no Call-ID.
-    let broken = request("INVITE", "broken", 1, bench.caller.at, "<sip:127.0.0.1>", "");
+    let broken = request(
+        "INVITE",
+        "broken",
+        1,
+        bench.caller.at,
+        "<sip:127.0.0.1>",
+        "",
+    );
     let broken = broken.replace("Call-ID: broken@test\r\n", "");
     bench.caller.send(bench.sip, &broken).await;
     let answer = bench.caller.expect("SIP/2.0 400").await;
-    assert!(answer.lines().next().is_some_and(|line| line.contains("Call-ID")), "{answer}");
+    assert!(
+        answer
+            .lines()
+            .next()
+            .is_some_and(|line| line.contains("Call-ID")),
+        "{answer}"
+    );
     // Max-Forwards 0: §16.3.
     let spent = request("INVITE", "spent", 1, bench.caller.at, "<sip:127.0.0.1>", "");
-    bench.caller.send(bench.sip, &spent.replace("Max-Forwards: 70", "Max-Forwards: 0")).await;
+    bench
+        .caller
+        .send(
+            bench.sip,
+            &spent.replace("Max-Forwards: 70", "Max-Forwards: 0"),
+        )
+        .await;
     bench.caller.expect("SIP/2.0 483").await;
 }
 
@@ -51,22 +74,45 @@ async fn requests_of_no_dialog_are_481_and_methods_not_served_405() {
     let bench = Bench::start().await;
     let gone = "<sip:127.0.0.1>;tag=0000010000000007i0123456789abcdef";
     // RFC 3261 §12.2.2.
-    bench.caller.send(bench.sip, &request("BYE", "gone", 2, bench.caller.at, gone, "")).await;
+    bench
+        .caller
+        .send(
+            bench.sip,
+            &request("BYE", "gone", 2, bench.caller.at, gone, ""),
+        )
+        .await;
     bench.caller.expect("SIP/2.0 481").await;
     // §9.2: nothing to cancel.
-    bench.caller.send(bench.sip, &request("CANCEL", "none", 1, bench.caller.at, "<sip:127.0.0.1>", "")).await;
+    bench
+        .caller
+        .send(
+            bench.sip,
+            &request("CANCEL", "none", 1, bench.caller.at, "<sip:127.0.0.1>", ""),
+        )
+        .await;
     bench.caller.expect("SIP/2.0 481").await;
     // §8.2.1, with Allow.
     bench
         .caller
-        .send(bench.sip, &request("MESSAGE", "text", 1, bench.caller.at, "<sip:127.0.0.1>", ""))
+        .send(
+            bench.sip,
+            &request("MESSAGE", "text", 1, bench.caller.at, "<sip:127.0.0.1>", ""),
+        )
         .await;
     let answer = bench.caller.expect("SIP/2.0 405").await;
     assert!(header(&answer, "Allow").contains("BYE"));
     // An ACK is never answered (§17.1.1.3).
-    bench.caller.send(bench.sip, &request("ACK", "lost", 1, bench.caller.at, gone, "")).await;
+    bench
+        .caller
+        .send(
+            bench.sip,
+            &request("ACK", "lost", 1, bench.caller.at, gone, ""),
+        )
+        .await;
     let metrics = bench.node.counters();
-    bench.until("the ACK is counted", || metrics.drops(Drop::Unmatched) == 1).await;
+    bench
+        .until("the ACK is counted", || metrics.drops(Drop::Unmatched) == 1)
+        .await;
     assert!(bench.caller.is_silent());
 }
 
@@ -75,7 +121,9 @@ async fn a_copy_of_an_answered_bye_gets_the_same_answer() {
     let bench = Bench::start().await;
     let dialog = bench.answered("twice").await;
     bench.hang_up(&dialog).await;
-    bench.until("no call is left", || bench.node.calls() == 0).await;
+    bench
+        .until("no call is left", || bench.node.calls() == 0)
+        .await;
     // RFC 3261 §17.2.2, timer J: our 200 was lost.
     bench.resend_bye(&dialog).await;
     bench.caller.expect("SIP/2.0 200").await;
@@ -89,16 +137,29 @@ async fn a_stranger_is_listed_with_what_it_wanted_and_what_to_do() {
     stranger.send(bench.sip, &invite).await;
     stranger.send(bench.sip, &invite).await;
     let metrics = bench.node.counters();
-    bench.until("both are dropped", || metrics.drops(Drop::UnknownSource) == 2).await;
+    bench
+        .until("both are dropped", || {
+            metrics.drops(Drop::UnknownSource) == 2
+        })
+        .await;
     let refused = bench.node.refused().await;
     assert!(refused.silent.is_empty());
-    let [(_, refusal)] = &refused.refusals[..] else { panic!("{refused:?}") };
-    assert_eq!((refusal.source, &*refusal.rule, refusal.count), (stranger.at.ip(), "unknown_source", 2));
+    let [(_, refusal)] = &refused.refusals[..] else {
+        panic!("{refused:?}")
+    };
+    assert_eq!(
+        (refusal.source, &*refusal.rule, refusal.count),
+        (stranger.at.ip(), "unknown_source", 2)
+    );
     assert_eq!(
         (&*refusal.method, &*refusal.number, &*refusal.from),
         ("INVITE", "+493012345678", "+31201234567@127.0.0.2")
     );
-    assert!(refusal.advice.contains("add it to `access.networks`"), "{}", refusal.advice);
+    assert!(
+        refusal.advice.contains("add it to `access.networks`"),
+        "{}",
+        refusal.advice
+    );
     assert!(stranger.is_silent());
 }
 
@@ -106,19 +167,57 @@ async fn a_stranger_is_listed_with_what_it_wanted_and_what_to_do() {
 #[tokio::test]
 async fn the_late_bye_of_a_callee_at_an_unknown_address_gets_481_and_a_strangers_gets_nothing() {
     let bench = Bench::start().await;
-    let invite = request("INVITE", "over", 1, bench.caller.at, "<sip:+493012345678@127.0.0.1>", "");
+    let invite = request(
+        "INVITE",
+        "over",
+        1,
+        bench.caller.at,
+        "<sip:+493012345678@127.0.0.1>",
+        "",
+    );
     bench.caller.send(bench.sip, &invite).await;
     let offered = bench.callee.expect("INVITE ").await;
-    bench.callee.refuse(bench.sip, &offered, "486 Busy Here", "").await;
+    bench
+        .callee
+        .refuse(bench.sip, &offered, "486 Busy Here", "")
+        .await;
     let refusal = bench.caller.expect("SIP/2.0 486").await;
-    let ack = request("ACK", "over", 1, bench.caller.at, header(&refusal, "To"), "").replace("-ack", "-1");
+    let ack = request(
+        "ACK",
+        "over",
+        1,
+        bench.caller.at,
+        header(&refusal, "To"),
+        "",
+    )
+    .replace("-ack", "-1");
     bench.caller.send(bench.sip, &ack).await;
-    bench.until("the call is over", || bench.node.calls() == 0).await;
+    bench
+        .until("the call is over", || bench.node.calls() == 0)
+        .await;
 
     let unknown = Peer::bind("127.0.0.9:0".parse().expect("literal")).await;
     unknown
-        .send(bench.sip, &request("BYE", "stranger", 2, unknown.at, "<sip:a@127.0.0.1>;tag=made-up", ""))
+        .send(
+            bench.sip,
+            &request(
+                "BYE",
+                "stranger",
+                2,
+                unknown.at,
+                "<sip:a@127.0.0.1>;tag=made-up",
+                "",
+            ),
+        )
         .await;
-    unknown.send(bench.sip, &request("BYE", "callee", 2, unknown.at, header(&offered, "From"), "")).await;
-    assert_eq!(header(&unknown.expect("SIP/2.0 481").await, "Call-ID"), "callee@test");
+    unknown
+        .send(
+            bench.sip,
+            &request("BYE", "callee", 2, unknown.at, header(&offered, "From"), ""),
+        )
+        .await;
+    assert_eq!(
+        header(&unknown.expect("SIP/2.0 481").await, "Call-ID"),
+        "callee@test"
+    );
 }

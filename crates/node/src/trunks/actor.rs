@@ -60,8 +60,9 @@ pub(super) struct Assignment {
 impl Assignment {
     /// Whether the party needs an actor.
     pub(super) fn has_work(&self) -> bool {
-        let has_work =
-            |it: &Placement| it.startable().is_some() || self.follows_failure && it.claimed().is_some();
+        let has_work = |it: &Placement| {
+            it.startable().is_some() || self.follows_failure && it.claimed().is_some()
+        };
         !self.targets.is_empty() || self.placements.iter().any(has_work)
     }
 }
@@ -97,7 +98,12 @@ impl Actor for PartyActor {
         })
     }
 
-    async fn handle(&self, me: ActorRef<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        me: ActorRef<Msg>,
+        msg: Msg,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
         match msg {
             Msg::Assign(assignment) => state.assign(*assignment),
             Msg::Completed(id, event) => state.complete(id, *event),
@@ -106,7 +112,8 @@ impl Actor for PartyActor {
             Msg::Panic => std::panic::panic_any("planted"),
         }
         state.reconcile_registrations();
-        if state.registrations.is_empty() && (state.probes.is_empty() || self.is_transient && state.is_idle())
+        if state.registrations.is_empty()
+            && (state.probes.is_empty() || self.is_transient && state.is_idle())
         {
             state.probes.iter_mut().for_each(Probe::suspend);
             me.stop(None);
@@ -119,7 +126,11 @@ impl State {
     /// The probes of an actor that has stopped, and the time at which the first is due. `None` if it has no probes, or if it
     /// stopped before it had handled all the `assignments` sent to it.
     pub(super) fn into_suspended(self, assignments: u64) -> Option<(Instant, Vec<Probe>)> {
-        Some((self.idle_until().filter(|_| self.assignments == assignments)?, self.probes))
+        Some((
+            self.idle_until()
+                .filter(|_| self.assignments == assignments)?,
+            self.probes,
+        ))
     }
 
     /// The time of the next OPTIONS, if all probes only wait for their timers.
@@ -128,26 +139,46 @@ impl State {
     }
 
     fn is_idle(&self) -> bool {
-        self.idle_until().is_some_and(|due| due > self.ops.services().site().now() + IDLE_MIN)
+        self.idle_until()
+            .is_some_and(|due| due > self.ops.services().site().now() + IDLE_MIN)
     }
 
-    fn assign(&mut self, Assignment { placements, targets, follows_failure, mut suspended }: Assignment) {
+    fn assign(
+        &mut self,
+        Assignment {
+            placements,
+            targets,
+            follows_failure,
+            mut suspended,
+        }: Assignment,
+    ) {
         self.assignments += 1;
         if follows_failure {
             // The account may have moved meanwhile, and its new node waits for the release.
             for account in placements.iter().filter_map(Placement::claimed) {
-                self.registrations.insert(account.account, Registration::releasing(&mut self.ops, account));
+                self.registrations.insert(
+                    account.account,
+                    Registration::releasing(&mut self.ops, account),
+                );
             }
         }
         self.placements = placements;
-        suspended.iter_mut().for_each(|probe| probe.resume(&mut self.ops));
-        let running = std::mem::take(&mut self.probes).into_iter().chain(suspended);
-        let mut running: BTreeMap<_, _> =
-            running.map(|probe| (probe.watched().target.clone(), probe)).collect();
+        suspended
+            .iter_mut()
+            .for_each(|probe| probe.resume(&mut self.ops));
+        let running = std::mem::take(&mut self.probes)
+            .into_iter()
+            .chain(suspended);
+        let mut running: BTreeMap<_, _> = running
+            .map(|probe| (probe.watched().target.clone(), probe))
+            .collect();
         self.probes.reserve_exact(targets.len());
         for watched in targets {
-            let unchanged = running.remove(&watched.target).filter(|probe| *probe.watched() == watched);
-            self.probes.push(unchanged.unwrap_or_else(|| Probe::start(&mut self.ops, watched)));
+            let unchanged = running
+                .remove(&watched.target)
+                .filter(|probe| *probe.watched() == watched);
+            self.probes
+                .push(unchanged.unwrap_or_else(|| Probe::start(&mut self.ops, watched)));
         }
     }
 
@@ -159,7 +190,9 @@ impl State {
                 }
             }
             Event::Probe(target, event) => {
-                let index = self.probes.binary_search_by(|probe| probe.watched().target.cmp(&target));
+                let index = self
+                    .probes
+                    .binary_search_by(|probe| probe.watched().target.cmp(&target));
                 if let Some(probe) = index.ok().and_then(|index| self.probes.get_mut(index)) {
                     probe.handle(&mut self.ops, id, event);
                 }
@@ -175,10 +208,13 @@ impl State {
                 registration.stop(&mut self.ops, stop);
             }
         }
-        self.registrations.retain(|_, registration| !registration.is_over());
+        self.registrations
+            .retain(|_, registration| !registration.is_over());
         for account in self.placements.iter().filter_map(Placement::startable) {
             let start = || Registration::start(&mut self.ops, account.clone());
-            self.registrations.entry(account.account).or_insert_with(start);
+            self.registrations
+                .entry(account.account)
+                .or_insert_with(start);
         }
     }
 }

@@ -30,7 +30,10 @@ impl PartyId {
     fn party(&self) -> trunk::Party {
         match self.clone() {
             PartyId::Gateway(name) => trunk::Party::Gateway { name },
-            PartyId::Trunk(name) => trunk::Party::Trunk { name, account: None },
+            PartyId::Trunk(name) => trunk::Party::Trunk {
+                name,
+                account: None,
+            },
         }
     }
 }

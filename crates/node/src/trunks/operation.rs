@@ -42,7 +42,12 @@ pub(super) struct Operations {
 
 impl Operations {
     pub(super) fn new(services: Arc<Services>, party: Party, actor: ActorRef<Msg>) -> Operations {
-        Operations { services, party, actor, last_id: 0 }
+        Operations {
+            services,
+            party,
+            actor,
+            last_id: 0,
+        }
     }
 
     pub(super) fn party(&self) -> &Party {
@@ -54,7 +59,10 @@ impl Operations {
     }
 
     /// Runs `work`. If it panics, the actor fails.
-    pub(super) fn start(&mut self, work: impl Future<Output = Event> + Send + 'static) -> Operation {
+    pub(super) fn start(
+        &mut self,
+        work: impl Future<Output = Event> + Send + 'static,
+    ) -> Operation {
         self.last_id += 1;
         let (id, actor) = (self.last_id, self.actor.clone());
         let task = AssertUnwindSafe(work).catch_unwind().map(move |result| {
@@ -62,6 +70,9 @@ impl Operations {
             // An actor that has stopped needs no result.
             let _ = actor.send_message(msg);
         });
-        Operation { id, task: self.services.site().spawn("party", task) }
+        Operation {
+            id,
+            task: self.services.site().spawn("party", task),
+        }
     }
 }

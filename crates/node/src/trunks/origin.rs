@@ -95,7 +95,9 @@ impl Origin {
                 (self.contact == Address::Own).then_some(MOVE_CONTACT)
             }
             // The carrier may only have come back between the two requests.
-            Address::Own => (!std::mem::replace(&mut self.has_fallen_back, true)).then_some(RETRY_HOME),
+            Address::Own => {
+                (!std::mem::replace(&mut self.has_fallen_back, true)).then_some(RETRY_HOME)
+            }
         }
     }
 
@@ -128,7 +130,10 @@ mod tests {
     fn the_contact_follows_the_address_that_the_carrier_admits() {
         let mut origin = Origin::new(Address::Home, true);
         origin.begin_attempt(Instant::ZERO);
-        assert_eq!((origin.source(), origin.contact_to_claim()), (Address::Home, None));
+        assert_eq!(
+            (origin.source(), origin.contact_to_claim()),
+            (Address::Home, None)
+        );
         origin.fall_back();
         assert_eq!(origin.contact_to_claim(), Some(Address::Own));
         origin.claimed(Address::Own);
@@ -136,7 +141,10 @@ mod tests {
 
         // A refresh tries the floating address without giving up the Contact.
         origin.begin_attempt(Instant::ZERO);
-        assert_eq!((origin.source(), origin.contact_to_claim()), (Address::Home, None));
+        assert_eq!(
+            (origin.source(), origin.contact_to_claim()),
+            (Address::Home, None)
+        );
         assert_eq!(origin.succeeded(), Some(MOVE_CONTACT));
         origin.begin_attempt(Instant::ZERO);
         assert_eq!(origin.contact_to_claim(), Some(Address::Home));

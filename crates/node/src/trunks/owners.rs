@@ -22,13 +22,29 @@ type Reference = (SipTarget, PartyId, Option<Name>);
 impl Owners {
     /// Indexes the changes since the last update.
     pub(super) fn update(&mut self, resources: &Resources, spawn: &dyn Spawn) {
-        let current = (resources.gateways.clone(), resources.trunks.clone(), resources.numbers.clone());
+        let current = (
+            resources.gateways.clone(),
+            resources.trunks.clone(),
+            resources.numbers.clone(),
+        );
         let old = std::mem::replace(&mut self.indexed, current);
         let changes = self.follow(&old.0, &resources.gateways, |_, gateway| {
             let party = PartyId::Gateway(gateway.name.clone());
-            gateway.targets.iter().map(|target| (target.peer(), party.clone(), None)).collect()
+            gateway
+                .targets
+                .iter()
+                .map(|target| (target.peer(), party.clone(), None))
+                .collect()
         }) + self.follow(&old.1, &resources.trunks, |_, trunk| {
-            references(trunk.delivery.targets.iter().chain(&trunk.delivery.failover), &trunk.name, None)
+            references(
+                trunk
+                    .delivery
+                    .targets
+                    .iter()
+                    .chain(&trunk.delivery.failover),
+                &trunk.name,
+                None,
+            )
         }) + self.follow(&old.2, &resources.numbers, |key, number| {
             number
                 .trunk
@@ -46,11 +62,20 @@ impl Owners {
     pub(super) fn of(&self, target: &SipTarget, resources: &Resources) -> Option<&PartyId> {
         let (gateways, trunks, _) = &self.indexed;
         let first = (target.clone(), PartyId::Gateway(Name::least()), None);
-        let references = self.references.range(first..).take_while(|(it, ..)| it == target);
-        let probing = references.map(|(_, party, _)| party).filter(|party| match party {
-            PartyId::Gateway(name) => gateways.get(name).is_some_and(|it| !it.probe.interval.is_zero()),
-            PartyId::Trunk(name) => trunks.get(name).is_some_and(|it| !it.probe.interval.is_zero()),
-        });
+        let references = self
+            .references
+            .range(first..)
+            .take_while(|(it, ..)| it == target);
+        let probing = references
+            .map(|(_, party, _)| party)
+            .filter(|party| match party {
+                PartyId::Gateway(name) => gateways
+                    .get(name)
+                    .is_some_and(|it| !it.probe.interval.is_zero()),
+                PartyId::Trunk(name) => trunks
+                    .get(name)
+                    .is_some_and(|it| !it.probe.interval.is_zero()),
+            });
         let mut restricted = None;
         for party in probing {
             match party {
@@ -77,10 +102,17 @@ impl Owners {
                 DiffItem::Update { old, new } => (Some(old), Some(new)),
                 DiffItem::Remove(key, row) => (Some((key, row)), None),
             };
-            for reference in removed.into_iter().flat_map(|(key, row)| references(key, row)) {
+            for reference in removed
+                .into_iter()
+                .flat_map(|(key, row)| references(key, row))
+            {
                 self.references.remove(&reference);
             }
-            self.references.extend(added.into_iter().flat_map(|(key, row)| references(key, row)));
+            self.references.extend(
+                added
+                    .into_iter()
+                    .flat_map(|(key, row)| references(key, row)),
+            );
             changes += 1;
         }
         changes
@@ -98,7 +130,9 @@ fn references<'a>(
         TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain).peer()),
         _ => None,
     });
-    targets.map(|target| (target, PartyId::Trunk(trunk.clone()), number.cloned())).collect()
+    targets
+        .map(|target| (target, PartyId::Trunk(trunk.clone()), number.cloned()))
+        .collect()
 }
 
 /// After more changes than this, the old tables are freed off the main thread.

@@ -23,7 +23,9 @@ pub(super) struct AccountHome {
 impl AccountHome {
     /// The account's username and password.
     pub(super) fn credentials(&self) -> Option<&Account> {
-        self.gateway.accounts.get(usize::from(self.account).checked_sub(1)?)
+        self.gateway
+            .accounts
+            .get(usize::from(self.account).checked_sub(1)?)
     }
 }
 
@@ -64,14 +66,23 @@ impl Placement {
 
     /// The account as this node has claimed it, if it has.
     pub(super) fn claimed(&self) -> Option<AccountHome> {
-        let Claim::Local(home, epoch) = self.claim else { return None };
-        Some(AccountHome { home, epoch, ..self.wanted.clone() })
+        let Claim::Local(home, epoch) = self.claim else {
+            return None;
+        };
+        Some(AccountHome {
+            home,
+            epoch,
+            ..self.wanted.clone()
+        })
     }
 }
 
 /// Whether and how a running registration must end, given the placements of its gateway.
 pub(super) fn stop_of(running: &AccountHome, placements: &[Placement]) -> Option<Stop> {
-    match placements.iter().find(|it| it.wanted.account == running.account) {
+    match placements
+        .iter()
+        .find(|it| it.wanted.account == running.account)
+    {
         Some(it) if it.is_local && it.wanted == *running => None,
         Some(_) => Some(Stop::Release),
         None => Some(Stop::Unregister),
@@ -89,21 +100,47 @@ pub(super) fn all(
     if !state.version().enrols() {
         return all;
     }
-    for gateway in state.resources().gateways.values().filter(|gateway| gateway.register) {
+    for gateway in state
+        .resources()
+        .gateways
+        .values()
+        .filter(|gateway| gateway.register)
+    {
         let mut homes = state.seats(gateway);
         if planted("everyone-registers") {
-            homes.fill(state.homes().find(|(_, home)| home.holder == Some(node)).map(|(id, _)| id));
+            homes.fill(
+                state
+                    .homes()
+                    .find(|(_, home)| home.holder == Some(node))
+                    .map(|(id, _)| id),
+            );
         }
         for (home, account) in homes.into_iter().zip(1u8..) {
-            let Some((home, held)) = home.and_then(|home| Some((home, state.home(home)?))) else { continue };
-            let claim = match state.enrolment(&gateway.name, account).filter(|it| state.is_claimed(it)) {
+            let Some((home, held)) = home.and_then(|home| Some((home, state.home(home)?))) else {
+                continue;
+            };
+            let claim = match state
+                .enrolment(&gateway.name, account)
+                .filter(|it| state.is_claimed(it))
+            {
                 Some(it) if it.node == node => Claim::Local(it.home, it.epoch),
                 Some(_) => Claim::Remote,
                 None => Claim::None,
             };
-            let wanted = AccountHome { gateway: gateway.clone(), account, home, epoch: held.epoch };
-            let placement = Placement { wanted, is_local: is_local(home, held.epoch), claim };
-            all.entry(PartyId::Gateway(gateway.name.clone())).or_default().push(placement);
+            let wanted = AccountHome {
+                gateway: gateway.clone(),
+                account,
+                home,
+                epoch: held.epoch,
+            };
+            let placement = Placement {
+                wanted,
+                is_local: is_local(home, held.epoch),
+                claim,
+            };
+            all.entry(PartyId::Gateway(gateway.name.clone()))
+                .or_default()
+                .push(placement);
         }
     }
     all
@@ -117,11 +154,20 @@ mod tests {
 
     fn account(epoch: u64) -> AccountHome {
         let gateway = Arc::new(Gateway::new(Name::new("carrier").expect("a name")));
-        AccountHome { gateway, account: 1, home: HomeId(1), epoch: Epoch(epoch) }
+        AccountHome {
+            gateway,
+            account: 1,
+            home: HomeId(1),
+            epoch: Epoch(epoch),
+        }
     }
 
     fn placed(epoch: u64, is_local: bool, claim: Claim) -> Placement {
-        Placement { wanted: account(epoch), is_local, claim }
+        Placement {
+            wanted: account(epoch),
+            is_local,
+            claim,
+        }
     }
 
     #[test]
@@ -142,7 +188,10 @@ mod tests {
 
     #[test]
     fn a_claim_is_released_in_the_epoch_in_which_it_was_made() {
-        assert_eq!(placed(2, false, Claim::Local(HomeId(1), Epoch(1))).claimed(), Some(account(1)));
+        assert_eq!(
+            placed(2, false, Claim::Local(HomeId(1), Epoch(1))).claimed(),
+            Some(account(1))
+        );
         assert_eq!(placed(2, true, Claim::Remote).claimed(), None);
     }
 }

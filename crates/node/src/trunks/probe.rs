@@ -45,12 +45,25 @@ impl Probe {
     /// Starts to probe a target.
     pub(super) fn start(ops: &mut Operations, watched: Watched) -> Probe {
         let site = ops.services().site();
-        let is_down = site.cluster.read(|state| state.down(&watched.target).is_some());
-        let mut prober = Prober::start(site.now(), watched.probe.clone(), is_down, site.chance.generator());
+        let is_down = site
+            .cluster
+            .read(|state| state.down(&watched.target).is_some());
+        let mut prober = Prober::start(
+            site.now(),
+            watched.probe.clone(),
+            is_down,
+            site.chance.generator(),
+        );
         if watched.returned_at.is_some() {
             prober.hurry(site.now());
         }
-        let mut this = Probe { watched, prober, timeouts: 0, operation: None, idle_until: None };
+        let mut this = Probe {
+            watched,
+            prober,
+            timeouts: 0,
+            operation: None,
+            idle_until: None,
+        };
         this.pump(ops);
         this
     }
@@ -76,7 +89,11 @@ impl Probe {
 
     /// Handles the result of the operation `id`.
     pub(super) fn handle(&mut self, ops: &mut Operations, id: u64, event: Event) {
-        if self.operation.take_if(|operation| operation.is(id)).is_none() {
+        if self
+            .operation
+            .take_if(|operation| operation.is(id))
+            .is_none()
+        {
             return;
         }
         let site = ops.services().site();
@@ -86,12 +103,16 @@ impl Probe {
             add(&site.metrics.probe_failures);
             self.timeouts += 1;
         }
-        if is_silent || matches!(event, Event::Completed(Input::Answered(status)) if !is_alive(status)) {
+        if is_silent
+            || matches!(event, Event::Completed(Input::Answered(status)) if !is_alive(status))
+        {
             ops.services().report_failed_probe(&self.watched);
         }
         match event {
             // Without the lease the request may never have left this node.
-            Event::Overdue if !site.cluster.may_send() => self.prober.handle(site.now(), Input::Unsaid),
+            Event::Overdue if !site.cluster.may_send() => {
+                self.prober.handle(site.now(), Input::Unsaid)
+            }
             Event::Due | Event::Overdue => self.prober.handle_timeout(site.now()),
             Event::Completed(input) => self.prober.handle(site.now(), input),
             Event::Committed => {}
@@ -103,11 +124,22 @@ impl Probe {
     /// Starts the next operation.
     fn pump(&mut self, ops: &mut Operations) {
         let services = ops.services().clone();
-        let due = self.prober.poll_timeout().unwrap_or_else(|| services.site().now());
+        let due = self
+            .prober
+            .poll_timeout()
+            .unwrap_or_else(|| services.site().now());
         let output = self.prober.poll_output();
         self.idle_until = output.is_none().then_some(due);
         let Some(output) = output else {
-            return self.run(ops, services.site().world.spawn.sleep_until(due).map(|()| Event::Due));
+            return self.run(
+                ops,
+                services
+                    .site()
+                    .world
+                    .spawn
+                    .sleep_until(due)
+                    .map(|()| Event::Due),
+            );
         };
         let (watched, timeouts) = (self.watched.clone(), self.timeouts);
         let target = &watched.target;
@@ -128,12 +160,25 @@ impl Probe {
             }
             Output::Down(status) => {
                 tracing::warn!(%target, status, "the target is down: calls go to others first");
-                Turn::Down { status, at: services.site().wall() }
+                Turn::Down {
+                    status,
+                    at: services.site().wall(),
+                }
             }
         };
-        let health = Turned { target: watched.target, home: watched.home, epoch: watched.epoch, turn };
+        let health = Turned {
+            target: watched.target,
+            home: watched.home,
+            epoch: watched.epoch,
+            turn,
+        };
         self.run(ops, async move {
-            if services.site().cluster.commit(Command::Health(Box::new(health))).await == Some(Outcome::Done)
+            if services
+                .site()
+                .cluster
+                .commit(Command::Health(Box::new(health)))
+                .await
+                == Some(Outcome::Done)
             {
                 return Event::Committed;
             }
@@ -149,13 +194,20 @@ impl Probe {
 }
 
 /// Sends one OPTIONS and waits for its result.
-async fn send(services: &Services, party: &trunk::Party, watched: &Watched, timeouts: usize) -> Input {
+async fn send(
+    services: &Services,
+    party: &trunk::Party,
+    watched: &Watched,
+    timeouts: usize,
+) -> Input {
     let cluster = &services.site().cluster;
     let home = services
         .homes()
         .in_epoch(watched.home, watched.epoch)
         .filter(|home| cluster.may_send() && !home.awaits_address());
-    let Some(home) = home else { return Input::Unsaid };
+    let Some(home) = home else {
+        return Input::Unsaid;
+    };
     match services.probe(&home, party, watched, timeouts).await {
         Ok(Some(status)) => Input::Answered(status),
         Ok(None) if cluster.may_send() => Input::Silent,

@@ -44,7 +44,11 @@ enum Stage {
 #[derive(Debug)]
 pub(super) enum Event {
     /// The first claim is committed. `has_own`: the node's own address can reach the carrier too.
-    Started { contact: String, address: Address, has_own: bool },
+    Started {
+        contact: String,
+        address: Address,
+        has_own: bool,
+    },
     /// The claim of another Contact is committed.
     Claimed(String, Address),
     /// The flows to the hosts of the registrar are known.
@@ -75,7 +79,11 @@ impl Registration {
             };
             let has_own = services.contact(&claimed, Address::Own).await.is_some();
             if let Some(contact) = services.claim(&claimed, address).await {
-                return Event::Started { contact, address, has_own };
+                return Event::Started {
+                    contact,
+                    address,
+                    has_own,
+                };
             }
             services.site().sleep(RETRY).await;
             Event::Unclaimed
@@ -93,7 +101,14 @@ impl Registration {
 
     fn new(account: AccountHome) -> Registration {
         let stage = Stage::Committing;
-        Registration { account, session: None, operation: None, stage, stop: None, is_stopping: false }
+        Registration {
+            account,
+            session: None,
+            operation: None,
+            stage,
+            stop: None,
+            is_stopping: false,
+        }
     }
 
     pub(super) fn account(&self) -> &AccountHome {
@@ -120,28 +135,59 @@ impl Registration {
 
     /// Handles the result of the operation `id`.
     pub(super) fn handle(&mut self, ops: &mut Operations, id: u64, event: Event) {
-        if self.operation.take_if(|operation| operation.is(id)).is_none() {
+        if self
+            .operation
+            .take_if(|operation| operation.is(id))
+            .is_none()
+        {
             return;
         }
         let services = ops.services().clone();
         match (event, &mut self.session) {
-            (Event::Started { contact, address, has_own }, _) => {
-                self.session =
-                    Some(Box::new(Session::new(&services, self.account.clone(), contact, address, has_own)));
+            (
+                Event::Started {
+                    contact,
+                    address,
+                    has_own,
+                },
+                _,
+            ) => {
+                self.session = Some(Box::new(Session::new(
+                    &services,
+                    self.account.clone(),
+                    contact,
+                    address,
+                    has_own,
+                )));
             }
             (Event::Claimed(contact, address), Some(session)) => session.claimed(contact, address),
             (Event::Resolved(flows), Some(session)) => {
-                let (id, flow, patience) =
-                    (services.site().chance.name(), session.choose(&flows), session.patience());
+                let (id, flow, patience) = (
+                    services.site().chance.name(),
+                    session.choose(&flows),
+                    session.patience(),
+                );
                 let request = flow.and_then(|flow| session.write(&services, id, flow));
                 return self.run(ops, Stage::Requesting, async move {
-                    let Some((flow, request)) = flow.zip(request) else { return Event::Responded(None) };
-                    Event::Responded(services.register(id, flow, request, patience).await.map(Box::new))
+                    let Some((flow, request)) = flow.zip(request) else {
+                        return Event::Responded(None);
+                    };
+                    Event::Responded(
+                        services
+                            .register(id, flow, request, patience)
+                            .await
+                            .map(Box::new),
+                    )
                 });
             }
             (Event::Responded(response), Some(session)) => {
                 session.responded(&services, response.as_deref());
-                if !session.is_repeating() && self.stop.take_if(|stop| *stop == Stop::Unregister).is_some() {
+                if !session.is_repeating()
+                    && self
+                        .stop
+                        .take_if(|stop| *stop == Stop::Unregister)
+                        .is_some()
+                {
                     session.leave();
                 }
             }
@@ -174,7 +220,9 @@ impl Registration {
                 }
                 Step::Resolve(target, source) => {
                     return self.run(ops, Stage::Requesting, async move {
-                        let Some(target) = target else { return Event::Responded(None) };
+                        let Some(target) = target else {
+                            return Event::Responded(None);
+                        };
                         Event::Resolved(services.resolve(&account, source, &target).await)
                     });
                 }
@@ -190,7 +238,9 @@ impl Registration {
                     }
                 }
                 Step::Wait => {
-                    let Some(due) = session.deadline() else { return };
+                    let Some(due) = session.deadline() else {
+                        return;
+                    };
                     let timer = services.site().world.spawn.sleep_until(due);
                     return self.run(ops, Stage::Waiting, timer.map(|()| Event::Due));
                 }
@@ -215,7 +265,8 @@ impl Registration {
         work: impl Future<Output = Event> + Send + 'static,
     ) {
         let account = self.account.account;
-        self.operation = Some(ops.start(work.map(move |event| actor::Event::Registration(account, event))));
+        self.operation =
+            Some(ops.start(work.map(move |event| actor::Event::Registration(account, event))));
         self.stage = stage;
     }
 }

@@ -97,14 +97,26 @@ impl Session {
         has_own: bool,
     ) -> Session {
         let site = services.site();
-        let known =
-            site.cluster.read(|state| state.enrolment(&account.gateway.name, account.account).cloned());
+        let known = site.cluster.read(|state| {
+            state
+                .enrolment(&account.gateway.name, account.account)
+                .cloned()
+        });
         // A claim keeps the expiry only of its own Contact.
         let was_accepted = address == Address::Home
-            && known.as_ref().is_some_and(|known| known.expires != ClusterTime::default());
-        let way = known.as_ref().and_then(|known| Some(&known.way.as_ref()?.0));
-        let target =
-            way.and_then(|way| account.gateway.targets.iter().position(|target| *target == way.target));
+            && known
+                .as_ref()
+                .is_some_and(|known| known.expires != ClusterTime::default());
+        let way = known
+            .as_ref()
+            .and_then(|known| Some(&known.way.as_ref()?.0));
+        let target = way.and_then(|way| {
+            account
+                .gateway
+                .targets
+                .iter()
+                .position(|target| *target == way.target)
+        });
         Session {
             site: site.clone(),
             client: RegistrationClient::start(
@@ -137,7 +149,10 @@ impl Session {
     /// The claim of another Contact is committed.
     pub(super) fn claimed(&mut self, contact: String, address: Address) {
         let (gateway, account) = (&self.account.gateway.name, self.account.account);
-        let former = self.site.cluster.read(|state| Some(state.enrolment(gateway, account)?.former.clone()));
+        let former = self
+            .site
+            .cluster
+            .read(|state| Some(state.enrolment(gateway, account)?.former.clone()));
         self.former = former.unwrap_or_default();
         self.contact = contact;
         self.committed = None;
@@ -180,14 +195,22 @@ impl Session {
     /// The time of the next REGISTER, or of the next check of the registrar.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let due = self.client.poll_timeout()?;
-        Some(if self.binding.is_some() { due.min(self.site.now().next_tick(CHECK_INTERVAL)) } else { due })
+        Some(if self.binding.is_some() {
+            due.min(self.site.now().next_tick(CHECK_INTERVAL))
+        } else {
+            due
+        })
     }
 
     pub(super) fn handle_timeout(&mut self, services: &Services) {
         let now = self.site.now();
         if let Some((binding, flow)) = self.binding.zip(self.flow) {
             // A probe may have opened another connection since, of which the registrar knows nothing.
-            if self.connection.take_if(|id| !services.connections(flow).contains(id)).is_some() {
+            if self
+                .connection
+                .take_if(|id| !services.connections(flow).contains(id))
+                .is_some()
+            {
                 self.client.handle(now, Input::Disconnected);
             }
             self.check_registrar(services, binding, flow.remote);
@@ -201,11 +224,16 @@ impl Session {
         if now.since(binding.at) < SILENT_INTERVAL {
             return;
         }
-        let has_failed = |failure| services.failed_hosts().has_failed(host, failure, binding.at);
+        let has_failed = |failure| {
+            services
+                .failed_hosts()
+                .has_failed(host, failure, binding.at)
+        };
         let is_suspect = has_failed(HostFailure::Silent)
             || (now.since(binding.at) >= REJECTED_INTERVAL && has_failed(HostFailure::Rejected));
-        let has_gone_down =
-            self.down_since(self.target).is_some_and(|since| binding.down_since != Some(since));
+        let has_gone_down = self
+            .down_since(self.target)
+            .is_some_and(|since| binding.down_since != Some(since));
         let next_target = (self.target + 1) % self.account.gateway.targets.len().max(1);
         if has_gone_down && (next_target == self.target || self.down_since(next_target).is_none()) {
             self.turn_to_next_host();
@@ -218,7 +246,9 @@ impl Session {
 
     fn down_since(&self, target: usize) -> Option<WallTime> {
         let target = self.account.gateway.targets.get(target)?;
-        self.site.cluster.read(|state| Some(state.down(target)?.since))
+        self.site
+            .cluster
+            .read(|state| Some(state.down(target)?.since))
     }
 
     /// Chooses among the hosts of the target: the one that has challenged us, else the one that has our binding, else the first
@@ -228,13 +258,31 @@ impl Session {
         if let Some(last) = self.flow
             && self.request.is_some_and(|request| request.answers)
         {
-            return Some(flows.iter().find(|flow| flow.remote == last.remote).copied().unwrap_or(last));
+            return Some(
+                flows
+                    .iter()
+                    .find(|flow| flow.remote == last.remote)
+                    .copied()
+                    .unwrap_or(last),
+            );
         }
-        if flows.iter().all(|flow| self.failed_hosts.contains(&flow.remote)) {
-            self.failed_hosts.retain(|host| flows.iter().all(|flow| flow.remote != *host));
+        if flows
+            .iter()
+            .all(|flow| self.failed_hosts.contains(&flow.remote))
+        {
+            self.failed_hosts
+                .retain(|host| flows.iter().all(|flow| flow.remote != *host));
         }
-        let registrar = flows.iter().find(|flow| Some(flow.remote) == self.registrar);
-        registrar.or_else(|| flows.iter().find(|flow| !self.failed_hosts.contains(&flow.remote))).copied()
+        let registrar = flows
+            .iter()
+            .find(|flow| Some(flow.remote) == self.registrar);
+        registrar
+            .or_else(|| {
+                flows
+                    .iter()
+                    .find(|flow| !self.failed_hosts.contains(&flow.remote))
+            })
+            .copied()
     }
 
     /// How long the next REGISTER waits for its response, if not for the whole transaction.
@@ -245,17 +293,25 @@ impl Session {
     /// Whether the pending REGISTER is the first of an attempt that can be repeated from the node's own address.
     fn may_fall_back(&self) -> bool {
         self.origin.can_fall_back()
-            && self.request.is_some_and(|request| request.expires_s > 0 && !request.answers)
+            && self
+                .request
+                .is_some_and(|request| request.expires_s > 0 && !request.answers)
     }
 
     /// Takes the final response of the pending REGISTER, or its absence.
     pub(super) fn responded(&mut self, services: &Services, response: Option<&OwnedMessage>) {
         let is_refused = response.is_none_or(|response| response.view().status() == Some(403));
-        if is_refused && self.may_fall_back() && services.home_of(&self.account, Address::Own).is_some() {
+        if is_refused
+            && self.may_fall_back()
+            && services.home_of(&self.account, Address::Own).is_some()
+        {
             self.origin.fall_back();
             return;
         }
-        let request = self.request.take().expect("only a pending REGISTER gets a response");
+        let request = self
+            .request
+            .take()
+            .expect("only a pending REGISTER gets a response");
         self.is_checking = false;
         self.connection = match self.flow {
             // No connection has the number 0, so one that has closed already is noticed at the next check.
@@ -264,7 +320,9 @@ impl Session {
             }
             _ => None,
         };
-        let mut input = response.map_or(Input::Silent, |response| self.read(response, request.expires_s));
+        let mut input = response.map_or(Input::Silent, |response| {
+            self.read(response, request.expires_s)
+        });
         let has_failed = match input {
             Input::Refused { .. } | Input::Silent => true,
             Input::Challenged { stale } => request.answers && !stale,
@@ -289,15 +347,25 @@ impl Session {
     /// Writes the next REGISTER. `None` if this node has lost the home.
     pub(super) fn write(&mut self, services: &Services, id: CallId, flow: Flow) -> Option<Bytes> {
         let Request { expires_s, answers } = self.request?;
-        let context = services.home_of(&self.account, self.origin.source())?.context();
+        let context = services
+            .home_of(&self.account, self.origin.source())?
+            .context();
         let (target, credentials) = (self.target()?, self.account.credentials()?);
         let challenge = self.challenge.take().filter(|_| answers);
         let password = challenge.as_ref().and_then(|_| {
-            credentials.password.open(&self.account.gateway.name, &credentials.username, services.seal())
+            credentials.password.open(
+                &self.account.gateway.name,
+                &credentials.username,
+                services.seal(),
+            )
         });
         self.cseq += 1;
         if let Some(challenge) = &challenge {
-            let before = if self.nonce.0 == challenge.nonce { self.nonce.1 } else { 0 };
+            let before = if self.nonce.0 == challenge.nonce {
+                self.nonce.1
+            } else {
+                0
+            };
             self.nonce = (challenge.nonce.clone(), before.saturating_add(1));
         }
         self.flow = Some(flow);
@@ -310,16 +378,21 @@ impl Session {
             cseq: self.cseq,
         };
         add(&self.site.metrics.carrier_registers);
-        Some(request.register(&Registering {
-            username: &credentials.username,
-            digest_name: credentials.digest_name(),
-            settings: &self.account.gateway.settings,
-            contact: &self.contact,
-            former: &self.former,
-            nonce_count: self.nonce.1,
-            expires_s,
-            answers: challenge.as_ref().zip(password.as_ref()).map(|(it, password)| (it, password.as_str())),
-        }))
+        Some(
+            request.register(&Registering {
+                username: &credentials.username,
+                digest_name: credentials.digest_name(),
+                settings: &self.account.gateway.settings,
+                contact: &self.contact,
+                former: &self.former,
+                nonce_count: self.nonce.1,
+                expires_s,
+                answers: challenge
+                    .as_ref()
+                    .zip(password.as_ref())
+                    .map(|(it, password)| (it, password.as_str())),
+            }),
+        )
     }
 
     /// Translates a final response into the client's input.
@@ -328,26 +401,41 @@ impl Session {
         let status = response.status().unwrap_or(500);
         if (200..300).contains(&status) {
             self.route = client_request::service_route(&response);
-            return Input::Granted(client_request::granted(&response, &self.contact, &self.former, asked_s));
+            return Input::Granted(client_request::granted(
+                &response,
+                &self.contact,
+                &self.former,
+                asked_s,
+            ));
         }
         if status == 423 {
-            let least = response.get(sip::Name::MinExpires).and_then(|it| std::str::from_utf8(it).ok());
+            let least = response
+                .get(sip::Name::MinExpires)
+                .and_then(|it| std::str::from_utf8(it).ok());
             if let Some(least) = least.and_then(|it| it.trim().parse().ok()) {
                 return Input::TooBrief(least);
             }
         }
-        if let Some((challenge, stale)) = client_request::challenged(&response, self.realm.as_deref()) {
+        if let Some((challenge, stale)) =
+            client_request::challenged(&response, self.realm.as_deref())
+        {
             self.realm = Some(challenge.realm.clone());
             self.challenge = Some(challenge);
             return Input::Challenged { stale };
         }
-        Input::Refused { status, retry_after_s: response.retry_after().ok().flatten() }
+        Input::Refused {
+            status,
+            retry_after_s: response.retry_after().ok().flatten(),
+        }
     }
 
     /// The registrar has granted the binding. Returns the change to commit.
     fn bound(&mut self, expires_s: u32) -> RegistrationStep {
         let now = self.site.now();
-        self.set_binding(Some(Binding { at: now, down_since: self.down_since(self.target) }));
+        self.set_binding(Some(Binding {
+            at: now,
+            down_since: self.down_since(self.target),
+        }));
         self.registrar = self.flow.map(|flow| flow.remote);
         self.failed_hosts.clear();
         if let Some(within) = self.origin.succeeded() {
@@ -361,11 +449,28 @@ impl Session {
         self.former.clear();
         let at = self.site.wall();
         // An older node could not decode the next hop.
-        match self.site.cluster.read(|state| state.version().leads()).then(|| self.next_hop()).flatten() {
-            Some(way) => RegistrationStep::Led { way: Box::new(way), expires_s, at },
+        match self
+            .site
+            .cluster
+            .read(|state| state.version().leads())
+            .then(|| self.next_hop())
+            .flatten()
+        {
+            Some(way) => RegistrationStep::Led {
+                way: Box::new(way),
+                expires_s,
+                at,
+            },
             None => {
-                let target = self.target().map(|target| target.to_string()).unwrap_or_default();
-                RegistrationStep::Bound { target, expires_s, at }
+                let target = self
+                    .target()
+                    .map(|target| target.to_string())
+                    .unwrap_or_default();
+                RegistrationStep::Bound {
+                    target,
+                    expires_s,
+                    at,
+                }
             }
         }
     }
@@ -375,7 +480,10 @@ impl Session {
         self.set_binding(None);
         self.origin.failed();
         add(&self.site.metrics.carrier_failures);
-        let target = self.target().map(|target| target.to_string()).unwrap_or_default();
+        let target = self
+            .target()
+            .map(|target| target.to_string())
+            .unwrap_or_default();
         // A registrar that rejects a list of Contacts may accept a single one. A timeout is no such rejection.
         if status != 408 {
             self.former.clear();
@@ -386,7 +494,11 @@ impl Session {
         }
         let (gateway, account) = (&self.account.gateway.name, self.account.account);
         tracing::warn!(%gateway, account, target, status, "the carrier does not register us");
-        Some(RegistrationStep::Failed { target, status, at: self.site.wall() })
+        Some(RegistrationStep::Failed {
+            target,
+            status,
+            at: self.site.wall(),
+        })
     }
 
     fn set_binding(&mut self, to: Option<Binding>) {
@@ -404,8 +516,17 @@ impl Session {
 
     /// The next hop and route of the last REGISTER.
     fn next_hop(&self) -> Option<RegistrationRoute> {
-        let Flow { transport, remote: address, .. } = self.flow?;
-        Some(RegistrationRoute { target: self.target()?, transport, address, route: self.route.clone() })
+        let Flow {
+            transport,
+            remote: address,
+            ..
+        } = self.flow?;
+        Some(RegistrationRoute {
+            target: self.target()?,
+            transport,
+            address,
+            route: self.route.clone(),
+        })
     }
 
     /// Leaves the last host for the gateway's next target, which may have another realm, or for the next host.

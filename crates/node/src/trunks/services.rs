@@ -49,7 +49,12 @@ pub struct Examined {
 
 /// A flow from the address that serves a party.
 fn towards(context: &call::Context, party: &Party, flow: Flow) -> Flow {
-    Flow { local: context.address_towards(party, flow.transport, flow.remote).unwrap_or(flow.local), ..flow }
+    Flow {
+        local: context
+            .address_towards(party, flow.transport, flow.remote)
+            .unwrap_or(flow.local),
+        ..flow
+    }
 }
 
 /// Removes the hosts that the tenant of a trunk may not name. Fails if that leaves none.
@@ -59,7 +64,9 @@ fn screen(
     target: &SipTarget,
     flows: &mut Vec<Flow>,
 ) -> Result<(), Barred> {
-    let is_providers = party.trunk().is_none_or(|trunk| context.resources.is_provider_peer(trunk, target));
+    let is_providers = party
+        .trunk()
+        .is_none_or(|trunk| context.resources.is_provider_peer(trunk, target));
     if is_providers || !context.ownership(party).has_tenant() {
         return Ok(());
     }
@@ -80,7 +87,15 @@ impl Services {
         seal: Arc<auth::Seal>,
         failed_hosts: Arc<FailedHosts>,
     ) -> Services {
-        Services { site, homes, locator, requests, seal, failed_hosts, pacer: Mutex::default() }
+        Services {
+            site,
+            homes,
+            locator,
+            requests,
+            seal,
+            failed_hosts,
+            pacer: Mutex::default(),
+        }
     }
 
     pub(super) fn site(&self) -> &Arc<Site> {
@@ -110,7 +125,11 @@ impl Services {
 
     /// This node's own home, if `home` is a floating one.
     fn own_home_beside(&self, home: &Home) -> Option<Arc<Home>> {
-        let mut others = self.homes.all().into_iter().filter(|other| other.id != home.id);
+        let mut others = self
+            .homes
+            .all()
+            .into_iter()
+            .filter(|other| other.id != home.id);
         others.find(|other| other.name.as_str() == self.site.config.name)
     }
 
@@ -127,10 +146,17 @@ impl Services {
     /// The Contact of an account at an address. `None` if that has no socket for the carrier's transport.
     pub(super) async fn contact(&self, account: &AccountHome, address: Address) -> Option<String> {
         let context = self.home_of(account, address)?.context();
-        let first = account.gateway.outbound.proxy.as_ref().or(account.gateway.targets.first())?;
+        let first = account
+            .gateway
+            .outbound
+            .proxy
+            .as_ref()
+            .or(account.gateway.targets.first())?;
         let unresolved = || {
-            let (transport, local) =
-                *context.addresses.iter().find(|(over, _)| *over == first.transport())?;
+            let (transport, local) = *context
+                .addresses
+                .iter()
+                .find(|(over, _)| *over == first.transport())?;
             Some(Flow {
                 transport,
                 local,
@@ -138,31 +164,79 @@ impl Services {
                 connection: 0,
             })
         };
-        let flow = self.resolve(account, address, first).await.first().copied().or_else(unresolved)?;
-        Some(client_request::contact(&context, &account.credentials()?.username, flow))
+        let flow = self
+            .resolve(account, address, first)
+            .await
+            .first()
+            .copied()
+            .or_else(unresolved)?;
+        Some(client_request::contact(
+            &context,
+            &account.credentials()?.username,
+            flow,
+        ))
     }
 
     /// Commits the claim that only this node registers the account. Returns the claimed Contact.
     pub(super) async fn claim(&self, account: &AccountHome, address: Address) -> Option<String> {
         let contact = self.contact(account, address).await?;
         let username = account.credentials()?.username.clone();
-        let step = RegistrationStep::Claim { username, contact: contact.clone() };
+        let step = RegistrationStep::Claim {
+            username,
+            contact: contact.clone(),
+        };
         (self.commit(account, step).await == Some(Outcome::Done)).then_some(contact)
     }
 
     /// Commits a change of an account's registration.
-    pub(super) async fn commit(&self, account: &AccountHome, step: RegistrationStep) -> Option<Outcome> {
-        let AccountHome { gateway, account, home, epoch } = account.clone();
-        let enrol = RegistrationUpdate { gateway: gateway.name.clone(), account, home, epoch, step };
-        self.site.cluster.commit(Command::RegistrationUpdate(Box::new(enrol))).await
+    pub(super) async fn commit(
+        &self,
+        account: &AccountHome,
+        step: RegistrationStep,
+    ) -> Option<Outcome> {
+        let AccountHome {
+            gateway,
+            account,
+            home,
+            epoch,
+        } = account.clone();
+        let enrol = RegistrationUpdate {
+            gateway: gateway.name.clone(),
+            account,
+            home,
+            epoch,
+            step,
+        };
+        self.site
+            .cluster
+            .commit(Command::RegistrationUpdate(Box::new(enrol)))
+            .await
     }
 
     /// The flows from an address to the hosts of a registrar.
-    pub(super) async fn resolve(&self, account: &AccountHome, from: Address, to: &SipTarget) -> Vec<Flow> {
-        let Some(home) = self.home_of(account, from) else { return Vec::new() };
-        let flows = self.locator.flows_to(&home, account.gateway.outbound.proxy.as_ref().unwrap_or(to)).await;
-        let (context, gateway) = (home.context(), Party::Gateway { name: account.gateway.name.clone() });
-        flows.into_iter().map(|flow| towards(&context, &gateway, flow)).collect()
+    pub(super) async fn resolve(
+        &self,
+        account: &AccountHome,
+        from: Address,
+        to: &SipTarget,
+    ) -> Vec<Flow> {
+        let Some(home) = self.home_of(account, from) else {
+            return Vec::new();
+        };
+        let flows = self
+            .locator
+            .flows_to(&home, account.gateway.outbound.proxy.as_ref().unwrap_or(to))
+            .await;
+        let (context, gateway) = (
+            home.context(),
+            Party::Gateway {
+                name: account.gateway.name.clone(),
+            },
+        );
+        flows
+            .into_iter()
+            .map(|flow| towards(&context, &gateway, flow))
+            .collect()
     }
 
     /// Sends a REGISTER. Returns its final response, or `None` on a transport error, a timeout or after `patience`.
@@ -174,10 +248,15 @@ impl Services {
         patience: Option<Duration>,
     ) -> Option<OwnedMessage> {
         let mut response = pin!(self.requests.ask(id, flow, request));
-        let Some(patience) = patience else { return response.await };
+        let Some(patience) = patience else {
+            return response.await;
+        };
         let can_send = || {
             self.site.cluster.may_send()
-                && self.homes.at(flow.local).is_some_and(|home| !home.awaits_address())
+                && self
+                    .homes
+                    .at(flow.local)
+                    .is_some_and(|home| !home.awaits_address())
         };
         loop {
             let could_send = can_send();
@@ -192,8 +271,13 @@ impl Services {
 
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
     pub(super) async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> Examined {
-        let usable = self.homes.all().into_iter().filter(|home| !home.awaits_address());
-        let Some(home) = usable.min_by_key(|home| home.name.as_str() == self.site.config.name) else {
+        let usable = self
+            .homes
+            .all()
+            .into_iter()
+            .filter(|home| !home.awaits_address());
+        let Some(home) = usable.min_by_key(|home| home.name.as_str() == self.site.config.name)
+        else {
             return Examined::default();
         };
         let own = self.own_home_beside(&home);
@@ -203,7 +287,9 @@ impl Services {
         if let Some(own) = own.as_ref().filter(|_| flows.is_empty()) {
             flows = self.locator.flows_to(own, next_hop).await;
         }
-        let from_own = own.as_deref().map(|own| self.options(own, party, target, 0));
+        let from_own = own
+            .as_deref()
+            .map(|own| self.options(own, party, target, 0));
         let status = tokio::select! {
             biased;
             status = self.first_response(self.options(&home, party, target, 0), from_own, OWN_AFTER) => status,
@@ -225,10 +311,21 @@ impl Services {
         watched: &Watched,
         timeouts: usize,
     ) -> Probed {
-        let own = if watched.is_account { None } else { self.own_home_beside(home) };
+        let own = if watched.is_account {
+            None
+        } else {
+            self.own_home_beside(home)
+        };
         let from_home = self.options(home, Some(party), &watched.target, timeouts);
-        let from_own = own.as_deref().map(|own| self.options(own, Some(party), &watched.target, timeouts));
-        self.first_response(from_home, from_own, OWN_AFTER.min(watched.probe.interval / 2)).await
+        let from_own = own
+            .as_deref()
+            .map(|own| self.options(own, Some(party), &watched.target, timeouts));
+        self.first_response(
+            from_home,
+            from_own,
+            OWN_AFTER.min(watched.probe.interval / 2),
+        )
+        .await
     }
 
     /// Runs `first`, and beside it `second` once `first` has failed or `delay` has passed.
@@ -238,7 +335,9 @@ impl Services {
         second: Option<F>,
         delay: Duration,
     ) -> Probed {
-        let Some(second) = second else { return first.await };
+        let Some(second) = second else {
+            return first.await;
+        };
         let (mut first, second) = (pin!(first), pin!(second));
         match select(first.as_mut(), self.site.sleep(delay)).await {
             Either::Left((Ok(None), _)) => return second.await,
@@ -258,7 +357,12 @@ impl Services {
             if state.down(&watched.target).is_some() {
                 return None;
             }
-            Some(state.way_to(watched.home, |target| target.peer() == watched.target)?.1.address)
+            Some(
+                state
+                    .way_to(watched.home, |target| target.peer() == watched.target)?
+                    .1
+                    .address,
+            )
         });
         if let Some(registrar) = registrar {
             self.failed_hosts.report(registrar, HostFailure::Silent);
@@ -281,8 +385,15 @@ impl Services {
         }
         let registered = self.site.cluster.read(|state| {
             let (registration, way) = state.way_to(home.id, |it| it.peer() == *target)?;
-            let hop = Hop { transport: way.transport, address: way.address };
-            Some((locator::way(&context, hop)?, way.route.clone(), registration.status == Some(200)))
+            let hop = Hop {
+                transport: way.transport,
+                address: way.address,
+            };
+            Some((
+                locator::way(&context, hop)?,
+                way.route.clone(),
+                registration.status == Some(200),
+            ))
         });
         let mut route = Vec::new();
         // Calls go to the host at which we are registered, so the probe goes there too (RFC 3608 §6.1).
@@ -291,15 +402,30 @@ impl Services {
             flows.insert(0, registrar);
             route = service_route;
         }
-        let route = proxy.map(|proxy| proxy.route_before(&route)).unwrap_or(route);
-        let Some(flow) = flows.get(timeouts % flows.len().max(1)).copied() else { return Ok(None) };
+        let route = proxy
+            .map(|proxy| proxy.route_before(&route))
+            .unwrap_or(route);
+        let Some(flow) = flows.get(timeouts % flows.len().max(1)).copied() else {
+            return Ok(None);
+        };
         let flow = party.map_or(flow, |party| towards(&context, party, flow));
         let id = self.site.chance.name();
         // Each OPTIONS has its own Call-ID (RFC 3261 §11.1).
-        let request =
-            ClientRequest { context: &context, id, flow, target, series: id, cseq: 1 }.options(party, &route);
+        let request = ClientRequest {
+            context: &context,
+            id,
+            flow,
+            target,
+            series: id,
+            cseq: 1,
+        }
+        .options(party, &route);
         add(&self.site.metrics.probes);
-        Ok(self.requests.ask(id, flow, request).await.and_then(|response| response.view().status()))
+        Ok(self
+            .requests
+            .ask(id, flow, request)
+            .await
+            .and_then(|response| response.view().status()))
     }
 }
 
@@ -335,6 +461,9 @@ mod tests {
     fn two_registrations_never_start_at_the_same_moment() {
         let mut pacer = Pacer::default();
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        assert_eq!([0, 0, 25, 500].map(|now| pacer.reserve(at(now))), [0, 20, 40, 500].map(at));
+        assert_eq!(
+            [0, 0, 25, 500].map(|now| pacer.reserve(at(now))),
+            [0, 20, 40, 500].map(at)
+        );
     }
 }

@@ -10,7 +10,8 @@ use std::time::Duration;
 use cluster::Watched;
 use machine::Instant;
 use ractor::{
-    Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr, SupervisionEvent,
+    Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr,
+    SupervisionEvent,
 };
 use trunk::SipTarget;
 
@@ -66,7 +67,11 @@ struct Actors {
 
 impl Trunks {
     pub(crate) fn new(services: Services) -> Trunks {
-        Trunks { services: Arc::new(services), work: Mutex::default(), actors: Mutex::default() }
+        Trunks {
+            services: Arc::new(services),
+            work: Mutex::default(),
+            actors: Mutex::default(),
+        }
     }
 
     /// Starts the supervisor.
@@ -105,7 +110,11 @@ impl Trunks {
     }
 
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
-    pub(crate) async fn examine(&self, target: &SipTarget, party: Option<&trunk::Party>) -> Examined {
+    pub(crate) async fn examine(
+        &self,
+        target: &SipTarget,
+        party: Option<&trunk::Party>,
+    ) -> Examined {
         self.services.examine(target, party).await
     }
 
@@ -135,7 +144,12 @@ impl Trunks {
     /// Makes the actor of a party panic.
     #[cfg(test)]
     pub(crate) fn panic(&self, party: &PartyId) {
-        assert!(lock(&self.actors).by_party[party].0.send_message(Msg::Panic).is_ok());
+        assert!(
+            lock(&self.actors).by_party[party]
+                .0
+                .send_message(Msg::Panic)
+                .is_ok()
+        );
     }
 }
 
@@ -144,18 +158,29 @@ impl Work {
     fn read_placements(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
         let (node, is_active) = (site.cluster.node(), site.readiness.is_active());
-        let held: Vec<_> = services.homes().all().iter().map(|home| (home.id, home.epoch)).collect();
+        let held: Vec<_> = services
+            .homes()
+            .all()
+            .iter()
+            .map(|home| (home.id, home.epoch))
+            .collect();
         let is_local = |home, epoch| is_active && held.contains(&(home, epoch));
-        replace(&mut self.placements, site.cluster.read(|state| placement::all(state, node, is_local)))
+        replace(
+            &mut self.placements,
+            site.cluster
+                .read(|state| placement::all(state, node, is_local)),
+        )
     }
 
     /// Reads the targets that this node probes, if they may have changed. Returns the parties for which they have.
     fn read_targets(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
         let (node, is_active, now) = (site.cluster.node(), site.readiness.is_active(), site.now());
-        self.owners.update(&site.cluster.resources(), &*site.world.spawn);
-        let (version, bindings) =
-            site.cluster.read(|state| (state.watch_version(), state.bindings_version()));
+        self.owners
+            .update(&site.cluster.resources(), &*site.world.spawn);
+        let (version, bindings) = site
+            .cluster
+            .read(|state| (state.watch_version(), state.bindings_version()));
         let is_current = self.targets_read.as_ref().is_some_and(|read| {
             (read.version, read.is_active) == (version, is_active)
                 && (read.bindings == bindings || now.since(read.at) < BINDINGS_INTERVAL)
@@ -163,10 +188,23 @@ impl Work {
         if is_current {
             return BTreeSet::new();
         }
-        self.targets_read = Some(Read { version, bindings, is_active, at: now });
+        self.targets_read = Some(Read {
+            version,
+            bindings,
+            is_active,
+            at: now,
+        });
         let targets = site.cluster.read(|state| {
-            let all = if is_active { state.watched() } else { Vec::new() };
-            by_owner(state, &self.owners, all.into_iter().filter(|it| it.node == node))
+            let all = if is_active {
+                state.watched()
+            } else {
+                Vec::new()
+            };
+            by_owner(
+                state,
+                &self.owners,
+                all.into_iter().filter(|it| it.node == node),
+            )
         });
         replace(&mut self.targets, targets)
     }
@@ -180,37 +218,64 @@ fn by_owner(
     targets: impl Iterator<Item = Watched>,
 ) -> BTreeMap<PartyId, Vec<Watched>> {
     let registered = std::cell::LazyCell::new(|| -> BTreeMap<_, _> {
-        state.bindings().filter_map(|(trunk, _, binding)| Some((binding.place.asked_at()?, trunk))).collect()
+        state
+            .bindings()
+            .filter_map(|(trunk, _, binding)| Some((binding.place.asked_at()?, trunk)))
+            .collect()
     });
     let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for watched in targets {
         let account = || Some(PartyId::Trunk((*registered.get(&watched.target)?).clone()));
-        if let Some(party) = owners.of(&watched.target, state.resources()).cloned().or_else(account) {
-            grouped.entry(party).or_insert_with(|| Vec::with_capacity(1)).push(watched);
+        if let Some(party) = owners
+            .of(&watched.target, state.resources())
+            .cloned()
+            .or_else(account)
+        {
+            grouped
+                .entry(party)
+                .or_insert_with(|| Vec::with_capacity(1))
+                .push(watched);
         }
     }
     grouped
 }
 
 /// Replaces a map. Returns the keys that were added, changed or removed.
-fn replace<K: Ord + Clone, V: PartialEq>(map: &mut BTreeMap<K, V>, new: BTreeMap<K, V>) -> BTreeSet<K> {
+fn replace<K: Ord + Clone, V: PartialEq>(
+    map: &mut BTreeMap<K, V>,
+    new: BTreeMap<K, V>,
+) -> BTreeSet<K> {
     let old = std::mem::replace(map, new);
-    let changed = map.iter().filter(|(key, value)| old.get(key) != Some(value)).map(|(key, _)| key);
-    changed.chain(old.keys().filter(|key| !map.contains_key(key))).cloned().collect()
+    let changed = map
+        .iter()
+        .filter(|(key, value)| old.get(key) != Some(value))
+        .map(|(key, _)| key);
+    changed
+        .chain(old.keys().filter(|key| !map.contains_key(key)))
+        .cloned()
+        .collect()
 }
 
 impl Actors {
     /// The parties to assign now: a burst of the pending ones, and those whose suspended probes are almost due.
     fn take_due(&mut self, now: Instant) -> BTreeMap<PartyId, bool> {
-        let mut due: BTreeMap<_, _> = std::iter::from_fn(|| self.pending.pop_first()).take(BURST).collect();
-        for (_, party) in self.wakeups.iter().take_while(|(at, _)| *at <= now + WAKE_AHEAD) {
+        let mut due: BTreeMap<_, _> = std::iter::from_fn(|| self.pending.pop_first())
+            .take(BURST)
+            .collect();
+        for (_, party) in self
+            .wakeups
+            .iter()
+            .take_while(|(at, _)| *at <= now + WAKE_AHEAD)
+        {
             due.entry(party.clone()).or_default();
         }
         due
     }
 
     fn take_suspended(&mut self, party: &PartyId) -> Vec<Probe> {
-        let Some((due, probes)) = self.suspended.remove(party) else { return Vec::new() };
+        let Some((due, probes)) = self.suspended.remove(party) else {
+            return Vec::new();
+        };
         self.wakeups.remove(&(due, party.clone()));
         probes
     }
@@ -228,11 +293,16 @@ impl Actors {
     }
 
     fn spawn(&mut self, party: &PartyId, services: &Arc<Services>) {
-        let Some(supervisor) = self.supervisor.clone() else { return };
+        let Some(supervisor) = self.supervisor.clone() else {
+            return;
+        };
         let actor = PartyActor::new(self.by_party.len() >= RESIDENT_MAX);
-        if let Ok((actor, _)) =
-            ActorRuntime::spawn_linked_instant(None, actor, (services.clone(), party.party()), supervisor)
-        {
+        if let Ok((actor, _)) = ActorRuntime::spawn_linked_instant(
+            None,
+            actor,
+            (services.clone(), party.party()),
+            supervisor,
+        ) {
             self.parties.insert(actor.get_id(), party.clone());
             self.by_party.insert(party.clone(), (actor, 0));
         }
@@ -271,13 +341,18 @@ impl Actor for PartySupervisor {
         event: SupervisionEvent,
         (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
-        let Trunks { services, actors, .. } = &*self.0;
+        let Trunks {
+            services, actors, ..
+        } = &*self.0;
         let gauge = &services.site().metrics.actors;
         match event {
             SupervisionEvent::ActorStarted(_) => add(gauge),
             SupervisionEvent::ActorTerminated(actor, state, _) => {
                 sub(gauge);
-                lock(actors).remove(actor.get_id(), state.and_then(|mut state| state.take().ok()));
+                lock(actors).remove(
+                    actor.get_id(),
+                    state.and_then(|mut state| state.take().ok()),
+                );
             }
             SupervisionEvent::ActorFailed(actor, error) => {
                 sub(gauge);
@@ -308,7 +383,10 @@ mod tests {
     fn only_added_changed_and_removed_parties_get_an_assignment() {
         let mut map = BTreeMap::from([("same", 1), ("changed", 1), ("removed", 1)]);
         let new = BTreeMap::from([("same", 1), ("changed", 2), ("added", 1)]);
-        assert_eq!(replace(&mut map, new.clone()), BTreeSet::from(["added", "changed", "removed"]));
+        assert_eq!(
+            replace(&mut map, new.clone()),
+            BTreeSet::from(["added", "changed", "removed"])
+        );
         assert!(replace(&mut map, new).is_empty());
     }
 }

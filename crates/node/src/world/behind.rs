@@ -16,7 +16,10 @@ pub(crate) fn free_behind_calls<T: Send + 'static>(value: T) {
         std::thread::sleep(std::time::Duration::from_secs(1));
         drop(value);
     };
-    if let Err(error) = std::thread::Builder::new().name("banyan-free".to_owned()).spawn(free) {
+    if let Err(error) = std::thread::Builder::new()
+        .name("banyan-free".to_owned())
+        .spawn(free)
+    {
         tracing::debug!(%error, "old resources are freed on the thread that carries calls");
     }
 }
@@ -41,6 +44,9 @@ mod tests {
         .join()
         .unwrap();
         // 19 is the last that Linux has.
-        assert_eq!((there, below, own()), ((before + 5).min(19), (before + 5).min(19), before));
+        assert_eq!(
+            (there, below, own()),
+            ((before + 5).min(19), (before + 5).min(19), before)
+        );
     }
 }

@@ -16,7 +16,9 @@ pub struct SystemClock {
 impl SystemClock {
     /// A clock that reads zero now.
     pub fn start() -> SystemClock {
-        SystemClock { start: tokio::time::Instant::now() }
+        SystemClock {
+            start: tokio::time::Instant::now(),
+        }
     }
 
     /// A clock that read zero at the last whole second of wall-clock time. The periodic timers of synchronised nodes
@@ -24,7 +26,9 @@ impl SystemClock {
     pub fn in_step() -> SystemClock {
         let clock = SystemClock::start();
         let past = std::time::Duration::from_micros(clock.wall_us() % 1_000_000);
-        SystemClock { start: clock.start.checked_sub(past).unwrap_or(clock.start) }
+        SystemClock {
+            start: clock.start.checked_sub(past).unwrap_or(clock.start),
+        }
     }
 
     /// Converts an instant of this clock to tokio's.
@@ -41,13 +45,17 @@ impl Clock for SystemClock {
 
     #[allow(clippy::disallowed_methods)] // the one place where civil time enters
     fn wall(&self) -> WallTime {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
         WallTime(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 
     #[allow(clippy::disallowed_methods)] // as above
     fn wall_us(&self) -> u64 {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
         u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
     }
 }

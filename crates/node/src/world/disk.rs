@@ -33,8 +33,15 @@ impl FileDisk {
     /// # Errors
     /// It can't be made or read, or another process uses it (`WouldBlock`).
     pub fn open(directory: &Path) -> io::Result<FileDisk> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let lock = private().create(true).write(true).truncate(false).open(directory.join("lock"))?;
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(directory)?;
+        let lock = private()
+            .create(true)
+            .write(true)
+            .truncate(false)
+            .open(directory.join("lock"))?;
         flock(&lock, FlockOperation::NonBlockingLockExclusive).map_err(|error| {
             let text = format!("{} is in use by another process", directory.display());
             if error == rustix::io::Errno::WOULDBLOCK {
@@ -70,7 +77,10 @@ impl Disk for FileDisk {
                 metadata => metadata?,
             };
             if let (true, Ok(name)) = (metadata.is_file(), entry.file_name().into_string()) {
-                files.push(FileEntry { name, len: metadata.len() });
+                files.push(FileEntry {
+                    name,
+                    len: metadata.len(),
+                });
             }
         }
         files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
@@ -111,10 +121,18 @@ struct Worker {
 impl Worker {
     fn start(name: &str, directory: &Path) -> io::Result<Worker> {
         let (queue, ops) = channel();
-        let mut worker =
-            DiskWorker { directory: directory.to_owned(), open: VecDeque::new(), aligned: Vec::new() };
-        let thread = thread::Builder::new().name(name.to_owned()).spawn(move || worker.run(&ops))?;
-        Ok(Worker { queue: Mutex::new(Some(queue)), thread: Some(thread) })
+        let mut worker = DiskWorker {
+            directory: directory.to_owned(),
+            open: VecDeque::new(),
+            aligned: Vec::new(),
+        };
+        let thread = thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || worker.run(&ops))?;
+        Ok(Worker {
+            queue: Mutex::new(Some(queue)),
+            thread: Some(thread),
+        })
     }
 
     fn submit(&self, op: DiskOp, done: DiskDone) {
@@ -131,7 +149,11 @@ impl Drop for Worker {
     fn drop(&mut self) {
         *self.queue.lock().unwrap_or_else(PoisonError::into_inner) = None;
         // The last handle may go away in a completion, on the very thread.
-        if let Some(thread) = self.thread.take().filter(|it| it.thread().id() != thread::current().id()) {
+        if let Some(thread) = self
+            .thread
+            .take()
+            .filter(|it| it.thread().id() != thread::current().id())
+        {
             // A panic of the thread has already been reported.
             drop(thread.join());
         }
@@ -155,7 +177,11 @@ struct OpenFile {
 
 impl OpenFile {
     fn new(file: File, path: &Path) -> OpenFile {
-        let direct = private().write(true).custom_flags(OFlags::DIRECT.bits().cast_signed()).open(path).ok();
+        let direct = private()
+            .write(true)
+            .custom_flags(OFlags::DIRECT.bits().cast_signed())
+            .open(path)
+            .ok();
         OpenFile { file, direct }
     }
 
@@ -179,7 +205,9 @@ impl DiskWorker {
             match op {
                 DiskOp::Write { file, at, bytes } => done(self.write(&file, at, &bytes), bytes),
                 DiskOp::Allocate { file, len } => done(self.allocate(&file, len), Vec::new()),
-                DiskOp::WriteWhole { file, chunks } => done(self.write_whole(&file, chunks), Vec::new()),
+                DiskOp::WriteWhole { file, chunks } => {
+                    done(self.write_whole(&file, chunks), Vec::new())
+                }
                 DiskOp::Truncate { file, len } => done(self.truncate(&file, len), Vec::new()),
                 DiskOp::Rename { from, to } => done(self.rename(&from, &to), Vec::new()),
                 DiskOp::Remove { file } => done(self.remove(&file), Vec::new()),
@@ -192,7 +220,9 @@ impl DiskWorker {
             Some(place) => place,
             None => self.open(name)?,
         };
-        let Some((_, open)) = self.open.get_mut(place) else { return Err(io::ErrorKind::NotFound.into()) };
+        let Some((_, open)) = self.open.get_mut(place) else {
+            return Err(io::ErrorKind::NotFound.into());
+        };
         open.write(at, bytes, &mut self.aligned)
     }
 
@@ -202,7 +232,11 @@ impl DiskWorker {
         let file = match private().write(true).open(&path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let file = private().write(true).create(true).truncate(false).open(&path)?;
+                let file = private()
+                    .write(true)
+                    .create(true)
+                    .truncate(false)
+                    .open(&path)?;
                 self.sync_directory()?;
                 file
             }
@@ -211,23 +245,36 @@ impl DiskWorker {
         if self.open.len() >= OPEN_MAX {
             self.open.pop_front();
         }
-        self.open.push_back((name.clone(), OpenFile::new(file, &path)));
+        self.open
+            .push_back((name.clone(), OpenFile::new(file, &path)));
         Ok(self.open.len() - 1)
     }
 
     /// Preallocates a file with zeros. They are never read, so they are kept out of the page cache.
     fn allocate(&mut self, name: &str, len: u64) -> io::Result<()> {
         let zeros = vec![0; CHUNK];
-        let chunks =
-            (0..len).step_by(CHUNK).map(|at| zeros.split_at((len - at).min(CHUNK as u64) as usize).0);
+        let chunks = (0..len)
+            .step_by(CHUNK)
+            .map(|at| zeros.split_at((len - at).min(CHUNK as u64) as usize).0);
         self.write_whole(name, chunks)
     }
 
     /// Writes a file under a temporary name, and renames it once it is complete and durable.
-    fn write_whole(&mut self, name: &str, chunks: impl Iterator<Item: AsRef<[u8]>>) -> io::Result<()> {
-        let (path, unfinished) = (self.directory.join(name), self.directory.join(format!("{name}.tmp")));
+    fn write_whole(
+        &mut self,
+        name: &str,
+        chunks: impl Iterator<Item: AsRef<[u8]>>,
+    ) -> io::Result<()> {
+        let (path, unfinished) = (
+            self.directory.join(name),
+            self.directory.join(format!("{name}.tmp")),
+        );
         let written = (|| {
-            let file = private().write(true).create(true).truncate(true).open(&unfinished)?;
+            let file = private()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .open(&unfinished)?;
             let (mut open, mut at) = (OpenFile::new(file, &unfinished), 0);
             for chunk in chunks {
                 // In small portions and with pauses: the log's writes share the device.
@@ -253,7 +300,8 @@ impl DiskWorker {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        self.open.retain(|(name, _)| **name != *from && **name != *to);
+        self.open
+            .retain(|(name, _)| **name != *from && **name != *to);
         fs::rename(self.directory.join(from), self.directory.join(to))?;
         self.sync_directory()
     }
@@ -322,24 +370,45 @@ mod tests {
 
     fn perform(disk: &FileDisk, op: DiskOp) -> io::Result<()> {
         let (tell, told) = mpsc::channel();
-        disk.submit(Lane::Log, op, Box::new(move |result, _| drop(tell.send(result))));
+        disk.submit(
+            Lane::Log,
+            op,
+            Box::new(move |result, _| drop(tell.send(result))),
+        );
         told.recv().expect("every operation is answered")
     }
 
     fn write(disk: &FileDisk, file: &str, at: u64, bytes: &[u8]) -> io::Result<()> {
-        perform(disk, DiskOp::Write { file: file.into(), at, bytes: bytes.to_vec() })
+        perform(
+            disk,
+            DiskOp::Write {
+                file: file.into(),
+                at,
+                bytes: bytes.to_vec(),
+            },
+        )
     }
 
     #[test]
     fn bytes_written_past_the_page_cache_and_through_it_are_read_back() {
         let directory = tempfile::tempdir().unwrap();
         let disk = FileDisk::open(directory.path()).unwrap();
-        perform(&disk, DiskOp::Allocate { file: "a".into(), len: 3 * BLOCK as u64 }).unwrap();
+        perform(
+            &disk,
+            DiskOp::Allocate {
+                file: "a".into(),
+                len: 3 * BLOCK as u64,
+            },
+        )
+        .unwrap();
         write(&disk, "a", BLOCK as u64, &[7; BLOCK]).unwrap();
         write(&disk, "a", 2 * BLOCK as u64 + 1, b"odd").unwrap();
         let bytes = disk.read("a", 0, 1 << 20).unwrap();
         assert_eq!(bytes.len(), 3 * BLOCK);
-        assert!(bytes[..BLOCK].iter().all(|b| *b == 0) && bytes[BLOCK..2 * BLOCK].iter().all(|b| *b == 7));
+        assert!(
+            bytes[..BLOCK].iter().all(|b| *b == 0)
+                && bytes[BLOCK..2 * BLOCK].iter().all(|b| *b == 7)
+        );
         assert_eq!(&bytes[2 * BLOCK..2 * BLOCK + 5], b"\0odd\0");
         assert_eq!(disk.read("a", 3 * BLOCK as u64 - 2, 10).unwrap(), [0, 0]);
     }
@@ -349,11 +418,37 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let disk = FileDisk::open(directory.path()).unwrap();
         let chunks = Box::new(vec![b"one ".to_vec(), b"two".to_vec()].into_iter());
-        perform(&disk, DiskOp::WriteWhole { file: "s".into(), chunks }).unwrap();
+        perform(
+            &disk,
+            DiskOp::WriteWhole {
+                file: "s".into(),
+                chunks,
+            },
+        )
+        .unwrap();
         assert_eq!(disk.read("s", 0, 100).unwrap(), b"one two");
-        perform(&disk, DiskOp::Rename { from: "s".into(), to: "t".into() }).unwrap();
-        perform(&disk, DiskOp::Truncate { file: "t".into(), len: 3 }).unwrap();
-        let names: Vec<_> = disk.list().unwrap().into_iter().map(|f| (f.name, f.len)).collect();
+        perform(
+            &disk,
+            DiskOp::Rename {
+                from: "s".into(),
+                to: "t".into(),
+            },
+        )
+        .unwrap();
+        perform(
+            &disk,
+            DiskOp::Truncate {
+                file: "t".into(),
+                len: 3,
+            },
+        )
+        .unwrap();
+        let names: Vec<_> = disk
+            .list()
+            .unwrap()
+            .into_iter()
+            .map(|f| (f.name, f.len))
+            .collect();
         assert_eq!(names, [("lock".to_owned(), 0), ("t".to_owned(), 3)]);
         perform(&disk, DiskOp::Remove { file: "t".into() }).unwrap();
         perform(&disk, DiskOp::Remove { file: "t".into() }).unwrap();
@@ -366,7 +461,10 @@ mod tests {
         fs::write(directory.path().join("log.tmp"), b"x").unwrap();
         let disk = FileDisk::open(directory.path()).unwrap();
         let error = FileDisk::open(directory.path()).err().expect("it is taken");
-        assert!(error.to_string().ends_with("is in use by another process"), "{error}");
+        assert!(
+            error.to_string().ends_with("is in use by another process"),
+            "{error}"
+        );
         assert!(!directory.path().join("log.tmp").exists());
         drop(disk);
         assert!(FileDisk::open(directory.path()).is_ok());
@@ -377,10 +475,21 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let disk = FileDisk::open(directory.path()).unwrap();
         for n in 0..20 {
-            let op = DiskOp::Write { file: "f".into(), at: n, bytes: vec![n as u8] };
-            disk.submit(Lane::Bulk, op, Box::new(|result, _| result.expect("there is room")));
+            let op = DiskOp::Write {
+                file: "f".into(),
+                at: n,
+                bytes: vec![n as u8],
+            };
+            disk.submit(
+                Lane::Bulk,
+                op,
+                Box::new(|result, _| result.expect("there is room")),
+            );
         }
         drop(disk);
-        assert_eq!(fs::read(directory.path().join("f")).unwrap(), (0..20).collect::<Vec<u8>>());
+        assert_eq!(
+            fs::read(directory.path().join("f")).unwrap(),
+            (0..20).collect::<Vec<u8>>()
+        );
     }
 }

@@ -59,7 +59,11 @@ impl World {
     pub fn system(clock: Arc<SystemClock>, disk: Arc<dyn Disk>, relay: Arc<dyn Relay>) -> World {
         let spawn = Arc::new(TokioSpawn::new(clock.clone()));
         World {
-            resolver: Resolver::new(Arc::new(SystemResolve::default()), clock.clone(), spawn.clone()),
+            resolver: Resolver::new(
+                Arc::new(SystemResolve::default()),
+                clock.clone(),
+                spawn.clone(),
+            ),
             spawn,
             clock,
             entropy: Arc::new(SystemEntropy),

@@ -28,7 +28,10 @@ pub struct SystemNetwork {
 impl SystemNetwork {
     /// A network in which these addresses can be bound before the machine has them (ip(7), IP_FREEBIND).
     pub fn with_floating(floating: BTreeSet<IpAddr>) -> SystemNetwork {
-        SystemNetwork { floating: Arc::new(floating), traffic_class: 0 }
+        SystemNetwork {
+            floating: Arc::new(floating),
+            traffic_class: 0,
+        }
     }
 
     /// Sets the TOS octet or Traffic Class of all sent packets. An accepted connection inherits it from its listener.
@@ -61,7 +64,11 @@ pub(crate) fn bind_early(socket: &Socket, address: IpAddr) -> io::Result<()> {
 }
 
 /// Sets the TOS octet or Traffic Class of a new socket for this address.
-pub(crate) fn set_traffic_class(socket: &Socket, address: IpAddr, traffic_class: u8) -> io::Result<()> {
+pub(crate) fn set_traffic_class(
+    socket: &Socket,
+    address: IpAddr,
+    traffic_class: u8,
+) -> io::Result<()> {
     match address {
         IpAddr::V4(_) => socket.set_tos_v4(traffic_class.into()),
         IpAddr::V6(_) => socket.set_tclass_v6(traffic_class.into()),
@@ -89,8 +96,12 @@ const DROP_ALL: SockFilter = SockFilter::new(0x06, 0, 0, 0);
 
 impl Network for SystemNetwork {
     fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
-        let socket =
-            Socket::new(Domain::for_address(peer), Type::DGRAM.cloexec(), Some(Protocol::UDP)).ok()?;
+        let socket = Socket::new(
+            Domain::for_address(peer),
+            Type::DGRAM.cloexec(),
+            Some(Protocol::UDP),
+        )
+        .ok()?;
         socket.connect(&peer.into()).ok()?;
         Some(socket.local_addr().ok()?.as_socket()?.ip())
     }
@@ -100,8 +111,15 @@ impl Network for SystemNetwork {
         socket.bind(&at.into())?;
         syscall::set_receive_buffer(socket.as_fd(), RECEIVE_BUFFER)?;
         let socket = Arc::new(UdpSocket::from(socket));
-        let reader = Mutex::new(Reader { batch: RecvBatch::new(BATCH, DATAGRAM_MAX), registration: None });
-        Ok(Arc::new(Udp { local: socket.local_addr()?, socket, reader }))
+        let reader = Mutex::new(Reader {
+            batch: RecvBatch::new(BATCH, DATAGRAM_MAX),
+            registration: None,
+        });
+        Ok(Arc::new(Udp {
+            local: socket.local_addr()?,
+            socket,
+            reader,
+        }))
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
@@ -111,17 +129,26 @@ impl Network for SystemNetwork {
         socket.bind(&at.into())?;
         socket.listen(BACKLOG)?;
         let listener = TcpListener::from_std(socket.into())?;
-        Ok(Box::new(Tcp { local: listener.local_addr()?, listener }))
+        Ok(Box::new(Tcp {
+            local: listener.local_addr()?,
+            listener,
+        }))
     }
 
-    fn dial(&self, from: SocketAddr, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn dial(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let socket = self.socket(from, Type::STREAM, Protocol::TCP);
         Box::pin(async move {
             let socket = socket?;
             let mut any_port = from;
             any_port.set_port(0);
             socket.bind(&any_port.into())?;
-            let stream = tokio::net::TcpSocket::from_std_stream(socket.into()).connect(to).await?;
+            let stream = tokio::net::TcpSocket::from_std_stream(socket.into())
+                .connect(to)
+                .await?;
             Ok(Box::new(TcpConnection::new(stream)?) as Box<dyn Stream>)
         })
     }
@@ -148,7 +175,9 @@ impl Udp {
     fn read(&self, batch: &mut RecvBatch, into: &mut Batch) -> io::Result<bool> {
         match syscall::recv_batch(self.socket.as_fd(), batch) {
             Ok(count) => {
-                batch.iter().for_each(|(from, bytes)| into.push(from, bytes));
+                batch
+                    .iter()
+                    .for_each(|(from, bytes)| into.push(from, bytes));
                 Ok(count == BATCH)
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
@@ -165,7 +194,10 @@ impl Datagrams for Udp {
     }
 
     fn poll_recv(&self, cx: &mut Context<'_>, into: &mut Batch) -> Poll<io::Result<()>> {
-        let Reader { batch, registration } = &mut *lock(&self.reader);
+        let Reader {
+            batch,
+            registration,
+        } = &mut *lock(&self.reader);
         let registration = match registration {
             Some(registration) => registration,
             None => registration.insert(syscall::watch_readable(self.socket.clone())?),
@@ -196,7 +228,10 @@ impl Datagrams for Udp {
 
 fn is_passing(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable};
-    matches!(error.kind(), ConnectionRefused | ConnectionReset | HostUnreachable | NetworkUnreachable)
+    matches!(
+        error.kind(),
+        ConnectionRefused | ConnectionReset | HostUnreachable | NetworkUnreachable
+    )
 }
 
 struct Tcp {
@@ -231,9 +266,17 @@ impl TcpConnection {
     fn new(stream: TcpStream) -> io::Result<TcpConnection> {
         stream.set_nodelay(true)?;
         let socket = SockRef::from(&stream);
-        socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_AGAIN))?;
+        socket.set_tcp_keepalive(
+            &TcpKeepalive::new()
+                .with_time(KEEPALIVE)
+                .with_interval(KEEPALIVE_AGAIN),
+        )?;
         socket.set_tcp_user_timeout(Some(USER_TIMEOUT))?;
-        Ok(TcpConnection { local: stream.local_addr()?, remote: stream.peer_addr()?, stream })
+        Ok(TcpConnection {
+            local: stream.local_addr()?,
+            remote: stream.peer_addr()?,
+            stream,
+        })
     }
 }
 
@@ -246,7 +289,12 @@ impl Stream for TcpConnection {
         self.remote
     }
 
-    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut Vec<u8>, max: usize) -> Poll<io::Result<usize>> {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        max: usize,
+    ) -> Poll<io::Result<usize>> {
         // Through the stack, so that an idle connection holds no buffer.
         let mut chunk = [std::mem::MaybeUninit::uninit(); CHUNK];
         let room = chunk.get_mut(..max.min(CHUNK)).unwrap_or_default();

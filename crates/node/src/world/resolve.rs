@@ -46,7 +46,10 @@ const NEGATIVE_MAX: Duration = Duration::from_secs(10_800);
 impl SystemResolve {
     /// Uses these servers, or the system's if the list is empty.
     pub fn by(servers: Vec<SocketAddr>) -> SystemResolve {
-        SystemResolve(Arc::new(Servers { at: servers, ..Servers::default() }))
+        SystemResolve(Arc::new(Servers {
+            at: servers,
+            ..Servers::default()
+        }))
     }
 }
 
@@ -72,10 +75,13 @@ impl Resolve for SystemResolve {
 impl Servers {
     /// The first answer of any server. The error of one does not count while another may answer (RFC 1034 §5.3.3).
     async fn first_answer(&self, name: &str, kind: RecordType) -> Answer {
-        let resolvers =
-            self.resolvers.get_or_init(|| self.configs().into_iter().filter_map(resolver).collect());
-        let mut answers: FuturesUnordered<_> =
-            resolvers.iter().map(|resolver| one(resolver, name, kind)).collect();
+        let resolvers = self
+            .resolvers
+            .get_or_init(|| self.configs().into_iter().filter_map(resolver).collect());
+        let mut answers: FuturesUnordered<_> = resolvers
+            .iter()
+            .map(|resolver| one(resolver, name, kind))
+            .collect();
         while let Some(answer) = answers.next().await {
             if answer != Answer::Failed {
                 return answer;
@@ -85,23 +91,34 @@ impl Servers {
     }
 
     async fn addresses(&self, name: &str) -> Answer {
-        let (v4, v6) =
-            futures::join!(self.first_answer(name, RecordType::A), self.first_answer(name, RecordType::AAAA));
+        let (v4, v6) = futures::join!(
+            self.first_answer(name, RecordType::A),
+            self.first_answer(name, RecordType::AAAA)
+        );
         both(v4, v6)
     }
 
     /// The addresses of a URL's host. The system's resolver, which has the search list, comes first for a short name, and else
     /// if the servers have no address.
     async fn host(&self, name: &str) -> Answer {
-        let has_address =
-            |answer: &Answer| matches!(answer, Answer::Said(records, _) if !records.addresses.is_empty());
-        let ndots = *self.ndots.get_or_init(|| read_system_conf().map_or(1, |(_, options)| options.ndots));
+        let has_address = |answer: &Answer| matches!(answer, Answer::Said(records, _) if !records.addresses.is_empty());
+        let ndots = *self
+            .ndots
+            .get_or_init(|| read_system_conf().map_or(1, |(_, options)| options.ndots));
         let is_short = name.matches('.').count() < ndots;
-        let first = if is_short { by_system(name).await } else { self.addresses(name).await };
+        let first = if is_short {
+            by_system(name).await
+        } else {
+            self.addresses(name).await
+        };
         if has_address(&first) {
             return first;
         }
-        let second = if is_short { self.addresses(name).await } else { by_system(name).await };
+        let second = if is_short {
+            self.addresses(name).await
+        } else {
+            by_system(name).await
+        };
         match (first, second) {
             (_, second) if has_address(&second) => second,
             // The one that has failed may know the name.
@@ -129,11 +146,19 @@ async fn by_system(name: &str) -> Answer {
     match tokio::time::timeout(2 * ROUND_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
         Ok(Ok(found)) => {
             let addresses = found.map(|address| address.ip()).collect();
-            Answer::Said(Records { addresses, ..Records::default() }, SYSTEM_TTL)
+            Answer::Said(
+                Records {
+                    addresses,
+                    ..Records::default()
+                },
+                SYSTEM_TTL,
+            )
         }
         // The standard library has only the C library's text for EAI_AGAIN.
         Ok(Err(error))
-            if !["Temporary failure", "Try again"].iter().any(|text| error.to_string().contains(text)) =>
+            if !["Temporary failure", "Try again"]
+                .iter()
+                .any(|text| error.to_string().contains(text)) =>
         {
             Answer::Said(Records::default(), SYSTEM_TTL)
         }
@@ -162,21 +187,37 @@ fn server(at: &SocketAddr) -> NameServerConfig {
 
 /// The records of one type.
 async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
-    let Ok(mut name) = Name::from_ascii(name) else { return Answer::Said(Records::default(), NEGATIVE) };
+    let Ok(mut name) = Name::from_ascii(name) else {
+        return Answer::Said(Records::default(), NEGATIVE);
+    };
     // Names in resource files are fully qualified; a search list would misdirect `carrier.example`.
     name.set_fqdn(true);
     match resolver.lookup(name, kind).await {
         Ok(found) => {
-            let ttl = found.answers().iter().map(|record| record.ttl).min().unwrap_or(0);
+            let ttl = found
+                .answers()
+                .iter()
+                .map(|record| record.ttl)
+                .min()
+                .unwrap_or(0);
             let mut records = Records::default();
-            found.answers().iter().for_each(|record| take(&mut records, &record.data));
+            found
+                .answers()
+                .iter()
+                .for_each(|record| take(&mut records, &record.data));
             Answer::Said(records, Duration::from_secs(ttl.into()))
         }
         Err(NetError::Dns(DnsError::NoRecordsFound(none)))
-            if matches!(none.response_code, ResponseCode::NoError | ResponseCode::NXDomain) =>
+            if matches!(
+                none.response_code,
+                ResponseCode::NoError | ResponseCode::NXDomain
+            ) =>
         {
             let said = none.negative_ttl.map(|ttl| Duration::from_secs(ttl.into()));
-            Answer::Said(Records::default(), said.unwrap_or(NEGATIVE).min(NEGATIVE_MAX))
+            Answer::Said(
+                Records::default(),
+                said.unwrap_or(NEGATIVE).min(NEGATIVE_MAX),
+            )
         }
         Err(error) => {
             tracing::debug!(%error, "a question to DNS failed");
@@ -240,14 +281,25 @@ mod tests {
     use super::*;
 
     fn said(ip: Option<&str>, seconds: u64) -> Answer {
-        let addresses = ip.map(|ip| ip.parse().expect("an address")).into_iter().collect();
-        Answer::Said(Records { addresses, ..Records::default() }, Duration::from_secs(seconds))
+        let addresses = ip
+            .map(|ip| ip.parse().expect("an address"))
+            .into_iter()
+            .collect();
+        Answer::Said(
+            Records {
+                addresses,
+                ..Records::default()
+            },
+            Duration::from_secs(seconds),
+        )
     }
 
     #[test]
     fn both_families_make_one_answer() {
         let (v4, v6) = (said(Some("192.0.2.1"), 60), said(Some("2001:db8::1"), 30));
-        let Answer::Said(records, ttl) = both(v4.clone(), v6.clone()) else { panic!("both answered") };
+        let Answer::Said(records, ttl) = both(v4.clone(), v6.clone()) else {
+            panic!("both answered")
+        };
         assert_eq!((records.addresses.len(), ttl), (2, Duration::from_secs(30)));
         assert_eq!(both(v4.clone(), said(None, 5)), v4);
         assert_eq!(both(said(None, 5), v6.clone()), v6);

@@ -43,13 +43,25 @@ impl State {
 
 impl Resolver {
     /// A resolver with an empty cache, whose queries run as tasks of `spawn`.
-    pub fn new(servers: Arc<dyn Resolve>, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Resolver {
-        Resolver { servers, clock, spawn, state: Arc::default() }
+    pub fn new(
+        servers: Arc<dyn Resolve>,
+        clock: Arc<dyn Clock>,
+        spawn: Arc<dyn Spawn>,
+    ) -> Resolver {
+        Resolver {
+            servers,
+            clock,
+            spawn,
+            state: Arc::default(),
+        }
     }
 
     /// The same resolver with a cache of its own.
     pub(crate) fn with_own_cache(&self) -> Resolver {
-        Resolver { state: Arc::default(), ..self.clone() }
+        Resolver {
+            state: Arc::default(),
+            ..self.clone()
+        }
     }
 
     /// The time after which a chain of look-ups that begins now takes stale records instead of waiting.
@@ -58,7 +70,11 @@ impl Resolver {
     }
 
     /// The records for a question. After `deadline`, stale ones are returned while the query goes on.
-    pub(crate) fn look_up(&self, question: Question, deadline: Instant) -> BoxFuture<'static, Records> {
+    pub(crate) fn look_up(
+        &self,
+        question: Question,
+        deadline: Instant,
+    ) -> BoxFuture<'static, Records> {
         let mut state = lock(&self.state);
         let stale = match state.names.look(self.clock.now(), &question) {
             Cached::Usable(records) => {
@@ -74,10 +90,15 @@ impl Resolver {
         };
         let (sender, receiver) = oneshot::channel();
         let is_in_flight = state.queries.contains_key(&question);
-        state.queries.entry(question.clone()).or_default().push(sender);
+        state
+            .queries
+            .entry(question.clone())
+            .or_default()
+            .push(sender);
         drop(state);
         if !is_in_flight {
-            self.spawn.spawn("dns", Box::pin(self.clone().query(question, stale)));
+            self.spawn
+                .spawn("dns", Box::pin(self.clone().query(question, stale)));
         }
         Box::pin(async move { receiver.await.unwrap_or_default() })
     }
@@ -95,7 +116,8 @@ impl Resolver {
     /// Keeps another node's answer for the case that the servers fail, unless this node has a current one.
     pub(crate) fn keep_stale(&self, question: &Question, records: Records) {
         let (now, mut state) = (self.clock.now(), lock(&self.state));
-        if !matches!(state.names.look(now, question), Cached::Usable(known) if known != Records::default()) {
+        if !matches!(state.names.look(now, question), Cached::Usable(known) if known != Records::default())
+        {
             state.names.insert_stale(now, question, records);
         }
     }
@@ -104,14 +126,18 @@ impl Resolver {
         let mut query = self.servers.look_up(question.clone());
         let answer = match stale {
             None => query.await,
-            Some((records, deadline)) => match select(&mut query, self.spawn.sleep_until(deadline)).await {
-                Either::Left((answer, _)) => answer,
-                Either::Right(_) => {
-                    let waiting = lock(&self.state).queries.insert(question.clone(), Vec::new());
-                    reply(waiting, &records);
-                    query.await
+            Some((records, deadline)) => {
+                match select(&mut query, self.spawn.sleep_until(deadline)).await {
+                    Either::Left((answer, _)) => answer,
+                    Either::Right(_) => {
+                        let waiting = lock(&self.state)
+                            .queries
+                            .insert(question.clone(), Vec::new());
+                        reply(waiting, &records);
+                        query.await
+                    }
                 }
-            },
+            }
         };
         let mut state = lock(&self.state);
 
@@ -129,7 +155,10 @@ impl Hosts for Resolver {
         if let Ok(address) = host.parse() {
             return Box::pin(std::future::ready(vec![address]));
         }
-        let question = Question { name: host.to_ascii_lowercase(), kind: RecordKind::Host };
+        let question = Question {
+            name: host.to_ascii_lowercase(),
+            kind: RecordKind::Host,
+        };
         let records = self.look_up(question, self.deadline());
         Box::pin(async move { records.await.addresses })
     }

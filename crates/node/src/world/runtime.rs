@@ -27,7 +27,11 @@ pub struct TokioSpawn {
 impl TokioSpawn {
     /// On the current runtime and its thread; sleeps by `clock`.
     pub fn new(clock: Arc<SystemClock>) -> TokioSpawn {
-        TokioSpawn { runtime: Handle::current(), clock, work: ThreadClock::current().ok() }
+        TokioSpawn {
+            runtime: Handle::current(),
+            clock,
+            work: ThreadClock::current().ok(),
+        }
     }
 }
 
@@ -81,7 +85,10 @@ impl CallThread {
         let thread = std::thread::Builder::new().name(format!("banyan-calls-{number}"));
         let thread = thread.spawn(move || drop(runtime.block_on(run)))?;
         let spawn = told.recv().map_err(io::Error::other)?;
-        Ok(CallThread { spawn, running: Some((keep, thread)) })
+        Ok(CallThread {
+            spawn,
+            running: Some((keep, thread)),
+        })
     }
 
     /// The spawner of this thread's tasks.
@@ -107,6 +114,8 @@ pub struct SystemEntropy;
 impl Entropy for SystemEntropy {
     fn fill(&self, out: &mut [u8]) {
         // Without randomness, tags and nonces could be guessed, so the node must not run.
-        SysRng.try_fill_bytes(out).expect("the system has a working random source");
+        SysRng
+            .try_fill_bytes(out)
+            .expect("the system has a working random source");
     }
 }

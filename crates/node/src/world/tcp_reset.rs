@@ -49,13 +49,22 @@ fn segment(connection: &LostConnection) -> [u8; HEADER_LEN] {
     header[0..2].copy_from_slice(&connection.local.port().to_be_bytes());
     header[2..4].copy_from_slice(&connection.remote.port().to_be_bytes());
     header[12] = (HEADER_LEN as u8 / 4) << 4;
-    header[13] = if connection.is_inbound { SYN | ACK } else { SYN };
+    header[13] = if connection.is_inbound {
+        SYN | ACK
+    } else {
+        SYN
+    };
     header[14..16].copy_from_slice(&WINDOW.to_be_bytes());
 
     // The pseudo-headers of IPv4 and IPv6 differ only in zeros, which add nothing to the sum.
     let source = octets(connection.local.ip());
     let destination = octets(connection.remote.ip());
-    let sum = trace::checksum(&[&source, &destination, &[0, PROTOCOL_TCP, 0, HEADER_LEN as u8], &header]);
+    let sum = trace::checksum(&[
+        &source,
+        &destination,
+        &[0, PROTOCOL_TCP, 0, HEADER_LEN as u8],
+        &header,
+    ]);
     header[16..18].copy_from_slice(&sum.to_be_bytes());
     header
 }

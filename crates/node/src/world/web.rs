@@ -55,7 +55,11 @@ impl Web {
             .user_agent("banyan")
             .build();
         let agent = |names, reach| {
-            Agent::with_parts(config.clone(), DefaultConnector::default(), Addresses { names, reach })
+            Agent::with_parts(
+                config.clone(),
+                DefaultConnector::default(),
+                Addresses { names, reach },
+            )
         };
         Web {
             ours: agent(names.clone(), Reach::Any),
@@ -69,7 +73,11 @@ impl Web {
 
     fn agent(&self, page: &Page) -> Agent {
         let is_named = self.is_listed(&page.address);
-        if page.is_ours || is_named { self.ours.clone() } else { self.public.clone() }
+        if page.is_ours || is_named {
+            self.ours.clone()
+        } else {
+            self.public.clone()
+        }
     }
 }
 
@@ -77,14 +85,21 @@ impl Documents for Web {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>> {
         let (agent, threads) = (self.agent(&page), self.threads.clone());
         Box::pin(async move {
-            let _one = threads.acquire_owned().await.map_err(|error| error.to_string())?;
+            let _one = threads
+                .acquire_owned()
+                .await
+                .map_err(|error| error.to_string())?;
             let fetched = tokio::task::spawn_blocking(move || get(&agent, &page)).await;
             fetched.map_err(|error| error.to_string())?
         })
     }
 
     fn post(&self, question: call::Question) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        let agent = if question.url.is_restricted { self.tenants.clone() } else { self.ours.clone() };
+        let agent = if question.url.is_restricted {
+            self.tenants.clone()
+        } else {
+            self.ours.clone()
+        };
         Box::pin(async move {
             tokio::task::spawn_blocking(move || post(&agent, &question))
                 .await
@@ -94,7 +109,10 @@ impl Documents for Web {
 
     fn is_listed(&self, url: &str) -> bool {
         let uri = url.parse::<Uri>().ok();
-        let host = uri.as_ref().and_then(Uri::host).map(|host| host.trim_matches(['[', ']']));
+        let host = uri
+            .as_ref()
+            .and_then(Uri::host)
+            .map(|host| host.trim_matches(['[', ']']));
         host.is_some_and(|host| self.hosts.iter().any(|it| it.eq_ignore_ascii_case(host)))
     }
 
@@ -104,7 +122,11 @@ impl Documents for Web {
 }
 
 fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, String> {
-    let request = agent.get(&page.address).config().timeout_global(Some(page.patience)).build();
+    let request = agent
+        .get(&page.address)
+        .config()
+        .timeout_global(Some(page.patience))
+        .build();
     let mut answer = request.call().map_err(|error| error.to_string())?;
     let status = answer.status();
     if matches!(status.as_u16(), 204 | 404 | 410) {
@@ -114,7 +136,11 @@ fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, String> {
         return Err(format!("the answer was {status}"));
     }
     let mut body = Vec::new();
-    let whole = answer.body_mut().as_reader().take(page.bytes_max + 1).read_to_end(&mut body);
+    let whole = answer
+        .body_mut()
+        .as_reader()
+        .take(page.bytes_max + 1)
+        .read_to_end(&mut body);
     let length = whole.map_err(|error| error.to_string())?;
     if length as u64 > page.bytes_max {
         return Err(format!("the answer has more than {} bytes", page.bytes_max));
@@ -123,13 +149,26 @@ fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, String> {
 }
 
 fn post(agent: &Agent, question: &call::Question) -> Result<Vec<u8>, String> {
-    let request = agent.post(question.url.address()).config().timeout_global(Some(question.timeout)).build();
-    let request = request.content_type("application/json").header("Banyan-Signature", &question.signature);
-    let mut answer = request.send(&question.body[..]).map_err(|error| error.to_string())?;
+    let request = agent
+        .post(question.url.address())
+        .config()
+        .timeout_global(Some(question.timeout))
+        .build();
+    let request = request
+        .content_type("application/json")
+        .header("Banyan-Signature", &question.signature);
+    let mut answer = request
+        .send(&question.body[..])
+        .map_err(|error| error.to_string())?;
     if !answer.status().is_success() {
         return Err(format!("the answer was {}", answer.status()));
     }
-    answer.body_mut().with_config().limit(64 << 10).read_to_vec().map_err(|error| error.to_string())
+    answer
+        .body_mut()
+        .with_config()
+        .limit(64 << 10)
+        .read_to_vec()
+        .map_err(|error| error.to_string())
 }
 
 /// A client that trusts these CAs, in PEM form, and has the timeout `patience`.
@@ -173,7 +212,13 @@ impl std::fmt::Debug for Addresses {
 impl Resolver for Addresses {
     fn resolve(&self, uri: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
         let host = uri.host().ok_or(Error::HostNotFound)?;
-        let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+        let port = uri
+            .port_u16()
+            .unwrap_or(if uri.scheme_str() == Some("https") {
+                443
+            } else {
+                80
+            });
         // Each request runs on a blocking thread of the runtime.
         let found = tokio::runtime::Handle::current().block_on(self.names.addresses(host));
         let rule = match &self.reach {
@@ -182,7 +227,9 @@ impl Resolver for Addresses {
             Reach::Tenant(networks) => Some((&networks[..], "media.tenant_networks")),
         };
         if let Some((allowed, setting)) = rule
-            && !found.iter().all(|address| trunk::may_reach(*address, allowed))
+            && !found
+                .iter()
+                .all(|address| trunk::may_reach(*address, allowed))
         {
             return Err(Error::Other(
                 format!("{host} has a private address, and {setting} does not name it").into(),
@@ -192,7 +239,11 @@ impl Resolver for Addresses {
         for address in found.into_iter().take(ADDRESSES_MAX) {
             addresses.push(SocketAddr::new(address, port));
         }
-        if addresses.is_empty() { Err(Error::HostNotFound) } else { Ok(addresses) }
+        if addresses.is_empty() {
+            Err(Error::HostNotFound)
+        } else {
+            Ok(addresses)
+        }
     }
 }
 

@@ -30,11 +30,18 @@ impl Case {
         let mut chain: Vec<Cert> =
             std::iter::successors(Some(signer), |cert| cert.issuer.as_deref().cloned()).collect();
         let trusted = chain.split_off(chain.len().max(2) - 1);
-        Case { chain, trusted, lists: Vec::new() }
+        Case {
+            chain,
+            trusted,
+            lists: Vec::new(),
+        }
     }
 
     pub fn trusting(self, trusted: &[&Cert]) -> Case {
-        Case { trusted: trusted.iter().copied().cloned().collect(), ..self }
+        Case {
+            trusted: trusted.iter().copied().cloned().collect(),
+            ..self
+        }
     }
 
     pub fn publishing(mut self, issuers: &[&Cert]) -> Case {
@@ -50,8 +57,11 @@ impl Case {
 
     /// The options with which `openssl verify` does all of RFC 5280 §6, and rejects SHA-1 and short keys.
     fn options(&self) -> String {
-        let names_list =
-            |cert: &Cert| cert.extensions.iter().any(|line| line.starts_with("crlDistributionPoints"));
+        let names_list = |cert: &Cert| {
+            cert.extensions
+                .iter()
+                .any(|line| line.starts_with("crlDistributionPoints"))
+        };
         let revocation = match self.chain.iter().rposition(names_list) {
             None => "",
             Some(0) => "-extended_crl -crl_check",
@@ -70,12 +80,17 @@ pub fn check<'a>(table: impl IntoIterator<Item = (&'a str, Expected, Case)>) {
     let mut wrong = Vec::new();
     for (name, expected, case) in table {
         let (chain, trusted) = (pki.pem(&case.chain), pki.pem(&case.trusted));
-        let lists: Vec<(&str, String)> = case.lists.iter().map(|list| (list.url, pki.crl(list))).collect();
+        let lists: Vec<(&str, String)> = case
+            .lists
+            .iter()
+            .map(|list| (list.url, pki.crl(list)))
+            .collect();
         let all_lists: String = lists.iter().map(|(_, pem)| pem.as_str()).collect();
         let theirs = pki.verify(&chain, &trusted, &all_lists, &case.options());
         let ours = verify(&chain, &trusted, &lists);
-        let is_revoked =
-            |verdict: &Result<(), String>| verdict.as_ref().is_err_and(|why| why.ends_with("revoked"));
+        let is_revoked = |verdict: &Result<(), String>| {
+            verdict.as_ref().is_err_and(|why| why.ends_with("revoked"))
+        };
         let (is_right, reason) = match expected {
             Expected::Valid => (ours.is_ok() && theirs.is_ok(), ""),
             Expected::Invalid => (ours.is_err() && theirs.is_err() && !is_revoked(&ours), ""),
@@ -85,7 +100,9 @@ pub fn check<'a>(table: impl IntoIterator<Item = (&'a str, Expected, Case)>) {
         };
         println!("{name}: Banyan {ours:?}, OpenSSL {theirs:?} {reason}");
         if !is_right {
-            wrong.push(format!("{name}: expected {expected:?}; Banyan {ours:?}, OpenSSL {theirs:?}"));
+            wrong.push(format!(
+                "{name}: expected {expected:?}; Banyan {ours:?}, OpenSSL {theirs:?}"
+            ));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -93,7 +110,8 @@ pub fn check<'a>(table: impl IntoIterator<Item = (&'a str, Expected, Case)>) {
 
 /// The steps of a node's verifier. A warning counts as an error.
 fn verify(chain: &str, trusted: &str, lists: &[(&str, String)]) -> Result<(), String> {
-    let authorities = Authorities::read(trusted.as_bytes()).expect("openssl has written certificates");
+    let authorities =
+        Authorities::read(trusted.as_bytes()).expect("openssl has written certificates");
     let certificate =
         Certificate::read(chain.as_bytes(), &authorities, NOW).map_err(|why| why.to_string())?;
     let mut verified = Vec::new();
@@ -102,6 +120,11 @@ fn verify(chain: &str, trusted: &str, lists: &[(&str, String)]) -> Result<(), St
         verified.push((*url, list.verify(&certificate, &authorities, NOW)));
     }
     let list_at = |url: &str| verified.iter().find(|(at, _)| *at == url)?.1.as_ref().ok();
-    let warnings = RevocationList::check(&certificate, list_at, NOW).map_err(|why| why.to_string())?;
-    if warnings.is_empty() { Ok(()) } else { Err(format!("{warnings:?}")) }
+    let warnings =
+        RevocationList::check(&certificate, list_at, NOW).map_err(|why| why.to_string())?;
+    if warnings.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("{warnings:?}"))
+    }
 }

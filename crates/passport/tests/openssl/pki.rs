@@ -60,7 +60,10 @@ impl Cert {
 
     /// An intermediate CA below this one.
     pub fn ca(&self, subject: &'static str) -> Cert {
-        Cert { issuer: Some(Box::new(self.clone())), ..Cert::root(subject) }
+        Cert {
+            issuer: Some(Box::new(self.clone())),
+            ..Cert::root(subject)
+        }
     }
 
     /// A signer of PASSporTs below this CA.
@@ -96,18 +99,27 @@ pub struct Pki {
 
 impl Pki {
     pub fn new() -> Pki {
-        Pki { dir: TempDir::new().expect("a directory"), issued: RefCell::default() }
+        Pki {
+            dir: TempDir::new().expect("a directory"),
+            issued: RefCell::default(),
+        }
     }
 
     /// These certificates in PEM form.
     pub fn pem(&self, certificates: &[Cert]) -> String {
-        certificates.iter().map(|cert| self.read(&format!("{}.pem", self.issue(cert)))).collect()
+        certificates
+            .iter()
+            .map(|cert| self.read(&format!("{}.pem", self.issue(cert))))
+            .collect()
     }
 
     /// A CRL in PEM form.
     pub fn crl(&self, crl: &Crl) -> String {
         let entry = |(cert, reason): &(Cert, &str)| {
-            format!("R\t270101000000Z\t261201000000Z,{reason}\t01{:02X}\tunknown\t/CN=x\n", self.issue(cert))
+            format!(
+                "R\t270101000000Z\t261201000000Z,{reason}\t01{:02X}\tunknown\t/CN=x\n",
+                self.issue(cert)
+            )
         };
         let index: String = crl.revoked.iter().map(entry).collect();
         let (issuer, key) = (self.issue(&crl.issuer), self.key(&crl.issuer));
@@ -121,11 +133,21 @@ impl Pki {
     }
 
     /// Runs `openssl verify` on the first certificate of a chain. Returns its message if it rejects that.
-    pub fn verify(&self, chain: &str, trusted: &str, lists: &str, options: &str) -> Result<(), String> {
+    pub fn verify(
+        &self,
+        chain: &str,
+        trusted: &str,
+        lists: &str,
+        options: &str,
+    ) -> Result<(), String> {
         self.write("chain.pem", chain);
         self.write("trusted.pem", trusted);
         self.write("lists.pem", lists);
-        let lists = if lists.is_empty() { "" } else { "-CRLfile lists.pem" };
+        let lists = if lists.is_empty() {
+            ""
+        } else {
+            "-CRLfile lists.pem"
+        };
         let arguments = format!(
             "verify -attime {} -CAfile trusted.pem -no-CApath -no-CAstore -untrusted chain.pem {lists} {options} chain.pem",
             NOW.0 / 1_000
@@ -135,7 +157,9 @@ impl Pki {
             return Ok(());
         }
         let message = String::from_utf8_lossy(&output.stderr);
-        let verdict = message.lines().find_map(|line| line.split_once("depth lookup: "));
+        let verdict = message
+            .lines()
+            .find_map(|line| line.split_once("depth lookup: "));
         assert!(verdict.is_some(), "openssl gave no verdict: {message}");
         Err(verdict.unwrap_or_default().1.to_owned())
     }
@@ -147,17 +171,38 @@ impl Pki {
         }
         let key = self.key(cert);
         let signer = match &cert.issuer {
-            Some(issuer) => format!("-cert {}.pem -keyfile {}", self.issue(issuer), self.key(issuer)),
+            Some(issuer) => format!(
+                "-cert {}.pem -keyfile {}",
+                self.issue(issuer),
+                self.key(issuer)
+            ),
             None => format!("-selfsign -keyfile {key}"),
         };
         let number = self.issued.borrow().len();
         self.configure("", &cert.extensions.join("\n"));
         self.write("serial", &format!("01{number:02X}\n"));
-        let request =
-            ["req", "-config", "ca.cnf", "-new", "-key", &key, "-subj", cert.subject, "-out", "request.pem"];
-        assert!(self.output(request).status.success(), "no request for {cert:?}");
+        let request = [
+            "req",
+            "-config",
+            "ca.cnf",
+            "-new",
+            "-key",
+            &key,
+            "-subj",
+            cert.subject,
+            "-out",
+            "request.pem",
+        ];
+        assert!(
+            self.output(request).status.success(),
+            "no request for {cert:?}"
+        );
         let (from, until) = cert.period.bounds();
-        let extensions = if cert.extensions.is_empty() { "" } else { "-extensions extensions" };
+        let extensions = if cert.extensions.is_empty() {
+            ""
+        } else {
+            "-extensions extensions"
+        };
         self.run(&format!(
             "ca -config ca.cnf -batch -notext -preserveDN -in request.pem {signer} {} {extensions} \
              -startdate {from} -enddate {until} -out {number}.pem",
@@ -169,9 +214,17 @@ impl Pki {
 
     /// Generates the key of a certificate unless it exists. Returns the name of its file.
     fn key(&self, cert: &Cert) -> String {
-        let subject: String = cert.subject.chars().filter(char::is_ascii_alphanumeric).collect();
-        let file =
-            format!("{}-{}-{}.key", subject.to_lowercase(), cert.key.replace(':', ""), cert.key_number);
+        let subject: String = cert
+            .subject
+            .chars()
+            .filter(char::is_ascii_alphanumeric)
+            .collect();
+        let file = format!(
+            "{}-{}-{}.key",
+            subject.to_lowercase(),
+            cert.key.replace(':', ""),
+            cert.key_number
+        );
         if !self.dir.path().join(&file).exists() {
             let algorithm = match cert.key.split_once(':') {
                 Some((_, bits)) => format!("RSA -pkeyopt rsa_keygen_bits:{bits}"),
@@ -185,16 +238,26 @@ impl Pki {
 
     fn configure(&self, index: &str, extensions: &str) {
         self.write("index", index);
-        self.write("ca.cnf", &format!("{CONFIGURATION}\n[extensions]\n{extensions}\n"));
+        self.write(
+            "ca.cnf",
+            &format!("{CONFIGURATION}\n[extensions]\n{extensions}\n"),
+        );
     }
 
     fn run(&self, arguments: &str) {
         let output = self.output(arguments.split_whitespace());
-        assert!(output.status.success(), "openssl {arguments}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "openssl {arguments}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 
     fn output<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Output {
-        let output = Command::new("openssl").args(arguments).current_dir(&self.dir).output();
+        let output = Command::new("openssl")
+            .args(arguments)
+            .current_dir(&self.dir)
+            .output();
         output.expect("openssl starts; install it with `apt-get install openssl`")
     }
 

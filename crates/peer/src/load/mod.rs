@@ -77,7 +77,10 @@ pub struct Progress {
 impl Progress {
     /// Queues a command. The run executes it once it has placed all its calls.
     pub fn send(&self, command: Command) {
-        self.commands.lock().unwrap_or_else(PoisonError::into_inner).push(command);
+        self.commands
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(command);
     }
 
     fn take_commands(&self) -> Vec<Command> {
@@ -142,7 +145,9 @@ pub fn run_over(
     };
     // A held call with media has two sockets.
     let _ = syscall::raise_open_files(65_536);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
     let mut report = runtime.block_on(async {
         let mut world = world(clock.clone())?;
         world.network = under(world.network);
@@ -191,7 +196,8 @@ async fn schedule(
     let start = world.clock.now() + Duration::from_millis(10);
     let due = |call: u64| start + Duration::from_secs_f64(precise(call) / args.rate);
     let is_full = |placed: u64| {
-        args.concurrent_max.is_some_and(|max| placed >= progress.ended.load(Ordering::Relaxed) + max)
+        args.concurrent_max
+            .is_some_and(|max| placed >= progress.ended.load(Ordering::Relaxed) + max)
     };
     let mut placed = 0;
     while placed < args.calls && !progress.stop.load(Ordering::Relaxed) {
@@ -200,7 +206,10 @@ async fn schedule(
             continue;
         }
         let scheduled = due(placed);
-        drive(world, endpoints, scheduled, &mut |now, output| tally.take(now, output)).await?;
+        drive(world, endpoints, scheduled, &mut |now, output| {
+            tally.take(now, output)
+        })
+        .await?;
         // Overdue calls go out together, but messages are read in between, so that a burst starves no call.
         let now = world.clock.now();
         for _ in 0..BURST {
@@ -208,7 +217,9 @@ async fn schedule(
                 break;
             }
             if let Some(endpoint) = endpoints.first_mut() {
-                endpoint.agent().place(now, due(placed), destination.clone());
+                endpoint
+                    .agent()
+                    .place(now, due(placed), destination.clone());
             }
             placed += 1;
         }
@@ -233,7 +244,8 @@ async fn await_end(
     progress: &Progress,
 ) -> Result<(), LoadError> {
     let placed = progress.placed.load(Ordering::Relaxed);
-    let deadline = world.clock.now() + args.mix.hold + args.mix.ring + args.mix.answer + args.patience;
+    let deadline =
+        world.clock.now() + args.mix.hold + args.mix.ring + args.mix.answer + args.patience;
     let mut awaits = args.awaits;
     let mut hanging_up = 0..0;
     while world.clock.now() < deadline && !tally.is_settled(placed, awaits) {
@@ -263,9 +275,16 @@ async fn await_end(
     Ok(())
 }
 
-async fn step(world: &World, endpoints: &mut [Endpoint], tally: &mut Tally) -> Result<(), LoadError> {
+async fn step(
+    world: &World,
+    endpoints: &mut [Endpoint],
+    tally: &mut Tally,
+) -> Result<(), LoadError> {
     let until = world.clock.now() + Duration::from_millis(20);
-    drive(world, endpoints, until, &mut |now, output: Output| tally.take(now, output)).await?;
+    drive(world, endpoints, until, &mut |now, output: Output| {
+        tally.take(now, output)
+    })
+    .await?;
     Ok(())
 }
 

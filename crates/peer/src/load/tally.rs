@@ -30,14 +30,26 @@ impl Tally {
     pub(super) fn new(progress: Arc<Progress>, media: Vec<RtpHandle>) -> Tally {
         // 1 µs to 10 minutes with three digits: the bounds are constants that the histogram accepts.
         let delays = Histogram::new_with_bounds(1, 600_000_000, 3).expect("constant bounds");
-        Tally { progress, media, report: Report::default(), delays, ended: 0, received_ended: 0 }
+        Tally {
+            progress,
+            media,
+            report: Report::default(),
+            delays,
+            ended: 0,
+            received_ended: 0,
+        }
     }
 
     /// Takes one output that is not a message.
     pub(super) fn take(&mut self, _now: Instant, output: Output) {
         match output {
             Output::Event { call, event } => self.event(call, event),
-            Output::StartMedia { call, remote, payload, .. } => {
+            Output::StartMedia {
+                call,
+                remote,
+                payload,
+                ..
+            } => {
                 if let Some(media) = self.carrier(call) {
                     media.start(call, remote, payload);
                 }
@@ -59,7 +71,11 @@ impl Tally {
 
     /// The number of RTP packets that each end has received so far.
     pub(super) fn packets_received(&self) -> BTreeMap<CallRef, u64> {
-        self.media.iter().flat_map(RtpHandle::reports).map(|(call, report)| (call, report.received)).collect()
+        self.media
+            .iter()
+            .flat_map(RtpHandle::reports)
+            .map(|(call, report)| (call, report.received))
+            .collect()
     }
 
     /// The report.
@@ -82,11 +98,14 @@ impl Tally {
     fn event(&mut self, call: CallRef, event: Event) {
         match (call.side, event) {
             (Side::Caller, Event::Progress(delay)) => {
-                self.delays.saturating_record(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX).max(1));
+                self.delays
+                    .saturating_record(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX).max(1));
             }
             (Side::Caller, Event::Answered) => {
                 self.report.answered += 1;
-                self.progress.answered.store(self.report.answered, Ordering::Relaxed);
+                self.progress
+                    .answered
+                    .store(self.report.answered, Ordering::Relaxed);
             }
             (Side::Callee, Event::Answered) => self.report.received_answered += 1,
             (_, Event::Retransmitted) => self.report.retransmissions += 1,
@@ -135,9 +154,13 @@ fn rtp(ends: &BTreeMap<CallRef, StreamReport>) -> RtpReport {
         sum.foreign += end.foreign;
         longest_gap = longest_gap.max(end.longest_gap);
         // Both ends must name each other; counted at the caller.
-        let far = end.far.filter(|_| call.side == Side::Caller).map(CallRef::callee);
+        let far = end
+            .far
+            .filter(|_| call.side == Side::Caller)
+            .map(CallRef::callee);
         let far = far.and_then(|far| ends.get(&far));
-        sum.both_ways += u64::from(far.is_some_and(|far| far.far == Some(call.number) && end.heard));
+        sum.both_ways +=
+            u64::from(far.is_some_and(|far| far.far == Some(call.number) && end.heard));
     }
     sum.longest_gap_ms = longest_gap.as_secs_f64() * 1000.0;
     sum.longest_gap_ms = (sum.longest_gap_ms * 10.0).round() / 10.0;

@@ -71,7 +71,12 @@ impl Label {
             return None;
         }
         let heard = (heard != u32::MAX).then_some(heard);
-        Some(Label { run, call: CallRef { side, number }, heard, sequence })
+        Some(Label {
+            run,
+            call: CallRef { side, number },
+            heard,
+            sequence,
+        })
     }
 }
 
@@ -95,11 +100,19 @@ mod tests {
 
     #[test]
     fn labels_survive_the_packet_and_damage_does_not_pass() {
-        let label = Label { run: 7, call: CallRef::callee(9), heard: Some(3), sequence: 70_000 };
+        let label = Label {
+            run: 7,
+            call: CallRef::callee(9),
+            heard: Some(3),
+            sequence: 70_000,
+        };
         let packet = label.write(8);
         assert_eq!(Label::read(&packet), Some(label));
         assert_eq!(packet[..4], [0x80, 8, 0x11, 0x70]); // 70,000 mod 65,536 = 0x1170
-        let unheard = Label { heard: None, ..label };
+        let unheard = Label {
+            heard: None,
+            ..label
+        };
         assert_eq!(Label::read(&unheard.write(0)), Some(unheard));
         for (at, value) in [(0, 0), (3, 0), (12, 0), (20, 2)] {
             let mut damaged = packet;

@@ -73,7 +73,9 @@ impl Stream {
     /// Sends no more, and expects nothing: hold, or the end.
     pub fn stop(&mut self, now: Instant) {
         self.remote = None;
-        let Some(since) = self.silent_since.take() else { return };
+        let Some(since) = self.silent_since.take() else {
+            return;
+        };
         let gap = now.since(since);
         self.report.longest_gap = self.report.longest_gap.max(gap);
         // Count the final silence as loss, except for the time that packets may be in flight.
@@ -89,8 +91,12 @@ impl Stream {
     /// The next packet, if it is due by `now`.
     pub fn poll_send(&mut self, now: Instant) -> Option<(SocketAddr, [u8; PACKET_BYTES])> {
         let (remote, payload) = self.remote.filter(|_| self.next_at <= now)?;
-        let label =
-            Label { run: self.run, call: self.call, heard: self.report.far, sequence: self.report.sent };
+        let label = Label {
+            run: self.run,
+            call: self.call,
+            heard: self.report.far,
+            sequence: self.report.sent,
+        };
         self.report.sent += 1;
         self.next_at += self.interval;
         Some((remote, label.write(payload)))
@@ -125,14 +131,20 @@ impl Stream {
     fn count(&mut self, sequence: u64) {
         if sequence >= self.next_expected {
             let step = sequence - self.next_expected;
-            self.seen = if step >= 127 { 1 } else { (self.seen << (step + 1)) | 1 };
+            self.seen = if step >= 127 {
+                1
+            } else {
+                (self.seen << (step + 1)) | 1
+            };
             self.next_expected = sequence + 1;
             self.report.lost += step;
             self.report.received += 1;
             return;
         }
         let behind = self.next_expected - 1 - sequence;
-        let bit = 1_u128.checked_shl(u32::try_from(behind).unwrap_or(u32::MAX)).unwrap_or(0);
+        let bit = 1_u128
+            .checked_shl(u32::try_from(behind).unwrap_or(u32::MAX))
+            .unwrap_or(0);
         if bit == 0 || self.seen & bit != 0 {
             self.report.duplicates += 1;
         } else {
@@ -175,7 +187,10 @@ mod tests {
             caller.receive(at(ms), &packet);
         }
         caller.stop(at(40));
-        assert_eq!((caller.report().far, callee.report().far), (Some(9), Some(5)));
+        assert_eq!(
+            (caller.report().far, callee.report().far),
+            (Some(9), Some(5))
+        );
         assert!(caller.report().heard && callee.report().heard);
         let expected = StreamReport {
             sent: 3,
@@ -191,8 +206,10 @@ mod tests {
     #[test]
     fn loss_duplicates_and_late_packets_are_told_apart() {
         let (mut caller, mut callee) = pair();
-        let packets: Vec<_> =
-            (0..6).filter_map(|i| caller.poll_send(at(i * 20))).map(|(_, packet)| packet).collect();
+        let packets: Vec<_> = (0..6)
+            .filter_map(|i| caller.poll_send(at(i * 20)))
+            .map(|(_, packet)| packet)
+            .collect();
         for i in [0, 1, 4, 4, 2] {
             callee.receive(at(0), &packets[i]);
         }
@@ -207,7 +224,10 @@ mod tests {
         callee.receive(at(0), &packet);
         callee.stop(at(1100));
         let report = callee.report();
-        assert_eq!((report.longest_gap, report.lost), (Duration::from_millis(1100), 50));
+        assert_eq!(
+            (report.longest_gap, report.lost),
+            (Duration::from_millis(1100), 50)
+        );
     }
 
     #[test]

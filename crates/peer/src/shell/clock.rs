@@ -13,7 +13,9 @@ pub struct SystemClock {
 impl SystemClock {
     /// A clock that starts now.
     pub fn start() -> SystemClock {
-        SystemClock { origin_ns: nanos(ClockId::Monotonic) }
+        SystemClock {
+            origin_ns: nanos(ClockId::Monotonic),
+        }
     }
 }
 
@@ -30,5 +32,7 @@ impl Clock for SystemClock {
 fn nanos(id: ClockId) -> u64 {
     let time = clock_gettime(id);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
-    seconds.saturating_mul(1_000_000_000).saturating_add(u64::try_from(time.tv_nsec).unwrap_or(0))
+    seconds
+        .saturating_mul(1_000_000_000)
+        .saturating_add(u64::try_from(time.tv_nsec).unwrap_or(0))
 }

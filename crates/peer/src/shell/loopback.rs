@@ -10,5 +10,8 @@ use std::sync::atomic::{AtomicU16, Ordering};
 pub fn unused_address() -> SocketAddr {
     static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
     let [_, high, middle, low] = std::process::id().to_be_bytes();
-    SocketAddr::from((Ipv4Addr::new(127, 128 | high, middle, low), NEXT_PORT.fetch_add(1, Ordering::Relaxed)))
+    SocketAddr::from((
+        Ipv4Addr::new(127, 128 | high, middle, low),
+        NEXT_PORT.fetch_add(1, Ordering::Relaxed),
+    ))
 }

@@ -25,7 +25,11 @@ use crate::endpoint::World;
 /// # Errors
 /// The system has no timer left.
 pub fn world(clock: Arc<SystemClock>) -> io::Result<World> {
-    Ok(World { spawn: Arc::new(Tasks::new(clock.clone())?), clock, network: Arc::new(Sockets) })
+    Ok(World {
+        spawn: Arc::new(Tasks::new(clock.clone())?),
+        clock,
+        network: Arc::new(Sockets),
+    })
 }
 
 /// CPU seconds that this process used so far.

@@ -24,19 +24,34 @@ impl Network for Sockets {
         let _ = set_receive_buffer(socket.as_fd(), RECEIVE_BUFFER);
         let local = socket.local_addr()?;
         let batch = Mutex::new(RecvBatch::new(BATCH, DATAGRAM_MAX));
-        Ok(Arc::new(Udp { local, socket: tokio::net::UdpSocket::from_std(socket)?, batch }))
+        Ok(Arc::new(Udp {
+            local,
+            socket: tokio::net::UdpSocket::from_std(socket)?,
+            batch,
+        }))
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let socket = std::net::TcpListener::bind(at)?;
         socket.set_nonblocking(true)?;
         let local = socket.local_addr()?;
-        Ok(Box::new(Listening { local, socket: TcpListener::from_std(socket)? }))
+        Ok(Box::new(Listening {
+            local,
+            socket: TcpListener::from_std(socket)?,
+        }))
     }
 
-    fn dial(&self, from: SocketAddr, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn dial(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let socket = if to.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+            let socket = if to.is_ipv4() {
+                TcpSocket::new_v4()?
+            } else {
+                TcpSocket::new_v6()?
+            };
             socket.bind(from)?;
             let stream = socket.connect(to).await?;
             Ok(Box::new(Tcp::new(stream)?) as Box<dyn Stream>)
@@ -59,7 +74,9 @@ impl Datagrams for Udp {
         let mut batch = self.batch.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             ready!(self.socket.poll_recv_ready(cx))?;
-            match self.socket.try_io(Interest::READABLE, || recv_batch(self.socket.as_fd(), &mut batch)) {
+            match self.socket.try_io(Interest::READABLE, || {
+                recv_batch(self.socket.as_fd(), &mut batch)
+            }) {
                 Ok(_) => {
                     for (from, bytes) in batch.iter() {
                         into.push(from, bytes);
@@ -75,7 +92,9 @@ impl Datagrams for Udp {
     }
 
     fn send(&self, datagrams: &[Outgoing]) -> usize {
-        let datagrams = datagrams.iter().map(|datagram| (datagram.to, datagram.bytes.as_ref()));
+        let datagrams = datagrams
+            .iter()
+            .map(|datagram| (datagram.to, datagram.bytes.as_ref()));
         send_batch(self.socket.as_fd(), datagrams).unwrap_or(0)
     }
 }
@@ -107,7 +126,12 @@ impl Tcp {
     fn new(stream: TcpStream) -> io::Result<Tcp> {
         stream.set_nodelay(true)?;
         let (local, remote) = (stream.local_addr()?, stream.peer_addr()?);
-        Ok(Tcp { local, remote, stream, buffer: vec![0; 65_536].into() })
+        Ok(Tcp {
+            local,
+            remote,
+            stream,
+            buffer: vec![0; 65_536].into(),
+        })
     }
 }
 
@@ -120,7 +144,12 @@ impl Stream for Tcp {
         self.remote
     }
 
-    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut Vec<u8>, max: usize) -> Poll<io::Result<usize>> {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        max: usize,
+    ) -> Poll<io::Result<usize>> {
         let length = self.buffer.len().min(max);
         let mut read = ReadBuf::new(self.buffer.get_mut(..length).unwrap_or_default());
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut read))?;

@@ -29,7 +29,13 @@ impl<'a> Registration<'a> {
         listen: SocketAddr,
         run: u32,
     ) -> Result<Registration<'a>, LoadError> {
-        let mut registration = Registration { account, target, listen, run, cseq: 0 };
+        let mut registration = Registration {
+            account,
+            target,
+            listen,
+            run,
+            cseq: 0,
+        };
         registration.ask(EXPIRES)?;
         Ok(registration)
     }
@@ -46,7 +52,9 @@ impl<'a> Registration<'a> {
         let socket = UdpSocket::bind(self.listen)?;
         socket.connect(self.target)?;
         let mut answer = self.exchange(&socket, expires, None)?;
-        let line = self.account.answer(&answer, Method::Register, &self.registrar());
+        let line = self
+            .account
+            .answer(&answer, Method::Register, &self.registrar());
         if let Some(line) = line {
             answer = self.exchange(&socket, expires, Some(&line))?;
         }

@@ -45,7 +45,11 @@ impl Rtp {
     ///
     /// # Errors
     /// The system refuses a thread or an epoll instance.
-    pub fn start(address: IpAddr, run: u32, clock: Arc<SystemClock>) -> io::Result<(Rtp, RtpHandle)> {
+    pub fn start(
+        address: IpAddr,
+        run: u32,
+        clock: Arc<SystemClock>,
+    ) -> io::Result<(Rtp, RtpHandle)> {
         let (commands, inbox) = channel();
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let carrier = Carrier {
@@ -57,10 +61,19 @@ impl Rtp {
             index: BTreeMap::new(),
             due: BinaryHeap::new(),
         };
-        let thread = std::thread::Builder::new().name("peer-rtp".into()).spawn(move || carrier.run())?;
+        let thread = std::thread::Builder::new()
+            .name("peer-rtp".into())
+            .spawn(move || carrier.run())?;
         // Vary the first port, so that a run does not receive late packets of the previous one.
         let next_port = FIRST_PORT + u16::try_from(run % 10_000).unwrap_or(0) * 2;
-        Ok((Rtp { address, commands: commands.clone(), next_port }, RtpHandle { commands, thread }))
+        Ok((
+            Rtp {
+                address,
+                commands: commands.clone(),
+                next_port,
+            },
+            RtpHandle { commands, thread },
+        ))
     }
 }
 
@@ -69,10 +82,17 @@ impl MediaPorts for Rtp {
         for _ in 0..PORTS {
             let port = self.next_port;
             // Even ports for RTP (RFC 3550 §11).
-            self.next_port = if port >= LAST_PORT { FIRST_PORT } else { port + 2 };
+            self.next_port = if port >= LAST_PORT {
+                FIRST_PORT
+            } else {
+                port + 2
+            };
             let address = SocketAddr::new(self.address, port);
-            let Ok(socket) = UdpSocket::bind(address) else { continue };
-            if socket.set_nonblocking(true).is_ok() && self.commands.send(Command::Open(call, socket)).is_ok()
+            let Ok(socket) = UdpSocket::bind(address) else {
+                continue;
+            };
+            if socket.set_nonblocking(true).is_ok()
+                && self.commands.send(Command::Open(call, socket)).is_ok()
             {
                 return address;
             }
@@ -130,9 +150,13 @@ impl Carrier {
         while self.take_commands() {
             let now = self.clock.now();
             self.send_due(now);
-            let wait =
-                self.due.peek().map_or(IDLE, |std::cmp::Reverse((at, _))| at.since(now).clamp(TICK, IDLE));
-            let timeout = rustix::time::Timespec { tv_sec: 0, tv_nsec: i64::from(wait.subsec_nanos()) };
+            let wait = self.due.peek().map_or(IDLE, |std::cmp::Reverse((at, _))| {
+                at.since(now).clamp(TICK, IDLE)
+            });
+            let timeout = rustix::time::Timespec {
+                tv_sec: 0,
+                tv_nsec: i64::from(wait.subsec_nanos()),
+            };
             events.clear();
             let spare = rustix::buffer::spare_capacity(&mut events);
             if epoll::wait(&self.poll, spare, Some(&timeout)).is_err() {
@@ -140,7 +164,9 @@ impl Carrier {
             }
             let now = self.clock.now();
             for event in &events {
-                let end = usize::try_from(event.data.u64()).ok().and_then(|index| self.ends.get_mut(index));
+                let end = usize::try_from(event.data.u64())
+                    .ok()
+                    .and_then(|index| self.ends.get_mut(index));
                 if let Some(end) = end {
                     end.receive(now);
                 }
@@ -197,9 +223,15 @@ impl Carrier {
     fn open(&mut self, call: CallRef, socket: UdpSocket) {
         let index = self.ends.len();
         let data = epoll::EventData::new_u64(index as u64);
-        let socket = epoll::add(&self.poll, &socket, data, epoll::EventFlags::IN).is_ok().then_some(socket);
+        let socket = epoll::add(&self.poll, &socket, data, epoll::EventFlags::IN)
+            .is_ok()
+            .then_some(socket);
         self.index.insert(call, index);
-        self.ends.push(End { socket, stream: Stream::new(self.run, call, PACKET_INTERVAL), close_at: None });
+        self.ends.push(End {
+            socket,
+            stream: Stream::new(self.run, call, PACKET_INTERVAL),
+            close_at: None,
+        });
     }
 
     fn send_due(&mut self, now: Instant) {
@@ -210,7 +242,9 @@ impl Carrier {
                 break;
             }
             self.due.pop();
-            let Some(end) = self.ends.get_mut(index) else { continue };
+            let Some(end) = self.ends.get_mut(index) else {
+                continue;
+            };
             if end.close_at.is_some_and(|close| close <= horizon) {
                 end.receive(now);
                 end.socket = None;
@@ -235,7 +269,9 @@ impl End {
         let mut packet = [0; 2048];
         loop {
             match socket.recv(&mut packet) {
-                Ok(length) => self.stream.receive(now, packet.get(..length).unwrap_or_default()),
+                Ok(length) => self
+                    .stream
+                    .receive(now, packet.get(..length).unwrap_or_default()),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 // An ICMP error of an earlier packet; each is reported once.
                 Err(_) => {}

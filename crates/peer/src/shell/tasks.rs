@@ -8,7 +8,8 @@ use std::sync::Arc;
 use env::{BoxFuture, Clock, Spawn, Task};
 use machine::Instant;
 use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
 };
 use tokio::io::unix::AsyncFd;
 
@@ -26,12 +27,17 @@ impl Tasks {
     /// # Errors
     /// The system has no timer left.
     pub fn new(clock: Arc<SystemClock>) -> io::Result<Tasks> {
-        let timer =
-            timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        let timer = timerfd_create(
+            TimerfdClockId::Monotonic,
+            TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC,
+        )?;
         // Deprecated for types that may hand out another descriptor while registered; an OwnedFd cannot.
         #[expect(deprecated, reason = "its replacement is unsafe")]
         let timer = AsyncFd::new(timer)?;
-        Ok(Tasks { clock, timer: Arc::new(timer) })
+        Ok(Tasks {
+            clock,
+            timer: Arc::new(timer),
+        })
     }
 }
 
@@ -52,11 +58,19 @@ impl Spawn for Tasks {
                     tv_sec: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
                     tv_nsec: i64::from(left.subsec_nanos()).max(1),
                 };
-                let spec = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: value };
+                let spec = Itimerspec {
+                    it_interval: Timespec {
+                        tv_sec: 0,
+                        tv_nsec: 0,
+                    },
+                    it_value: value,
+                };
                 if timerfd_settime(timer.get_ref(), TimerfdTimerFlags::empty(), &spec).is_err() {
                     return;
                 }
-                let Ok(mut ready) = timer.readable().await else { return };
+                let Ok(mut ready) = timer.readable().await else {
+                    return;
+                };
                 // Reading disarms it; WouldBlock means that an older expiry was reported.
                 let mut expirations = [0; 8];
                 let _ = rustix::io::read(timer.get_ref(), &mut expirations);

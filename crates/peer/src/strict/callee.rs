@@ -32,14 +32,26 @@ impl Callee {
         )
         .into_bytes();
         answer.extend_from_slice(&sdp);
-        Callee { outbox: Outbox::default(), ringing, answer, invites: 0, acks: 0, byes: 0 }
+        Callee {
+            outbox: Outbox::default(),
+            ringing,
+            answer,
+            invites: 0,
+            acks: 0,
+            byes: 0,
+        }
     }
 
     pub(super) fn receive(&mut self, from: SocketAddr, message: &[u8]) {
         match message.first() {
             Some(b'I') => {
                 self.invites += 1;
-                copy(self.outbox.bytes(), b"SIP/2.0 180 Ringing\r\n", message, true);
+                copy(
+                    self.outbox.bytes(),
+                    b"SIP/2.0 180 Ringing\r\n",
+                    message,
+                    true,
+                );
                 self.outbox.bytes().extend_from_slice(&self.ringing);
                 self.outbox.finish(from);
                 copy(self.outbox.bytes(), b"SIP/2.0 200 OK\r\n", message, true);
@@ -68,7 +80,9 @@ impl Callee {
 /// Answers a request in a dialog with 200.
 pub(super) fn accept(outbox: &mut Outbox, from: SocketAddr, request: &[u8]) {
     copy(outbox.bytes(), b"SIP/2.0 200 OK\r\n", request, false);
-    outbox.bytes().extend_from_slice(b"Content-Length: 0\r\n\r\n");
+    outbox
+        .bytes()
+        .extend_from_slice(b"Content-Length: 0\r\n\r\n");
     outbox.finish(from);
 }
 

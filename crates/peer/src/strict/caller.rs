@@ -73,7 +73,9 @@ impl Caller {
             up: 0,
             target: args.target,
             template: Template::new(args, run),
-            calls: std::iter::repeat_with(Call::default).take(planned).collect(),
+            calls: std::iter::repeat_with(Call::default)
+                .take(planned)
+                .collect(),
             phases,
             planned,
             placed: 0,
@@ -101,7 +103,11 @@ impl Caller {
 
     /// When something is due next.
     pub(super) fn next(&self) -> u64 {
-        let invite = if self.is_placed() { u64::MAX } else { self.due(self.placed) };
+        let invite = if self.is_placed() {
+            u64::MAX
+        } else {
+            self.due(self.placed)
+        };
         invite.min(self.held.front().map_or(u64::MAX, |(at, _)| *at))
     }
 
@@ -130,7 +136,11 @@ impl Caller {
         let mut any = false;
         while let Some((_, index)) = self.held.pop_front_if(|(at, _)| *at <= now) {
             any = true;
-            if let Some(call) = self.calls.get_mut(index).filter(|call| call.state == State::Up) {
+            if let Some(call) = self
+                .calls
+                .get_mut(index)
+                .filter(|call| call.state == State::Up)
+            {
                 (call.state, call.bye_ns) = (State::Ending, now);
                 self.outbox.bytes().extend_from_slice(&call.goodbye);
                 self.outbox.finish(self.target);
@@ -145,7 +155,10 @@ impl Caller {
         if message.starts_with(b"OPTIONS ") {
             return super::callee::accept(&mut self.outbox, self.target, message);
         }
-        let Some(status) = message.strip_prefix(b"SIP/2.0 ").and_then(|rest| rest.get(..3)).and_then(number)
+        let Some(status) = message
+            .strip_prefix(b"SIP/2.0 ")
+            .and_then(|rest| rest.get(..3))
+            .and_then(number)
         else {
             self.report.unexpected += u64::from(!message.is_empty());
             return;
@@ -188,12 +201,15 @@ impl Caller {
         report.late_us_max = self.late_max_ns / 1000;
         report.refused_by_kernel = self.outbox.refused;
         report.wall_s =
-            std::time::Duration::from_nanos(now.saturating_sub(self.start.unwrap_or(now))).as_secs_f64();
+            std::time::Duration::from_nanos(now.saturating_sub(self.start.unwrap_or(now)))
+                .as_secs_f64();
         self.report
     }
 
     fn on_progress(&mut self, now: u64, index: usize) {
-        let Some(call) = self.calls.get_mut(index) else { return };
+        let Some(call) = self.calls.get_mut(index) else {
+            return;
+        };
         if !std::mem::replace(&mut call.progressed, true) {
             self.progress.saturating_record(micros(now, call.due_ns));
         }
@@ -201,7 +217,9 @@ impl Caller {
 
     fn on_answer(&mut self, now: u64, index: usize, message: &[u8]) {
         self.on_progress(now, index);
-        let Some(call) = self.calls.get_mut(index) else { return };
+        let Some(call) = self.calls.get_mut(index) else {
+            return;
+        };
         if call.state != State::Invited {
             // The node sends its 200 again: our ACK is on its way, or was lost.
             self.report.duplicates += 1;
@@ -214,7 +232,8 @@ impl Caller {
         call.state = State::Up;
         self.answer.saturating_record(micros(now, call.due_ns));
         let start = self.outbox.bytes().len();
-        self.template.inside(self.outbox.bytes(), index, "ACK", 1, message);
+        self.template
+            .inside(self.outbox.bytes(), index, "ACK", 1, message);
         call.ack = self.outbox.bytes().get(start..).unwrap_or_default().into();
         self.outbox.finish(self.target);
         let mut goodbye = Vec::with_capacity(call.ack.len());
@@ -226,9 +245,14 @@ impl Caller {
     }
 
     fn on_refusal(&mut self, index: usize, status: u64, message: &[u8]) {
-        self.template.refusal_ack(self.outbox.bytes(), index, message);
+        self.template
+            .refusal_ack(self.outbox.bytes(), index, message);
         self.outbox.finish(self.target);
-        let Some(call) = self.calls.get_mut(index).filter(|call| call.state == State::Invited) else {
+        let Some(call) = self
+            .calls
+            .get_mut(index)
+            .filter(|call| call.state == State::Invited)
+        else {
             self.report.duplicates += 1;
             return;
         };
@@ -238,7 +262,11 @@ impl Caller {
     }
 
     fn on_goodbye(&mut self, now: u64, index: usize, status: u64) {
-        let Some(call) = self.calls.get_mut(index).filter(|call| call.state == State::Ending) else {
+        let Some(call) = self
+            .calls
+            .get_mut(index)
+            .filter(|call| call.state == State::Ending)
+        else {
             self.report.duplicates += 1;
             return;
         };
@@ -256,7 +284,8 @@ impl Caller {
         call.state = State::Good;
         self.bye.saturating_record(micros(now, call.bye_ns));
         self.report.good += 1;
-        let second = usize::try_from((call.due_ns - self.start.unwrap_or(0)) / 1_000_000_000).unwrap_or(0);
+        let second =
+            usize::try_from((call.due_ns - self.start.unwrap_or(0)) / 1_000_000_000).unwrap_or(0);
         if self.report.good_by_second.len() <= second {
             self.report.good_by_second.resize(second + 1, 0);
         }
@@ -269,7 +298,11 @@ impl Caller {
         let phase = self.phases.iter().rev().find(|(first, ..)| *first <= call);
         let (first, start, interval) = phase.copied().unwrap_or((0, 0.0, 0.0));
         // Runs are far shorter than the 2^53 ns that a float counts exactly.
-        #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
+        #[allow(
+            clippy::cast_precision_loss,
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss
+        )]
         let offset = (start + (call - first) as f64 * interval) as u64;
         self.start.unwrap_or(0) + offset
     }
@@ -306,8 +339,19 @@ impl Template {
         .into_bytes();
         invite.extend_from_slice(&sdp);
         let holes = invite.windows(HOLE.len()).enumerate();
-        let holes = holes.filter(|(_, window)| *window == HOLE.as_bytes()).map(|(at, _)| at).collect();
-        Template { invite, holes, uri, via, from, call_id: stem, host }
+        let holes = holes
+            .filter(|(_, window)| *window == HOLE.as_bytes())
+            .map(|(at, _)| at)
+            .collect();
+        Template {
+            invite,
+            holes,
+            uri,
+            via,
+            from,
+            call_id: stem,
+            host,
+        }
     }
 
     fn invite(&self, out: &mut Vec<u8>, index: usize) {
@@ -339,12 +383,21 @@ impl Template {
                 _ => {}
             }
         }
-        self.request(out, index, (method, cseq, method.as_bytes()), target, to, &routes);
+        self.request(
+            out,
+            index,
+            (method, cseq, method.as_bytes()),
+            target,
+            to,
+            &routes,
+        );
     }
 
     /// The ACK of a refusal: the INVITE's branch and Request-URI (RFC 3261 §17.1.1.3).
     fn refusal_ack(&self, out: &mut Vec<u8>, index: usize, refusal: &[u8]) {
-        let to = lines(refusal).find(|line| line.name == Name::To).map_or(&[][..], |line| line.value);
+        let to = lines(refusal)
+            .find(|line| line.name == Name::To)
+            .map_or(&[][..], |line| line.value);
         self.request(out, index, ("ACK", 1, b"i"), self.uri.as_bytes(), to, &[]);
     }
 
@@ -359,14 +412,28 @@ impl Template {
     ) {
         let number = digits(index);
         let mut push = |parts: &[&[u8]]| parts.iter().for_each(|part| out.extend_from_slice(part));
-        push(&[method.as_bytes(), b" ", target, b" SIP/2.0\r\nVia: ", self.via.as_bytes(), &number, branch]);
+        push(&[
+            method.as_bytes(),
+            b" ",
+            target,
+            b" SIP/2.0\r\nVia: ",
+            self.via.as_bytes(),
+            &number,
+            branch,
+        ]);
         push(&[b"\r\nMax-Forwards: 70\r\n"]);
         // The route set is the Record-Route in reverse (§12.1.2); lines with several are few, and kept whole.
         for route in routes.iter().rev() {
             push(&[b"Route: ", route, b"\r\n"]);
         }
         push(&[b"From: ", self.from.as_bytes(), &number, b"\r\nTo: ", to]);
-        push(&[b"\r\nCall-ID: ", self.call_id.as_bytes(), &number, self.host.as_bytes(), b"\r\nCSeq: "]);
+        push(&[
+            b"\r\nCall-ID: ",
+            self.call_id.as_bytes(),
+            &number,
+            self.host.as_bytes(),
+            b"\r\nCSeq: ",
+        ]);
         push_number(out, cseq);
         out.push(b' ');
         out.extend_from_slice(method.as_bytes());
@@ -386,7 +453,9 @@ fn digits(index: usize) -> [u8; 8] {
 
 fn number(digits: &[u8]) -> Option<u64> {
     digits.iter().try_fold(0, |number: u64, digit| {
-        digit.is_ascii_digit().then(|| number * 10 + u64::from(digit - b'0'))
+        digit
+            .is_ascii_digit()
+            .then(|| number * 10 + u64::from(digit - b'0'))
     })
 }
 

@@ -80,7 +80,10 @@ impl StrictArgs {
             callee,
             to: "+31201234567".into(),
             from: "+31209876543".into(),
-            phases: vec![Phase { rate: 100.0, seconds: 1.0 }],
+            phases: vec![Phase {
+                rate: 100.0,
+                seconds: 1.0,
+            }],
             hold: Duration::from_millis(200),
             patience: Duration::from_secs(5),
             busy: false,
@@ -107,9 +110,12 @@ pub fn run(args: &StrictArgs) -> io::Result<StrictReport> {
     loop {
         let busy = caller.place(now()) | caller.hang_up(now());
         caller.outbox.flush(&caller_socket);
-        let busy = busy
-            | drain(&callee_socket, &mut batch, |from, bytes| callee.receive(from, bytes))
-            | drain_timed(&caller_socket, &mut batch, &now, |now, bytes| caller.receive(now, bytes));
+        let busy =
+            busy | drain(&callee_socket, &mut batch, |from, bytes| {
+                callee.receive(from, bytes)
+            }) | drain_timed(&caller_socket, &mut batch, &now, |now, bytes| {
+                caller.receive(now, bytes)
+            });
         callee.outbox.flush(&callee_socket);
         caller.outbox.flush(&caller_socket);
         args.up.store(caller.up, Ordering::Relaxed);
@@ -124,7 +130,11 @@ pub fn run(args: &StrictArgs) -> io::Result<StrictReport> {
             }
         }
         if !busy && !args.busy {
-            wait(&caller_socket, &callee_socket, caller.next().saturating_sub(last));
+            wait(
+                &caller_socket,
+                &callee_socket,
+                caller.next().saturating_sub(last),
+            );
         }
     }
     let mut report = caller.report(now());
@@ -142,7 +152,11 @@ fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
 }
 
 /// Takes what waits, but never more than a few batches, so that neither side starves the other.
-fn drain(socket: &UdpSocket, batch: &mut RecvBatch, mut take: impl FnMut(SocketAddr, &[u8])) -> bool {
+fn drain(
+    socket: &UdpSocket,
+    batch: &mut RecvBatch,
+    mut take: impl FnMut(SocketAddr, &[u8]),
+) -> bool {
     let mut any = false;
     for _ in 0..BATCHES {
         match recv_batch(socket.as_fd(), batch) {
@@ -180,8 +194,14 @@ fn drain_timed(
 
 fn wait(caller: &UdpSocket, callee: &UdpSocket, ns: u64) {
     let ns = ns.clamp(20_000, 10_000_000);
-    let timeout = Timespec { tv_sec: 0, tv_nsec: i64::try_from(ns).unwrap_or(0) };
-    let mut sockets = [PollFd::new(caller, PollFlags::IN), PollFd::new(callee, PollFlags::IN)];
+    let timeout = Timespec {
+        tv_sec: 0,
+        tv_nsec: i64::try_from(ns).unwrap_or(0),
+    };
+    let mut sockets = [
+        PollFd::new(caller, PollFlags::IN),
+        PollFd::new(callee, PollFlags::IN),
+    ];
     // An interrupted wait is a short one.
     let _ = poll(&mut sockets, Some(&timeout));
 }
@@ -203,20 +223,48 @@ mod tests {
     #[test]
     fn calls_back_to_back_are_all_good_and_nobody_there_is_all_lost() {
         let callee = unused_address();
-        let phases = vec![Phase { rate: 500.0, seconds: 0.2 }, Phase { rate: 1000.0, seconds: 0.1 }];
+        let phases = vec![
+            Phase {
+                rate: 500.0,
+                seconds: 0.2,
+            },
+            Phase {
+                rate: 1000.0,
+                seconds: 0.1,
+            },
+        ];
         let args = StrictArgs {
             phases,
             hold: Duration::from_millis(50),
             ..StrictArgs::new(callee, unused_address(), callee)
         };
         let report = run(&args).expect("a run");
-        assert_eq!((report.placed, report.good, report.duplicates), (200, 200, 0), "{report:?}");
-        assert_eq!((report.callee_invites, report.callee_acks, report.callee_byes), (200, 200, 200));
+        assert_eq!(
+            (report.placed, report.good, report.duplicates),
+            (200, 200, 0),
+            "{report:?}"
+        );
+        assert_eq!(
+            (
+                report.callee_invites,
+                report.callee_acks,
+                report.callee_byes
+            ),
+            (200, 200, 200)
+        );
         assert_eq!(report.good_by_second.iter().sum::<u64>(), 200);
         assert!(report.pdd_us.p50 > 0 && report.pdd_us.p50 <= report.pdd_us.p999);
 
-        let nobody = StrictArgs { target: unused_address(), patience: Duration::from_millis(20), ..args };
+        let nobody = StrictArgs {
+            target: unused_address(),
+            patience: Duration::from_millis(20),
+            ..args
+        };
         let report = run(&nobody).expect("a run");
-        assert_eq!((report.placed, report.good, report.unanswered), (200, 0, 200), "{report:?}");
+        assert_eq!(
+            (report.placed, report.good, report.unanswered),
+            (200, 0, 200),
+            "{report:?}"
+        );
     }
 }

@@ -33,15 +33,24 @@ pub(super) fn lines(message: &[u8]) -> impl Iterator<Item = Line<'_>> {
         }
         let colon = line.iter().position(|byte| *byte == b':')?;
         let (name, value) = line.split_at(colon);
-        Some(Line { name: known(name.trim_ascii_end()), value: value.get(1..)?.trim_ascii(), whole })
+        Some(Line {
+            name: known(name.trim_ascii_end()),
+            value: value.get(1..)?.trim_ascii(),
+            whole,
+        })
     })
 }
 
 /// The value between `<` and `>`, or all of it.
 pub(super) fn angled(value: &[u8]) -> &[u8] {
-    let Some(open) = value.iter().position(|byte| *byte == b'<') else { return value };
+    let Some(open) = value.iter().position(|byte| *byte == b'<') else {
+        return value;
+    };
     let inner = value.get(open + 1..).unwrap_or_default();
-    let close = inner.iter().position(|byte| *byte == b'>').unwrap_or(inner.len());
+    let close = inner
+        .iter()
+        .position(|byte| *byte == b'>')
+        .unwrap_or(inner.len());
     inner.get(..close).unwrap_or_default()
 }
 
@@ -49,11 +58,16 @@ pub(super) fn angled(value: &[u8]) -> &[u8] {
 fn end_of_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
     let line = bytes.get(..end)?;
-    Some((line.strip_suffix(b"\r").unwrap_or(line), bytes.get(end + 1..)?))
+    Some((
+        line.strip_suffix(b"\r").unwrap_or(line),
+        bytes.get(end + 1..)?,
+    ))
 }
 
 fn known(name: &[u8]) -> Name {
-    let is = |long: &[u8], short: &[u8]| name.eq_ignore_ascii_case(long) || name.eq_ignore_ascii_case(short);
+    let is = |long: &[u8], short: &[u8]| {
+        name.eq_ignore_ascii_case(long) || name.eq_ignore_ascii_case(short)
+    };
     match name.len() {
         1..=4 if is(b"Via", b"v") => Name::Via,
         1..=4 if is(b"From", b"f") => Name::From,
@@ -77,7 +91,10 @@ mod tests {
         let lines: Vec<Line> = lines(message).collect();
         let names: Vec<Name> = lines.iter().map(|line| line.name).collect();
         assert_eq!(names, [Name::Via, Name::CallId, Name::Other, Name::Contact]);
-        assert_eq!((lines[1].value, lines[0].whole), (&b"7"[..], &b"v: a\r\n"[..]));
+        assert_eq!(
+            (lines[1].value, lines[0].whole),
+            (&b"7"[..], &b"v: a\r\n"[..])
+        );
         assert_eq!(angled(lines[3].value), b"sip:b@c");
         assert_eq!(angled(b"sip:x"), b"sip:x");
     }

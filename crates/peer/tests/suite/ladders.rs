@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use machine::{Instant, Rng};
-use peer::{Agent, Destination, Event, Flow, Local, Mix, NoMedia, Outcome, Output, Transport, Violation};
+use peer::{
+    Agent, Destination, Event, Flow, Local, Mix, NoMedia, Outcome, Output, Transport, Violation,
+};
 
 const NODE: &str = "192.0.2.1:5060";
 const SDP: &str = "v=0\r\no=- 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\nm=audio 10000 RTP/AVP 8 101\r\n\
@@ -22,7 +24,11 @@ impl Ladder {
         let us: SocketAddr = "192.0.2.7:5070".parse().expect("literal");
         let local = Local::new(Transport::Udp, us, 0xabc, true);
         let agent = Agent::new(local, mix, Rng::from_u64(1), Box::new(NoMedia(us)));
-        Ladder { agent, now: Instant::ZERO, events: Vec::new() }
+        Ladder {
+            agent,
+            now: Instant::ZERO,
+            events: Vec::new(),
+        }
     }
 
     /// Creates a caller and returns it with its INVITE (F1).
@@ -30,14 +36,29 @@ impl Ladder {
         let mut ladder = Ladder::new(mix);
         let flow = Flow::Datagram(NODE.parse().expect("literal"));
         let uri = "sip:+31201234567@192.0.2.1:5060".to_owned();
-        ladder.agent.place(ladder.now, ladder.now, Destination { flow, uri, user: "alice".into() });
+        ladder.agent.place(
+            ladder.now,
+            ladder.now,
+            Destination {
+                flow,
+                uri,
+                user: "alice".into(),
+            },
+        );
         let invite = ladder.sent();
-        assert!(invite.starts_with("INVITE sip:+31201234567@192.0.2.1:5060 SIP/2.0\r\n"), "{invite}");
+        assert!(
+            invite.starts_with("INVITE sip:+31201234567@192.0.2.1:5060 SIP/2.0\r\n"),
+            "{invite}"
+        );
         (ladder, invite)
     }
 
     fn receive(&mut self, text: &str) {
-        self.agent.receive(self.now, Flow::Datagram(NODE.parse().expect("literal")), text.as_bytes());
+        self.agent.receive(
+            self.now,
+            Flow::Datagram(NODE.parse().expect("literal")),
+            text.as_bytes(),
+        );
     }
 
     fn wait(&mut self, ms: u64) {
@@ -53,9 +74,13 @@ impl Ladder {
     fn next(&mut self) -> Option<String> {
         while let Some(output) = self.agent.poll_output() {
             match output {
-                Output::Send { bytes, .. } => return Some(String::from_utf8(bytes.to_vec()).expect("text")),
+                Output::Send { bytes, .. } => {
+                    return Some(String::from_utf8(bytes.to_vec()).expect("text"));
+                }
                 Output::Event { event, .. } => self.events.push(event),
-                Output::Stray(violation) => self.events.push(Event::Ended(Outcome::Broken(violation))),
+                Output::Stray(violation) => {
+                    self.events.push(Event::Ended(Outcome::Broken(violation)))
+                }
                 Output::StartMedia { .. } | Output::StopMedia { .. } => {}
             }
         }
@@ -79,7 +104,9 @@ impl Ladder {
 
 /// The value of a header.
 fn header<'a>(message: &'a str, name: &str) -> &'a str {
-    let value = message.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    let value = message
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
     value.expect("a header of this name")
 }
 
@@ -87,7 +114,11 @@ fn header<'a>(message: &'a str, name: &str) -> &'a str {
 fn response(request: &str, first: &str, extra: &str, sdp: &str) -> String {
     let copy = |name| header(request, name).to_owned();
     let to = copy("To");
-    let to = if to.contains(";tag=") || first.starts_with("100") { to } else { format!("{to};tag=node") };
+    let to = if to.contains(";tag=") || first.starts_with("100") {
+        to
+    } else {
+        format!("{to};tag=node")
+    };
     let (via, from, id, cseq) = (copy("Via"), copy("From"), copy("Call-ID"), copy("CSeq"));
     format!(
         "SIP/2.0 {first}\r\nVia: {via};received=192.0.2.7\r\nFrom: {from}\r\nTo: {to}\r\nCall-ID: {id}\r\nCSeq: {cseq}\r\n\
@@ -100,7 +131,10 @@ const CONTACT: &str = "Contact: <sip:node@192.0.2.1:5060>\r\n";
 const ANSWER: &str = "Contact: <sip:node@192.0.2.1:5060>\r\nContent-Type: application/sdp\r\n";
 
 fn mix() -> Mix {
-    Mix { hold: Duration::from_secs(2), ..Mix::default() }
+    Mix {
+        hold: Duration::from_secs(2),
+        ..Mix::default()
+    }
 }
 
 #[test]
@@ -110,10 +144,18 @@ fn a_call_from_invite_to_bye() {
     alice.receive(&response(&invite, "100 Trying", "", ""));
     alice.receive(&response(&invite, "180 Ringing", CONTACT, ""));
     let routes = "Record-Route: <sip:p2.example;lr>, <sip:192.0.2.1:5062;lr>\r\n";
-    alice.receive(&response(&invite, "200 OK", &format!("{routes}{ANSWER}"), SDP));
+    alice.receive(&response(
+        &invite,
+        "200 OK",
+        &format!("{routes}{ANSWER}"),
+        SDP,
+    ));
     let ack = alice.expect("ACK sip:node@192.0.2.1:5060 SIP/2.0\r\n");
     // RFC 3261 §12.1.2: the route set is reversed; §13.2.2.4: the INVITE's CSeq number, a new branch.
-    assert!(ack.contains("Route: <sip:192.0.2.1:5062;lr>\r\nRoute: <sip:p2.example;lr>\r\n"), "{ack}");
+    assert!(
+        ack.contains("Route: <sip:192.0.2.1:5062;lr>\r\nRoute: <sip:p2.example;lr>\r\n"),
+        "{ack}"
+    );
     assert_eq!(header(&ack, "CSeq"), "1 ACK");
     assert_ne!(header(&ack, "Via"), header(&invite, "Via"));
     assert_eq!(alice.next(), None);
@@ -125,7 +167,14 @@ fn a_call_from_invite_to_bye() {
     );
     alice.receive(&response(&bye, "200 OK", "", ""));
     assert_eq!(alice.outcome(), Some(Outcome::Completed));
-    assert_eq!(alice.events.iter().filter(|event| **event == Event::Answered).count(), 1);
+    assert_eq!(
+        alice
+            .events
+            .iter()
+            .filter(|event| **event == Event::Answered)
+            .count(),
+        1
+    );
 }
 
 #[test]
@@ -157,12 +206,18 @@ fn nobody_answers_for_64_t1() {
 #[test]
 fn a_cancelled_call_ends_with_487() {
     // RFC 3665 §3.8.
-    let (mut alice, invite) = Ladder::calling(Mix { cancel: 1.0, ..mix() });
+    let (mut alice, invite) = Ladder::calling(Mix {
+        cancel: 1.0,
+        ..mix()
+    });
     alice.receive(&response(&invite, "180 Ringing", CONTACT, ""));
     alice.wait(3);
     let cancel = alice.expect("CANCEL sip:+31201234567@192.0.2.1:5060 SIP/2.0\r\n");
     // RFC 3261 §9.1: same branch, same CSeq number, no To tag.
-    assert_eq!((header(&cancel, "Via"), header(&cancel, "CSeq")), (header(&invite, "Via"), "1 CANCEL"));
+    assert_eq!(
+        (header(&cancel, "Via"), header(&cancel, "CSeq")),
+        (header(&invite, "Via"), "1 CANCEL")
+    );
     assert_eq!(header(&cancel, "To"), header(&invite, "To"));
     alice.receive(&response(&cancel, "200 OK", "", ""));
     let refusal = response(&invite, "487 Request Terminated", "", "");
@@ -177,12 +232,20 @@ fn a_cancelled_call_ends_with_487() {
 
 #[test]
 fn an_answer_that_crosses_cancel_is_acknowledged_and_hung_up() {
-    let (mut alice, invite) = Ladder::calling(Mix { cancel: 1.0, ..mix() });
+    let (mut alice, invite) = Ladder::calling(Mix {
+        cancel: 1.0,
+        ..mix()
+    });
     alice.receive(&response(&invite, "180 Ringing", CONTACT, ""));
     alice.wait(3);
     let cancel = alice.expect("CANCEL");
     alice.receive(&response(&invite, "200 OK", ANSWER, SDP));
-    alice.receive(&response(&cancel, "481 Call/Transaction Does Not Exist", "", ""));
+    alice.receive(&response(
+        &cancel,
+        "481 Call/Transaction Does Not Exist",
+        "",
+        "",
+    ));
     alice.expect("ACK sip:node@");
     let bye = alice.expect("BYE sip:node@");
     alice.receive(&response(&bye, "200 OK", "", ""));
@@ -199,7 +262,10 @@ fn a_refusal_is_acknowledged_and_told() {
 
 #[test]
 fn a_lost_ack_is_sent_when_the_answer_comes_again() {
-    let (mut alice, invite) = Ladder::calling(Mix { lose_ack: 1.0, ..mix() });
+    let (mut alice, invite) = Ladder::calling(Mix {
+        lose_ack: 1.0,
+        ..mix()
+    });
     let answer = response(&invite, "200 OK", ANSWER, SDP);
     alice.receive(&answer);
     assert_eq!(alice.next(), None);
@@ -230,19 +296,40 @@ fn what_the_node_does_wrong_in_an_answer_is_the_reason_of_a_failed_call() {
             format!("{head}\r\n\r\n{body}")
         }
     };
-    check(&swap("Contact: <sip:node@192.0.2.1:5060>\r\n", ""), Violation::Missing { header: "Contact" });
-    check(&swap("Content-Type: application/sdp", "Content-Type: text/plain"), Violation::ContentType);
+    check(
+        &swap("Contact: <sip:node@192.0.2.1:5060>\r\n", ""),
+        Violation::Missing { header: "Contact" },
+    );
+    check(
+        &swap("Content-Type: application/sdp", "Content-Type: text/plain"),
+        Violation::ContentType,
+    );
     check(&swap(SDP, ""), Violation::NoSdp);
     check(&swap("m=audio 10000", "m=audio 0"), Violation::NoAudio);
     check(&swap("RTP/AVP 8 101", "RTP/AVP 18"), Violation::NoCodec);
     check(
-        &swap("<sip:alice@192.0.2.7:5070>;tag=c", "<sip:alice@192.0.2.7:5070>;tag=x"),
+        &swap(
+            "<sip:alice@192.0.2.7:5070>;tag=c",
+            "<sip:alice@192.0.2.7:5070>;tag=x",
+        ),
         Violation::TagChanged { header: "From" },
     );
-    check(&swap("CSeq: 1 INVITE", "CSeq: 2 INVITE"), Violation::CSeqMismatch);
-    check(&swap("Contact:", "Via: SIP/2.0/UDP a;branch=z9hG4bKb\r\nContact:"), Violation::ForeignVia);
-    check(&swap("Contact:", "Require: 100rel\r\nContact:"), Violation::Require);
-    check(&|answer| answer.replace("Content-Length: ", "Content-Length: 1"), Violation::ContentLength);
+    check(
+        &swap("CSeq: 1 INVITE", "CSeq: 2 INVITE"),
+        Violation::CSeqMismatch,
+    );
+    check(
+        &swap("Contact:", "Via: SIP/2.0/UDP a;branch=z9hG4bKb\r\nContact:"),
+        Violation::ForeignVia,
+    );
+    check(
+        &swap("Contact:", "Require: 100rel\r\nContact:"),
+        Violation::Require,
+    );
+    check(
+        &|answer| answer.replace("Content-Length: ", "Content-Length: 1"),
+        Violation::ContentLength,
+    );
 }
 
 #[test]
@@ -265,7 +352,10 @@ fn a_bye_before_its_time_is_a_failed_call() {
     alice.receive(&bye(&invite));
     assert_eq!(alice.sent(), answer);
     // If glare is planned, the far side's BYE completes the call.
-    let (mut alice, invite) = Ladder::calling(Mix { glare: 0.5, ..mix() });
+    let (mut alice, invite) = Ladder::calling(Mix {
+        glare: 0.5,
+        ..mix()
+    });
     alice.receive(&response(&invite, "200 OK", ANSWER, SDP));
     alice.expect("ACK");
     alice.receive(&bye(&invite));
@@ -302,8 +392,11 @@ fn answered(mix: Mix) -> (Ladder, String) {
 
 #[test]
 fn a_callee_rings_answers_and_takes_the_bye() {
-    let mut bob =
-        Ladder::new(Mix { ring: Duration::from_millis(300), answer: Duration::from_secs(1), ..mix() });
+    let mut bob = Ladder::new(Mix {
+        ring: Duration::from_millis(300),
+        answer: Duration::from_secs(1),
+        ..mix()
+    });
     bob.receive(&invite());
     bob.expect("SIP/2.0 100 Trying");
     bob.wait(299);
@@ -314,7 +407,10 @@ fn a_callee_rings_answers_and_takes_the_bye() {
     assert_eq!(bob.sent(), ringing);
     bob.wait(1000);
     let answer = bob.expect("SIP/2.0 200 OK");
-    assert!(answer.contains("m=audio 5070 RTP/AVP 8 101\r\n"), "{answer}");
+    assert!(
+        answer.contains("m=audio 5070 RTP/AVP 8 101\r\n"),
+        "{answer}"
+    );
     assert_eq!(header(&answer, "Contact"), "<sip:bob@192.0.2.7:5070>");
     bob.receive(&inside(&answer, "ACK", "a", 10));
     bob.receive(&inside(&answer, "BYE", "b", 11));
@@ -343,7 +439,10 @@ fn an_answer_is_sent_again_until_its_ack_and_given_up_after_64_t1() {
 
 #[test]
 fn a_cancelled_callee_answers_twice_and_waits_for_the_ack() {
-    let mut bob = Ladder::new(Mix { answer: Duration::from_secs(1), ..mix() });
+    let mut bob = Ladder::new(Mix {
+        answer: Duration::from_secs(1),
+        ..mix()
+    });
     bob.receive(&invite());
     bob.expect("SIP/2.0 180 Ringing");
     let cancel = inside(&invite(), "CANCEL", "i", 10);
@@ -357,7 +456,11 @@ fn a_cancelled_callee_answers_twice_and_waits_for_the_ack() {
 
 #[test]
 fn a_late_answer_to_cancel_needs_ack_and_bye() {
-    let mut bob = Ladder::new(Mix { answer: Duration::from_secs(1), answer_late: 1.0, ..mix() });
+    let mut bob = Ladder::new(Mix {
+        answer: Duration::from_secs(1),
+        answer_late: 1.0,
+        ..mix()
+    });
     bob.receive(&invite());
     bob.expect("SIP/2.0 180 Ringing");
     bob.receive(&inside(&invite(), "CANCEL", "i", 10));
@@ -381,11 +484,29 @@ fn what_the_node_does_wrong_in_a_dialog_is_the_reason_of_a_failed_call() {
         bob.expect("SIP/2.0 200 OK");
         assert_eq!(bob.outcome(), Some(Outcome::Broken(expected)), "{new}");
     };
-    check("sip:bob@192.0.2.7:5070", "sip:alice@192.0.2.7:5070", Violation::RequestUri);
-    check(";tag=node", ";tag=other", Violation::TagChanged { header: "From" });
+    check(
+        "sip:bob@192.0.2.7:5070",
+        "sip:alice@192.0.2.7:5070",
+        Violation::RequestUri,
+    );
+    check(
+        ";tag=node",
+        ";tag=other",
+        Violation::TagChanged { header: "From" },
+    );
     check("7@node", "8@node", Violation::CallIdChanged);
-    check("Max-Forwards: 69\r\n", "", Violation::Missing { header: "Max-Forwards" });
-    check("Max-Forwards", "Route: <sip:a;lr>\r\nMax-Forwards", Violation::Route);
+    check(
+        "Max-Forwards: 69\r\n",
+        "",
+        Violation::Missing {
+            header: "Max-Forwards",
+        },
+    );
+    check(
+        "Max-Forwards",
+        "Route: <sip:a;lr>\r\nMax-Forwards",
+        Violation::Route,
+    );
     check("z9hG4bKb", "b", Violation::Branch);
     // RFC 3261 §12.2.2: the number must rise.
     let (mut bob, answer) = answered(mix());
@@ -404,7 +525,10 @@ fn what_the_node_does_wrong_in_a_dialog_is_the_reason_of_a_failed_call() {
 
 #[test]
 fn both_ends_may_hang_up_at_once() {
-    let (mut bob, answer) = answered(Mix { glare: 1.0, ..mix() });
+    let (mut bob, answer) = answered(Mix {
+        glare: 1.0,
+        ..mix()
+    });
     bob.receive(&inside(&answer, "ACK", "a", 10));
     bob.wait(2000);
     let bye = bob.expect("BYE sip:node@192.0.2.1:5060 SIP/2.0\r\n");
@@ -412,7 +536,12 @@ fn both_ends_may_hang_up_at_once() {
     bob.receive(&inside(&answer, "BYE", "b", 11));
     bob.expect("SIP/2.0 200 OK");
     assert_eq!(bob.outcome(), None);
-    bob.receive(&response(&bye, "481 Call/Transaction Does Not Exist", "", ""));
+    bob.receive(&response(
+        &bye,
+        "481 Call/Transaction Does Not Exist",
+        "",
+        "",
+    ));
     assert_eq!(bob.outcome(), Some(Outcome::Completed));
 }
 
@@ -422,9 +551,12 @@ fn a_reinvite_is_answered_and_hold_pauses_our_media() {
     bob.receive(&inside(&answer, "ACK", "a", 10));
     while bob.next().is_some() {}
     let held = format!("{SDP}a=sendonly\r\n");
-    let head = "Contact: <sip:node@192.0.2.1:5060>\r\nContent-Type: application/sdp\r\nContent-Length: ";
-    let reinvite = inside(&answer, "INVITE", "r", 11)
-        .replace("Content-Length: 0\r\n\r\n", &format!("{head}{}\r\n\r\n{held}", held.len()));
+    let head =
+        "Contact: <sip:node@192.0.2.1:5060>\r\nContent-Type: application/sdp\r\nContent-Length: ";
+    let reinvite = inside(&answer, "INVITE", "r", 11).replace(
+        "Content-Length: 0\r\n\r\n",
+        &format!("{head}{}\r\n\r\n{held}", held.len()),
+    );
     bob.receive(&reinvite);
     let again = bob.expect("SIP/2.0 200 OK");
     assert!(again.contains("a=recvonly\r\n"), "{again}"); // RFC 3264 §6.1
@@ -440,10 +572,17 @@ fn options_are_answered_and_unknown_dialogs_are_not_there() {
     bob.receive(&options);
     bob.expect("SIP/2.0 200 OK");
     bob.receive(
-        &options.replace("OPTIONS", "BYE").replace("<sip:bob@example.com>", "<sip:bob@example.com>;tag=x"),
+        &options
+            .replace("OPTIONS", "BYE")
+            .replace("<sip:bob@example.com>", "<sip:bob@example.com>;tag=x"),
     );
     bob.expect("SIP/2.0 481 ");
-    assert_eq!(bob.outcome(), Some(Outcome::Broken(Violation::UnexpectedRequest { method: "BYE" })));
+    assert_eq!(
+        bob.outcome(),
+        Some(Outcome::Broken(Violation::UnexpectedRequest {
+            method: "BYE"
+        }))
+    );
 }
 
 #[test]

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use machine::{Instant, Rng};
 use peer::{
-    Agent, CallRef, Destination, Event, Flow, Guard, Local, Manner, Manners, MediaPorts, Mix, Outcome,
-    Output, Transport,
+    Agent, CallRef, Destination, Event, Flow, Guard, Local, Manner, Manners, MediaPorts, Mix,
+    Outcome, Output, Transport,
 };
 
 const CALLER: &str = "192.0.2.1:5060";
@@ -38,11 +38,21 @@ fn end(at: &str, manners: Manners) -> End {
     let at: SocketAddr = at.parse().expect("literal");
     let mut local = Local::new(Transport::Udp, at, 1, true);
     let door = |port| SocketAddr::new(at.ip(), port);
-    let lr = if manners.has(Manner::StrictRoute) { "" } else { ";lr" };
-    local.record_routes = [5063, 5062].map(|port| format!("<sip:{}{lr}>", door(port))).into();
+    let lr = if manners.has(Manner::StrictRoute) {
+        ""
+    } else {
+        ";lr"
+    };
+    local.record_routes = [5063, 5062]
+        .map(|port| format!("<sip:{}{lr}>", door(port)))
+        .into();
     local.doors = vec![door(5062), door(5063), door(5066)];
-    let mix =
-        Mix { hold: Duration::from_secs(2), answer: Duration::from_millis(300), manners, ..Mix::default() };
+    let mix = Mix {
+        hold: Duration::from_secs(2),
+        answer: Duration::from_millis(300),
+        manners,
+        ..Mix::default()
+    };
     End {
         at,
         agent: Agent::new(local, mix, Rng::from_u64(7), Box::new(Ports(at))),
@@ -58,13 +68,26 @@ impl End {
         let mut sent = Vec::new();
         while let Some(output) = self.agent.poll_output() {
             match output {
-                Output::Send { flow: Flow::Datagram(to), bytes } => sent.push((to, bytes.to_vec())),
-                Output::Event { event: Event::Ended(outcome), .. } => self.ended.push(outcome),
-                Output::StartMedia { call, remote, both_ways, .. } => {
+                Output::Send {
+                    flow: Flow::Datagram(to),
+                    bytes,
+                } => sent.push((to, bytes.to_vec())),
+                Output::Event {
+                    event: Event::Ended(outcome),
+                    ..
+                } => self.ended.push(outcome),
+                Output::StartMedia {
+                    call,
+                    remote,
+                    both_ways,
+                    ..
+                } => {
                     self.media.retain(|(known, ..)| *known != call);
                     self.media.push((call, remote, both_ways));
                 }
-                Output::Stray(violation) => panic!("{} hears out of the blue: {violation}", self.at),
+                Output::Stray(violation) => {
+                    panic!("{} hears out of the blue: {violation}", self.at)
+                }
                 _ => {}
             }
         }
@@ -79,14 +102,29 @@ fn run(manners: &[Manner]) -> [End; 2] {
     let (mut now, callee) = (Instant::ZERO, ends[1].at);
     for _ in 0..CALLS {
         let (uri, flow) = (format!("sip:+31201234567@{callee}"), Flow::Datagram(callee));
-        ends[0].agent.place(now, now, Destination { flow, uri, user: "alice".into() });
+        ends[0].agent.place(
+            now,
+            now,
+            Destination {
+                flow,
+                uri,
+                user: "alice".into(),
+            },
+        );
     }
     for _ in 0..12_000 {
         for from in [0, 1] {
             let (source, sent) = (ends[from].at, ends[from].turn(now));
             for (to, bytes) in sent {
-                assert_eq!(to.ip(), ends[1 - from].at.ip(), "{}", String::from_utf8_lossy(&bytes));
-                ends[1 - from].agent.receive(now, Flow::Datagram(source), &bytes);
+                assert_eq!(
+                    to.ip(),
+                    ends[1 - from].at.ip(),
+                    "{}",
+                    String::from_utf8_lossy(&bytes)
+                );
+                ends[1 - from]
+                    .agent
+                    .receive(now, Flow::Datagram(source), &bytes);
             }
         }
         now += Duration::from_millis(1);
@@ -96,7 +134,9 @@ fn run(manners: &[Manner]) -> [End; 2] {
 
 /// The manners that work without a node. Through a node, a caller always gets one 2xx, with SDP.
 fn tame() -> impl Iterator<Item = Manner> {
-    Manner::ALL.into_iter().filter(|manner| !matches!(manner, Manner::Fork | Manner::PlainAnswer))
+    Manner::ALL
+        .into_iter()
+        .filter(|manner| !matches!(manner, Manner::Fork | Manner::PlainAnswer))
 }
 
 #[test]
@@ -104,7 +144,13 @@ fn two_ends_with_any_manner_complete_their_calls_and_hear_each_other() {
     for manner in tame() {
         let with = [manner, Manner::Reliable];
         for end in run(&with) {
-            assert_eq!(end.ended.len(), CALLS as usize, "{manner:?} at {}: {:?}", end.at, end.ended);
+            assert_eq!(
+                end.ended.len(),
+                CALLS as usize,
+                "{manner:?} at {}: {:?}",
+                end.at,
+                end.ended
+            );
             let outcomes: BTreeSet<&Outcome> = end.ended.iter().collect();
             assert_eq!(
                 outcomes.into_iter().collect::<Vec<_>>(),
@@ -125,26 +171,50 @@ fn two_ends_with_any_manner_complete_their_calls_and_hear_each_other() {
 
 #[test]
 fn a_slow_callee_says_nothing_for_a_second() {
-    let (mut caller, mut callee) =
-        (end(CALLER, Manners::default()), end(CALLEE, Manners::of([Manner::Slow])));
+    let (mut caller, mut callee) = (
+        end(CALLER, Manners::default()),
+        end(CALLEE, Manners::of([Manner::Slow])),
+    );
     let at = |ms| Instant::ZERO + Duration::from_millis(ms);
     for _ in 0..CALLS {
-        let (uri, flow) = (format!("sip:+31201234567@{CALLEE}"), Flow::Datagram(callee.at));
-        caller.agent.place(at(0), at(0), Destination { flow, uri, user: "alice".into() });
+        let (uri, flow) = (
+            format!("sip:+31201234567@{CALLEE}"),
+            Flow::Datagram(callee.at),
+        );
+        caller.agent.place(
+            at(0),
+            at(0),
+            Destination {
+                flow,
+                uri,
+                user: "alice".into(),
+            },
+        );
     }
     for (_, bytes) in caller.turn(at(0)) {
-        callee.agent.receive(at(0), Flow::Datagram(caller.at), &bytes);
+        callee
+            .agent
+            .receive(at(0), Flow::Datagram(caller.at), &bytes);
     }
     let [quick, _, waiting, slow] = [0, 998, 999, 1_000].map(|ms| callee.turn(at(ms)).len());
-    assert!(slow > 0 && waiting == 0, "{waiting} before the second is over, {slow} then");
-    assert_eq!(quick + slow, CALLS as usize, "each rings once, and none says 100");
+    assert!(
+        slow > 0 && waiting == 0,
+        "{waiting} before the second is over, {slow} then"
+    );
+    assert_eq!(
+        quick + slow,
+        CALLS as usize,
+        "each rings once, and none says 100"
+    );
 }
 
 #[test]
 fn all_manners_at_once_agree_as_well() {
     for end in run(&tame().collect::<Vec<_>>()) {
         assert!(
-            end.ended.iter().all(|outcome| *outcome == Outcome::Completed),
+            end.ended
+                .iter()
+                .all(|outcome| *outcome == Outcome::Completed),
             "{}: {:?}",
             end.at,
             end.ended
@@ -157,8 +227,15 @@ fn all_manners_at_once_agree_as_well() {
 fn who_has_no_credentials_hears_a_challenge() {
     let at: SocketAddr = CALLEE.parse().expect("literal");
     let mut local = Local::new(Transport::Udp, at, 1, true);
-    local.guard = Some(Guard { realm: "r".into(), username: "u".into(), password: "p".into() });
-    let mix = Mix { manners: Manners::of([Manner::Challenge]), ..Mix::default() };
+    local.guard = Some(Guard {
+        realm: "r".into(),
+        username: "u".into(),
+        password: "p".into(),
+    });
+    let mix = Mix {
+        manners: Manners::of([Manner::Challenge]),
+        ..Mix::default()
+    };
     let mut callee = Agent::new(local, mix, Rng::from_u64(1), Box::new(Ports(at)));
     let mut challenged = 0;
     for call in 0..20 {
@@ -167,12 +244,17 @@ fn who_has_no_credentials_hears_a_challenge() {
              From: <sip:b@x>;tag=1\r\nTo: <sip:a@x>\r\nCall-ID: {call}\r\nCSeq: 1 INVITE\r\n\
              Contact: <sip:b@{CALLER}>\r\nContent-Length: 0\r\n\r\n"
         );
-        callee.receive(Instant::ZERO, Flow::Datagram(CALLER.parse().expect("literal")), invite.as_bytes());
+        callee.receive(
+            Instant::ZERO,
+            Flow::Datagram(CALLER.parse().expect("literal")),
+            invite.as_bytes(),
+        );
         while let Some(output) = callee.poll_output() {
             if let Output::Send { bytes, .. } = output {
                 let text = String::from_utf8_lossy(&bytes);
                 challenged += usize::from(
-                    text.starts_with("SIP/2.0 401") && text.contains("WWW-Authenticate: Digest realm=\"r\""),
+                    text.starts_with("SIP/2.0 401")
+                        && text.contains("WWW-Authenticate: Digest realm=\"r\""),
                 );
             }
         }

@@ -16,7 +16,13 @@ impl Sipp {
     fn start(words: &str) -> Sipp {
         let child = Command::new("sipp")
             .args(words.split_whitespace())
-            .args(["-i", &unused_address().ip().to_string(), "-nostdin", "-max_socket", "500"])
+            .args([
+                "-i",
+                &unused_address().ip().to_string(),
+                "-nostdin",
+                "-max_socket",
+                "500",
+            ])
             .current_dir(std::env::temp_dir())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -37,7 +43,11 @@ impl Drop for Sipp {
 /// which the INVITE's retransmission heals.
 fn our_caller(transport: Transport) {
     let uas = unused_address();
-    let mode = if transport == Transport::Tcp { "t1" } else { "u1" };
+    let mode = if transport == Transport::Tcp {
+        "t1"
+    } else {
+        "u1"
+    };
     let _sipp = Sipp::start(&format!("-sn uas -p {} -t {mode}", uas.port()));
     if transport == Transport::Tcp {
         await_listener(uas);
@@ -46,24 +56,38 @@ fn our_caller(transport: Transport) {
         rate: 100.0,
         calls: 100,
         transport,
-        mix: Mix { hold: Duration::from_millis(200), ..Mix::default() },
+        mix: Mix {
+            hold: Duration::from_millis(200),
+            ..Mix::default()
+        },
         ..LoadArgs::new(uas, unused_address())
     };
     let report = run(&args).expect("a run");
     assert!(report.is_good(), "{report:?}");
-    assert_eq!((report.placed, report.answered, report.completed), (100, 100, 100));
+    assert_eq!(
+        (report.placed, report.answered, report.completed),
+        (100, 100, 100)
+    );
 }
 
 /// SIPp's `uac` places 100 calls and exits 0 if all of them went well.
 fn our_callee(transport: Transport) {
     let callee = unused_address();
-    let mode = if transport == Transport::Tcp { "t1" } else { "u1" };
+    let mode = if transport == Transport::Tcp {
+        "t1"
+    } else {
+        "u1"
+    };
     let runner = std::thread::spawn(move || {
         let args = LoadArgs {
             calls: 0,
             awaits: 100,
             transport,
-            mix: Mix { ring: Duration::from_millis(20), answer: Duration::from_millis(30), ..Mix::default() },
+            mix: Mix {
+                ring: Duration::from_millis(20),
+                answer: Duration::from_millis(30),
+                ..Mix::default()
+            },
             ..LoadArgs::new(callee, callee)
         };
         run(&args).expect("a run")
@@ -72,7 +96,9 @@ fn our_callee(transport: Transport) {
         await_listener(callee);
     }
     let port = unused_address().port();
-    let mut sipp = Sipp::start(&format!("-sn uac {callee} -p {port} -t {mode} -r 100 -m 100 -d 200"));
+    let mut sipp = Sipp::start(&format!(
+        "-sn uac {callee} -p {port} -t {mode} -r 100 -m 100 -d 200"
+    ));
     let status = sipp.0.wait().expect("ran");
     assert!(status.success(), "SIPp says {status}");
     let report = runner.join().expect("no panic");

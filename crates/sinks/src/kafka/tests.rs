@@ -35,13 +35,17 @@ fn topic(broker: &str) -> Topic {
 /// The test vectors of Kafka's `org.apache.kafka.common.utils.UtilsTest`.
 #[test]
 fn the_hash_of_a_key_is_kafkas() {
-    let check =
-        |key: &str, expected: i32| assert_eq!(murmur2(key.as_bytes()).cast_signed(), expected, "{key}");
+    let check = |key: &str, expected: i32| {
+        assert_eq!(murmur2(key.as_bytes()).cast_signed(), expected, "{key}")
+    };
     check("21", -973_932_308);
     check("foobar", -790_332_482);
     check("a-little-bit-long-string", -985_981_536);
     check("a-little-bit-longer-string", -1_486_304_829);
-    check("lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971);
+    check(
+        "lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8",
+        -58_897_971,
+    );
     check("abc", 479_470_107);
 }
 
@@ -49,38 +53,71 @@ fn the_hash_of_a_key_is_kafkas() {
 fn each_record_is_a_message_that_others_read_and_place_alike() {
     let cluster = Cluster::start();
     let mut topic = topic(&cluster.address);
-    topic.reach().expect("the topic is made for whoever asks for it");
+    topic
+        .reach()
+        .expect("the topic is made for whoever asks for it");
     let batch = records(500);
     topic.deliver(&batch, NOW).expect("it is taken");
     let read = cluster.read("%p %k %T %s\\n");
     assert_eq!(read.len(), 500);
     let mut newest = BTreeMap::new();
     for line in &read {
-        let [partition, key, time, value] =
-            line.splitn(4, ' ').collect::<Vec<_>>().try_into().expect("four words");
-        let number: u64 = key.strip_prefix("call-").and_then(|it| it.parse().ok()).expect("a call's id");
+        let [partition, key, time, value] = line
+            .splitn(4, ' ')
+            .collect::<Vec<_>>()
+            .try_into()
+            .expect("four words");
+        let number: u64 = key
+            .strip_prefix("call-")
+            .and_then(|it| it.parse().ok())
+            .expect("a call's id");
         assert_eq!(
             value,
-            format!("{{\"seq\":{number},\"id\":\"{key}\",\"ended_at\":\"2026-12-20T{TIME}.000Z\"}}")
+            format!(
+                "{{\"seq\":{number},\"id\":\"{key}\",\"ended_at\":\"2026-12-20T{TIME}.000Z\"}}"
+            )
         );
         assert_eq!(time, "1700000000000");
         let before = newest.insert(partition.to_owned(), number);
         assert!(before < Some(number), "{number} came after {before:?}");
     }
-    assert_eq!(newest.len(), 4, "the partitions of a topic that librdkafka makes");
+    assert_eq!(
+        newest.len(),
+        4,
+        "the partitions of a topic that librdkafka makes"
+    );
     // Another client, with the partitioner that Java's has, puts the same keys beside them.
-    cluster.write((1..=20).map(|number| format!("call-{number}:again\n")).collect());
+    cluster.write(
+        (1..=20)
+            .map(|number| format!("call-{number}:again\n"))
+            .collect(),
+    );
     let both = cluster.read("%p %k\\n");
     assert_eq!(both.len(), 520);
-    assert_eq!(both.into_iter().collect::<std::collections::BTreeSet<_>>().len(), 500);
+    assert_eq!(
+        both.into_iter()
+            .collect::<std::collections::BTreeSet<_>>()
+            .len(),
+        500
+    );
 }
 
 #[test]
 fn a_topic_that_is_known_by_name_and_not_listed_yet_takes_nothing() {
     let broker = Broker::start(|_, _| Manner::Answer(0));
-    let mut topic = Topic::new(std::slice::from_ref(&broker.address), "unlisted", None, None);
-    let refused = topic.deliver(&records(5), NOW).expect_err("no partition has them");
-    assert!(refused.starts_with("the brokers list no partition of unlisted"), "{refused}");
+    let mut topic = Topic::new(
+        std::slice::from_ref(&broker.address),
+        "unlisted",
+        None,
+        None,
+    );
+    let refused = topic
+        .deliver(&records(5), NOW)
+        .expect_err("no partition has them");
+    assert!(
+        refused.starts_with("the brokers list no partition of unlisted"),
+        "{refused}"
+    );
 }
 
 #[test]
@@ -92,7 +129,9 @@ fn another_leader_and_a_lost_connection_are_no_failure() {
     });
     let mut topic = topic(&broker.address);
     for _ in 0..3 {
-        topic.deliver(&records(5), NOW).expect("it is taken, if need be by a second try");
+        topic
+            .deliver(&records(5), NOW)
+            .expect("it is taken, if need be by a second try");
     }
     assert_eq!(broker.taken(), [5, 5, 5]);
 }
@@ -100,13 +139,17 @@ fn another_leader_and_a_lost_connection_are_no_failure() {
 #[test]
 fn what_is_too_large_at_once_goes_in_parts_and_a_single_record_is_named() {
     let broker = Broker::start(|_, count| Manner::Answer(if count > 3 { TOO_LARGE } else { 0 }));
-    topic(&broker.address).deliver(&records(10), NOW).expect("in parts");
+    topic(&broker.address)
+        .deliver(&records(10), NOW)
+        .expect("in parts");
     assert_eq!(broker.taken(), [2, 3, 2, 3], "halves of halves");
     let broker = Broker::start(|_, _| Manner::Answer(TOO_LARGE));
     // 6 bytes of its key, and 61 of the record.
-    let expected =
-        "record 1 has 67 bytes, and calls takes no message of that size: raise its `max.message.bytes`";
-    assert_eq!(topic(&broker.address).deliver(&records(2), NOW), Err(expected.to_owned()));
+    let expected = "record 1 has 67 bytes, and calls takes no message of that size: raise its `max.message.bytes`";
+    assert_eq!(
+        topic(&broker.address).deliver(&records(2), NOW),
+        Err(expected.to_owned())
+    );
     assert!(broker.taken().is_empty());
 }
 
@@ -118,10 +161,19 @@ fn whoever_refuses_or_hangs_is_named_with_what_to_do() {
         assert!(why.contains(expected), "{why}");
     }
     let few = Broker::start(|_, _| Manner::Answer(NOT_ENOUGH_REPLICAS));
-    check(&mut topic(&few.address), "for calls: fewer replicas are in sync than its `min.insync.replicas`");
+    check(
+        &mut topic(&few.address),
+        "for calls: fewer replicas are in sync than its `min.insync.replicas`",
+    );
     let silent = Broker::start(|_, _| Manner::Hang);
-    let mut hung = Topic { patience: Duration::from_secs(1), ..topic(&silent.address) };
-    check(&mut hung, "the brokers of calls did not answer within 1 s: look whether they are up");
+    let mut hung = Topic {
+        patience: Duration::from_secs(1),
+        ..topic(&silent.address)
+    };
+    check(
+        &mut hung,
+        "the brokers of calls did not answer within 1 s: look whether they are up",
+    );
     let mut other = topic(&few.address);
     "other".clone_into(&mut other.name);
     let why = other.reach().expect_err("there is none");
@@ -130,13 +182,19 @@ fn whoever_refuses_or_hangs_is_named_with_what_to_do() {
         "the broker answered UnknownTopicOrPartition for other: make the topic, or write the name of one into \
          `topic`"
     );
-    let nobody = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port");
-    check(&mut topic(&nobody.to_string()), "Connection refused (os error 111): look whether it is up");
+    let nobody = TcpListener::bind("127.0.0.1:0")
+        .and_then(|it| it.local_addr())
+        .expect("a free port");
+    check(
+        &mut topic(&nobody.to_string()),
+        "Connection refused (os error 111): look whether it is up",
+    );
     // An unreachable broker causes only a short delay.
     let well = Broker::start(|_, _| Manner::Answer(0));
     let brokers = [nobody.to_string(), well.address.clone()];
     let mut both = Topic::new(&brokers, "calls", None, None);
-    both.deliver(&records(1), NOW).expect("the second one takes it");
+    both.deliver(&records(1), NOW)
+        .expect("the second one takes it");
 }
 
 #[test]
@@ -156,38 +214,63 @@ fn a_user_signs_in_over_tls_to_whom_an_authority_knows() {
     for sasl in [Sasl::Plain, Sasl::Scram256] {
         assert_eq!(open(sasl, PASSWORD, &broker.authority), Ok(()));
         let why = open(sasl, "wrong", &broker.authority).expect_err("a wrong password");
-        assert!(why.ends_with("the broker does not accept `user` and `password`"), "{why}");
+        assert!(
+            why.ends_with("the broker does not accept `user` and `password`"),
+            "{why}"
+        );
     }
     let why = open(Sasl::Plain, PASSWORD, "").expect_err("nobody knows it");
     assert!(
-        why.contains("UnknownIssuer: it must have the broker's name, and be signed by a CA in `ca`"),
+        why.contains(
+            "UnknownIssuer: it must have the broker's name, and be signed by a CA in `ca`"
+        ),
         "{why}"
     );
     let why = topic(&broker.address).reach().expect_err("it wants TLS");
-    assert!(why.ends_with("look whether its port wants `tls`, and a `user`"), "{why}");
+    assert!(
+        why.ends_with("look whether its port wants `tls`, and a `user`"),
+        "{why}"
+    );
 }
 
 #[test]
 fn a_broker_with_its_own_ca_gets_the_client_certificate_that_is_in_the_files_at_each_connection() {
-    let [known, other] =
-        [(); 2].map(|()| generate_simple_self_signed(["banyan".to_owned()]).expect("a certificate"));
+    let [known, other] = [(); 2]
+        .map(|()| generate_simple_self_signed(["banyan".to_owned()]).expect("a certificate"));
     let broker = Broker::start_secured(|_, _| Manner::Answer(0), Some(&known.cert));
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| Some(dir.path().join(name).display().to_string());
-    let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("written");
+    let write =
+        |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("written");
     let open = |files| {
-        Topic::new(std::slice::from_ref(&broker.address), "calls", None, Some(Trust::new(files, b"")))
+        Topic::new(
+            std::slice::from_ref(&broker.address),
+            "calls",
+            None,
+            Some(Trust::new(files, b"")),
+        )
     };
-    let mut topic = open(SinkTls { ca: path("ca"), certificate: path("crt"), key: path("key") });
+    let mut topic = open(SinkTls {
+        ca: path("ca"),
+        certificate: path("crt"),
+        key: path("key"),
+    });
     let mut why = || topic.deliver(&records(1), NOW).err().unwrap_or_default();
-    assert!(why().ends_with("/ca: No such file or directory (os error 2); every node needs this file"));
+    assert!(
+        why().ends_with("/ca: No such file or directory (os error 2); every node needs this file")
+    );
     write("ca", &broker.authority);
     write("crt", &known.cert.pem());
     write("key", &other.signing_key.serialize_pem());
     assert!(why().contains("/key does not belong to the first certificate in "));
     write("key", &known.signing_key.serialize_pem());
     assert_eq!(why(), "");
-    open(SinkTls { ca: path("ca"), ..SinkTls::default() }).reach().expect_err("it has no certificate");
+    open(SinkTls {
+        ca: path("ca"),
+        ..SinkTls::default()
+    })
+    .reach()
+    .expect_err("it has no certificate");
     assert_eq!(broker.taken(), [1]);
 }
 
@@ -197,10 +280,15 @@ fn partitions_are_listed_every_30_seconds_while_records_are_delivered() {
     let mut topic = topic(&broker.address);
     let mut lists_after = |ms: i64| {
         let before = broker.seen.lists.load(Ordering::Relaxed);
-        topic.deliver(&records(1), WallTime(NOW.0 + ms)).expect("it is taken");
+        topic
+            .deliver(&records(1), WallTime(NOW.0 + ms))
+            .expect("it is taken");
         broker.seen.lists.load(Ordering::Relaxed) > before
     };
-    assert_eq!([0, 29_999, 30_000, 30_001].map(&mut lists_after), [true, false, true, false]);
+    assert_eq!(
+        [0, 29_999, 30_000, 30_001].map(&mut lists_after),
+        [true, false, true, false]
+    );
 }
 
 /// The brokers that librdkafka has for tests, in a `kcat` that does nothing else.
@@ -215,31 +303,84 @@ impl Cluster {
     fn start() -> Cluster {
         // The address is not used: these brokers take its place.
         let mut process = Command::new("kcat")
-            .args(["-P", "-b", "127.0.0.1:9", "-t", "none", "-X", "test.mock.num.brokers=2"])
+            .args([
+                "-P",
+                "-b",
+                "127.0.0.1:9",
+                "-t",
+                "none",
+                "-X",
+                "test.mock.num.brokers=2",
+            ])
             .stdin(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .expect("install it with `apt-get install kcat`");
         let mut said = BufReader::new(process.stderr.take().expect("it is piped"));
-        let address = said.by_ref().lines().map_while(Result::ok).find_map(|line| {
-            let (_, addresses) = line.split_once("replaced with ")?;
-            addresses.split(',').next().map(str::to_owned)
-        });
-        Cluster { process, _said: said, address: address.expect("it says where they are") }
+        let address = said
+            .by_ref()
+            .lines()
+            .map_while(Result::ok)
+            .find_map(|line| {
+                let (_, addresses) = line.split_once("replaced with ")?;
+                addresses.split(',').next().map(str::to_owned)
+            });
+        Cluster {
+            process,
+            _said: said,
+            address: address.expect("it says where they are"),
+        }
     }
 
     /// The topic's messages.
     fn read(&self, format: &str) -> Vec<String> {
-        let words = ["-C", "-e", "-q", "-t", "calls", "-b", &self.address, "-f", format];
-        let output = Command::new("kcat").args(words).output().expect("kcat starts");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
+        let words = [
+            "-C",
+            "-e",
+            "-q",
+            "-t",
+            "calls",
+            "-b",
+            &self.address,
+            "-f",
+            format,
+        ];
+        let output = Command::new("kcat")
+            .args(words)
+            .output()
+            .expect("kcat starts");
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .map(str::to_owned)
+            .collect()
     }
 
     fn write(&self, lines: String) {
-        let words = ["-P", "-K:", "-t", "calls", "-b", &self.address, "-X", "topic.partitioner=murmur2"];
-        let mut kcat = Command::new("kcat").args(words).stdin(Stdio::piped()).spawn().expect("kcat starts");
-        kcat.stdin.take().expect("it is piped").write_all(lines.as_bytes()).expect("it reads");
+        let words = [
+            "-P",
+            "-K:",
+            "-t",
+            "calls",
+            "-b",
+            &self.address,
+            "-X",
+            "topic.partitioner=murmur2",
+        ];
+        let mut kcat = Command::new("kcat")
+            .args(words)
+            .stdin(Stdio::piped())
+            .spawn()
+            .expect("kcat starts");
+        kcat.stdin
+            .take()
+            .expect("it is piped")
+            .write_all(lines.as_bytes())
+            .expect("it reads");
         assert!(kcat.wait().expect("it ends").success());
     }
 }
@@ -289,13 +430,16 @@ impl Broker {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(client.map(|it| it.der().clone()));
         let clients =
-            WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into()).build();
+            WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into())
+                .build();
         let own = generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
         let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
         let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
             .with_safe_default_protocol_versions()
             .expect("its versions")
-            .with_client_cert_verifier(clients.unwrap_or_else(|_| WebPkiClientVerifier::no_client_auth()))
+            .with_client_cert_verifier(
+                clients.unwrap_or_else(|_| WebPkiClientVerifier::no_client_auth()),
+            )
             .with_single_cert(vec![own.cert.der().clone()], key.into())
             .expect("they belong together");
         Broker::start_with(manners, Some(Arc::new(config)), own.cert.pem())
@@ -304,7 +448,12 @@ impl Broker {
     fn start_with(manners: Manners, tls: Option<Arc<ServerConfig>>, authority: String) -> Broker {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = listener.local_addr().expect("it is bound").port();
-        let seen = Arc::new(Seen { port, manners, puts: Mutex::default(), lists: AtomicUsize::default() });
+        let seen = Arc::new(Seen {
+            port,
+            manners,
+            puts: Mutex::default(),
+            lists: AtomicUsize::default(),
+        });
         let into = seen.clone();
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
@@ -319,11 +468,20 @@ impl Broker {
                 });
             }
         });
-        Broker { address: format!("127.0.0.1:{port}"), authority, seen }
+        Broker {
+            address: format!("127.0.0.1:{port}"),
+            authority,
+            seen,
+        }
     }
 
     fn taken(&self) -> Vec<i32> {
-        self.seen.puts.lock().unwrap_or_else(PoisonError::into_inner).1.clone()
+        self.seen
+            .puts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .1
+            .clone()
     }
 }
 
@@ -350,10 +508,18 @@ impl Seen {
                 // Offer only the requested SASL mechanism.
                 SASL_HANDSHAKE => [&[0, 0, 0, 0, 0, 1][..], request.0].concat(),
                 SASL_AUTHENTICATE => {
-                    let said = String::from_utf8_lossy(request.0.get(4..).unwrap_or_default()).into_owned();
-                    let answer =
-                        if said.contains('\0') { plain(&said) } else { scram_sha_256(&said, &mut scram) };
-                    let error = if answer.is_some() { 0 } else { SASL_AUTHENTICATION_FAILED };
+                    let said = String::from_utf8_lossy(request.0.get(4..).unwrap_or_default())
+                        .into_owned();
+                    let answer = if said.contains('\0') {
+                        plain(&said)
+                    } else {
+                        scram_sha_256(&said, &mut scram)
+                    };
+                    let error = if answer.is_some() {
+                        0
+                    } else {
+                        SASL_AUTHENTICATION_FAILED
+                    };
                     // A null error message; the response's length field is two bytes longer than a string's.
                     let answer = text(answer.unwrap_or_default().as_bytes());
                     [&error.to_be_bytes()[..], &[0xff, 0xff, 0, 0], &answer].concat()
@@ -368,7 +534,11 @@ impl Seen {
 
     fn put(&self, mut request: Bytes<'_>) -> Manner {
         assert_eq!(request.short(), -1, "no transaction");
-        assert_eq!(request.short(), -1, "all replicas that are in sync have it before the answer");
+        assert_eq!(
+            request.short(),
+            -1,
+            "all replicas that are in sync have it before the answer"
+        );
         // Skip the timeout, one topic with its name, one partition with its number, and the batch's length.
         request.take(8);
         assert_eq!(request.text(), b"calls");
@@ -387,16 +557,41 @@ impl Seen {
 
     fn metadata(&self, mut request: Bytes<'_>) -> Vec<u8> {
         self.lists.fetch_add(1, Ordering::Relaxed);
-        let name = if request.long() > 0 { request.text() } else { b"calls" };
-        let error: i16 = if name == b"calls" || name == b"unlisted" { 0 } else { UNKNOWN_TOPIC };
+        let name = if request.long() > 0 {
+            request.text()
+        } else {
+            b"calls"
+        };
+        let error: i16 = if name == b"calls" || name == b"unlisted" {
+            0
+        } else {
+            UNKNOWN_TOPIC
+        };
         let partitions = i32::from(error == 0);
         // Broker 1, in no rack, leads.
         let mut answer = [&[0, 0, 0, 1, 0, 0, 0, 1][..], &text(b"127.0.0.1"), &[0, 0]].concat();
-        answer.extend([&self.port.to_be_bytes()[..], &[0xff, 0xff, 0, 0, 0, 1], &[0, 0, 0, 1]].concat());
-        answer.extend([&error.to_be_bytes()[..], &text(name), &[0], &partitions.to_be_bytes()].concat());
+        answer.extend(
+            [
+                &self.port.to_be_bytes()[..],
+                &[0xff, 0xff, 0, 0, 0, 1],
+                &[0, 0, 0, 1],
+            ]
+            .concat(),
+        );
+        answer.extend(
+            [
+                &error.to_be_bytes()[..],
+                &text(name),
+                &[0],
+                &partitions.to_be_bytes(),
+            ]
+            .concat(),
+        );
         if partitions > 0 {
             // No error, number 0, broker 1 as its leader, its only replica and the only one in sync.
-            answer.extend([0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1]);
+            answer.extend([
+                0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1,
+            ]);
         }
         answer
     }
@@ -416,34 +611,75 @@ fn scram_sha_256(said: &str, before: &mut String) -> Option<String> {
     }
     let mut salted = [0; 32];
     let rounds = std::num::NonZeroU32::new(4_096).expect("some");
-    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, b"salt", PASSWORD.as_bytes(), &mut salted);
-    let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
+    pbkdf2::derive(
+        pbkdf2::PBKDF2_HMAC_SHA256,
+        rounds,
+        b"salt",
+        PASSWORD.as_bytes(),
+        &mut salted,
+    );
+    let sign = |key: &[u8], text: &str| {
+        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
+    };
     let (said, proof) = said.split_once(",p=")?;
     let all = format!("{before},{said}");
     let own = sign(&salted, "Client Key");
     let signature = sign(digest::digest(&digest::SHA256, own.as_ref()).as_ref(), &all);
-    let expected: Vec<u8> =
-        own.as_ref().iter().zip(signature.as_ref()).map(|(one, other)| one ^ other).collect();
+    let expected: Vec<u8> = own
+        .as_ref()
+        .iter()
+        .zip(signature.as_ref())
+        .map(|(one, other)| one ^ other)
+        .collect();
     let answer = sign(sign(&salted, "Server Key").as_ref(), &all);
     (proof == BASE64.encode(expected)).then(|| format!("v={}", BASE64.encode(answer)))
 }
 
 /// The ApiVersions response: one version of each API.
 fn versions() -> Vec<u8> {
-    let offered =
-        [(PRODUCE, 3), (METADATA, 1), (SASL_HANDSHAKE, 1), (SASL_AUTHENTICATE, 0), (API_VERSIONS, 0)];
-    let offered = offered.iter().flat_map(|(api, version)| [*api, *version, *version]);
-    [0, 0, 5].into_iter().chain(offered).flat_map(i16::to_be_bytes).collect()
+    let offered = [
+        (PRODUCE, 3),
+        (METADATA, 1),
+        (SASL_HANDSHAKE, 1),
+        (SASL_AUTHENTICATE, 0),
+        (API_VERSIONS, 0),
+    ];
+    let offered = offered
+        .iter()
+        .flat_map(|(api, version)| [*api, *version, *version]);
+    [0, 0, 5]
+        .into_iter()
+        .chain(offered)
+        .flat_map(i16::to_be_bytes)
+        .collect()
 }
 
 fn produced(error: i16) -> Vec<u8> {
-    let topic = [&[0, 0, 0, 1][..], &text(b"calls"), &[0, 0, 0, 1, 0, 0, 0, 0]].concat();
+    let topic = [
+        &[0, 0, 0, 1][..],
+        &text(b"calls"),
+        &[0, 0, 0, 1, 0, 0, 0, 0],
+    ]
+    .concat();
     // The offset, no time of its own, and no pause.
-    [&topic[..], &error.to_be_bytes(), &[0; 8], &[0xff; 8], &[0; 4]].concat()
+    [
+        &topic[..],
+        &error.to_be_bytes(),
+        &[0; 8],
+        &[0xff; 8],
+        &[0; 4],
+    ]
+    .concat()
 }
 
 fn text(text: &[u8]) -> Vec<u8> {
-    [&u16::try_from(text.len()).expect("it is short").to_be_bytes(), text].concat()
+    [
+        &u16::try_from(text.len())
+            .expect("it is short")
+            .to_be_bytes(),
+        text,
+    ]
+    .concat()
 }
 
 struct Bytes<'a>(&'a [u8]);

@@ -53,15 +53,22 @@ impl Traces {
             stop: stop.clone(),
             complaint: None,
         };
-        let thread = thread::Builder::new().name("banyan-otlp".to_owned()).spawn(move || exporter.run())?;
-        Ok(Traces { stop, thread: Some(thread) })
+        let thread = thread::Builder::new()
+            .name("banyan-otlp".to_owned())
+            .spawn(move || exporter.run())?;
+        Ok(Traces {
+            stop,
+            thread: Some(thread),
+        })
     }
 }
 
 impl Drop for Traces {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        let Some(thread) = self.thread.take() else { return };
+        let Some(thread) = self.thread.take() else {
+            return;
+        };
         for _ in 0..GOODBYE.as_millis() / STEP.as_millis() {
             if thread.is_finished() {
                 return;
@@ -167,15 +174,25 @@ impl Exporter {
             Ok(mut answer) => {
                 let status = answer.status().as_u16();
                 // The body is only diagnostic.
-                let said = answer.body_mut().with_config().limit(SAID_MAX).read_to_string();
-                (fate(status, &said.unwrap_or_default()), retry_after(answer.headers(), self.clock.wall()))
+                let said = answer
+                    .body_mut()
+                    .with_config()
+                    .limit(SAID_MAX)
+                    .read_to_string();
+                (
+                    fate(status, &said.unwrap_or_default()),
+                    retry_after(answer.headers(), self.clock.wall()),
+                )
             }
         }
     }
 
     fn complain(&mut self, why: &str) {
         let now = self.clock.now();
-        if self.complaint.is_some_and(|(at, _)| now.since(at) < SILENCE) {
+        if self
+            .complaint
+            .is_some_and(|(at, _)| now.since(at) < SILENCE)
+        {
             return;
         }
         let lost = self.audience.told.lost.load(Ordering::Relaxed);
@@ -193,9 +210,15 @@ impl Exporter {
     }
 
     fn recover(&mut self) {
-        let Some((_, before)) = self.complaint.take() else { return };
+        let Some((_, before)) = self.complaint.take() else {
+            return;
+        };
         let lost = self.audience.told.lost.load(Ordering::Relaxed) - before;
-        tracing::info!(lost, "trace.otlp {}: it takes traces again", host(&self.url));
+        tracing::info!(
+            lost,
+            "trace.otlp {}: it takes traces again",
+            host(&self.url)
+        );
     }
 }
 
@@ -212,8 +235,17 @@ fn fate(status: u16, said: &str) -> Fate {
             let partial = &answer["partialSuccess"];
             // A 64-bit number in JSON is a text; some write it as a number.
             let rejected = &partial["rejectedSpans"];
-            let count = rejected.as_str().and_then(|text| text.parse().ok()).or(rejected.as_u64());
-            Fate::Taken(count.unwrap_or(0), partial["errorMessage"].as_str().unwrap_or_default().to_owned())
+            let count = rejected
+                .as_str()
+                .and_then(|text| text.parse().ok())
+                .or(rejected.as_u64());
+            Fate::Taken(
+                count.unwrap_or(0),
+                partial["errorMessage"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned(),
+            )
         }
         429 | 502 | 503 | 504 => Fate::Later(why()),
         _ => Fate::Never(why()),
@@ -223,12 +255,21 @@ fn fate(status: u16, said: &str) -> Fate {
 /// The URL for traces at an endpoint.
 fn traces_url(endpoint: &str) -> String {
     let base = endpoint.trim_end_matches('/');
-    if base.ends_with(TRACES) { base.to_owned() } else { format!("{base}{TRACES}") }
+    if base.ends_with(TRACES) {
+        base.to_owned()
+    } else {
+        format!("{base}{TRACES}")
+    }
 }
 
 /// The host and port of an address: the rest may be as good as a password.
 fn host(url: &str) -> &str {
-    url.split('/').nth(2).unwrap_or_default().rsplit('@').next().unwrap_or_default()
+    url.split('/')
+        .nth(2)
+        .unwrap_or_default()
+        .rsplit('@')
+        .next()
+        .unwrap_or_default()
 }
 
 /// Reads `name=value,name=value`. What is no header field is left out.
@@ -237,7 +278,10 @@ fn headers(text: &str) -> Vec<(String, String)> {
     pairs
         .map(|(name, value)| {
             let value = sip::decode(value.trim().as_bytes());
-            (name.trim().to_owned(), String::from_utf8_lossy(&value).into_owned())
+            (
+                name.trim().to_owned(),
+                String::from_utf8_lossy(&value).into_owned(),
+            )
         })
         .filter(|(name, value)| {
             ureq::http::HeaderName::from_bytes(name.as_bytes()).is_ok()
@@ -271,10 +315,17 @@ mod tests {
 
     #[test]
     fn traces_go_below_the_endpoint_unless_it_says_so_itself() {
-        for endpoint in
-            ["http://h:4318", "http://h:4318/", "http://h:4318/v1/traces", "http://h:4318/v1/traces/"]
-        {
-            assert_eq!(traces_url(endpoint), "http://h:4318/v1/traces", "{endpoint}");
+        for endpoint in [
+            "http://h:4318",
+            "http://h:4318/",
+            "http://h:4318/v1/traces",
+            "http://h:4318/v1/traces/",
+        ] {
+            assert_eq!(
+                traces_url(endpoint),
+                "http://h:4318/v1/traces",
+                "{endpoint}"
+            );
         }
         assert_eq!(traces_url("https://h/otlp"), "https://h/otlp/v1/traces");
         assert_eq!(host("https://user:canary@h:1/canary"), "h:1");

@@ -31,24 +31,42 @@ fn spans(call: &EndedCall) -> Vec<Value> {
     let (cdr, record) = (&*call.cdr, call.record.as_deref());
     let mut spans = vec![whole(cdr, record)];
     if !cdr.is_forward() {
-        spans.extend((0..).zip(&cdr.attempts).map(|(number, it)| attempt(cdr, record, number, it)));
-        spans.extend(cdr.answered_at.map(|answered_at| conversation(cdr, answered_at)));
+        spans.extend(
+            (0..)
+                .zip(&cdr.attempts)
+                .map(|(number, it)| attempt(cdr, record, number, it)),
+        );
+        spans.extend(
+            cdr.answered_at
+                .map(|answered_at| conversation(cdr, answered_at)),
+        );
     }
     spans
 }
 
 /// Ids of clusters that share a collector may be the same; Call-IDs are not.
 fn trace_id(cdr: &Cdr) -> String {
-    let names = [&cdr.id.original().0.to_be_bytes()[..], cdr.call_id_a.as_bytes()].concat();
+    let names = [
+        &cdr.id.original().0.to_be_bytes()[..],
+        cdr.call_id_a.as_bytes(),
+    ]
+    .concat();
     hex(digest(&SHA256, &names).as_ref(), 16)
 }
 
 fn span_id(cdr: &Cdr, part: &str) -> String {
-    hex(digest(&SHA256, format!("{} {part}", trace_id(cdr)).as_bytes()).as_ref(), 8)
+    hex(
+        digest(&SHA256, format!("{} {part}", trace_id(cdr)).as_bytes()).as_ref(),
+        8,
+    )
 }
 
 fn hex(bytes: &[u8], length: usize) -> String {
-    bytes.iter().take(length).map(|byte| format!("{byte:02x}")).collect()
+    bytes
+        .iter()
+        .take(length)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 /// The span of the call itself.
@@ -65,9 +83,16 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     attributes.number("sip.code", u64::from(cdr.sip_status));
     attributes.text("banyan.call.id", &cdr.id.to_string());
     attributes.text("banyan.direction", cdr.direction.word());
-    let names = [("trunk", &cdr.trunk), ("gateway", &cdr.gateway), ("tenant", &cdr.tenant)];
+    let names = [
+        ("trunk", &cdr.trunk),
+        ("gateway", &cdr.gateway),
+        ("tenant", &cdr.tenant),
+    ];
     for (key, name) in names {
-        attributes.text(&format!("banyan.{key}"), name.as_deref().unwrap_or_default());
+        attributes.text(
+            &format!("banyan.{key}"),
+            name.as_deref().unwrap_or_default(),
+        );
     }
     attributes.text("banyan.caller", &cdr.facts.from);
     attributes.text("banyan.callee", &cdr.facts.to);
@@ -81,8 +106,9 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
         attributes.flow("client", &record.admit.ingress);
     }
     let moments = [("ringing", cdr.ringing_at), ("answered", cdr.answered_at)];
-    let events =
-        moments.iter().filter_map(|(name, at)| Some(json!({"name": name, "timeUnixNano": nanos((*at)?)})));
+    let events = moments
+        .iter()
+        .filter_map(|(name, at)| Some(json!({"name": name, "timeUnixNano": nanos((*at)?)})));
     let is_failure = match (cdr.answered_at, cdr.hangup_by) {
         (_, HangupBy::Caller) | (Some(_), HangupBy::Callee) => false,
         (None, HangupBy::Callee) | (_, HangupBy::System) => true,
@@ -100,35 +126,55 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     if forwards {
         span["parentSpanId"] = span_id(cdr, WHOLE).into();
     }
-    finish(span, attributes, is_failure.then_some((cdr.sip_status, &cdr.reason)))
+    finish(
+        span,
+        attributes,
+        is_failure.then_some((cdr.sip_status, &cdr.reason)),
+    )
 }
 
 fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrAttempt) -> Value {
     let is_last = number + 1 == cdr.attempts.len();
     let ended_at = attempt.ended_at.unwrap_or(cdr.ended_at);
-    let ended_at = cdr.answered_at.filter(|_| is_last).unwrap_or(ended_at).max(attempt.started_at);
+    let ended_at = cdr
+        .answered_at
+        .filter(|_| is_last)
+        .unwrap_or(ended_at)
+        .max(attempt.started_at);
     let mut attributes = Attributes::default();
     attributes.text("sip.method", "INVITE");
     attributes.text("sip.uri.original", &attempt.target);
-    match record.and_then(|record| record.attempts.get(number)).map(|tried| &tried.party) {
+    match record
+        .and_then(|record| record.attempts.get(number))
+        .map(|tried| &tried.party)
+    {
         Some(Party::Gateway { name }) => attributes.text("banyan.gateway", name),
         Some(Party::Trunk { name, .. }) => attributes.text("banyan.trunk", name),
         None => {}
     }
     if let Ok(uri) = Uri::parse(attempt.target.as_bytes()) {
         match uri.host() {
-            Some(Host::Name(name)) => attributes.text("server.address", &String::from_utf8_lossy(name)),
+            Some(Host::Name(name)) => {
+                attributes.text("server.address", &String::from_utf8_lossy(name))
+            }
             Some(Host::Address(address)) => attributes.text("server.address", &address.to_string()),
             None => {}
         }
-        uri.port.into_iter().for_each(|port| attributes.number("server.port", u64::from(port)));
+        uri.port
+            .into_iter()
+            .for_each(|port| attributes.number("server.port", u64::from(port)));
     }
-    if let Some(Phase::Answered { confirm, .. }) = record.map(|record| &record.phase).filter(|_| is_last) {
+    if let Some(Phase::Answered { confirm, .. }) =
+        record.map(|record| &record.phase).filter(|_| is_last)
+    {
         attributes.text("sip.call_id", &confirm.egress.dialog.call_id);
         attributes.flow("network.peer", &confirm.egress.flow);
     }
     let heard_at = cdr.ringing_at.or(cdr.answered_at);
-    attributes.delay(attempt.started_at, heard_at.filter(|at| (attempt.started_at..=ended_at).contains(at)));
+    attributes.delay(
+        attempt.started_at,
+        heard_at.filter(|at| (attempt.started_at..=ended_at).contains(at)),
+    );
     let status = attempt.status.unwrap_or_default();
     attributes.number("sip.code", u64::from(status));
     // A challenge that was answered and a caller who gave up are no failures, nor is a redirect.
@@ -137,7 +183,11 @@ fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrA
         487 => false,
         _ => status >= 400,
     };
-    let why = if is_last { &cdr.reason[..] } else { sip::reason_of(status) };
+    let why = if is_last {
+        &cdr.reason[..]
+    } else {
+        sip::reason_of(status)
+    };
     let span = json!({
         "traceId": trace_id(cdr),
         "spanId": span_id(cdr, &format!("attempt {number}")),
@@ -152,13 +202,30 @@ fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrA
 
 fn conversation(cdr: &Cdr, answered_at: WallTime) -> Value {
     let mut attributes = Attributes::default();
-    let legs = [("caller", &cdr.codec_a, cdr.ingress_quality), ("callee", &cdr.codec_b, cdr.egress_quality)];
+    let legs = [
+        ("caller", &cdr.codec_a, cdr.ingress_quality),
+        ("callee", &cdr.codec_b, cdr.egress_quality),
+    ];
     for (side, codec, quality) in legs {
-        attributes.text(&format!("banyan.{side}.codec"), codec.as_deref().unwrap_or_default());
-        let Some(LegQuality { packets, lost, jitter_us, mos_x100 }) = quality else { continue };
+        attributes.text(
+            &format!("banyan.{side}.codec"),
+            codec.as_deref().unwrap_or_default(),
+        );
+        let Some(LegQuality {
+            packets,
+            lost,
+            jitter_us,
+            mos_x100,
+        }) = quality
+        else {
+            continue;
+        };
         attributes.number(&format!("banyan.{side}.packets"), packets);
         attributes.number(&format!("banyan.{side}.packets_lost"), lost);
-        attributes.decimal(&format!("banyan.{side}.jitter_ms"), f64::from(jitter_us) / 1e3);
+        attributes.decimal(
+            &format!("banyan.{side}.jitter_ms"),
+            f64::from(jitter_us) / 1e3,
+        );
         if mos_x100 > 0 {
             attributes.decimal(&format!("banyan.{side}.mos"), f64::from(mos_x100) / 100.0);
         }
@@ -212,32 +279,45 @@ struct Attributes(Vec<Value>);
 impl Attributes {
     fn text(&mut self, key: &str, value: &str) {
         if !value.is_empty() {
-            self.0.push(json!({"key": key, "value": {"stringValue": masked(value)}}));
+            self.0
+                .push(json!({"key": key, "value": {"stringValue": masked(value)}}));
         }
     }
 
     fn number(&mut self, key: &str, value: u64) {
         let value = i64::try_from(value).unwrap_or(i64::MAX);
-        self.0.push(json!({"key": key, "value": {"intValue": value.to_string()}}));
+        self.0
+            .push(json!({"key": key, "value": {"intValue": value.to_string()}}));
     }
 
     fn decimal(&mut self, key: &str, value: f64) {
-        self.0.push(json!({"key": key, "value": {"doubleValue": value}}));
+        self.0
+            .push(json!({"key": key, "value": {"doubleValue": value}}));
     }
 
     fn delay(&mut self, from: WallTime, heard_at: Option<WallTime>) {
         let delay = heard_at.and_then(|at| u64::try_from(at.0 - from.0).ok());
-        delay.into_iter().for_each(|ms| self.number("banyan.post_dial_delay_ms", ms));
+        delay
+            .into_iter()
+            .for_each(|ms| self.number("banyan.post_dial_delay_ms", ms));
     }
 
     /// Adds a peer's address, port and transport.
     fn flow(&mut self, peer: &str, flow: &Flow) {
         self.text(&format!("{peer}.address"), &flow.remote.ip().to_string());
         self.number(&format!("{peer}.port"), u64::from(flow.remote.port()));
-        self.text("network.transport", if flow.transport == Transport::Udp { "udp" } else { "tcp" });
+        self.text(
+            "network.transport",
+            if flow.transport == Transport::Udp {
+                "udp"
+            } else {
+                "tcp"
+            },
+        );
         self.text("network.protocol.name", "sip");
         if flow.transport == Transport::Tls {
-            self.0.push(json!({"key": "tls.established", "value": {"boolValue": true}}));
+            self.0
+                .push(json!({"key": "tls.established", "value": {"boolValue": true}}));
         }
     }
 }
@@ -254,8 +334,14 @@ mod tests {
     /// A call that a rule refused a second after 1970 began.
     fn refused() -> Cdr {
         let refuse = Refuse {
-            key: InviteKey { dialog: 0, branch: 0 },
-            party: Party::Trunk { name: Name::new("office").expect("a name"), account: None },
+            key: InviteKey {
+                dialog: 0,
+                branch: 0,
+            },
+            party: Party::Trunk {
+                name: Name::new("office").expect("a name"),
+                account: None,
+            },
             tenant: None,
             facts: Facts {
                 call_id: "a@b".to_owned(),
@@ -272,12 +358,17 @@ mod tests {
     }
 
     fn told(cdr: Cdr) -> Vec<Value> {
-        spans(&EndedCall { cdr: Arc::new(cdr), record: None })
+        spans(&EndedCall {
+            cdr: Arc::new(cdr),
+            record: None,
+        })
     }
 
     fn attribute<'a>(span: &'a Value, key: &str) -> Option<&'a Value> {
         let all = span["attributes"].as_array()?;
-        all.iter().find(|it| it["key"] == key).map(|it| &it["value"])
+        all.iter()
+            .find(|it| it["key"] == key)
+            .map(|it| &it["value"])
     }
 
     /// SHA-256 of the call's id and Call-ID, and of the trace's id and the part: with Python's hashlib.
@@ -298,7 +389,8 @@ mod tests {
             attempt("sip:2@b.example", 486, 1_500, 2_500),
         ];
         (cdr.ringing_at, cdr.ended_at) = (Some(WallTime(1_900)), WallTime(2_500));
-        (cdr.sip_status, cdr.hangup_by, cdr.reason) = (486, HangupBy::Callee, "Busy Here".to_owned());
+        (cdr.sip_status, cdr.hangup_by, cdr.reason) =
+            (486, HangupBy::Callee, "Busy Here".to_owned());
         let spans = told(cdr);
         let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
         let number = |key: &str, value: &str| json!({"key": key, "value": {"intValue": value}});
@@ -321,11 +413,18 @@ mod tests {
             ],
         });
         assert_eq!(spans[1], expected);
-        assert_eq!((spans.len(), &spans[0]["spanId"]), (3, &json!("150308d8c4b3f3a5")));
+        assert_eq!(
+            (spans.len(), &spans[0]["spanId"]),
+            (3, &json!("150308d8c4b3f3a5"))
+        );
         assert_eq!(spans[0]["status"]["message"], "Busy Here");
         // From the INVITE of the caller, and from that to the second carrier.
-        let delay = |span| attribute(span, "banyan.post_dial_delay_ms").map(|it| it["intValue"].clone());
-        assert_eq!([&spans[0], &spans[2]].map(delay), [Some(json!("900")), Some(json!("400"))]);
+        let delay =
+            |span| attribute(span, "banyan.post_dial_delay_ms").map(|it| it["intValue"].clone());
+        assert_eq!(
+            [&spans[0], &spans[2]].map(delay),
+            [Some(json!("900")), Some(json!("400"))]
+        );
     }
 
     #[test]
@@ -355,7 +454,11 @@ mod tests {
     #[test]
     fn a_call_that_forwards_another_is_a_part_of_its_trace() {
         let first = refused();
-        let second = Cdr { id: first.id.forwarded(), linked: Some(first.id), ..first.clone() };
+        let second = Cdr {
+            id: first.id.forwarded(),
+            linked: Some(first.id),
+            ..first.clone()
+        };
         let (first, second) = (told(first), told(second));
         assert_eq!((first.len(), second.len()), (1, 1));
         assert_eq!(first[0]["traceId"], second[0]["traceId"]);

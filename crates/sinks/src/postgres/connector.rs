@@ -32,9 +32,16 @@ impl Connector {
         password: Option<String>,
         system: &[u8],
     ) -> Result<Connector, String> {
-        let Connection { servers, ssl_mode: mode, files, parameters } = Connection::parse(connection)?;
-        let pairs: Vec<String> =
-            parameters.iter().filter_map(|(key, value)| driver_parameter(key, value)).collect();
+        let Connection {
+            servers,
+            ssl_mode: mode,
+            files,
+            parameters,
+        } = Connection::parse(connection)?;
+        let pairs: Vec<String> = parameters
+            .iter()
+            .filter_map(|(key, value)| driver_parameter(key, value))
+            .collect();
         let mut config: Config = pairs.join(" ").parse().map_err(|error| words(&error))?;
         if let Some(password) = password {
             config.password(password);
@@ -42,7 +49,9 @@ impl Connector {
         if config.get_application_name().is_none() {
             config.application_name("banyan");
         }
-        let timeout = config.get_connect_timeout().map_or(CONNECT, |it| CONNECT.min(*it));
+        let timeout = config
+            .get_connect_timeout()
+            .map_or(CONNECT, |it| CONNECT.min(*it));
         config.connect_timeout(timeout);
         let check = match (mode, &files.ca) {
             // Anybody gets a certificate from a public CA, so the issuer alone would prove nothing.
@@ -50,8 +59,18 @@ impl Connector {
             (SslMode::Disable, _) | (_, None) => Check::Nothing,
             (_, Some(_)) => Check::Issuer,
         };
-        let files = if mode == SslMode::Disable { trunk::SinkTls::default() } else { files };
-        Ok(Connector { servers, config, mode, check, trust: Trust::new(files, system) })
+        let files = if mode == SslMode::Disable {
+            trunk::SinkTls::default()
+        } else {
+            files
+        };
+        Ok(Connector {
+            servers,
+            config,
+            mode,
+            check,
+            trust: Trust::new(files, system),
+        })
     }
 
     /// A connection to the first server that accepts one.
@@ -66,17 +85,22 @@ impl Connector {
         let secure = Secure(Arc::new(tls));
         let mut servers: Vec<&Server> = self.servers.iter().collect();
         if self.config.get_load_balance_hosts() == LoadBalanceHosts::Random {
-            servers
-                .sort_by_cached_key(|_| generate::<[u8; 4]>(&SystemRandom::new()).map(|it| it.expose()).ok());
+            servers.sort_by_cached_key(|_| {
+                generate::<[u8; 4]>(&SystemRandom::new())
+                    .map(|it| it.expose())
+                    .ok()
+            });
         }
         let mut failures = Vec::new();
         for server in servers {
             match tokio::time::timeout(CONNECT, self.connect_to(server, &secure)).await {
                 Ok(Ok(client)) => return Ok(client),
                 Ok(Err(why)) => failures.push(format!("{}: {why}", server.host)),
-                Err(_) => {
-                    failures.push(format!("{}: no connection within {} s", server.host, CONNECT.as_secs()))
-                }
+                Err(_) => failures.push(format!(
+                    "{}: no connection within {} s",
+                    server.host,
+                    CONNECT.as_secs()
+                )),
             }
         }
         Err(failures.join("; "))
@@ -90,7 +114,9 @@ impl Connector {
         }
         let (first, second) = match self.mode {
             // A Unix socket has no TLS.
-            _ if server.host.starts_with('/') && server.address.is_none() => (Attempt::Disable, None),
+            _ if server.host.starts_with('/') && server.address.is_none() => {
+                (Attempt::Disable, None)
+            }
             SslMode::Disable => (Attempt::Disable, None),
             SslMode::Allow => (Attempt::Disable, Some((Attempt::Require, "with TLS"))),
             SslMode::Prefer => (Attempt::Prefer, Some((Attempt::Disable, "without TLS"))),
@@ -115,8 +141,14 @@ async fn attempt(config: &Config, secure: &Secure) -> Result<Client, Error> {
 
 /// Whether the handshake failed, or `pg_hba.conf` refused the connection. PgBouncer refuses with a protocol violation.
 fn may_depend_on_tls(error: &Error) -> bool {
-    let refusals = [SqlState::INVALID_AUTHORIZATION_SPECIFICATION, SqlState::PROTOCOL_VIOLATION];
-    let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>()).and_then(io::Error::get_ref);
+    let refusals = [
+        SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
+        SqlState::PROTOCOL_VIOLATION,
+    ];
+    let cause = error
+        .source()
+        .and_then(|it| it.downcast_ref::<io::Error>())
+        .and_then(io::Error::get_ref);
     error.code().is_some_and(|code| refusals.contains(code))
         || cause.is_some_and(|it| it.is::<rustls::Error>())
         // The driver shows the kind of an error only in its text.
@@ -143,7 +175,10 @@ fn driver_parameter(key: &str, value: &str) -> Option<String> {
         ("target_session_attrs", "primary") => (key, "read-write"),
         _ => (key, value),
     };
-    Some(format!("{key}='{}'", value.replace('\\', "\\\\").replace('\'', "\\'")))
+    Some(format!(
+        "{key}='{}'",
+        value.replace('\\', "\\\\").replace('\'', "\\'")
+    ))
 }
 
 /// The time for one server.
@@ -159,7 +194,10 @@ mod tests {
             gssencmode=prefer channel_binding=require target_session_attrs=primary load_balance_hosts=random
             connect_timeout=3 tcp_user_timeout=1 keepalives=1 keepalives_idle=1 keepalives_interval=1 keepalives_count=4";
         let config = Connector::new(all, None, b"").expect("it is valid").config;
-        assert_eq!((config.get_user(), config.get_options()), (Some(r"a'b\"), Some("-c x=y")));
+        assert_eq!(
+            (config.get_user(), config.get_options()),
+            (Some(r"a'b\"), Some("-c x=y"))
+        );
         assert_eq!(config.get_keepalives_retries(), Some(4));
         assert_eq!(config.get_connect_timeout(), Some(&Duration::from_secs(3)));
     }

@@ -80,18 +80,35 @@ impl Table {
         authorities: &[u8],
     ) -> Result<Table, String> {
         let connector = Connector::new(connection, password, authorities)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
         let runtime = runtime.map_err(|error| error.to_string())?;
-        let quoted = table.split('.').map(|part| format!("\"{}\"", part.replace('"', "\"\"")));
+        let quoted = table
+            .split('.')
+            .map(|part| format!("\"{}\"", part.replace('"', "\"\"")));
         let name = quoted.collect::<Vec<_>>().join(".");
-        Ok(Table { runtime, connector, client: None, name, newest: None, key: KEYS[0] })
+        Ok(Table {
+            runtime,
+            connector,
+            client: None,
+            name,
+            newest: None,
+            key: KEYS[0],
+        })
     }
 
     /// Runs an operation on the connection, with a timeout. Reconnects if the connection was lost while idle.
     fn with_client(&mut self, batch: Option<(&str, &Batch)>) -> Result<(), Fault> {
         let known = self.client.take();
         let was_known = known.is_some();
-        let Table { connector, name, newest: found, key, .. } = self;
+        let Table {
+            connector,
+            name,
+            newest: found,
+            key,
+            ..
+        } = self;
         let work = async {
             let client = match known {
                 Some(client) => client,
@@ -106,13 +123,19 @@ impl Table {
                 (Some((_, batch)), Some(newest)) if newest + 1 < batch.first => {
                     return Ok((client, Some(newest)));
                 }
-                (Some((records, batch)), _) => put(&client, name, key, records, batch.len()).await?,
+                (Some((records, batch)), _) => {
+                    put(&client, name, key, records, batch.len()).await?
+                }
                 (None, _) => client.batch_execute("").await.map_err(Fault::Database)?,
             }
             Ok((client, None))
         };
         let limited = async { tokio::time::timeout(PATIENCE, work).await };
-        match self.runtime.block_on(limited).unwrap_or(Err(Fault::Silence)) {
+        match self
+            .runtime
+            .block_on(limited)
+            .unwrap_or(Err(Fault::Silence))
+        {
             Ok((client, gap)) => {
                 self.client = Some(client);
                 gap.map_or(Ok(()), |newest| Err(Fault::Gap(newest)))
@@ -128,7 +151,12 @@ impl Table {
         let name = &self.name;
         let error = match fault {
             Fault::Connect(why) => return why,
-            Fault::Silence => return format!("the database did not answer within {} s", PATIENCE.as_secs()),
+            Fault::Silence => {
+                return format!(
+                    "the database did not answer within {} s",
+                    PATIENCE.as_secs()
+                );
+            }
             Fault::Taken(number) => {
                 return format!(
                     "record {number} is in {name} already, and is another call's: the table belongs to another \
@@ -159,7 +187,8 @@ impl Table {
 impl Door for Table {
     fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), String> {
         let records = without_nul(batch.to_array());
-        self.with_client(Some((&records, batch))).map_err(|fault| self.explain(fault))
+        self.with_client(Some((&records, batch)))
+            .map_err(|fault| self.explain(fault))
     }
 
     fn rest(&mut self, _: WallTime) -> Result<(), String> {
@@ -167,7 +196,8 @@ impl Door for Table {
             return Ok(());
         }
         // Unsolicited messages, such as a shutdown notice, are read only while the runtime is driven.
-        self.runtime.block_on(async { tokio::time::sleep(MOMENT).await });
+        self.runtime
+            .block_on(async { tokio::time::sleep(MOMENT).await });
         let is_lost = self.client.as_ref().is_some_and(Client::is_closed);
         if is_lost { self.reach() } else { Ok(()) }
     }
@@ -184,12 +214,22 @@ impl Door for Table {
 /// The highest number in a table. One that is missing or empty has none, and gets only what is new: it may have been emptied
 /// on purpose.
 async fn newest(client: &Client, table: &str) -> Result<Option<u64>, Error> {
-    match client.query_typed(&format!("SELECT max(seq)::bigint FROM {table}"), &[]).await {
-        Ok(rows) => {
-            Ok(rows.first().and_then(|row| row.try_get::<_, i64>(0).ok()).and_then(|it| it.try_into().ok()))
-        }
+    match client
+        .query_typed(&format!("SELECT max(seq)::bigint FROM {table}"), &[])
+        .await
+    {
+        Ok(rows) => Ok(rows
+            .first()
+            .and_then(|row| row.try_get::<_, i64>(0).ok())
+            .and_then(|it| it.try_into().ok())),
         // The insert will report any problem with the table.
-        Err(error) if error.as_db_error().is_some_and(|it| it.code().code().starts_with("42")) => Ok(None),
+        Err(error)
+            if error
+                .as_db_error()
+                .is_some_and(|it| it.code().code().starts_with("42")) =>
+        {
+            Ok(None)
+        }
         Err(error) => Err(error),
     }
 }
@@ -203,15 +243,21 @@ async fn put(
     count: u64,
 ) -> Result<(), Fault> {
     let run = async |key: &str, records: &str| {
-        client.execute_typed(&insert(table, key), &[(&records, Type::TEXT)]).await
+        client
+            .execute_typed(&insert(table, key), &[(&records, Type::TEXT)])
+            .await
     };
-    let is =
-        |done: &Result<u64, Error>, code: SqlState| done.as_ref().is_err_and(|it| it.code() == Some(&code));
+    let is = |done: &Result<u64, Error>, code: SqlState| {
+        done.as_ref().is_err_and(|it| it.code() == Some(&code))
+    };
     let mut records = records.to_owned();
     let mut done = run(key, &records).await;
     // The server finds these faults in this order.
     if is(&done, SqlState::UNDEFINED_TABLE) {
-        client.batch_execute(&create(table)).await.map_err(Fault::Database)?;
+        client
+            .batch_execute(&create(table))
+            .await
+            .map_err(Fault::Database)?;
         done = run(key, &records).await;
     }
     if is(&done, SqlState::UNTRANSLATABLE_CHARACTER) {
@@ -226,8 +272,10 @@ async fn put(
         return Ok(());
     }
     // Some were there already: from an earlier delivery, it is to be hoped.
-    let others =
-        client.query_typed(&others(table), &[(&records, Type::TEXT)]).await.map_err(Fault::Database)?;
+    let others = client
+        .query_typed(&others(table), &[(&records, Type::TEXT)])
+        .await
+        .map_err(Fault::Database)?;
     match others.first().map(|row| row.try_get::<_, i64>(0)) {
         Some(Ok(number)) => Err(Fault::Taken(number)),
         Some(Err(error)) => Err(Fault::Database(error)),
@@ -240,8 +288,13 @@ async fn storable(client: &Client, text: &str) -> Result<String, Error> {
     let letters: BTreeSet<char> = text.chars().filter(|it| !it.is_ascii()).collect();
     // The queries are pipelined, so they take about one round trip.
     let probes = letters.into_iter().map(async |letter| {
-        match client.execute_typed("SELECT $1", &[(&letter.to_string(), Type::TEXT)]).await {
-            Err(error) if error.code() == Some(&SqlState::UNTRANSLATABLE_CHARACTER) => Ok(Some(letter)),
+        match client
+            .execute_typed("SELECT $1", &[(&letter.to_string(), Type::TEXT)])
+            .await
+        {
+            Err(error) if error.code() == Some(&SqlState::UNTRANSLATABLE_CHARACTER) => {
+                Ok(Some(letter))
+            }
             result => result.map(|_| None),
         }
     });
@@ -254,12 +307,17 @@ fn create(table: &str) -> String {
         let rule = if name == "seq" { " PRIMARY KEY" } else { "" };
         format!("{name} {kind}{rule}")
     });
-    format!("CREATE TABLE IF NOT EXISTS {table} ({}, record jsonb NOT NULL)", columns.join(", "))
+    format!(
+        "CREATE TABLE IF NOT EXISTS {table} ({}, record jsonb NOT NULL)",
+        columns.join(", ")
+    )
 }
 
 fn insert(table: &str, key: &str) -> String {
     let names = COLUMNS.map(|(name, ..)| name).join(", ");
-    let values = COLUMNS.map(|(_, kind, field)| format!("(r->>'{field}')::{kind}")).join(", ");
+    let values = COLUMNS
+        .map(|(_, kind, field)| format!("(r->>'{field}')::{kind}"))
+        .join(", ");
     format!(
         "INSERT INTO {table} ({names}, record) SELECT {values}, r FROM jsonb_array_elements($1::jsonb) r \
          ON CONFLICT ({key}) DO NOTHING"
@@ -278,8 +336,15 @@ fn others(table: &str) -> String {
 fn without_nul(json: Vec<u8>) -> String {
     let mut text = String::from_utf8_lossy(&json).into_owned();
     let mut from = 0;
-    while let Some(at) = text.get(from..).and_then(|rest| rest.find('\\')).map(|at| from + at) {
-        if text.get(at..).is_some_and(|rest| rest.starts_with("\\u0000")) {
+    while let Some(at) = text
+        .get(from..)
+        .and_then(|rest| rest.find('\\'))
+        .map(|at| from + at)
+    {
+        if text
+            .get(at..)
+            .is_some_and(|rest| rest.starts_with("\\u0000"))
+        {
             text.replace_range(at..at + 6, "\u{fffd}");
             from = at + '\u{fffd}'.len_utf8();
             continue;
@@ -296,7 +361,12 @@ fn words(error: &Error) -> String {
         Some(said) => said.message().to_owned(),
         None => {
             let source = std::error::Error::source(error).map(|why| format!(": {why}"));
-            format!("{error}{}", source.filter(|why| !error.to_string().contains(why)).unwrap_or_default())
+            format!(
+                "{error}{}",
+                source
+                    .filter(|why| !error.to_string().contains(why))
+                    .unwrap_or_default()
+            )
         }
     }
 }
@@ -332,6 +402,9 @@ mod tests {
     fn a_name_is_quoted_as_it_is_written() {
         let name = |table: &str| Table::new("host=h", table, None, b"").map(|it| it.name);
         assert_eq!(name("calls"), Ok("\"calls\"".to_owned()));
-        assert_eq!(name("Billing.a\"; DROP"), Ok("\"Billing\".\"a\"\"; DROP\"".to_owned()));
+        assert_eq!(
+            name("Billing.a\"; DROP"),
+            Ok("\"Billing\".\"a\"\"; DROP\"".to_owned())
+        );
     }
 }

@@ -24,7 +24,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for S
 
     fn make_tls_connect(&mut self, domain: &str) -> Result<Connect, rustls::Error> {
         // A Unix socket has no name, and its connector is not used. No certificate has the reserved name (RFC 6761 §6.4).
-        let name = ServerName::try_from(domain.to_owned()).or_else(|_| ServerName::try_from("invalid"));
+        let name =
+            ServerName::try_from(domain.to_owned()).or_else(|_| ServerName::try_from("invalid"));
         let name = name.map_err(|error| rustls::Error::General(error.to_string()))?;
         ClientConnection::new(self.0.clone(), name).map(|tls| Connect(Box::new(tls)))
     }
@@ -67,7 +68,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// Sends all pending TLS data.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.tls.wants_write() {
-            let mut wire = Wire { io: &mut self.io, context };
+            let mut wire = Wire {
+                io: &mut self.io,
+                context,
+            };
             match self.tls.write_tls(&mut wire) {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
@@ -79,7 +83,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
 
     /// Takes what has come; false at the end.
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
-        let mut wire = Wire { io: &mut self.io, context };
+        let mut wire = Wire {
+            io: &mut self.io,
+            context,
+        };
         match self.tls.read_tls(&mut wire) {
             Ok(0) => Poll::Ready(Ok(false)),
             Ok(_) => match self.tls.process_new_packets() {
@@ -108,7 +115,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
                     into.advance(read);
                     return Poll::Ready(Ok(()));
                 }
-                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Poll::Ready(Err(error)),
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
+                    return Poll::Ready(Err(error));
+                }
                 Err(_) => {}
             }
             if !ready!(self.poll_receive(context))? {
@@ -146,7 +155,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> tokio_postgres::tls::TlsStream for Stream<S> {
     fn channel_binding(&self) -> ChannelBinding {
-        let hash = self.tls.peer_certificates().and_then(|chain| end_point_hash(chain.first()?));
+        let hash = self
+            .tls
+            .peer_certificates()
+            .and_then(|chain| end_point_hash(chain.first()?));
         hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
 }
@@ -156,7 +168,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> tokio_postgres::tls::TlsStream for Strea
 fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let oid = match SignatureAlgorithm::try_from(&parsed.signature_algorithm) {
-        Ok(SignatureAlgorithm::RSASSA_PSS(parameters)) => parameters.hash_algorithm_oid().to_id_string(),
+        Ok(SignatureAlgorithm::RSASSA_PSS(parameters)) => {
+            parameters.hash_algorithm_oid().to_id_string()
+        }
         _ => parsed.signature_algorithm.algorithm.to_id_string(),
     };
     // RSA (RFC 4055 §5), ECDSA (RFC 5758 §3.2), and the hash of RSA-PSS.
@@ -164,9 +178,15 @@ fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
         "1.2.840.113549.1.1.4" | "1.2.840.113549.1.1.5" | "1.2.840.10045.4.1" | "1.3.14.3.2.26" => {
             &digest::SHA256
         }
-        "1.2.840.113549.1.1.11" | "1.2.840.10045.4.3.2" | "2.16.840.1.101.3.4.2.1" => &digest::SHA256,
-        "1.2.840.113549.1.1.12" | "1.2.840.10045.4.3.3" | "2.16.840.1.101.3.4.2.2" => &digest::SHA384,
-        "1.2.840.113549.1.1.13" | "1.2.840.10045.4.3.4" | "2.16.840.1.101.3.4.2.3" => &digest::SHA512,
+        "1.2.840.113549.1.1.11" | "1.2.840.10045.4.3.2" | "2.16.840.1.101.3.4.2.1" => {
+            &digest::SHA256
+        }
+        "1.2.840.113549.1.1.12" | "1.2.840.10045.4.3.3" | "2.16.840.1.101.3.4.2.2" => {
+            &digest::SHA384
+        }
+        "1.2.840.113549.1.1.13" | "1.2.840.10045.4.3.4" | "2.16.840.1.101.3.4.2.3" => {
+            &digest::SHA512
+        }
         _ => return None,
     };
     Some(digest::digest(function, certificate).as_ref().to_vec())

@@ -42,10 +42,15 @@ fn allocations(work: impl FnOnce()) -> usize {
 fn an_invite_is_parsed_and_rewritten_without_allocating() {
     assert_eq!(support::INVITE.len(), 862);
     let mut out = Vec::with_capacity(2048);
-    let count = allocations(|| support::rewrite(support::INVITE.as_bytes(), &mut out).expect("well formed"));
+    let count = allocations(|| {
+        support::rewrite(support::INVITE.as_bytes(), &mut out).expect("well formed")
+    });
     assert_eq!(count, 0);
     // Control: the counter does detect an allocation.
-    assert_eq!(allocations(|| drop(std::hint::black_box(vec![0u8; 100]))), 1);
+    assert_eq!(
+        allocations(|| drop(std::hint::black_box(vec![0u8; 100]))),
+        1
+    );
 
     let onward = sip::Message::parse(&out, sip::Framing::Datagram).expect("what we write, we read");
     assert_eq!(onward.max_forwards(), Ok(Some(68)));
@@ -58,8 +63,8 @@ fn judging_and_answering_an_invite_allocates_nothing_either() {
     let mut out = Vec::with_capacity(2048);
     let source = "192.0.2.17:5060".parse().expect("an address");
     let count = allocations(|| {
-        let message =
-            sip::Message::parse(support::INVITE.as_bytes(), sip::Framing::Datagram).expect("well formed");
+        let message = sip::Message::parse(support::INVITE.as_bytes(), sip::Framing::Datagram)
+            .expect("well formed");
         let verdict = sip::verdict::request(&message, &sip::verdict::Rules::default());
         assert_eq!(verdict, sip::verdict::Verdict::Accept);
         sip::response_to(&mut out, &message, 180, b"", Some(b"1f"), source).end();

@@ -13,11 +13,17 @@ mod probe;
 
 fn corpus() -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/torture");
-    let mut files: Vec<_> =
-        fs::read_dir(folder).expect("the folder exists").flatten().map(|e| e.path()).collect();
+    let mut files: Vec<_> = fs::read_dir(folder)
+        .expect("the folder exists")
+        .flatten()
+        .map(|e| e.path())
+        .collect();
     files.retain(|path| path.extension().is_some_and(|e| e == "sip"));
     files.sort();
-    files.iter().map(|path| fs::read(path).expect("the file is there")).collect()
+    files
+        .iter()
+        .map(|path| fs::read(path).expect("the file is there"))
+        .collect()
 }
 
 #[derive(Debug, Clone)]
@@ -53,7 +59,8 @@ fn change() -> impl Strategy<Value = Change> {
         (any::<u16>(), proptest::sample::select(pieces))
             .prop_map(|(at, piece)| Change::Insert(at, piece.to_vec())),
         (any::<u16>(), 1..40u8).prop_map(|(at, count)| Change::Remove(at, count)),
-        (any::<u16>(), any::<u16>(), 1..80u8).prop_map(|(from, to, count)| Change::Move(from, to, count)),
+        (any::<u16>(), any::<u16>(), 1..80u8)
+            .prop_map(|(from, to, count)| Change::Move(from, to, count)),
     ]
 }
 
@@ -86,8 +93,13 @@ fn apply(bytes: &mut Vec<u8>, change: &Change) {
 }
 
 fn run<S: Strategy>(cases: u32, strategy: S, test: impl Fn(S::Value)) {
-    let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]));
+    let config = Config {
+        cases,
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let mut runner =
+        TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]));
     let result = runner.run(&strategy, |value| {
         test(value);
         Ok(())
@@ -100,7 +112,10 @@ fn mutated_messages_never_panic_and_answers_can_be_read() {
     let corpus = corpus();
     assert!(corpus.len() > 100);
     corpus.iter().for_each(|bytes| probe::message(bytes));
-    let strategy = (proptest::sample::select(corpus), proptest::collection::vec(change(), 1..6));
+    let strategy = (
+        proptest::sample::select(corpus),
+        proptest::collection::vec(change(), 1..6),
+    );
     run(4000, strategy, |(mut bytes, changes)| {
         changes.iter().for_each(|change| apply(&mut bytes, change));
         probe::message(&bytes);
@@ -111,11 +126,15 @@ fn mutated_messages_never_panic_and_answers_can_be_read() {
 fn streams_of_mutated_messages_are_cut_the_same_in_any_pieces() {
     let messages = proptest::collection::vec(proptest::sample::select(corpus()), 1..5);
     let cuts = proptest::collection::vec(any::<u8>(), 1..8);
-    run(1000, (messages, proptest::collection::vec(change(), 0..4), cuts), |(messages, changes, cuts)| {
-        let mut stream = messages.concat();
-        changes.iter().for_each(|change| apply(&mut stream, change));
-        probe::framer(&cuts, &stream);
-    });
+    run(
+        1000,
+        (messages, proptest::collection::vec(change(), 0..4), cuts),
+        |(messages, changes, cuts)| {
+            let mut stream = messages.concat();
+            changes.iter().for_each(|change| apply(&mut stream, change));
+            probe::framer(&cuts, &stream);
+        },
+    );
 }
 
 #[test]
@@ -124,7 +143,10 @@ fn odd_uris_never_panic() {
     let text = proptest::collection::vec(proptest::sample::select(alphabet), 0..40);
     run(
         20_000,
-        (proptest::sample::select(vec!["", "sip:", "sips:", "tel:", "SIP/2.0/UDP "]), text),
+        (
+            proptest::sample::select(vec!["", "sip:", "sips:", "tel:", "SIP/2.0/UDP "]),
+            text,
+        ),
         |(head, tail)| {
             probe::uri(format!("{head}{}", tail.into_iter().collect::<String>()).as_bytes());
         },

@@ -26,7 +26,11 @@ fn table(name: &str) -> Vec<Row> {
         .map(|line| {
             let columns: Vec<&str> = line.split(" | ").collect();
             assert_eq!(columns.len(), 4, "name | verdict | clause | why: {line}");
-            Row { name: columns[0].into(), verdict: columns[1].into(), clause: columns[2].into() }
+            Row {
+                name: columns[0].into(),
+                verdict: columns[1].into(),
+                clause: columns[2].into(),
+            }
         })
         .collect()
 }
@@ -34,27 +38,48 @@ fn table(name: &str) -> Vec<Row> {
 /// The verdict for a file, compared with the row; the text of the difference if there is one.
 fn difference(row: &Row, file: &Path) -> Option<String> {
     let bytes = fs::read(file).expect("every row has its file");
-    let actual = read(&bytes, Framing::Datagram, &Rules::default()).verdict.to_string();
-    let meets =
-        actual == row.verdict || actual.strip_prefix(&row.verdict).is_some_and(|tail| tail.starts_with(' '));
-    (!meets).then(|| format!("{}: {actual}, but {} wants {}", row.name, row.clause, row.verdict))
+    let actual = read(&bytes, Framing::Datagram, &Rules::default())
+        .verdict
+        .to_string();
+    let meets = actual == row.verdict
+        || actual
+            .strip_prefix(&row.verdict)
+            .is_some_and(|tail| tail.starts_with(' '));
+    (!meets).then(|| {
+        format!(
+            "{}: {actual}, but {} wants {}",
+            row.name, row.clause, row.verdict
+        )
+    })
 }
 
 #[track_caller]
 fn check(rows: &[Row], file_of: impl Fn(&Row) -> PathBuf) {
-    let differences: Vec<String> = rows.iter().filter_map(|row| difference(row, &file_of(row))).collect();
+    let differences: Vec<String> = rows
+        .iter()
+        .filter_map(|row| difference(row, &file_of(row)))
+        .collect();
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
 fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).expect("the folder exists").flatten().map(|entry| entry.path());
-    entries.filter(|path| path.extension().is_some_and(|e| e == extension)).collect()
+    let entries = fs::read_dir(folder)
+        .expect("the folder exists")
+        .flatten()
+        .map(|entry| entry.path());
+    entries
+        .filter(|path| path.extension().is_some_and(|e| e == extension))
+        .collect()
 }
 
 #[test]
 fn every_message_of_our_own_set_gets_the_verdict_of_its_row() {
     let rows = table("own.table");
-    assert_eq!(files(&folder(), "sip").len(), rows.len(), "every file has a row and every row a file");
+    assert_eq!(
+        files(&folder(), "sip").len(),
+        rows.len(),
+        "every file has a row and every row a file"
+    );
     check(&rows, |row| folder().join(format!("{}.sip", row.name)));
 }
 
@@ -64,14 +89,18 @@ fn the_framer_cuts_every_accepted_message_where_the_parser_ends_it() {
     let mut agreed = 0;
     for file in files(&folder(), "sip") {
         let bytes = fs::read(&file).expect("the file is there");
-        let Ok(message) = Message::parse(&bytes, Framing::Stream) else { continue };
+        let Ok(message) = Message::parse(&bytes, Framing::Stream) else {
+            continue;
+        };
         let mut framer = Framer::new();
         framer.push(&bytes);
         let mut frame = framer.next();
         while frame == Some(Ok(Frame::Ping)) {
             frame = framer.next();
         }
-        let Some(Ok(Frame::Message(framed))) = frame else { panic!("{}: {frame:?}", file.display()) };
+        let Some(Ok(Frame::Message(framed))) = frame else {
+            panic!("{}: {frame:?}", file.display())
+        };
         assert_eq!(framed.as_ref(), message.bytes(), "{}", file.display());
         agreed += 1;
     }

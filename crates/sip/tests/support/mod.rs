@@ -41,7 +41,16 @@ pub fn rewrite(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), ParseError> {
     let (number, method) = message.cseq()?;
     let contact = message.contact()?;
     let route = message.routes().next().transpose()?;
-    black_box((via.branch, via.rport, via.host, from.tag(), to.tag(), number, contact, route));
+    black_box((
+        via.branch,
+        via.rport,
+        via.host,
+        from.tag(),
+        to.tag(),
+        number,
+        contact,
+        route,
+    ));
     black_box((message.call_id()?, message.content_length()?));
     let hops = message.max_forwards()?.unwrap_or(70);
     let uri = message.uri().unwrap_or_default();
@@ -51,10 +60,19 @@ pub fn rewrite(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), ParseError> {
     writer
         .header(
             Name::Via,
-            &[b"SIP/2.0/UDP ", b"198.51.100.4:5060", b";branch=z9hG4bK", b"9f8e7d6c5b4a3928", b";rport"],
+            &[
+                b"SIP/2.0/UDP ",
+                b"198.51.100.4:5060",
+                b";branch=z9hG4bK",
+                b"9f8e7d6c5b4a3928",
+                b";rport",
+            ],
         )
         .number(Name::MaxForwards, u32::from(hops.saturating_sub(1)))
-        .header(Name::From, &[from.display, b" <", from.uri, b">;tag=", b"77aa01bc"])
+        .header(
+            Name::From,
+            &[from.display, b" <", from.uri, b">;tag=", b"77aa01bc"],
+        )
         .header(Name::To, &[b"<", to.uri, b">"])
         .header(Name::CallId, &[b"4f1d-0a9b8c7d6e5f@198.51.100.4"])
         .cseq(number, Method::Invite)

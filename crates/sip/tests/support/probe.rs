@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use sip::verdict::{self, Rules, Verdict};
 use sip::{
-    Contact, Frame, Framer, Framing, Message, Name, NameAddr, OwnedMessage, Uri, Via, Writer, response_to,
+    Contact, Frame, Framer, Framing, Message, Name, NameAddr, OwnedMessage, Uri, Via, Writer,
+    response_to,
 };
 
 /// Reads bytes as a message in every way there is, answers it, and reads the answer.
@@ -18,7 +19,10 @@ pub fn message(bytes: &[u8]) {
             copied(&message);
         }
         for strict_headers in [false, true] {
-            let rules = Rules { strict_headers, ..Rules::default() };
+            let rules = Rules {
+                strict_headers,
+                ..Rules::default()
+            };
             let reading = verdict::read(bytes, framing, &rules);
             black_box(reading.verdict.to_string());
             if let (Some(message), Verdict::Reject(reject)) = (&reading.message, reading.verdict) {
@@ -37,7 +41,12 @@ fn source() -> SocketAddr {
 
 /// Every typed getter. None may panic; their results are looked at where they can be wrong.
 fn getters(message: &Message<'_>) {
-    black_box((message.start(), message.body(), message.call_id().is_ok(), message.cseq().is_ok()));
+    black_box((
+        message.start(),
+        message.body(),
+        message.call_id().is_ok(),
+        message.cseq().is_ok(),
+    ));
     for via in message.vias().flatten() {
         black_box((
             sip::response_target(&via, source()),
@@ -53,19 +62,52 @@ fn getters(message: &Message<'_>) {
             look_at(&address);
         }
     }
-    let names = [Name::PAssertedIdentity, Name::RemotePartyId, Name::Diversion, Name::ReferTo, Name::Route];
-    for address in names.into_iter().flat_map(|name| message.addresses(name)).flatten() {
+    let names = [
+        Name::PAssertedIdentity,
+        Name::RemotePartyId,
+        Name::Diversion,
+        Name::ReferTo,
+        Name::Route,
+    ];
+    for address in names
+        .into_iter()
+        .flat_map(|name| message.addresses(name))
+        .flatten()
+    {
         look_at(&address);
     }
-    black_box((message.routes().count(), message.record_routes().count(), message.request_uri().is_ok()));
-    black_box((message.max_forwards().is_ok(), message.content_length().is_ok(), message.expires().is_ok()));
-    black_box((message.content_type().is_ok(), message.session_expires().is_ok(), message.min_se().is_ok()));
-    black_box((message.rseq().is_ok(), message.rack().is_ok(), message.retry_after().is_ok()));
+    black_box((
+        message.routes().count(),
+        message.record_routes().count(),
+        message.request_uri().is_ok(),
+    ));
+    black_box((
+        message.max_forwards().is_ok(),
+        message.content_length().is_ok(),
+        message.expires().is_ok(),
+    ));
+    black_box((
+        message.content_type().is_ok(),
+        message.session_expires().is_ok(),
+        message.min_se().is_ok(),
+    ));
+    black_box((
+        message.rseq().is_ok(),
+        message.rack().is_ok(),
+        message.retry_after().is_ok(),
+    ));
     black_box((message.session_description(), message.parts().count()));
-    black_box((message.privacy().count(), message.has_token(Name::Require, b"x")));
+    black_box((
+        message.privacy().count(),
+        message.has_token(Name::Require, b"x"),
+    ));
     for name in [Name::Authorization, Name::ProxyAuthorization] {
         for credentials in message.credentials(name) {
-            black_box((credentials.username(), credentials.realm(), credentials.is_digest()));
+            black_box((
+                credentials.username(),
+                credentials.realm(),
+                credentials.is_digest(),
+            ));
         }
     }
     for header in message.headers() {
@@ -78,7 +120,11 @@ fn getters(message: &Message<'_>) {
 }
 
 fn look_at(address: &NameAddr<'_>) {
-    black_box((address.tag(), address.display_text(), address.params.iter().count()));
+    black_box((
+        address.tag(),
+        address.display_text(),
+        address.params.iter().count(),
+    ));
     uri(address.uri);
 }
 
@@ -86,11 +132,20 @@ fn look_at(address: &NameAddr<'_>) {
 fn whole(message: &Message<'_>, bytes: &[u8]) {
     assert!(message.length() <= bytes.len());
     assert!(message.bytes().ends_with(message.body()));
-    let owned = OwnedMessage::parse(bytes::Bytes::copy_from_slice(message.bytes()), Framing::Datagram)
-        .expect("what was accepted is accepted alone");
+    let owned = OwnedMessage::parse(
+        bytes::Bytes::copy_from_slice(message.bytes()),
+        Framing::Datagram,
+    )
+    .expect("what was accepted is accepted alone");
     assert_eq!(owned.view().start(), message.start());
     assert_eq!(owned.view().body(), message.body());
-    assert!(owned.view().headers().map(|h| h.line).eq(message.headers().map(|h| h.line)));
+    assert!(
+        owned
+            .view()
+            .headers()
+            .map(|h| h.line)
+            .eq(message.headers().map(|h| h.line))
+    );
 }
 
 /// A response to the request parses, and repeats the request's headers.
@@ -101,7 +156,9 @@ fn answered(message: &Message<'_>) {
     let mut out = Vec::new();
     response_to(&mut out, message, 183, b"", Some(b"t4g"), source()).end();
     // The tag and the Via's new parameters may be what makes it too long.
-    let Ok(answer) = Message::parse(&out, Framing::Stream) else { return };
+    let Ok(answer) = Message::parse(&out, Framing::Stream) else {
+        return;
+    };
     assert_eq!(answer.length(), out.len());
     assert_eq!(answer.status(), Some(183));
     assert_eq!(answer.call_id(), message.call_id());
@@ -113,20 +170,36 @@ fn answered(message: &Message<'_>) {
     assert!(answer.vias().skip(1).eq(message.vias().skip(1)));
     let (mine, theirs) = (answer.top_via(), message.top_via());
     assert_eq!(mine.map(|v| v.branch), theirs.map(|v| v.branch));
-    assert_eq!(mine.map(|v| (v.transport, v.host, v.port)), theirs.map(|v| (v.transport, v.host, v.port)));
+    assert_eq!(
+        mine.map(|v| (v.transport, v.host, v.port)),
+        theirs.map(|v| (v.transport, v.host, v.port))
+    );
 }
 
 /// All lines copied into a new message come back to the byte.
 fn copied(message: &Message<'_>) {
-    let (Some(method), Some(uri)) = (message.method(), message.uri()) else { return };
+    let (Some(method), Some(uri)) = (message.method(), message.uri()) else {
+        return;
+    };
     let mut out = Vec::new();
     let mut writer = Writer::request(&mut out, method, uri);
-    writer.copy_where(message, |_| true).body_only(message.body());
+    writer
+        .copy_where(message, |_| true)
+        .body_only(message.body());
     if let Ok(copy) = Message::parse(&out, Framing::Stream) {
-        let ours = copy.headers().filter(|h| h.id != Name::ContentLength).map(|h| h.line);
-        let theirs = message.headers().filter(|h| h.id != Name::ContentLength).map(|h| h.line);
+        let ours = copy
+            .headers()
+            .filter(|h| h.id != Name::ContentLength)
+            .map(|h| h.line);
+        let theirs = message
+            .headers()
+            .filter(|h| h.id != Name::ContentLength)
+            .map(|h| h.line);
         assert!(ours.eq(theirs));
-        assert_eq!((copy.body(), copy.start()), (message.body(), message.start()));
+        assert_eq!(
+            (copy.body(), copy.start()),
+            (message.body(), message.start())
+        );
     }
 }
 
@@ -134,7 +207,9 @@ fn copied(message: &Message<'_>) {
 fn refused(message: &Message<'_>, reject: &verdict::Reject, rules: &Rules) {
     assert!(verdict::answer_target(message, source()).is_some());
     let mut out = Vec::new();
-    reject.answer(&mut out, message, rules, b"t4g", source()).end();
+    reject
+        .answer(&mut out, message, rules, b"t4g", source())
+        .end();
     if let Ok(answer) = Message::parse(&out, Framing::Stream) {
         assert_eq!(answer.status(), Some(reject.status));
     }
@@ -150,7 +225,10 @@ pub fn framer(cuts: &[u8], stream: &[u8]) {
     let mut found = Vec::new();
     let (mut left, mut cuts) = (stream, cuts.iter().cycle());
     while !left.is_empty() {
-        let size = cuts.next().map_or(1, |cut| usize::from(*cut) + 1).min(left.len());
+        let size = cuts
+            .next()
+            .map_or(1, |cut| usize::from(*cut) + 1)
+            .min(left.len());
         let (part, tail) = left.split_at(size);
         framer.push(part);
         found.extend(frames(&mut framer));
@@ -167,9 +245,11 @@ fn frames(framer: &mut Framer) -> Vec<Option<Frame>> {
     let mut out = Vec::new();
     while let Some(result) = framer.next() {
         if let Ok(Frame::Message(bytes)) = &result {
-            let message = Message::parse(bytes, Framing::Stream).expect("the framer hands out what parses");
+            let message =
+                Message::parse(bytes, Framing::Stream).expect("the framer hands out what parses");
             assert_eq!(message.length(), bytes.len());
-            let datagram = Message::parse(bytes, Framing::Datagram).expect("and so does a datagram of it");
+            let datagram =
+                Message::parse(bytes, Framing::Datagram).expect("and so does a datagram of it");
             assert_eq!(datagram.length(), bytes.len());
         }
         out.push(result.ok());

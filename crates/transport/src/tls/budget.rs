@@ -36,7 +36,9 @@ mod tests {
     use super::*;
 
     fn granted(budget: &mut Budget, now: Instant, standing: Standing) -> usize {
-        (0..1_000).filter(|_| budget.take(now, 10, standing)).count()
+        (0..1_000)
+            .filter(|_| budget.take(now, 10, standing))
+            .count()
     }
 
     #[test]
@@ -44,7 +46,11 @@ mod tests {
         let (mut budget, start) = (Budget::default(), Instant::ZERO);
         assert_eq!(granted(&mut budget, start, Standing::Known), 10);
         assert_eq!(granted(&mut budget, start + SECOND / 2, Standing::Known), 5);
-        assert_eq!(granted(&mut budget, start + SECOND * 100, Standing::Known), 10, "no more is saved up");
+        assert_eq!(
+            granted(&mut budget, start + SECOND * 100, Standing::Known),
+            10,
+            "no more is saved up"
+        );
     }
 
     #[test]

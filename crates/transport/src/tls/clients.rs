@@ -34,9 +34,15 @@ impl ClientRoots {
         pinned: Pinned,
         provider: Arc<CryptoProvider>,
     ) -> Option<ClientRoots> {
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build().ok()?;
-        Some(ClientRoots { verifier, roots, pinned, provider })
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+            .build()
+            .ok()?;
+        Some(ClientRoots {
+            verifier,
+            roots,
+            pinned,
+            provider,
+        })
     }
 
     fn verify(
@@ -45,12 +51,16 @@ impl ClientRoots {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let Err(error) = self.verifier.verify_client_cert(certificate, chain, now) else { return Ok(()) };
+        let Err(error) = self.verifier.verify_client_cert(certificate, chain, now) else {
+            return Ok(());
+        };
         if self.pinned.excuses(certificate, &error) {
             return Ok(());
         }
-        let (parsed, algorithms) =
-            (ParsedCertificate::try_from(certificate)?, self.provider.signature_verification_algorithms.all);
+        let (parsed, algorithms) = (
+            ParsedCertificate::try_from(certificate)?,
+            self.provider.signature_verification_algorithms.all,
+        );
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)
             .map_err(|_| error)
     }
@@ -72,7 +82,11 @@ impl ClientCertVerifier for Client {
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         // The names of the system's CAs fill more than one record; an empty list means any (RFC 5246 §7.4.4).
-        if self.is_required { self.roots.verifier.root_hint_subjects() } else { &[] }
+        if self.is_required {
+            self.roots.verifier.root_hint_subjects()
+        } else {
+            &[]
+        }
     }
 
     fn verify_client_cert(
@@ -83,7 +97,8 @@ impl ClientCertVerifier for Client {
     ) -> Result<ClientCertVerified, Error> {
         match self.roots.verify(certificate, intermediates, now) {
             Ok(()) => {
-                self.verified.get_or_init(|| certificate.clone().into_owned());
+                self.verified
+                    .get_or_init(|| certificate.clone().into_owned());
             }
             Err(error) if self.is_required => return Err(error),
             Err(error) => tracing::debug!(%error, "a client certificate is not valid"),
@@ -97,7 +112,9 @@ impl ClientCertVerifier for Client {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.roots.verifier.verify_tls12_signature(message, certificate, signature)
+        self.roots
+            .verifier
+            .verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -106,7 +123,9 @@ impl ClientCertVerifier for Client {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.roots.verifier.verify_tls13_signature(message, certificate, signature)
+        self.roots
+            .verifier
+            .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -17,7 +17,8 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig,
+    SignatureScheme,
 };
 use thiserror::Error;
 
@@ -111,7 +112,9 @@ pub enum TlsError {
     #[error("no authority is known that could vouch for anybody")]
     NoAuthority,
     /// A further client certificate can't be used.
-    #[error("sip.tls.client {0}: its files must hold a certificate and its unencrypted key, in PEM form")]
+    #[error(
+        "sip.tls.client {0}: its files must hold a certificate and its unencrypted key, in PEM form"
+    )]
     Client(String),
     /// A trunk or gateway names a client certificate that this node lacks.
     #[error("this node has no client certificate {0}")]
@@ -163,7 +166,11 @@ impl Own {
         let leaf = chain.first().cloned();
         let validity = leaf.as_ref().and_then(|leaf| Validity::of(leaf));
         let pair = CertifiedKey::from_der(chain, key, provider).map_err(mismatch)?;
-        Ok(Own { pair: Arc::new(pair.into()), validity, leaf })
+        Ok(Own {
+            pair: Arc::new(pair.into()),
+            validity,
+            leaf,
+        })
     }
 }
 
@@ -171,16 +178,23 @@ impl Credentials {
     pub(super) fn read(files: &TlsFiles, clock: &Arc<dyn Clock>) -> Result<Credentials, TlsError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let own = Own::read(&files.certificate, &files.key, &provider)?;
-        let client_ca = files.client_ca.as_deref().map(|file| authorities(file, "client_ca")).transpose()?;
+        let client_ca = files
+            .client_ca
+            .as_deref()
+            .map(|file| authorities(file, "client_ca"))
+            .transpose()?;
         let servers = Arc::new(match &files.authorities {
             Authorities::File(file) => authorities(file, "ca")?,
             Authorities::System(known) => {
                 let mut roots = client_ca.clone().unwrap_or_else(RootCertStore::empty);
-                roots.add_parsable_certificates(CertificateDer::pem_slice_iter(known).filter_map(Result::ok));
+                roots.add_parsable_certificates(
+                    CertificateDer::pem_slice_iter(known).filter_map(Result::ok),
+                );
                 roots
             }
         });
-        let pinned_in = |file: Option<&[u8]>| Pinned::new(file.and_then(certificates).unwrap_or_default());
+        let pinned_in =
+            |file: Option<&[u8]>| Pinned::new(file.and_then(certificates).unwrap_or_default());
         let pinned = pinned_in(match &files.authorities {
             Authorities::File(file) => Some(file),
             Authorities::System(_) => files.client_ca.as_deref(),
@@ -197,7 +211,8 @@ impl Credentials {
             None => ClientRoots::new(servers.clone(), pinned.clone(), provider.clone()),
         };
         let clients = files.clients.iter().map(|(name, (certificate, key))| {
-            let own = Own::read(certificate, key, &provider).map_err(|_| TlsError::Client(name.clone()))?;
+            let own = Own::read(certificate, key, &provider)
+                .map_err(|_| TlsError::Client(name.clone()))?;
             Ok((name.clone(), own))
         });
         Ok(Credentials {
@@ -205,8 +220,11 @@ impl Credentials {
             own,
             clients: clients.collect::<Result<_, TlsError>>()?,
             client_roots: client_roots.map(Arc::new),
-            requires_client_certificate: files.client_ca.is_some() && files.requires_client_certificate,
-            verifier: WebPkiServerVerifier::builder_with_provider(servers, provider.clone()).build().ok(),
+            requires_client_certificate: files.client_ca.is_some()
+                && files.requires_client_certificate,
+            verifier: WebPkiServerVerifier::builder_with_provider(servers, provider.clone())
+                .build()
+                .ok(),
             pinned,
             is_interim: files.is_interim,
             lacks_client_auth: CertificateDer::from_pem_slice(&files.certificate)
@@ -220,24 +238,39 @@ impl Credentials {
     }
 
     pub(super) fn covers(&self, host: &str) -> bool {
-        self.own.leaf.as_ref().is_some_and(|leaf| Names::host(host).are_proved_by(leaf))
+        self.own
+            .leaf
+            .as_ref()
+            .is_some_and(|leaf| Names::host(host).are_proved_by(leaf))
     }
 
     pub(super) fn client_validities(&self) -> Vec<(String, Validity)> {
-        self.clients.iter().filter_map(|(name, own)| Some((name.clone(), own.validity?))).collect()
+        self.clients
+            .iter()
+            .filter_map(|(name, own)| Some((name.clone(), own.validity?)))
+            .collect()
     }
 
     /// The server configuration for one connection. `asks`: a certificate is requested even if none is required.
-    pub(super) fn server(&self, asks: bool, verified: Verified) -> Result<Arc<ServerConfig>, rustls::Error> {
+    pub(super) fn server(
+        &self,
+        asks: bool,
+        verified: Verified,
+    ) -> Result<Arc<ServerConfig>, rustls::Error> {
         let is_required = self.requires_client_certificate;
         let verifier = match self.client_roots.clone().filter(|_| asks || is_required) {
-            Some(roots) => Arc::new(Client { roots, is_required, verified }),
+            Some(roots) => Arc::new(Client {
+                roots,
+                is_required,
+                verified,
+            }),
             None => WebPkiClientVerifier::no_client_auth(),
         };
-        let mut config = ServerConfig::builder_with_details(self.provider.clone(), self.civil.clone())
-            .with_safe_default_protocol_versions()?
-            .with_client_cert_verifier(verifier)
-            .with_cert_resolver(self.own.pair.clone());
+        let mut config =
+            ServerConfig::builder_with_details(self.provider.clone(), self.civil.clone())
+                .with_safe_default_protocol_versions()?
+                .with_client_cert_verifier(verifier)
+                .with_cert_resolver(self.own.pair.clone());
         // No resumption: every connection verifies both sides, so that removing a CA takes effect.
         config.send_tls13_tickets = 0;
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -250,18 +283,28 @@ impl Credentials {
         names: &Names,
         ours: &ClientCertificate,
     ) -> io::Result<(Arc<ClientConfig>, ServerName<'static>)> {
-        let verifier = self.verifier.clone().ok_or_else(|| io::Error::other(TlsError::NoAuthority))?;
-        let name =
-            names.first().ok_or_else(|| io::Error::other("nothing says by which name to verify it"))?;
+        let verifier = self
+            .verifier
+            .clone()
+            .ok_or_else(|| io::Error::other(TlsError::NoAuthority))?;
+        let name = names
+            .first()
+            .ok_or_else(|| io::Error::other("nothing says by which name to verify it"))?;
         let own = match ours {
             ClientCertificate::Auto => Some(&self.own).filter(|_| !self.lacks_client_auth),
             ClientCertificate::Node => Some(&self.own),
             ClientCertificate::None => None,
             ClientCertificate::Named(name) => Some(
-                self.clients.get(name).ok_or_else(|| io::Error::other(TlsError::NoClient(name.clone())))?,
+                self.clients
+                    .get(name)
+                    .ok_or_else(|| io::Error::other(TlsError::NoClient(name.clone())))?,
             ),
         };
-        let verifier = OneOf { names: names.clone(), verifier, pinned: self.pinned.clone() };
+        let verifier = OneOf {
+            names: names.clone(),
+            verifier,
+            pinned: self.pinned.clone(),
+        };
         let builder = ClientConfig::builder_with_details(self.provider.clone(), self.civil.clone())
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
@@ -284,7 +327,9 @@ fn mismatch(error: rustls::Error) -> TlsError {
 }
 
 fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
-    let found = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().ok()?;
+    let found = CertificateDer::pem_slice_iter(pem)
+        .collect::<Result<Vec<_>, _>>()
+        .ok()?;
     (!found.is_empty()).then_some(found)
 }
 
@@ -329,9 +374,13 @@ impl ServerCertVerifier for OneOf {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let mut result = Err(rustls::Error::InvalidCertificate(CertificateError::NotValidForName));
+        let mut result = Err(rustls::Error::InvalidCertificate(
+            CertificateError::NotValidForName,
+        ));
         for name in self.names.iter() {
-            result = self.verifier.verify_server_cert(certificate, intermediates, &name, ocsp, now);
+            result = self
+                .verifier
+                .verify_server_cert(certificate, intermediates, &name, ocsp, now);
             if result.is_ok() {
                 break;
             }
@@ -353,7 +402,8 @@ impl ServerCertVerifier for OneOf {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signature)
+        self.verifier
+            .verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -362,7 +412,8 @@ impl ServerCertVerifier for OneOf {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signature)
+        self.verifier
+            .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

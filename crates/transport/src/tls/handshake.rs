@@ -11,8 +11,11 @@ pub trait Handshake: Send + Sync + 'static {
     fn accept(&self, stream: Box<dyn Stream>) -> Box<dyn Stream>;
 
     /// Our side of a connection that we opened, once its peer has proved to have one of these names.
-    fn connect(&self, stream: Box<dyn Stream>, names: &[String])
-    -> BoxFuture<'static, io::Result<Connected>>;
+    fn connect(
+        &self,
+        stream: Box<dyn Stream>,
+        names: &[String],
+    ) -> BoxFuture<'static, io::Result<Connected>>;
 }
 
 /// An outbound connection after its handshake, and the peer's verified certificate.

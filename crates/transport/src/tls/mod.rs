@@ -57,7 +57,11 @@ impl Tls {
     /// The certificate or key is missing, or they don't match.
     pub fn new(files: &TlsFiles, clock: Arc<dyn Clock>) -> Result<Tls, TlsError> {
         let credentials = Mutex::new(Arc::new(Credentials::read(files, &clock)?));
-        Ok(Tls(Arc::new(Inner { clock, credentials, handshake: None })))
+        Ok(Tls(Arc::new(Inner {
+            clock,
+            credentials,
+            handshake: None,
+        })))
     }
 
     /// As [`Tls::new`], but connections are made by `handshake` instead of rustls. Only for the simulation.
@@ -70,7 +74,11 @@ impl Tls {
         handshake: Box<dyn Handshake>,
     ) -> Result<Tls, TlsError> {
         let credentials = Mutex::new(Arc::new(Credentials::read(files, &clock)?));
-        Ok(Tls(Arc::new(Inner { clock, credentials, handshake: Some(handshake) })))
+        Ok(Tls(Arc::new(Inner {
+            clock,
+            credentials,
+            handshake: Some(handshake),
+        })))
     }
 
     /// Uses these files for new connections; open connections continue.
@@ -125,8 +133,13 @@ impl Tls {
             return Ok((handshake.accept(stream), verified));
         }
         let server = self.current().server(asks, verified.clone());
-        let connection = server.and_then(ServerConnection::new).map_err(io::Error::other)?;
-        Ok((Box::new(TlsStream::new(stream, connection.into())), verified))
+        let connection = server
+            .and_then(ServerConnection::new)
+            .map_err(io::Error::other)?;
+        Ok((
+            Box::new(TlsStream::new(stream, connection.into())),
+            verified,
+        ))
     }
 
     /// Our side of a connection that we opened, once its peer has proved to have one of these names; and how.
@@ -158,9 +171,13 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
     let inner = error.get_ref()?;
     match inner.downcast_ref::<TlsError>() {
         Some(TlsError::NoAuthority) => {
-            return Some("install Debian's ca-certificates, or name a file of authorities in sip.tls.ca");
+            return Some(
+                "install Debian's ca-certificates, or name a file of authorities in sip.tls.ca",
+            );
         }
-        Some(TlsError::NoClient(_)) => return Some("add it as [[sip.tls.client]] to the file of every node"),
+        Some(TlsError::NoClient(_)) => {
+            return Some("add it as [[sip.tls.client]] to the file of every node");
+        }
         _ => {}
     }
     Some(match inner.downcast_ref::<Error>()? {
@@ -171,8 +188,13 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
             "its certificate is somebody else's: call it by a name that stands in its certificate"
         }
         Error::InvalidCertificate(
-            Bad::Expired | Bad::ExpiredContext { .. } | Bad::NotValidYet | Bad::NotValidYetContext { .. },
-        ) => "its certificate is not valid today: its operator must renew it, unless the clock here is wrong",
+            Bad::Expired
+            | Bad::ExpiredContext { .. }
+            | Bad::NotValidYet
+            | Bad::NotValidYetContext { .. },
+        ) => {
+            "its certificate is not valid today: its operator must renew it, unless the clock here is wrong"
+        }
         error if pinned::is_ca_as_end_entity(error) => {
             "its certificate is self-signed: add that certificate to the file of sip.tls.ca"
         }
@@ -186,5 +208,8 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
 
 /// Whether the peer has ended a connection with an alert.
 pub(crate) fn is_alert(error: &io::Error) -> bool {
-    matches!(error.get_ref().and_then(|it| it.downcast_ref()), Some(rustls::Error::AlertReceived(_)))
+    matches!(
+        error.get_ref().and_then(|it| it.downcast_ref()),
+        Some(rustls::Error::AlertReceived(_))
+    )
 }

@@ -16,10 +16,15 @@ pub(crate) struct Names(Vec<String>);
 impl Names {
     /// The names in a message of ours.
     pub(crate) fn of(bytes: &[u8]) -> Names {
-        let Ok(message) = Message::parse(bytes, Framing::Stream) else { return Names::default() };
+        let Ok(message) = Message::parse(bytes, Framing::Stream) else {
+            return Names::default();
+        };
         let mut names = Names::default();
         if !message.is_request() {
-            message.top_via().into_iter().for_each(|via| names.push(via.host));
+            message
+                .top_via()
+                .into_iter()
+                .for_each(|via| names.push(via.host));
             return names;
         }
         let route = message.routes().next().and_then(Result::ok);
@@ -36,7 +41,9 @@ impl Names {
     /// Adds the names of the peer's party. They come first if the message has only addresses, which SNI can't carry
     /// (RFC 6066 §3).
     pub(crate) fn with_party(mut self, party: &[String]) -> Names {
-        let has_host_name = self.iter().any(|name| matches!(name, ServerName::DnsName(_)));
+        let has_host_name = self
+            .iter()
+            .any(|name| matches!(name, ServerName::DnsName(_)));
         let own = self.0.len();
         for name in party {
             self.push(name.as_bytes());
@@ -55,8 +62,13 @@ impl Names {
     }
 
     fn push(&mut self, host: &[u8]) {
-        let Ok(host) = std::str::from_utf8(host) else { return };
-        let host = host.trim_start_matches('[').trim_end_matches([']', '.']).to_ascii_lowercase();
+        let Ok(host) = std::str::from_utf8(host) else {
+            return;
+        };
+        let host = host
+            .trim_start_matches('[')
+            .trim_end_matches([']', '.'])
+            .to_ascii_lowercase();
         if ServerName::try_from(host.as_str()).is_ok() && !self.0.contains(&host) {
             self.0.push(host);
         }
@@ -69,7 +81,9 @@ impl Names {
 
     /// All of them.
     pub(crate) fn iter(&self) -> impl Iterator<Item = ServerName<'static>> {
-        self.0.iter().filter_map(|name| ServerName::try_from(name.clone()).ok())
+        self.0
+            .iter()
+            .filter_map(|name| ServerName::try_from(name.clone()).ok())
     }
 
     /// All of them, as text.
@@ -79,8 +93,11 @@ impl Names {
 
     /// Whether a verified certificate has one of these names.
     pub(crate) fn are_proved_by(&self, certificate: &CertificateDer<'_>) -> bool {
-        let Ok(parsed) = ParsedCertificate::try_from(certificate) else { return false };
-        self.iter().any(|name| verify_server_name(&parsed, &name).is_ok())
+        let Ok(parsed) = ParsedCertificate::try_from(certificate) else {
+            return false;
+        };
+        self.iter()
+            .any(|name| verify_server_name(&parsed, &name).is_ok())
     }
 
     /// For people.
@@ -94,8 +111,7 @@ mod tests {
     use super::*;
 
     fn names(message: &str) -> Vec<String> {
-        let rest =
-            "From: <sip:a@from.example>;tag=1\r\nCall-ID: 1\r\nCSeq: 1 BYE\r\nContent-Length: 0\r\n\r\n";
+        let rest = "From: <sip:a@from.example>;tag=1\r\nCall-ID: 1\r\nCSeq: 1 BYE\r\nContent-Length: 0\r\n\r\n";
         Names::of(format!("{message}{rest}").as_bytes()).0
     }
 
@@ -123,8 +139,14 @@ mod tests {
     #[test]
     fn the_name_of_a_party_is_asked_for_in_place_of_an_address() {
         let party = ["sip.carrier.example".to_owned()];
-        assert_eq!(Names::host("192.0.2.9").with_party(&party).0, ["sip.carrier.example", "192.0.2.9"]);
-        assert_eq!(Names::host("edge.example").with_party(&party).0, ["edge.example", "sip.carrier.example"]);
+        assert_eq!(
+            Names::host("192.0.2.9").with_party(&party).0,
+            ["sip.carrier.example", "192.0.2.9"]
+        );
+        assert_eq!(
+            Names::host("edge.example").with_party(&party).0,
+            ["edge.example", "sip.carrier.example"]
+        );
     }
 
     #[test]

@@ -20,7 +20,11 @@ pub struct TlsNetwork {
 impl TlsNetwork {
     /// Every peer dialled over this network must present a certificate for `host`.
     pub fn new(network: Arc<dyn Network>, tls: Tls, host: &str) -> TlsNetwork {
-        TlsNetwork { network, tls, names: Names::host(host) }
+        TlsNetwork {
+            network,
+            tls,
+            names: Names::host(host),
+        }
     }
 }
 
@@ -34,10 +38,20 @@ impl Network for TlsNetwork {
         Ok(Box::new(TlsListener { listener, tls }))
     }
 
-    fn dial(&self, from: SocketAddr, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        let (dialled, tls, names) = (self.network.dial(from, to), self.tls.clone(), self.names.clone());
+    fn dial(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        let (dialled, tls, names) = (
+            self.network.dial(from, to),
+            self.tls.clone(),
+            self.names.clone(),
+        );
         Box::pin(async move {
-            let (stream, _) = tls.connect(dialled.await?, &names, &ClientCertificate::Node).await?;
+            let (stream, _) = tls
+                .connect(dialled.await?, &names, &ClientCertificate::Node)
+                .await?;
             Ok(stream)
         })
     }

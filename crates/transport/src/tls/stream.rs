@@ -31,7 +31,15 @@ const CHUNK: usize = 16 << 10;
 impl TlsStream {
     pub(super) fn new(stream: Box<dyn Stream>, tls: Connection) -> TlsStream {
         let (incoming, outgoing) = (Vec::new(), Vec::new());
-        TlsStream { stream, tls, incoming, taken: 0, outgoing, sent: 0, ended: false }
+        TlsStream {
+            stream,
+            tls,
+            incoming,
+            taken: 0,
+            outgoing,
+            sent: 0,
+            ended: false,
+        }
     }
 
     /// Makes the handshake.
@@ -78,7 +86,11 @@ impl TlsStream {
             if ready!(self.stream.poll_read(cx, &mut self.incoming, CHUNK))? == 0 {
                 self.ended = true;
                 let cut = self.tls.is_handshaking();
-                return Poll::Ready(if cut { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) });
+                return Poll::Ready(if cut {
+                    Err(io::ErrorKind::UnexpectedEof.into())
+                } else {
+                    Ok(())
+                });
             }
         }
         let handshaking = self.tls.is_handshaking();
@@ -106,7 +118,12 @@ impl Stream for TlsStream {
         self.stream.remote()
     }
 
-    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut Vec<u8>, max: usize) -> Poll<io::Result<usize>> {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        max: usize,
+    ) -> Poll<io::Result<usize>> {
         loop {
             if let Some(count) = self.decrypted(into, max)? {
                 return Poll::Ready(Ok(count));

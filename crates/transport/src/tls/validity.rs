@@ -31,7 +31,10 @@ impl Validity {
         let validity = certificate.validity();
         let [starts, ends] =
             [validity.not_before, validity.not_after].map(|it| it.timestamp().checked_mul(1_000));
-        Some(Validity { starts: WallTime(starts?), ends: WallTime(ends?) })
+        Some(Validity {
+            starts: WallTime(starts?),
+            ends: WallTime(ends?),
+        })
     }
 }
 
@@ -42,8 +45,14 @@ pub fn expires(certificate: &[u8]) -> Option<WallTime> {
 
 /// Whether a DER certificate lists its usages, and `clientAuth` is not among them.
 pub(super) fn lacks_client_auth(certificate: &[u8]) -> bool {
-    let Ok((_, certificate)) = x509_parser::parse_x509_certificate(certificate) else { return false };
-    certificate.extended_key_usage().ok().flatten().is_some_and(|usage| !usage.value.client_auth)
+    let Ok((_, certificate)) = x509_parser::parse_x509_certificate(certificate) else {
+        return false;
+    };
+    certificate
+        .extended_key_usage()
+        .ok()
+        .flatten()
+        .is_some_and(|usage| !usage.value.client_auth)
 }
 
 #[cfg(test)]
@@ -56,7 +65,11 @@ mod tests {
         let mut params = CertificateParams::new(vec!["node.example".to_owned()]).expect("a name");
         params.not_after = date_time_ymd(year, month, day);
         let key = KeyPair::generate().expect("a key");
-        params.self_signed(&key).expect("signs itself").der().to_vec()
+        params
+            .self_signed(&key)
+            .expect("signs itself")
+            .der()
+            .to_vec()
     }
 
     #[test]

@@ -16,7 +16,9 @@ async fn messages_arrive_whole_in_order_and_are_answered_on_their_connection() {
     for piece in both.chunks(7) {
         peer.write(piece).await;
     }
-    let Heard::Message(from, got) = world.heard().await else { panic!("a message") };
+    let Heard::Message(from, got) = world.heard().await else {
+        panic!("a message")
+    };
     assert_eq!(got, first);
     assert_eq!(from.remote, at("192.0.2.1:40000"));
     assert_eq!(world.heard().await, Heard::Message(from, second));
@@ -58,17 +60,26 @@ async fn half_a_message_holds_a_connection_no_longer_than_its_time() {
 
 #[tokio::test(start_paused = true)]
 async fn the_oldest_stranger_makes_room_and_known_peers_stay() {
-    let limits = StreamLimits { strangers_max: 8, strangers_per_address_max: 4, ..StreamLimits::default() };
+    let limits = StreamLimits {
+        strangers_max: 8,
+        strangers_per_address_max: 4,
+        ..StreamLimits::default()
+    };
     let mut world = World::start(limits);
     let mut known = world.connect(at("192.0.2.1:1")).await;
     known.write(&message("hello")).await;
     assert!(matches!(world.heard().await, Heard::Message(..)));
     let mut strangers = Vec::new();
     for port in 0..10_000 {
-        let mut stranger = world.connect(at(&format!("198.51.100.1:{}", 10_000 + port))).await;
+        let mut stranger = world
+            .connect(at(&format!("198.51.100.1:{}", 10_000 + port)))
+            .await;
         stranger.write(b"INVITE sip:half").await;
         strangers.push(stranger);
-        assert!(world.streams.open().1 <= 4, "one address holds no more than its share");
+        assert!(
+            world.streams.open().1 <= 4,
+            "one address holds no more than its share"
+        );
     }
     assert_eq!(strangers[0].read().await, b"", "the oldest is closed");
     known.write(&message("again")).await;
@@ -83,7 +94,12 @@ async fn the_oldest_stranger_makes_room_and_known_peers_stay() {
 #[tokio::test(start_paused = true)]
 async fn a_connection_is_dialled_once_and_used_again() {
     let mut world = World::start(StreamLimits::default());
-    let peer = Peer { local: world.local(), remote: at("192.0.2.9:5060"), connection: 0, secure: false };
+    let peer = Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5060"),
+        connection: 0,
+        secure: false,
+    };
     world.streams.send(peer, Bytes::from_static(b"one"));
     world.streams.send(peer, Bytes::from_static(b"two"));
     let mut far = world.accept_dial(true).await.expect("dialled");
@@ -99,9 +115,13 @@ async fn a_peer_that_has_ended_hears_answers_and_no_more_requests() {
     let mut world = World::start(StreamLimits::default());
     let mut former = world.connect(at("192.0.2.9:5060")).await;
     former.write(&message("asks")).await;
-    let Heard::Message(from, _) = world.heard().await else { panic!("a message") };
+    let Heard::Message(from, _) = world.heard().await else {
+        panic!("a message")
+    };
     former.end().await;
-    world.streams.send(from, Bytes::from_static(b"SIP/2.0 200 OK"));
+    world
+        .streams
+        .send(from, Bytes::from_static(b"SIP/2.0 200 OK"));
     assert_eq!(former.read_exactly(14).await, b"SIP/2.0 200 OK");
     world.streams.send(from, Bytes::from_static(b"INVITE sip:"));
     let mut next = world.accept_dial(true).await.expect("dialled");
@@ -111,12 +131,20 @@ async fn a_peer_that_has_ended_hears_answers_and_no_more_requests() {
 #[tokio::test(start_paused = true)]
 async fn what_cannot_be_sent_comes_back() {
     let mut world = World::start(StreamLimits::default());
-    let peer = Peer { local: world.local(), remote: at("192.0.2.9:5060"), connection: 0, secure: false };
+    let peer = Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5060"),
+        connection: 0,
+        secure: false,
+    };
     world.streams.send(peer, Bytes::from_static(b"one"));
     world.streams.send(peer, Bytes::from_static(b"two"));
     assert!(world.accept_dial(false).await.is_none());
     for expected in [b"one", b"two"] {
-        assert_eq!(world.heard().await, Heard::Unreachable(peer, expected.to_vec()));
+        assert_eq!(
+            world.heard().await,
+            Heard::Unreachable(peer, expected.to_vec())
+        );
     }
 }
 
@@ -126,8 +154,13 @@ async fn a_connections_number_leads_to_its_own_peer_alone() {
     let mut world = World::start(StreamLimits::default());
     let mut stranger = world.connect(at("192.0.2.1:40000")).await;
     stranger.write(&message("hello")).await;
-    let Heard::Message(from, _) = world.heard().await else { panic!("a message") };
-    let peer = Peer { remote: at("192.0.2.9:5060"), ..from };
+    let Heard::Message(from, _) = world.heard().await else {
+        panic!("a message")
+    };
+    let peer = Peer {
+        remote: at("192.0.2.9:5060"),
+        ..from
+    };
     assert!(!world.streams.reaches(peer, b"") && world.streams.reaches(from, b""));
     world.streams.send(peer, Bytes::from_static(b"secret"));
     let mut far = world.accept_dial(true).await.expect("dialled");
@@ -140,7 +173,12 @@ async fn a_connections_number_leads_to_its_own_peer_alone() {
 async fn what_is_dialled_as_its_address_is_left_carries_nothing() {
     // Found by banyan-sim, seed 79: a home had moved by the time that the connection stood.
     let mut world = World::start(StreamLimits::default());
-    let peer = Peer { local: world.local(), remote: at("192.0.2.9:5060"), connection: 0, secure: false };
+    let peer = Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5060"),
+        connection: 0,
+        secure: false,
+    };
     world.streams.send(peer, Bytes::from_static(b"one"));
     world.streams.close_where(|local| local == peer.local);
     let mut far = world.accept_dial(true).await.expect("dialled");
@@ -154,11 +192,16 @@ async fn what_is_dialled_as_its_address_is_left_carries_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_does_not_read_loses_its_connection_and_nothing_else() {
-    let limits = StreamLimits { write_queue_bytes_max: 1_000, ..StreamLimits::default() };
+    let limits = StreamLimits {
+        write_queue_bytes_max: 1_000,
+        ..StreamLimits::default()
+    };
     let mut world = World::start(limits);
     let mut deaf = world.connect(at("192.0.2.1:1")).await;
     deaf.write(&message("hello")).await;
-    let Heard::Message(from, _) = world.heard().await else { panic!("a message") };
+    let Heard::Message(from, _) = world.heard().await else {
+        panic!("a message")
+    };
     // The network's buffer is bounded too; this is far more than it and the queue hold.
     let mut back = 0;
     for _ in 0..300 {
@@ -180,8 +223,11 @@ async fn nonsense_closes_its_stream_after_what_was_said_of_it() {
     let mut world = World::start(StreamLimits::default());
     let mut peer = world.connect(at("192.0.2.1:1")).await;
     // RFC 3261 §20.14: a stream without Content-Length can't be framed.
-    peer.write(b"INVITE sip:x SIP/2.0\r\nVia: SIP/2.0/TCP 192.0.2.1\r\nContent-Length: -1\r\n\r\n").await;
-    let Heard::Unframeable(_) = world.heard().await else { panic!("unframeable") };
+    peer.write(b"INVITE sip:x SIP/2.0\r\nVia: SIP/2.0/TCP 192.0.2.1\r\nContent-Length: -1\r\n\r\n")
+        .await;
+    let Heard::Unframeable(_) = world.heard().await else {
+        panic!("unframeable")
+    };
     assert_eq!(peer.read().await, b"400", "the sink's answer leaves first");
     assert_eq!(peer.read().await, b"");
 }
@@ -189,7 +235,10 @@ async fn nonsense_closes_its_stream_after_what_was_said_of_it() {
 /// Its first request may be an emergency call.
 #[tokio::test(start_paused = true)]
 async fn a_new_connection_is_served_when_known_peers_hold_all_others() {
-    let mut world = World::start(StreamLimits { connections_max: 4, ..StreamLimits::default() });
+    let mut world = World::start(StreamLimits {
+        connections_max: 4,
+        ..StreamLimits::default()
+    });
     let mut peers = Vec::new();
     for port in 1..=200 {
         let mut peer = world.connect(at(&format!("192.0.2.1:{port}"))).await;
@@ -197,15 +246,26 @@ async fn a_new_connection_is_served_when_known_peers_hold_all_others() {
         while !matches!(world.heard().await, Heard::Message(..)) {}
         peers.push(peer);
     }
-    assert_eq!(world.streams.open().0, 4 + 64 + 1, "the limit, the reserve and the newest");
-    assert_eq!(peers[4].read().await, b"", "the oldest connection of the reserve is closed");
+    assert_eq!(
+        world.streams.open().0,
+        4 + 64 + 1,
+        "the limit, the reserve and the newest"
+    );
+    assert_eq!(
+        peers[4].read().await,
+        b"",
+        "the oldest connection of the reserve is closed"
+    );
     peers[0].write(b"\r\n\r\n").await;
     assert_eq!(peers[0].read().await, b"\r\n");
 }
 
 #[tokio::test(start_paused = true)]
 async fn new_connections_beyond_the_limit_close_those_of_their_own_address() {
-    let mut world = World::start(StreamLimits { connections_max: 4, ..StreamLimits::default() });
+    let mut world = World::start(StreamLimits {
+        connections_max: 4,
+        ..StreamLimits::default()
+    });
     let mut peers = Vec::new();
     for port in 1..=200 {
         let host = if port == 5 { 2 } else { 1 };
@@ -216,13 +276,20 @@ async fn new_connections_beyond_the_limit_close_those_of_their_own_address() {
     }
     assert_eq!(peers[5].read().await, b"");
     peers[4].write(b"\r\n\r\n").await;
-    assert_eq!(peers[4].read().await, b"\r\n", "the other address keeps its connection");
+    assert_eq!(
+        peers[4].read().await,
+        b"\r\n",
+        "the other address keeps its connection"
+    );
 }
 
 /// The reserve has 64 places, so most of the second address's connections need places of the first.
 #[tokio::test(start_paused = true)]
 async fn an_address_that_has_filled_the_table_yields_places_but_not_that_of_an_emergency_call() {
-    let mut world = World::start(StreamLimits { connections_max: 300, ..StreamLimits::default() });
+    let mut world = World::start(StreamLimits {
+        connections_max: 300,
+        ..StreamLimits::default()
+    });
     let mut peers = Vec::new();
     for port in 1..=600 {
         let host = if (301..=450).contains(&port) { 2 } else { 1 };
@@ -246,12 +313,17 @@ async fn an_address_that_has_filled_the_table_yields_places_but_not_that_of_an_e
 #[tokio::test(start_paused = true)]
 async fn protected_connections_are_closed_last_and_do_not_enlarge_the_reserve() {
     for (protected, is_kept) in [(5..=5, true), (5..=200, false)] {
-        let mut world = World::start(StreamLimits { connections_max: 4, ..StreamLimits::default() });
+        let mut world = World::start(StreamLimits {
+            connections_max: 4,
+            ..StreamLimits::default()
+        });
         let mut peers = Vec::new();
         for host in 1..=200 {
             let mut peer = world.connect(at(&format!("192.0.2.{host}:1"))).await;
             peer.write(&message("hello")).await;
-            let Heard::Message(from, _) = world.heard().await else { panic!("a message") };
+            let Heard::Message(from, _) = world.heard().await else {
+                panic!("a message")
+            };
             if protected.contains(&host) {
                 world.streams.protect(from);
             }
@@ -269,12 +341,19 @@ async fn the_sink_learns_which_end_has_closed_a_connection() {
     let mut first = world.connect(at("192.0.2.1:1")).await;
     let mut second = world.connect(at("192.0.2.1:2")).await;
     first.write(&message("first")).await;
-    let Heard::Message(from_first, _) = world.heard().await else { panic!("a message") };
+    let Heard::Message(from_first, _) = world.heard().await else {
+        panic!("a message")
+    };
     second.write(&message("second")).await;
-    let Heard::Message(from_second, _) = world.heard().await else { panic!("a message") };
+    let Heard::Message(from_second, _) = world.heard().await else {
+        panic!("a message")
+    };
 
     first.end().await;
-    assert_eq!(world.take_closed(), [(from_first, ClosedBy::Peer(Vec::new()))]);
+    assert_eq!(
+        world.take_closed(),
+        [(from_first, ClosedBy::Peer(Vec::new()))]
+    );
     world.streams.close();
     assert_eq!(second.read().await, b"");
     assert!(world.take_closed().contains(&(from_second, ClosedBy::Us)));
@@ -286,12 +365,30 @@ async fn the_known_connections_have_their_real_ports_and_leave_out_strangers() {
     let mut world = World::start(StreamLimits::default());
     let before = world.streams.known_version();
     let _stranger = world.connect(at("198.51.100.1:1")).await;
-    assert_eq!((world.streams.known(), world.streams.known_version()), (Vec::new(), before));
+    assert_eq!(
+        (world.streams.known(), world.streams.known_version()),
+        (Vec::new(), before)
+    );
 
-    let peer = Peer { local: world.local(), remote: at("192.0.2.9:5060"), connection: 0, secure: false };
+    let peer = Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5060"),
+        connection: 0,
+        secure: false,
+    };
     world.streams.send(peer, Bytes::from_static(b"one"));
-    world.accept_dial(true).await.expect("dialled").read_exactly(3).await;
-    let ends: Vec<_> = world.streams.known().iter().map(|known| (known.local, known.remote)).collect();
+    world
+        .accept_dial(true)
+        .await
+        .expect("dialled")
+        .read_exactly(3)
+        .await;
+    let ends: Vec<_> = world
+        .streams
+        .known()
+        .iter()
+        .map(|known| (known.local, known.remote))
+        .collect();
     assert_eq!(ends, [(at("192.0.2.100:40000"), peer.remote)]);
     assert_ne!(world.streams.known_version(), before);
 }

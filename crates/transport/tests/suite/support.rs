@@ -60,7 +60,11 @@ impl World {
         let (dialled, dials) = mpsc::unbounded_channel();
         let (tell, heard) = mpsc::unbounded_channel();
         let counters = Arc::new(Counters::default());
-        let sink = Arc::new(Notes { tell, answer: Mutex::default(), closed: Mutex::default() });
+        let sink = Arc::new(Notes {
+            tell,
+            answer: Mutex::default(),
+            closed: Mutex::default(),
+        });
         let clock = clock();
         let streams = Streams::new(
             Arc::new(Pipes(dialled)),
@@ -75,7 +79,14 @@ impl World {
         streams.serve(Box::new(Door(accepted)), tls.is_some());
         let sweeper = streams.clone();
         tokio::spawn(async move { sweeper.sweep().await });
-        World { streams, sink, counters, incoming, dials, heard }
+        World {
+            streams,
+            sink,
+            counters,
+            incoming,
+            dials,
+            heard,
+        }
     }
 
     pub fn local(&self) -> SocketAddr {
@@ -84,7 +95,13 @@ impl World {
 
     pub async fn connect(&mut self, remote: SocketAddr) -> Far {
         let (near, far) = tokio::io::duplex(4_096);
-        self.incoming.send(Pipe { local: self.local(), remote, end: near }).expect("the node listens");
+        self.incoming
+            .send(Pipe {
+                local: self.local(),
+                remote,
+                end: near,
+            })
+            .expect("the node listens");
         tokio::task::yield_now().await;
         Far(far)
     }
@@ -93,8 +110,16 @@ impl World {
     pub async fn accept_dial(&mut self, accept: bool) -> Option<Far> {
         let (remote, tell) = self.dials.recv().await.expect("the node dials");
         let (near, far) = tokio::io::duplex(4_096);
-        let near: Box<dyn Stream> = Box::new(Pipe { local: at("192.0.2.100:40000"), remote, end: near });
-        let result = if accept { Ok(near) } else { Err(io::ErrorKind::ConnectionRefused.into()) };
+        let near: Box<dyn Stream> = Box::new(Pipe {
+            local: at("192.0.2.100:40000"),
+            remote,
+            end: near,
+        });
+        let result = if accept {
+            Ok(near)
+        } else {
+            Err(io::ErrorKind::ConnectionRefused.into())
+        };
         assert!(tell.send(result).is_ok());
         accept.then_some(Far(far))
     }
@@ -144,7 +169,10 @@ impl Far {
 
     pub async fn read_exactly(&mut self, count: usize) -> Vec<u8> {
         let mut buffer = vec![0; count];
-        self.0.read_exact(&mut buffer).await.expect("as much was sent");
+        self.0
+            .read_exact(&mut buffer)
+            .await
+            .expect("as much was sent");
         buffer
     }
 }
@@ -164,14 +192,23 @@ impl Sink for Notes {
     }
 
     fn message(&self, peer: Peer, message: Bytes) -> Standing {
-        self.tell.send(Heard::Message(peer, message.to_vec())).expect("the test listens");
+        self.tell
+            .send(Heard::Message(peer, message.to_vec()))
+            .expect("the test listens");
         Standing::Known
     }
 
     fn unframeable(&self, peer: Peer, _: ParseError, _: Bytes) {
-        let streams = self.answer.lock().expect("whole").clone().expect("set at the start");
+        let streams = self
+            .answer
+            .lock()
+            .expect("whole")
+            .clone()
+            .expect("set at the start");
         streams.send(peer, Bytes::from_static(b"400"));
-        self.tell.send(Heard::Unframeable(peer)).expect("the test listens");
+        self.tell
+            .send(Heard::Unframeable(peer))
+            .expect("the test listens");
     }
 
     fn unreachable(&self, peer: Peer, message: Bytes) {
@@ -232,10 +269,17 @@ impl Network for Pipes {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    fn dial(&self, _: SocketAddr, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn dial(
+        &self,
+        _: SocketAddr,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let (tell, told) = oneshot::channel();
         self.0.send((to, tell)).expect("the test takes dials");
-        Box::pin(async move { told.await.unwrap_or_else(|_| Err(io::ErrorKind::ConnectionReset.into())) })
+        Box::pin(async move {
+            told.await
+                .unwrap_or_else(|_| Err(io::ErrorKind::ConnectionReset.into()))
+        })
     }
 }
 
@@ -269,7 +313,12 @@ impl Stream for Pipe {
         self.remote
     }
 
-    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut Vec<u8>, max: usize) -> Poll<io::Result<usize>> {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        max: usize,
+    ) -> Poll<io::Result<usize>> {
         let mut space = vec![0; max];
         let mut read = ReadBuf::new(&mut space);
         ready!(Pin::new(&mut self.end).poll_read(cx, &mut read))?;

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use crate::support::{ASKED, Far, Heard, World, at, message};
 use bytes::Bytes;
-use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose as Usage, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose as Usage, IsCa, Issuer, KeyPair,
+};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -30,7 +32,10 @@ impl Authority {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(Vec::new()).expect("no names");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let own = pem("CERTIFICATE", params.self_signed(&key).expect("signs itself").der());
+        let own = pem(
+            "CERTIFICATE",
+            params.self_signed(&key).expect("signs itself").der(),
+        );
         Authority(Issuer::new(params, key), own)
     }
 
@@ -43,12 +48,17 @@ impl Authority {
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
         params.extended_key_usages = usages.to_vec();
         let certificate = params.signed_by(&key, &self.0).expect("signs");
-        Own(pem("CERTIFICATE", certificate.der()), pem("PRIVATE KEY", &key.serialize_der()))
+        Own(
+            pem("CERTIFICATE", certificate.der()),
+            pem("PRIVATE KEY", &key.serialize_der()),
+        )
     }
 
     fn roots(&self) -> RootCertStore {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.1.as_bytes()).expect("PEM")).expect("an authority");
+        roots
+            .add(CertificateDer::from_pem_slice(self.1.as_bytes()).expect("PEM"))
+            .expect("an authority");
         roots
     }
 }
@@ -58,10 +68,17 @@ fn pem(kind: &str, der: &[u8]) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::new();
     for three in der.chunks(3) {
-        let bits = three.iter().fold(0, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - three.len()));
+        let bits = three
+            .iter()
+            .fold(0, |bits, byte| bits << 8 | u32::from(*byte))
+            << (8 * (3 - three.len()));
         for digit in 0..4 {
             let value = (bits >> (18 - 6 * digit) & 63) as usize;
-            text.push(if digit <= three.len() { char::from(ALPHABET[value]) } else { '=' });
+            text.push(if digit <= three.len() {
+                char::from(ALPHABET[value])
+            } else {
+                '='
+            });
         }
     }
     format!("-----BEGIN {kind}-----\n{text}\n-----END {kind}-----\n")
@@ -71,7 +88,11 @@ fn files(own: &Own, believed: &Authority, client_ca: Option<&Authority>) -> TlsF
     let authorities = Authorities::File(believed.1.clone().into_bytes());
     TlsFiles {
         client_ca: client_ca.map(|authority| authority.1.clone().into_bytes()),
-        ..TlsFiles::new(own.0.clone().into_bytes(), own.1.clone().into_bytes(), authorities)
+        ..TlsFiles::new(
+            own.0.clone().into_bytes(),
+            own.1.clone().into_bytes(),
+            authorities,
+        )
     }
 }
 
@@ -89,14 +110,21 @@ struct Secured {
 
 impl Secured {
     fn client(far: Far, authority: &Authority, own: Option<&Own>) -> Secured {
-        let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-        let builder = builder.expect("versions").with_root_certificates(authority.roots());
+        let builder =
+            ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let builder = builder
+            .expect("versions")
+            .with_root_certificates(authority.roots());
         let config = match own {
             None => builder.with_no_client_auth(),
-            Some(own) => builder.with_client_auth_cert(chain(own), key(own)).expect("a pair"),
+            Some(own) => builder
+                .with_client_auth_cert(chain(own), key(own))
+                .expect("a pair"),
         };
         let name = ServerName::try_from("node.example").expect("a name");
-        let tls = ClientConnection::new(Arc::new(config), name).expect("a client").into();
+        let tls = ClientConnection::new(Arc::new(config), name)
+            .expect("a client")
+            .into();
         Secured { far, tls }
     }
 
@@ -107,7 +135,12 @@ impl Secured {
             .with_no_client_auth()
             .with_single_cert(chain(own), key(own))
             .expect("a pair");
-        Secured { far, tls: ServerConnection::new(Arc::new(config)).expect("a server").into() }
+        Secured {
+            far,
+            tls: ServerConnection::new(Arc::new(config))
+                .expect("a server")
+                .into(),
+        }
     }
 
     /// A carrier that asks for a certificate with `clientAuth`, as OpenSSL does.
@@ -118,15 +151,25 @@ impl Secured {
         insists: bool,
     ) -> Secured {
         let own = authority.issue(CARRIER);
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authority.roots()), provider());
-        let verifier = if insists { verifier } else { verifier.allow_unauthenticated() };
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::new(authority.roots()), provider());
+        let verifier = if insists {
+            verifier
+        } else {
+            verifier.allow_unauthenticated()
+        };
         let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[version])
             .expect("a version")
             .with_client_cert_verifier(verifier.build().expect("a CA"))
             .with_single_cert(chain(&own), key(&own))
             .expect("a pair");
-        Secured { far, tls: ServerConnection::new(Arc::new(config)).expect("a server").into() }
+        Secured {
+            far,
+            tls: ServerConnection::new(Arc::new(config))
+                .expect("a server")
+                .into(),
+        }
     }
 
     /// Whether the handshake succeeds.
@@ -200,13 +243,19 @@ fn key(own: &Own) -> PrivateKeyDer<'static> {
 
 /// A request addressed to `host`.
 fn request(host: &str, call_id: &str) -> Bytes {
-    let text =
-        String::from_utf8(message(call_id)).expect("text").replace("sip:node", &format!("sip:7@{host}"));
+    let text = String::from_utf8(message(call_id))
+        .expect("text")
+        .replace("sip:node", &format!("sip:7@{host}"));
     Bytes::from(text)
 }
 
 fn carrier(world: &World) -> Peer {
-    Peer { local: world.local(), remote: at("192.0.2.9:5061"), connection: 0, secure: true }
+    Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5061"),
+        connection: 0,
+        secure: true,
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -218,9 +267,14 @@ async fn messages_arrive_whole_under_tls_and_are_answered_on_their_connection() 
     // More than one record of TLS (RFC 8446 §5.1), and more than the network takes at once.
     let long = format!("{}{}", "x".repeat(30_000), "\r\n\r\n");
     let whole = String::from_utf8(message("long")).expect("text");
-    let whole = whole.replace("Content-Length: 0\r\n\r\n", &format!("Content-Length: 30004\r\n\r\n{long}"));
+    let whole = whole.replace(
+        "Content-Length: 0\r\n\r\n",
+        &format!("Content-Length: 30004\r\n\r\n{long}"),
+    );
     peer.write(whole.as_bytes()).await;
-    let Heard::Message(from, got) = world.heard().await else { panic!("a message") };
+    let Heard::Message(from, got) = world.heard().await else {
+        panic!("a message")
+    };
     assert_eq!((got.as_slice(), from.secure), (whole.as_bytes(), true));
     world.streams.send(from, Bytes::from(vec![b'y'; 20_000]));
     let mut answer = Vec::new();
@@ -268,7 +322,10 @@ async fn a_peer_that_cannot_be_verified_hears_nothing_and_counts_as_unreachable(
         let mut far = Secured::server(far, &own);
         far.handshake().await;
         assert!(far.read().await.is_empty(), "not a byte of it");
-        assert_eq!(world.heard().await, Heard::Unreachable(peer, request(CARRIER, "secret").to_vec()));
+        assert_eq!(
+            world.heard().await,
+            Heard::Unreachable(peer, request(CARRIER, "secret").to_vec())
+        );
     }
     assert_eq!((world.handshakes_failed(), world.dialled()), (2, 0));
 }
@@ -276,7 +333,10 @@ async fn a_peer_that_cannot_be_verified_hears_nothing_and_counts_as_unreachable(
 #[tokio::test(start_paused = true)]
 async fn a_peer_without_a_certificate_is_refused_where_one_is_demanded() {
     let (authority, clients) = (Authority::new(), Authority::new());
-    let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, Some(&clients))));
+    let mut world = World::start_under(
+        StreamLimits::default(),
+        Some(node(&authority, Some(&clients))),
+    );
     for own in [None, Some(authority.issue("phone.example"))] {
         let far = world.connect(at("192.0.2.1:40000")).await;
         let mut peer = Secured::client(far, &authority, own.as_ref());
@@ -289,7 +349,9 @@ async fn a_peer_without_a_certificate_is_refused_where_one_is_demanded() {
     let mut peer = Secured::client(far, &authority, Some(&clients.issue("phone.example")));
     assert!(peer.handshake().await);
     peer.write(&message("let in")).await;
-    let Heard::Message(_, got) = world.heard().await else { panic!("a message") };
+    let Heard::Message(_, got) = world.heard().await else {
+        panic!("a message")
+    };
     assert_eq!(got, message("let in"));
     assert_eq!(world.handshakes_failed(), 2);
 }
@@ -303,13 +365,19 @@ async fn what_is_no_tls_is_closed_at_once() {
     // RFC 8446 §6: an alert, which is content type 21, and the end.
     assert_eq!(plain.read().await.first(), Some(&21));
     assert!(plain.read().await.is_empty());
-    assert_eq!((world.heard_already(), world.streams.open()), (None, (0, 0)));
+    assert_eq!(
+        (world.heard_already(), world.streams.open()),
+        (None, (0, 0))
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn half_a_handshake_is_bounded_in_time_and_number() {
     let authority = Authority::new();
-    let limits = StreamLimits { strangers_per_address_max: 4, ..StreamLimits::default() };
+    let limits = StreamLimits {
+        strangers_per_address_max: 4,
+        ..StreamLimits::default()
+    };
     let mut world = World::start_under(limits, Some(node(&authority, None)));
     let mut hanging = Vec::new();
     for port in 1..=20 {
@@ -325,19 +393,29 @@ async fn half_a_handshake_is_bounded_in_time_and_number() {
     let peer = carrier(&world);
     world.streams.send(peer, request(CARRIER, "one"));
     let _silent = world.accept_dial(true).await.expect("dialled");
-    assert_eq!(world.heard().await, Heard::Unreachable(peer, request(CARRIER, "one").to_vec()));
+    assert_eq!(
+        world.heard().await,
+        Heard::Unreachable(peer, request(CARRIER, "one").to_vec())
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn handshakes_of_strangers_are_so_many_a_second() {
     let authority = Authority::new();
-    let limits = StreamLimits { handshakes_per_second: 8, ..StreamLimits::default() };
+    let limits = StreamLimits {
+        handshakes_per_second: 8,
+        ..StreamLimits::default()
+    };
     let mut world = World::start_under(limits, Some(node(&authority, None)));
     let mut open = Vec::new();
     for port in 1..=20 {
         open.push(world.connect(at(&format!("192.0.2.1:{port}"))).await);
     }
-    assert_eq!(world.streams.open().0, 4, "half of it is for those who are known");
+    assert_eq!(
+        world.streams.open().0,
+        4,
+        "half of it is for those who are known"
+    );
     tokio::time::sleep(Duration::from_secs(1)).await;
     open.push(world.connect(at("192.0.2.1:99")).await);
     assert_eq!(world.streams.open().0, 5);
@@ -351,24 +429,40 @@ async fn new_files_count_for_new_connections_and_old_ones_go_on() {
     let mut old = Secured::client(world.connect(at("192.0.2.1:1")).await, &authority, None);
     assert!(old.handshake().await);
     let own = next.issue("node.example");
-    tls.replace(&files(&own, &authority, None)).expect("good files");
+    tls.replace(&files(&own, &authority, None))
+        .expect("good files");
     let mut new = Secured::client(world.connect(at("192.0.2.1:2")).await, &next, None);
     assert!(new.handshake().await);
     assert_eq!(new.certificate(), chain(&own).first());
     // Unusable files change nothing.
     let (other, bad) = (next.issue("node.example"), b"no PEM".to_vec());
     let mixed = Own(other.0.clone(), own.1.clone());
-    assert!(matches!(tls.replace(&files(&mixed, &authority, None)), Err(TlsError::Mismatch)));
-    let without = TlsFiles { certificate: bad.clone(), ..files(&own, &authority, None) };
+    assert!(matches!(
+        tls.replace(&files(&mixed, &authority, None)),
+        Err(TlsError::Mismatch)
+    ));
+    let without = TlsFiles {
+        certificate: bad.clone(),
+        ..files(&own, &authority, None)
+    };
     assert!(matches!(tls.replace(&without), Err(TlsError::Certificate)));
-    let without = TlsFiles { key: bad.clone(), ..files(&own, &authority, None) };
+    let without = TlsFiles {
+        key: bad.clone(),
+        ..files(&own, &authority, None)
+    };
     let error = tls.replace(&without).expect_err("no key");
     assert_eq!(
         error.to_string(),
         "sip.tls.key holds no private key in PEM form (an encrypted one can't be used)"
     );
-    let without = TlsFiles { authorities: Authorities::File(bad), ..files(&own, &authority, None) };
-    assert!(matches!(tls.replace(&without), Err(TlsError::Authority("ca"))));
+    let without = TlsFiles {
+        authorities: Authorities::File(bad),
+        ..files(&own, &authority, None)
+    };
+    assert!(matches!(
+        tls.replace(&without),
+        Err(TlsError::Authority("ca"))
+    ));
     let mut newest = Secured::client(world.connect(at("192.0.2.1:3")).await, &next, None);
     assert!(newest.handshake().await);
     assert_eq!(newest.certificate(), chain(&own).first());
@@ -387,39 +481,63 @@ async fn who_came_is_called_over_its_own_connection_and_is_taken_for_nobody_else
     assert!(came.handshake().await);
     came.write(&message("here I am")).await;
     assert!(matches!(world.heard().await, Heard::Message(..)));
-    let phone = Peer { connection: Peer::CAME, ..peer };
+    let phone = Peer {
+        connection: Peer::CAME,
+        ..peer
+    };
     world.streams.send(phone, request("phone.invalid", "call"));
     assert_eq!(came.read().await, request("phone.invalid", "call"));
     // RFC 5923 §9.1: a connection from a carrier's address does not prove that it is the carrier.
     world.streams.send(peer, request(CARRIER, "secret"));
     assert!(world.accept_dial(false).await.is_none());
-    assert_eq!(world.heard().await, Heard::Unreachable(peer, request(CARRIER, "secret").to_vec()));
+    assert_eq!(
+        world.heard().await,
+        Heard::Unreachable(peer, request(CARRIER, "secret").to_vec())
+    );
     // Plain messages are not sent over TLS connections, nor secure ones over plain connections.
-    let plain = Peer { secure: false, ..peer };
+    let plain = Peer {
+        secure: false,
+        ..peer
+    };
     assert!(!world.streams.reaches(plain, b"") && world.streams.reaches(phone, b""));
     // Nothing listens at its source port.
     drop(came);
     tokio::time::sleep(Duration::from_secs(5)).await;
     world.streams.send(phone, request("phone.invalid", "again"));
-    assert_eq!(world.heard().await, Heard::Unreachable(phone, request("phone.invalid", "again").to_vec()));
+    assert_eq!(
+        world.heard().await,
+        Heard::Unreachable(phone, request("phone.invalid", "again").to_vec())
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_certificate_without_client_auth_is_presented_only_to_a_peer_that_insists() {
     let authority = Authority::new();
     let start = |usages: &[Usage]| {
-        let files = files(&authority.issue_for("node.example", usages), &authority, None);
-        let world =
-            World::start_under(StreamLimits::default(), Tls::new(&files, crate::support::clock()).ok());
+        let files = files(
+            &authority.issue_for("node.example", usages),
+            &authority,
+            None,
+        );
+        let world = World::start_under(
+            StreamLimits::default(),
+            Tls::new(&files, crate::support::clock()).ok(),
+        );
         world.streams.send(carrier(&world), request(CARRIER, "one"));
         world
     };
     for version in [&TLS12, &TLS13] {
-        for (usages, is_presented) in
-            [(&[Usage::ServerAuth][..], false), (&[Usage::ServerAuth, Usage::ClientAuth], true)]
-        {
+        for (usages, is_presented) in [
+            (&[Usage::ServerAuth][..], false),
+            (&[Usage::ServerAuth, Usage::ClientAuth], true),
+        ] {
             let mut world = start(usages);
-            let mut far = Secured::asking(world.accept_dial(true).await.unwrap(), &authority, version, false);
+            let mut far = Secured::asking(
+                world.accept_dial(true).await.unwrap(),
+                &authority,
+                version,
+                false,
+            );
             assert!(far.handshake().await);
             assert_eq!(far.read().await, request(CARRIER, "one"));
             assert_eq!(far.certificate().is_some(), is_presented);
@@ -427,7 +545,12 @@ async fn a_certificate_without_client_auth_is_presented_only_to_a_peer_that_insi
         // This peer refuses both attempts. The message comes back once, although TLS 1.3 has let us write it.
         let mut world = start(&[Usage::ServerAuth]);
         for _ in 0..2 {
-            let mut far = Secured::asking(world.accept_dial(true).await.unwrap(), &authority, version, true);
+            let mut far = Secured::asking(
+                world.accept_dial(true).await.unwrap(),
+                &authority,
+                version,
+                true,
+            );
             assert!(!far.handshake().await);
             while !far.far.read().await.is_empty() {}
         }
@@ -435,23 +558,36 @@ async fn a_certificate_without_client_auth_is_presented_only_to_a_peer_that_insi
             world.heard().await,
             Heard::Unreachable(carrier(&world), request(CARRIER, "one").to_vec())
         );
-        assert_eq!((world.heard_already(), world.handshakes_failed()), (None, 1));
+        assert_eq!(
+            (world.heard_already(), world.handshakes_failed()),
+            (None, 1)
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_is_certified_by_a_certificate_for_servers_but_not_by_one_for_mail() {
     let authority = Authority::new();
-    let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, Some(&authority))));
+    let mut world = World::start_under(
+        StreamLimits::default(),
+        Some(node(&authority, Some(&authority))),
+    );
     for (usage, is_admitted) in [(Usage::EmailProtection, false), (Usage::ServerAuth, true)] {
         let own = authority.issue_for(CARRIER, &[usage]);
-        let mut peer = Secured::client(world.connect(at("192.0.2.1:1")).await, &authority, Some(&own));
+        let mut peer = Secured::client(
+            world.connect(at("192.0.2.1:1")).await,
+            &authority,
+            Some(&own),
+        );
         peer.handshake().await;
         peer.write(&message("one")).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
         let certified = world.heard_already().map(|heard| {
-            let Heard::Message(from, _) = heard else { panic!("a message") };
-            [CARRIER, "other.example"].map(|name| world.streams.is_certified_as(from.connection, name))
+            let Heard::Message(from, _) = heard else {
+                panic!("a message")
+            };
+            [CARRIER, "other.example"]
+                .map(|name| world.streams.is_certified_as(from.connection, name))
         });
         assert_eq!(certified, is_admitted.then_some([true, false]));
     }
@@ -461,13 +597,20 @@ async fn a_client_is_certified_by_a_certificate_for_servers_but_not_by_one_for_m
 async fn a_client_that_is_only_asked_connects_without_a_valid_certificate_and_is_not_certified() {
     let (authority, stranger) = (Authority::new(), Authority::new());
     let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, None)));
-    for (own, is_certified) in
-        [(None, false), (Some(stranger.issue(CARRIER)), false), (Some(authority.issue(CARRIER)), true)]
-    {
+    for (own, is_certified) in [
+        (None, false),
+        (Some(stranger.issue(CARRIER)), false),
+        (Some(authority.issue(CARRIER)), true),
+    ] {
         let mut peer = Secured::client(world.connect(at(ASKED)).await, &authority, own.as_ref());
         assert!(peer.handshake().await);
         peer.write(&message("one")).await;
-        let Heard::Message(from, _) = world.heard().await else { panic!("a message") };
-        assert_eq!(world.streams.is_certified_as(from.connection, CARRIER), is_certified);
+        let Heard::Message(from, _) = world.heard().await else {
+            panic!("a message")
+        };
+        assert_eq!(
+            world.streams.is_certified_as(from.connection, CARRIER),
+            is_certified
+        );
     }
 }

@@ -88,22 +88,37 @@ impl Blocklists {
     pub fn beyond(&self, base: Blocklists) -> impl Iterator<Item = ListChange> + Send + use<> {
         self.0.clone().into_iter().flat_map(move |(list, entries)| {
             let known = base.list(&list);
-            let mut new = entries.page("", None).filter(move |it| !known.contains(*it));
+            let mut new = entries
+                .page("", None)
+                .filter(move |it| !known.contains(*it));
             std::iter::from_fn(move || {
                 let add: Vec<Pattern> = new.by_ref().take(ListChange::ENTRIES_MAX).collect();
-                (!add.is_empty()).then(|| ListChange { list: list.clone(), add, remove: Vec::new() })
+                (!add.is_empty()).then(|| ListChange {
+                    list: list.clone(),
+                    add,
+                    remove: Vec::new(),
+                })
             })
         })
     }
 
     /// Rejects a call whose caller is on the global list, or on that of another tenant whose number is called.
-    pub fn check_caller(all: &Resources, from: &Party, plan: &Plan, caller: &Caller) -> Result<(), Reject> {
+    pub fn check_caller(
+        all: &Resources,
+        from: &Party,
+        plan: &Plan,
+        caller: &Caller,
+    ) -> Result<(), Reject> {
         if all.blocklists.0.is_empty() || plan.emergency {
             return Ok(());
         }
-        let called = all.number(&plan.called).and_then(|it| all.trunk_of(it)?.tenant.as_ref());
-        let tenant = called.filter(|it| from.trunk().is_none() || plan.tenant.as_ref() != Some(*it));
-        let is_blocked = |number: &&String| all.blocklists.blocks(ListKind::Callers, tenant, number);
+        let called = all
+            .number(&plan.called)
+            .and_then(|it| all.trunk_of(it)?.tenant.as_ref());
+        let tenant =
+            called.filter(|it| from.trunk().is_none() || plan.tenant.as_ref() != Some(*it));
+        let is_blocked =
+            |number: &&String| all.blocklists.blocks(ListKind::Callers, tenant, number);
         match [&caller.number, &caller.asserted].iter().any(is_blocked) {
             true => Err(Reject::BlockedCaller),
             false => Ok(()),
@@ -112,16 +127,26 @@ impl Blocklists {
 
     /// Whether a caller is on the global list, or on that of a tenant.
     pub fn blocks_caller(&self, tenant: &Name, caller: &Caller) -> bool {
-        [&caller.number, &caller.asserted].iter().any(|it| self.blocks(ListKind::Callers, Some(tenant), it))
+        [&caller.number, &caller.asserted]
+            .iter()
+            .any(|it| self.blocks(ListKind::Callers, Some(tenant), it))
     }
 
     /// Rejects a destination that is on the global list, or on that of the tenant that calls it.
-    pub(crate) fn check_destination(&self, tenant: Option<&Name>, called: &Called) -> Result<(), Reject> {
+    pub(crate) fn check_destination(
+        &self,
+        tenant: Option<&Name>,
+        called: &Called,
+    ) -> Result<(), Reject> {
         // Many networks ignore surplus digits, so an entry for one number also blocks its longer forms.
         let shortened = called.readings().filter_map(without_surplus_digits);
         let mut forms = called.readings().chain(shortened);
-        match !self.0.is_empty() && forms.any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
-            true => Err(Reject::BlockedDestination { called: called.number.clone() }),
+        match !self.0.is_empty()
+            && forms.any(|form| self.blocks(ListKind::Destinations, tenant, form))
+        {
+            true => Err(Reject::BlockedDestination {
+                called: called.number.clone(),
+            }),
             false => Ok(()),
         }
     }
@@ -130,7 +155,10 @@ impl Blocklists {
     pub(crate) fn forget(&mut self, tenant: &str) {
         for kind in [ListKind::Callers, ListKind::Destinations] {
             if let Ok(tenant) = Name::new(tenant) {
-                self.0.remove(&ListId { tenant: Some(tenant), kind });
+                self.0.remove(&ListId {
+                    tenant: Some(tenant),
+                    kind,
+                });
             }
         }
     }
@@ -169,8 +197,11 @@ impl Blocklist {
         let (low, high) = Pattern::bounds(prefix.trim_start_matches('+'));
         let pages = std::iter::from_fn(move || {
             let rest = self.0.range(after.map_or(low, |it| it.max(low))..).copied();
-            let page: Vec<Pattern> =
-                rest.skip_while(|it| Some(*it) == after).take_while(|it| *it <= high).take(PAGE).collect();
+            let page: Vec<Pattern> = rest
+                .skip_while(|it| Some(*it) == after)
+                .take_while(|it| *it <= high)
+                .take(PAGE)
+                .collect();
             after = Some(*page.last()?);
             Some(page)
         });
@@ -182,9 +213,14 @@ impl Blocklist {
     pub fn matches<'a>(&'a self, number: &'a str) -> impl Iterator<Item = Pattern> + 'a {
         let parts = number.split(['*', '#']).filter(|part| !is_extension(part));
         let readings = parts.flat_map(international_readings);
-        let readings = readings
-            .flat_map(|it| std::iter::once(Cow::Borrowed(it)).chain(without_trunk_zero(it).map(Cow::Owned)));
-        readings.flat_map(|it| Pattern::matching(&it).filter(|it| self.contains(*it)).collect::<Vec<_>>())
+        let readings = readings.flat_map(|it| {
+            std::iter::once(Cow::Borrowed(it)).chain(without_trunk_zero(it).map(Cow::Owned))
+        });
+        readings.flat_map(|it| {
+            Pattern::matching(&it)
+                .filter(|it| self.contains(*it))
+                .collect::<Vec<_>>()
+        })
     }
 }
 

@@ -23,7 +23,9 @@ impl Pattern {
     pub fn parse(written: &str, country_code: Option<&str>) -> Result<Pattern, String> {
         let wrong = |why: &str| Err(format!("`{}` {why}", clipped(written)));
         let text = compact(written);
-        let (text, is_prefix) = text.strip_suffix('*').map_or((&*text, false), |rest| (rest, true));
+        let (text, is_prefix) = text
+            .strip_suffix('*')
+            .map_or((&*text, false), |rest| (rest, true));
         let global = text.strip_prefix('+').or_else(|| text.strip_prefix("00"));
         let given = global.unwrap_or(text);
         if given.is_empty() || !given.bytes().all(|b| b.is_ascii_digit()) {
@@ -33,7 +35,9 @@ impl Pattern {
             (Some(_), _) | (None, Some("")) => given.to_owned(),
             (None, Some(code)) => match NationalPlan::of_code(code) {
                 Some(plan) if is_prefix => plan.with_code(text),
-                Some(plan) => plan.read_written(text).unwrap_or_else(|| plan.with_code(text)),
+                Some(plan) => plan
+                    .read_written(text)
+                    .unwrap_or_else(|| plan.with_code(text)),
                 None => [code, text.strip_prefix('0').unwrap_or(text)].concat(),
             },
             (None, None) => {
@@ -48,7 +52,9 @@ impl Pattern {
             length if length < DIGITS_MIN && !is_prefix => {
                 wrong("is too short for a number: end a prefix with *")
             }
-            _ => Ok(Pattern(beginnings(number.bytes()).last().unwrap_or_default() | u64::from(is_prefix))),
+            _ => Ok(Pattern(
+                beginnings(number.bytes()).last().unwrap_or_default() | u64::from(is_prefix),
+            )),
         }
     }
 
@@ -56,13 +62,18 @@ impl Pattern {
     pub(super) fn matching(digits: &str) -> impl Iterator<Item = Pattern> {
         let is_whole = digits.len() <= DIGITS_MAX && digits.bytes().all(|b| b.is_ascii_digit());
         let own = beginnings(digits.bytes()).last().filter(|_| is_whole);
-        beginnings(digits.bytes()).map(|it| it | 1).chain(own).map(Pattern)
+        beginnings(digits.bytes())
+            .map(|it| it | 1)
+            .chain(own)
+            .map(Pattern)
     }
 
     /// The lowest and the highest entry that begin with these digits.
     pub(super) fn bounds(digits: &str) -> (Pattern, Pattern) {
-        let (count, low) =
-            beginnings(digits.bytes()).enumerate().last().map_or((0, 0), |(at, it)| (at + 1, it));
+        let (count, low) = beginnings(digits.bytes())
+            .enumerate()
+            .last()
+            .map_or((0, 0), |(at, it)| (at + 1, it));
         (Pattern(low), Pattern(low | (u64::MAX >> (4 * count))))
     }
 }
@@ -70,7 +81,8 @@ impl Pattern {
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("+")?;
-        let mut digits = (0..DIGITS_MAX).map_while(|at| ((self.0 >> (60 - 4 * at)) & 15).checked_sub(1));
+        let mut digits =
+            (0..DIGITS_MAX).map_while(|at| ((self.0 >> (60 - 4 * at)) & 15).checked_sub(1));
         digits.try_for_each(|digit| write!(f, "{digit}"))?;
         f.write_str(if self.0 & 1 == 1 { "*" } else { "" })
     }
@@ -78,10 +90,13 @@ impl fmt::Display for Pattern {
 
 /// The packed form of the first digit, of the first two, and so on.
 fn beginnings(text: impl Iterator<Item = u8>) -> impl Iterator<Item = u64> {
-    text.take_while(u8::is_ascii_digit).take(DIGITS_MAX).enumerate().scan(0, |packed, (at, digit)| {
-        *packed |= u64::from(digit - b'0' + 1) << (60 - 4 * at);
-        Some(*packed)
-    })
+    text.take_while(u8::is_ascii_digit)
+        .take(DIGITS_MAX)
+        .enumerate()
+        .scan(0, |packed, (at, digit)| {
+            *packed |= u64::from(digit - b'0' + 1) << (60 - 4 * at);
+            Some(*packed)
+        })
 }
 
 const DIGITS_MIN: usize = 7;

@@ -44,7 +44,9 @@ impl Flow {
     pub fn typed_steps(&self) -> Vec<Step> {
         let mut reader = Reader::new(&self.tenant_addresses);
         let steps = self.steps.iter().enumerate();
-        steps.map(|(position, step)| reader.step(position, step).unwrap_or(Step::Fallout)).collect()
+        steps
+            .map(|(position, step)| reader.step(position, step).unwrap_or(Step::Fallout))
+            .collect()
     }
 
     /// The targets, prompts and mistakes of all its steps.
@@ -59,9 +61,12 @@ impl Flow {
     /// Every mistake: values that can't be read, and names for which `exists` is false.
     pub fn mistakes(&self, exists: impl Fn(Kind, &str) -> bool) -> Vec<Mistake> {
         let outline = self.outline();
-        let missing = outline.names().filter(|(_, kind, name)| !exists(*kind, name));
-        let missing: Vec<_> =
-            missing.map(|(field, kind, name)| Mistake::missing(field, kind, name)).collect();
+        let missing = outline
+            .names()
+            .filter(|(_, kind, name)| !exists(*kind, name));
+        let missing: Vec<_> = missing
+            .map(|(field, kind, name)| Mistake::missing(field, kind, name))
+            .collect();
         [outline.mistakes, missing].concat()
     }
 
@@ -93,15 +98,18 @@ impl Flow {
         let was_tenants =
             |address: &TargetSpec| old.is_some_and(|old| old.tenant_addresses.contains(address));
         let mut addresses = self.addresses();
-        addresses.retain(|address| was_tenants(address) || (is_by_tenant && !known.contains(address)));
+        addresses
+            .retain(|address| was_tenants(address) || (is_by_tenant && !known.contains(address)));
         self.tenant_addresses = addresses;
     }
 
     fn addresses(&self) -> Vec<TargetSpec> {
         let targets = self.outline().targets;
         let plain = targets.iter().map(|(_, target)| target.plain());
-        let mut addresses: Vec<TargetSpec> =
-            plain.filter(|target| target.is_service() || target.sip_target().is_some()).cloned().collect();
+        let mut addresses: Vec<TargetSpec> = plain
+            .filter(|target| target.is_service() || target.sip_target().is_some())
+            .cloned()
+            .collect();
         addresses.sort();
         addresses.dedup();
         addresses

@@ -19,7 +19,10 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(restricted: &'a [TargetSpec]) -> Reader<'a> {
-        Reader { restricted, outline: Outline::default() }
+        Reader {
+            restricted,
+            outline: Outline::default(),
+        }
     }
 
     pub(super) fn finish(self) -> Outline {
@@ -30,13 +33,28 @@ impl<'a> Reader<'a> {
     pub(super) fn step(&mut self, position: usize, step: &FlowValue) -> Option<Step> {
         let at = FieldPath::of(&["steps"]).item(position);
         let FlowValue::Table(entries) = step else {
-            self.wrong(&at, "a step is a table", "such as { play = \"welcome.wav\" }");
+            self.wrong(
+                &at,
+                "a step is a table",
+                "such as { play = \"welcome.wav\" }",
+            );
             return None;
         };
         let [(name, value)] = &entries[..] else {
-            let names: Vec<_> = entries.iter().map(|(name, _)| format!("`{}`", clip(name))).collect();
-            let found = if names.is_empty() { "nothing".to_owned() } else { names.join(" and ") };
-            self.wrong(&at, &format!("a step has one name, and this has {found}"), STEPS);
+            let names: Vec<_> = entries
+                .iter()
+                .map(|(name, _)| format!("`{}`", clip(name)))
+                .collect();
+            let found = if names.is_empty() {
+                "nothing".to_owned()
+            } else {
+                names.join(" and ")
+            };
+            self.wrong(
+                &at,
+                &format!("a step has one name, and this has {found}"),
+                STEPS,
+            );
             return None;
         };
         let mistakes_before = self.outline.mistakes.len();
@@ -50,7 +68,11 @@ impl<'a> Reader<'a> {
                         &format!("write {{ {name} = {{}} }}"),
                     );
                 }
-                if name == "answer" { Step::Answer } else { Step::Fallout }
+                if name == "answer" {
+                    Step::Answer
+                } else {
+                    Step::Fallout
+                }
             }
             "play" => Step::Play(self.prompt(&at, name, value)?),
             "hangup" => Step::Hangup(self.status(&at, value)?),
@@ -66,8 +88,7 @@ impl<'a> Reader<'a> {
     }
 
     fn prompt(&mut self, at: &FieldPath, key: &str, value: &FlowValue) -> Option<String> {
-        let hint =
-            "an uploaded prompt, or a file below media.prompts of the node file, such as \"welcome.wav\"";
+        let hint = "an uploaded prompt, or a file below media.prompts of the node file, such as \"welcome.wav\"";
         match value {
             FlowValue::Text(file) if is_prompt_name(file) => {
                 self.outline.prompts.push((at.clone(), file.clone()));
@@ -101,8 +122,7 @@ impl<'a> Reader<'a> {
     }
 
     fn queue(&mut self, at: &FieldPath, value: &FlowValue) -> Option<Queue> {
-        let hint =
-            "such as { queue = { targets = [\"account:1\"], music = \"hold.wav\", max_wait = \"5m\" } }";
+        let hint = "such as { queue = { targets = [\"account:1\"], music = \"hold.wav\", max_wait = \"5m\" } }";
         let FlowValue::Table(entries) = value else {
             self.wrong(at, "`queue` takes a table", hint);
             return None;
@@ -111,7 +131,12 @@ impl<'a> Reader<'a> {
         for (key, value) in entries {
             let at = at.key(key);
             match key.as_str() {
-                "targets" => queue.connect = Connect { ring: queue.connect.ring, ..self.connect(&at, value) },
+                "targets" => {
+                    queue.connect = Connect {
+                        ring: queue.connect.ring,
+                        ..self.connect(&at, value)
+                    }
+                }
                 "ring" => queue.connect.ring = Some(self.time(&at, value)),
                 "music" => queue.music = self.prompt(&at, key, value),
                 "announce" => queue.announce = self.prompt(&at, key, value),
@@ -159,19 +184,37 @@ impl<'a> Reader<'a> {
                     gather.terminator = one.chars().next();
                 }
                 ("terminator", _) => {
-                    self.wrong(&at, "`terminator` takes a digit", "\"#\" or \"*\"; \"\" for none");
+                    self.wrong(
+                        &at,
+                        "`terminator` takes a digit",
+                        "\"#\" or \"*\"; \"\" for none",
+                    );
                 }
                 ("timeout", _) => gather.timeout = self.time(&at, value),
                 ("between", _) => gather.between = self.time(&at, value),
                 ("default", _) => gather.default = self.choice(&at, value),
-                (typed, _) if is_digits(typed) => gather.choices.push((key.clone(), self.choice(&at, value))),
-                _ => self.unknown(&at, key, "digits, terminator, timeout, between, default, \"1\""),
+                (typed, _) if is_digits(typed) => {
+                    gather.choices.push((key.clone(), self.choice(&at, value)))
+                }
+                _ => self.unknown(
+                    &at,
+                    key,
+                    "digits, terminator, timeout, between, default, \"1\"",
+                ),
             }
         }
-        let longest = gather.choices.iter().map(|(typed, _)| typed.len()).max().unwrap_or_default();
+        let longest = gather
+            .choices
+            .iter()
+            .map(|(typed, _)| typed.len())
+            .max()
+            .unwrap_or_default();
         gather.digits = digits.unwrap_or(longest.max(1));
         if longest > gather.digits {
-            let message = format!("{} digit(s) are gathered, and a choice has {longest}", gather.digits);
+            let message = format!(
+                "{} digit(s) are gathered, and a choice has {longest}",
+                gather.digits
+            );
             self.wrong(&at.key("digits"), &message, &format!("digits = {longest}"));
         }
         Some(gather)
@@ -188,7 +231,9 @@ impl<'a> Reader<'a> {
                 let connect = self.connect(at, value);
                 for mistake in self.outline.mistakes.iter_mut().skip(mistakes_before) {
                     if mistake.field == *at {
-                        mistake.hint.push_str("; or `next`, `again`, `fallout`, `hangup`");
+                        mistake
+                            .hint
+                            .push_str("; or `next`, `again`, `fallout`, `hangup`");
                     }
                 }
                 Choice::Connect(connect)
@@ -198,12 +243,19 @@ impl<'a> Reader<'a> {
 
     /// A target, a list of them, or a table with `targets` and `ring`.
     fn connect(&mut self, at: &FieldPath, value: &FlowValue) -> Connect {
-        let FlowValue::Table(entries) = value else { return self.targets(at, value) };
+        let FlowValue::Table(entries) = value else {
+            return self.targets(at, value);
+        };
         let mut connect = Connect::default();
         for (key, value) in entries {
             let at = at.key(key);
             match key.as_str() {
-                "targets" => connect = Connect { ring: connect.ring, ..self.targets(&at, value) },
+                "targets" => {
+                    connect = Connect {
+                        ring: connect.ring,
+                        ..self.targets(&at, value)
+                    }
+                }
                 "ring" => connect.ring = Some(self.time(&at, value)),
                 _ => self.unknown(&at, key, "targets, ring"),
             }
@@ -235,7 +287,11 @@ impl<'a> Reader<'a> {
         let mut target = match TargetSpec::parse(text) {
             Ok(target) => target,
             Err(error) => {
-                return self.wrong(at, &format!("`{}` is no target", clip(text)), &error.to_string());
+                return self.wrong(
+                    at,
+                    &format!("`{}` is no target", clip(text)),
+                    &error.to_string(),
+                );
             }
         };
         self.outline.targets.push((at.clone(), target.clone()));
@@ -260,11 +316,19 @@ impl<'a> Reader<'a> {
     }
 
     fn unknown(&mut self, at: &FieldPath, key: &str, known: &str) {
-        self.wrong(at, &format!("unknown key `{}`", clip(key)), &format!("known are {known}"));
+        self.wrong(
+            at,
+            &format!("unknown key `{}`", clip(key)),
+            &format!("known are {known}"),
+        );
     }
 
     fn wrong(&mut self, at: &FieldPath, message: &str, hint: &str) {
-        let mistake = Mistake { field: at.clone(), message: message.to_owned(), hint: hint.to_owned() };
+        let mistake = Mistake {
+            field: at.clone(),
+            message: message.to_owned(),
+            hint: hint.to_owned(),
+        };
         self.outline.mistakes.push(mistake);
     }
 }
@@ -274,7 +338,10 @@ fn is_empty_table(value: &FlowValue) -> bool {
 }
 
 fn is_digits(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit() || b"*#ABCD".contains(&byte))
+    !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_digit() || b"*#ABCD".contains(&byte))
 }
 
 fn clip(text: &str) -> String {
@@ -283,7 +350,8 @@ fn clip(text: &str) -> String {
 
 const STEPS: &str = "one of answer, play, gather, connect, queue, fallout, hangup";
 const NOBODY: &str = "nobody is named to call";
-const CONNECT_HINT: &str = "such as \"account:1\", or { targets = [\"account:1\"], ring = \"20s\" }";
+const CONNECT_HINT: &str =
+    "such as \"account:1\", or { targets = [\"account:1\"], ring = \"20s\" }";
 /// Statuses that an unanswered call may end with.
 const STATUSES: RangeInclusive<u16> = 400..=699;
 /// Up to more digits than any number has.

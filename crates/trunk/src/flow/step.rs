@@ -92,9 +92,15 @@ impl Step {
     pub fn connects(&self) -> Vec<&Connect> {
         match self {
             Step::Connect(connect) => vec![connect],
-            Step::Queue(queue) => std::iter::once(&queue.connect).chain(&queue.overflow).collect(),
+            Step::Queue(queue) => std::iter::once(&queue.connect)
+                .chain(&queue.overflow)
+                .collect(),
             Step::Gather(gather) => {
-                let choices = gather.choices.iter().map(|(_, choice)| choice).chain([&gather.default]);
+                let choices = gather
+                    .choices
+                    .iter()
+                    .map(|(_, choice)| choice)
+                    .chain([&gather.default]);
                 let connects = choices.filter_map(|choice| match choice {
                     Choice::Connect(connect) => Some(connect),
                     _ => None,

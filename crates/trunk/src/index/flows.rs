@@ -24,13 +24,21 @@ pub(crate) struct Flows {
 
 impl Flows {
     /// The flows whose steps name a resource.
-    pub(crate) fn naming<'a>(&'a self, kind: Kind, name: &'a Name) -> impl Iterator<Item = &'a Name> {
+    pub(crate) fn naming<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a Name,
+    ) -> impl Iterator<Item = &'a Name> {
         let from = self.named.range((kind, name.clone(), Name::least())..);
-        from.take_while(move |entry| entry.0 == kind && entry.1 == *name).map(|(_, _, flow)| flow)
+        from.take_while(move |entry| entry.0 == kind && entry.1 == *name)
+            .map(|(_, _, flow)| flow)
     }
 
     pub(crate) fn broken(&self) -> BTreeSet<&Name> {
-        let dangling = self.missing.iter().flat_map(|(kind, name)| self.naming(*kind, name));
+        let dangling = self
+            .missing
+            .iter()
+            .flat_map(|(kind, name)| self.naming(*kind, name));
         self.unreadable.iter().chain(dangling).collect()
     }
 
@@ -39,7 +47,9 @@ impl Flows {
         if !self.missing.is_empty() {
             self.missing.remove(&(resource.kind(), resource.key()));
         }
-        let Resource::Flow(flow) = resource else { return };
+        let Resource::Flow(flow) = resource else {
+            return;
+        };
         let outline = flow.outline();
         if !outline.mistakes.is_empty() {
             self.unreadable.insert(flow.name.clone());
@@ -63,7 +73,12 @@ impl Flows {
                 }
             }
         }
-        if !self.named.is_empty() && self.naming(resource.kind(), &resource.key()).next().is_some() {
+        if !self.named.is_empty()
+            && self
+                .naming(resource.kind(), &resource.key())
+                .next()
+                .is_some()
+        {
             self.missing.insert((resource.kind(), resource.key()));
         }
     }

@@ -25,14 +25,26 @@ impl Links {
         if !self.unmet.is_empty() {
             self.unmet.remove(&(resource.kind(), resource.key()));
         }
-        if let Resource::Number(Number { e164, trunk: Some(trunk), .. }) = resource {
-            self.numbers.entry(trunk.clone()).or_default().insert(e164.clone());
+        if let Resource::Number(Number {
+            e164,
+            trunk: Some(trunk),
+            ..
+        }) = resource
+        {
+            self.numbers
+                .entry(trunk.clone())
+                .or_default()
+                .insert(e164.clone());
         }
         self.others.extend(others(resource));
     }
 
     pub(super) fn remove(&mut self, resource: &Resource) {
-        if let Resource::Number(Number { e164, trunk: Some(trunk), .. }) = resource
+        if let Resource::Number(Number {
+            e164,
+            trunk: Some(trunk),
+            ..
+        }) = resource
             && let Some(numbers) = self.numbers.get_mut(trunk)
         {
             numbers.remove(e164);
@@ -52,7 +64,9 @@ impl Links {
 
     /// A reference to a resource that does not exist.
     pub(crate) fn dangling(&self) -> Option<(ResourceRef, Kind, &Name)> {
-        self.unmet.iter().find_map(|(kind, name)| Some((self.mentions(*kind, name).next()?, *kind, name)))
+        self.unmet
+            .iter()
+            .find_map(|(kind, name)| Some((self.mentions(*kind, name).next()?, *kind, name)))
     }
 
     pub(super) fn checked(&mut self) {
@@ -65,12 +79,23 @@ impl Links {
         kind: Kind,
         name: &'a Name,
     ) -> impl Iterator<Item = ResourceRef> + 'a {
-        let from = self.others.range(((kind, name.clone()), (Kind::Region, Name::least()))..);
+        let from = self
+            .others
+            .range(((kind, name.clone()), (Kind::Region, Name::least()))..);
         let others = from.take_while(move |((of, it), _)| (*of, it) == (kind, name));
-        let others = others.filter(|(named, by)| named != by).map(|(_, (kind, name))| (*kind, name));
-        let numbers = self.numbers_of(name).filter(|_| kind == Kind::Trunk).into_iter().flatten();
+        let others = others
+            .filter(|(named, by)| named != by)
+            .map(|(_, (kind, name))| (*kind, name));
+        let numbers = self
+            .numbers_of(name)
+            .filter(|_| kind == Kind::Trunk)
+            .into_iter()
+            .flatten();
         let all = others.chain(numbers.map(|number| (Kind::Number, number)));
-        all.map(|(kind, name)| ResourceRef { kind, name: name.to_string() })
+        all.map(|(kind, name)| ResourceRef {
+            kind,
+            name: name.to_string(),
+        })
     }
 
     /// A trunk's own numbers, if it has any.
@@ -85,6 +110,9 @@ fn others(resource: &Resource) -> impl Iterator<Item = (Key, Key)> {
         Resource::Number(number) => number.trunk.as_ref().map(|trunk| (Kind::Trunk, trunk)),
         _ => None,
     };
-    let references = resource.references().into_iter().filter(move |it| own != Some((it.kind, &it.name)));
+    let references = resource
+        .references()
+        .into_iter()
+        .filter(move |it| own != Some((it.kind, &it.name)));
     references.map(|it| ((it.kind, it.name), (resource.kind(), resource.key())))
 }

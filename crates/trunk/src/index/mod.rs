@@ -90,22 +90,36 @@ impl Index {
         match resource {
             Resource::Trunk(trunk) => {
                 for (account, number) in trunk.accounts.iter().zip(1u8..) {
-                    if self.owners(&account.username).any(|(owner, _)| *owner != trunk.name) {
+                    if self
+                        .owners(&account.username)
+                        .any(|(owner, _)| *owner != trunk.name)
+                    {
                         self.contested.insert(account.username.clone());
                     }
-                    self.accounts.insert((account.username.clone(), trunk.name.clone()), number);
+                    self.accounts
+                        .insert((account.username.clone(), trunk.name.clone()), number);
                 }
             }
             Resource::Tenant(tenant) => {
-                self.domains
-                    .extend(tenant.domain.iter().map(|it| (it.to_ascii_lowercase(), tenant.name.clone())));
+                self.domains.extend(
+                    tenant
+                        .domain
+                        .iter()
+                        .map(|it| (it.to_ascii_lowercase(), tenant.name.clone())),
+                );
             }
             Resource::Number(number) => self.ranges.add(number),
             Resource::Gateway(gateway) => {
-                self.carriers.add_gateway(parties.gateways.get(&gateway.name).expect("it is in its table"));
+                self.carriers.add_gateway(
+                    parties
+                        .gateways
+                        .get(&gateway.name)
+                        .expect("it is in its table"),
+                );
             }
             Resource::Route(route) => {
-                self.carriers.add_route(parties.routes.get(&route.name).expect("it is in its table"));
+                self.carriers
+                    .add_route(parties.routes.get(&route.name).expect("it is in its table"));
             }
             Resource::Tariff(tariff) => self.carriers.add_tariff(tariff),
             _ => {}
@@ -133,12 +147,14 @@ impl Index {
         match resource {
             Resource::Trunk(trunk) => {
                 for account in &trunk.accounts {
-                    self.accounts.remove(&(account.username.clone(), trunk.name.clone()));
+                    self.accounts
+                        .remove(&(account.username.clone(), trunk.name.clone()));
                 }
             }
             Resource::Tenant(tenant) => {
                 if let Some(domain) = &tenant.domain {
-                    self.domains.remove(&(domain.to_ascii_lowercase(), tenant.name.clone()));
+                    self.domains
+                        .remove(&(domain.to_ascii_lowercase(), tenant.name.clone()));
                 }
             }
             Resource::Number(number) => self.ranges.remove(number),
@@ -151,7 +167,9 @@ impl Index {
 
     /// The plans of the countries that trunks and tenants name, or that the caller IDs of trunks are in.
     pub(crate) fn countries(&self) -> impl Iterator<Item = &'static NationalPlan> {
-        self.countries.keys().filter_map(|country| NationalPlan::of(country))
+        self.countries
+            .keys()
+            .filter_map(|country| NationalPlan::of(country))
     }
 
     /// Refuses a user name that two trunks have.
@@ -159,7 +177,11 @@ impl Index {
         for username in &self.contested {
             let mut owners = self.owners(username).map(|(owner, _)| owner.clone());
             if let (Some(first), Some(second)) = (owners.next(), owners.next()) {
-                return Err(ApplyError::SharedUsername { username: username.clone(), first, second });
+                return Err(ApplyError::SharedUsername {
+                    username: username.clone(),
+                    first,
+                    second,
+                });
             }
         }
         Ok(())
@@ -183,7 +205,10 @@ impl Index {
             return None;
         }
         let first = (domain.to_ascii_lowercase(), Name::least());
-        let found = self.domains.range(first..).take_while(|(it, _)| it.eq_ignore_ascii_case(domain));
+        let found = self
+            .domains
+            .range(first..)
+            .take_while(|(it, _)| it.eq_ignore_ascii_case(domain));
         found.last().map(|(_, tenant)| tenant)
     }
 
@@ -194,14 +219,18 @@ impl Index {
 
     fn owners<'a>(&'a self, username: &str) -> impl Iterator<Item = (&'a Name, u8)> {
         let from = self.accounts.range((username.to_owned(), Name::least())..);
-        from.take_while(move |((it, _), _)| it == username).map(|((_, trunk), number)| (trunk, *number))
+        from.take_while(move |((it, _), _)| it == username)
+            .map(|((_, trunk), number)| (trunk, *number))
     }
 }
 
 fn country_of(resource: &Resource) -> Option<&str> {
     match resource {
         Resource::Trunk(trunk) => trunk.country.as_deref().or_else(|| {
-            let caller_id = trunk.default_caller_id.as_ref().or(trunk.caller_ids.first())?;
+            let caller_id = trunk
+                .default_caller_id
+                .as_ref()
+                .or(trunk.caller_ids.first())?;
             Some(NationalPlan::of_number(&trunk.identity.number(caller_id))?.country)
         }),
         Resource::Tenant(tenant) => tenant.country.as_deref(),

@@ -35,8 +35,10 @@ impl Probes {
         if self.proxies.is_empty() {
             return None;
         }
-        let ((first, ..), proxy) =
-            self.proxies.range((target.peer(), Name::least(), Kind::Region)..).next()?;
+        let ((first, ..), proxy) = self
+            .proxies
+            .range((target.peer(), Name::least(), Kind::Region)..)
+            .next()?;
         (*first == target.peer()).then_some(proxy)
     }
 
@@ -63,11 +65,23 @@ impl Probes {
                     } else {
                         self.registrars.remove(&key);
                     }
-                    self.claim(target, (Kind::Gateway, &gateway.name), &gateway.settings, adds);
+                    self.claim(
+                        target,
+                        (Kind::Gateway, &gateway.name),
+                        &gateway.settings,
+                        adds,
+                    );
                 }
             }
             Resource::Trunk(trunk) => {
-                let own = || trunk.delivery.targets.iter().chain(&trunk.delivery.failover).filter_map(peer);
+                let own = || {
+                    trunk
+                        .delivery
+                        .targets
+                        .iter()
+                        .chain(&trunk.delivery.failover)
+                        .filter_map(peer)
+                };
                 for target in own().filter(|_| adds) {
                     self.count(&trunk.name, &target, true);
                 }
@@ -83,7 +97,12 @@ impl Probes {
                 for target in number.delivery.iter().filter_map(peer) {
                     let is_named = self.count(owner, &target, adds);
                     if let Some(trunk) = trunks.get(owner) {
-                        self.claim(target, (Kind::Trunk, &trunk.name), &trunk.settings, is_named);
+                        self.claim(
+                            target,
+                            (Kind::Trunk, &trunk.name),
+                            &trunk.settings,
+                            is_named,
+                        );
                     }
                 }
             }
@@ -96,7 +115,11 @@ impl Probes {
     fn count(&mut self, trunk: &Name, target: &SipTarget, adds: bool) -> bool {
         let targets = self.named.entry(trunk.clone()).or_default();
         let count = targets.entry(target.clone()).or_default();
-        *count = if adds { *count + 1 } else { count.saturating_sub(1) };
+        *count = if adds {
+            *count + 1
+        } else {
+            count.saturating_sub(1)
+        };
         if *count > 0 {
             return true;
         }
@@ -107,7 +130,13 @@ impl Probes {
         false
     }
 
-    fn claim(&mut self, target: SipTarget, (kind, owner): (Kind, &Name), settings: &Settings, holds: bool) {
+    fn claim(
+        &mut self,
+        target: SipTarget,
+        (kind, owner): (Kind, &Name),
+        settings: &Settings,
+        holds: bool,
+    ) {
         if let Some(proxy) = &settings.outbound.proxy {
             let key = (target.clone(), owner.clone(), kind);
             if holds {
@@ -126,14 +155,28 @@ impl Probes {
         } else {
             self.claims.remove(&key);
         }
-        let first = self.claims.range((target.clone(), Duration::ZERO, kind, Name::least())..).next();
+        let first = self
+            .claims
+            .range((target.clone(), Duration::ZERO, kind, Name::least())..)
+            .next();
         let Some((_, probe)) = first.filter(|((it, ..), _)| *it == target) else {
             self.probed.remove(&target);
             return;
         };
-        let registrar = self.registrars.range((target.clone(), Name::least())..).next();
-        let registrar = registrar.filter(|(it, _)| *it == target).map(|(_, gateway)| gateway.clone());
-        self.probed.insert(target, Probed { probe: probe.clone(), registrar });
+        let registrar = self
+            .registrars
+            .range((target.clone(), Name::least())..)
+            .next();
+        let registrar = registrar
+            .filter(|(it, _)| *it == target)
+            .map(|(_, gateway)| gateway.clone());
+        self.probed.insert(
+            target,
+            Probed {
+                probe: probe.clone(),
+                registrar,
+            },
+        );
     }
 }
 

@@ -27,7 +27,12 @@ impl Ranges {
         if let Some((first, last)) = span(number) {
             self.blocks.insert(first, (last, number.e164.clone()));
             self.unchecked.insert(first);
-            self.of_trunks.extend(number.trunk.iter().map(|trunk| (trunk.clone(), number.e164.clone())));
+            self.of_trunks.extend(
+                number
+                    .trunk
+                    .iter()
+                    .map(|trunk| (trunk.clone(), number.e164.clone())),
+            );
         }
     }
 
@@ -45,13 +50,19 @@ impl Ranges {
     /// Refuses blocks that overlap.
     pub(crate) fn check(&self) -> Result<(), ApplyError> {
         for first in &self.unchecked {
-            let (before, mut from) = (self.blocks.range(..*first).next_back(), self.blocks.range(*first..));
+            let (before, mut from) = (
+                self.blocks.range(..*first).next_back(),
+                self.blocks.range(*first..),
+            );
             let (own, after) = (from.next(), from.next());
             for ((_, (last, low)), (next, (_, high))) in
                 [before.zip(own), own.zip(after)].into_iter().flatten()
             {
                 if last >= next {
-                    return Err(ApplyError::BlocksOverlap { first: low.clone(), second: high.clone() });
+                    return Err(ApplyError::BlocksOverlap {
+                        first: low.clone(),
+                        second: high.clone(),
+                    });
                 }
             }
         }
@@ -63,29 +74,47 @@ impl Ranges {
     }
 
     /// The block that has this number; else the longest number that it extends by no more than `extension_digits`.
-    pub(crate) fn find<'a>(&self, numbers: &'a Table<Number>, e164: &str) -> Option<&'a Arc<Number>> {
+    pub(crate) fn find<'a>(
+        &self,
+        numbers: &'a Table<Number>,
+        e164: &str,
+    ) -> Option<&'a Arc<Number>> {
         if self.blocks.is_empty() && self.extended == 0 {
             return None;
         }
         let whole = value(e164)?;
-        let most = if self.extended == 0 { 0 } else { Number::EXTENSION_DIGITS_MAX };
+        let most = if self.extended == 0 {
+            0
+        } else {
+            Number::EXTENSION_DIGITS_MAX
+        };
         (0..=most).find_map(|extension| {
             let base = e164.get(..e164.len().checked_sub(extension.into())?)?;
             let block = || numbers.get(self.block(whole / 10u64.pow(extension.into()))?);
-            numbers.get(base).or_else(block).filter(|it| it.extension_digits >= extension)
+            numbers
+                .get(base)
+                .or_else(block)
+                .filter(|it| it.extension_digits >= extension)
         })
     }
 
     /// The count of numbers in a trunk's blocks that have no entry of their own.
     pub(crate) fn count_within(&self, numbers: &Table<Number>, trunk: &Name) -> usize {
-        let own = self.of_trunks.range((trunk.clone(), Name::least())..).take_while(|(it, _)| it == trunk);
+        let own = self
+            .of_trunks
+            .range((trunk.clone(), Name::least())..)
+            .take_while(|(it, _)| it == trunk);
         let within = |block: &Arc<Number>| {
             let last = block.last.as_ref().filter(|last| **last >= block.e164)?;
-            let entries =
-                numbers.range(block.e164.clone()..=last.clone()).filter(|(it, _)| it.len() == last.len());
-            usize::try_from(block.count()).ok()?.checked_sub(entries.count())
+            let entries = numbers
+                .range(block.e164.clone()..=last.clone())
+                .filter(|(it, _)| it.len() == last.len());
+            usize::try_from(block.count())
+                .ok()?
+                .checked_sub(entries.count())
         };
-        own.filter_map(|(_, block)| within(numbers.get(block)?)).sum()
+        own.filter_map(|(_, block)| within(numbers.get(block)?))
+            .sum()
     }
 
     /// The blocks that have the lowest number of some length with this prefix.
@@ -107,6 +136,8 @@ pub(crate) fn span(number: &Number) -> Option<(u64, u64)> {
 }
 
 fn value(e164: &str) -> Option<u64> {
-    let digits = e164.strip_prefix('+').filter(|it| it.len() <= 15 && !it.starts_with(['0', '+']))?;
+    let digits = e164
+        .strip_prefix('+')
+        .filter(|it| it.len() <= 15 && !it.starts_with(['0', '+']))?;
     digits.parse().ok()
 }

@@ -55,15 +55,26 @@ impl RoutingChanges {
             resources.routes.get(route),
             resources.gateways.get(gateway),
         ) {
-            (Some(route), Some(gateway)) => gateway.tenant.is_some() && gateway.tenant != route.tenant,
+            (Some(route), Some(gateway)) => {
+                gateway.tenant.is_some() && gateway.tenant != route.tenant
+            }
             _ => false,
         };
-        let routes = self.routes.iter().filter_map(|name| resources.routes.get(name)).filter(|route| {
-            route.gateways.iter().any(|gateway| is_foreign(&route.name, gateway))
-                || resources.index.carriers.shares_prefix(route)
-        });
+        let routes = self
+            .routes
+            .iter()
+            .filter_map(|name| resources.routes.get(name))
+            .filter(|route| {
+                route
+                    .gateways
+                    .iter()
+                    .any(|gateway| is_foreign(&route.name, gateway))
+                    || resources.index.carriers.shares_prefix(route)
+            });
         let gateways = self.gateways.iter().filter(|gateway| {
-            let naming = resources.mentions(Kind::Gateway, gateway).filter(|by| by.kind == Kind::Route);
+            let naming = resources
+                .mentions(Kind::Gateway, gateway)
+                .filter(|by| by.kind == Kind::Route);
             let mut routes = naming.filter_map(|by| resources.routes.get(by.name.as_str()));
             routes.any(|route| is_foreign(&route.name, gateway))
         });

@@ -113,18 +113,27 @@ impl Candidate {
 
     /// The trunk, if it is identified by digest username alone.
     fn by_username(&self) -> Option<&Arc<Trunk>> {
-        let Candidate::Trunk(trunk) = self else { return None };
+        let Candidate::Trunk(trunk) = self else {
+            return None;
+        };
         (self.has_no_networks() || trunk.access.auth.iter().all(|it| *it == AuthMethod::Digest))
             .then_some(trunk)
     }
 
     /// A gateway's targets and its outbound proxy.
     fn peers(&self) -> impl Iterator<Item = &SipTarget> {
-        self.gateway().into_iter().flat_map(|it| it.targets.iter().chain(&it.outbound.proxy))
+        self.gateway()
+            .into_iter()
+            .flat_map(|it| it.targets.iter().chain(&it.outbound.proxy))
     }
 
     fn host_names(&self) -> impl Iterator<Item = String> {
-        let admitted = self.settings().access.hosts.iter().filter_map(|host| Host::parse(host));
+        let admitted = self
+            .settings()
+            .access
+            .hosts
+            .iter()
+            .filter_map(|host| Host::parse(host));
         let targets = self.peers().map(|it| it.host.clone());
         admitted.chain(targets).filter_map(|host| match host {
             Host::Name(name) => Some(name),
@@ -139,7 +148,11 @@ impl Candidate {
         if let Candidate::Trunk(trunk) = self {
             for target in &trunk.delivery.targets {
                 match target.plain() {
-                    TargetSpec::Sip(SipTarget { host: Host::Name(name), .. }) | TargetSpec::Srv(name) => {
+                    TargetSpec::Sip(SipTarget {
+                        host: Host::Name(name),
+                        ..
+                    })
+                    | TargetSpec::Srv(name) => {
                         names.push(name.clone());
                     }
                     _ => {}
@@ -167,12 +180,26 @@ pub(crate) type Found<'a> = SmallVec<[(&'a Candidate, Admitted); 4]>;
 impl Sources {
     /// The parties that admit this source, the longest network first; trunks before gateways, then by name. Of trunks
     /// that differ only by user name, one represents all: see [`Sources::admits_by_username`].
-    pub(crate) fn candidates(&self, source: IpAddr, transport: Transport, local_port: u16) -> Found<'_> {
+    pub(crate) fn candidates(
+        &self,
+        source: IpAddr,
+        transport: Transport,
+        local_port: u16,
+    ) -> Found<'_> {
         let source = source.to_canonical();
-        let networks = self.networks_of(source).map(|(it, length)| (it, Admitted::Network(length)));
+        let networks = self
+            .networks_of(source)
+            .map(|(it, length)| (it, Admitted::Network(length)));
         // With networks of its own, a gateway is admitted by those alone.
-        let targets = self.targets_at(source).map(|(it, _)| it).filter(|it| it.has_no_networks());
-        let open = self.listed.get(&None).into_iter().flat_map(|all| all.iter());
+        let targets = self
+            .targets_at(source)
+            .map(|(it, _)| it)
+            .filter(|it| it.has_no_networks());
+        let open = self
+            .listed
+            .get(&None)
+            .into_iter()
+            .flat_map(|all| all.iter());
         let all = networks
             .chain(targets.map(|it| (it, Admitted::Target)))
             .chain(open.map(|it| (it, Admitted::Open)));
@@ -182,7 +209,11 @@ impl Sources {
             if found.last().is_some_and(|(_, last)| *last != why) {
                 earlier = found.len();
             }
-            if !found.iter().take(earlier).any(|(known, _)| known.key() == candidate.key()) {
+            if !found
+                .iter()
+                .take(earlier)
+                .any(|(known, _)| known.key() == candidate.key())
+            {
                 found.push((candidate, why));
             }
         }
@@ -198,33 +229,47 @@ impl Sources {
         local_port: u16,
     ) -> bool {
         let source = source.to_canonical();
-        self.by_username.get(trunk).is_some_and(|(candidate, places)| {
-            places.iter().any(|place| place.is_none_or(|network| network.contains(&source)))
-                && candidate.serves(source, transport, local_port)
-        })
+        self.by_username
+            .get(trunk)
+            .is_some_and(|(candidate, places)| {
+                places
+                    .iter()
+                    .any(|place| place.is_none_or(|network| network.contains(&source)))
+                    && candidate.serves(source, transport, local_port)
+            })
     }
 
     /// Every gateway that names this address, with the length of its network; a target has the greatest. A network of all
     /// addresses names none.
     pub(crate) fn gateways_at(&self, ip: IpAddr) -> impl Iterator<Item = (&Gateway, u8)> {
-        self.at(ip).filter_map(|(candidate, length)| Some((candidate.gateway()?, length)))
+        self.at(ip)
+            .filter_map(|(candidate, length)| Some((candidate.gateway()?, length)))
     }
 
     /// Every trunk that has a network with this address, with the length of that network. A trunk may come twice. A network of
     /// all addresses names none.
     pub(crate) fn trunks_at(&self, ip: IpAddr) -> impl Iterator<Item = (&Trunk, u8)> {
-        let lengths =
-            self.lengths.keys().filter(move |(is_v6, length)| *is_v6 == ip.is_ipv6() && length.0 > 0);
-        let networks = lengths.filter_map(move |(_, length)| Some(IpNet::new(ip, length.0).ok()?.trunc()));
-        networks.filter_map(|it| Some((it, self.listed.get(&Some(it))?))).flat_map(|(network, listed)| {
-            let listed = listed.iter().filter_map(|it| match it {
-                Candidate::Trunk(trunk) => Some(trunk),
-                Candidate::Gateway(_) => None,
-            });
-            let alike = self.alike.range((Some(network), Arc::<Likeness>::default(), Name::least())..);
-            let alike = alike.take_while(move |((place, ..), _)| *place == Some(network));
-            listed.chain(alike.map(|(_, trunk)| trunk)).map(move |trunk| (&**trunk, network.prefix_len()))
-        })
+        let lengths = self
+            .lengths
+            .keys()
+            .filter(move |(is_v6, length)| *is_v6 == ip.is_ipv6() && length.0 > 0);
+        let networks =
+            lengths.filter_map(move |(_, length)| Some(IpNet::new(ip, length.0).ok()?.trunc()));
+        networks
+            .filter_map(|it| Some((it, self.listed.get(&Some(it))?)))
+            .flat_map(|(network, listed)| {
+                let listed = listed.iter().filter_map(|it| match it {
+                    Candidate::Trunk(trunk) => Some(trunk),
+                    Candidate::Gateway(_) => None,
+                });
+                let alike = self
+                    .alike
+                    .range((Some(network), Arc::<Likeness>::default(), Name::least())..);
+                let alike = alike.take_while(move |((place, ..), _)| *place == Some(network));
+                listed
+                    .chain(alike.map(|(_, trunk)| trunk))
+                    .map(move |trunk| (&**trunk, network.prefix_len()))
+            })
     }
 
     /// The certificate names of the parties that match an address best. No tenant can add a name to another's party: the
@@ -237,38 +282,55 @@ impl Sources {
                 Candidate::Trunk(trunk) => trunk.tenant.as_ref(),
                 Candidate::Gateway(gateway) => gateway.tenant.as_ref(),
             };
-            by_tenant.entry(tenant).or_default().extend(candidate.certificate_names());
+            by_tenant
+                .entry(tenant)
+                .or_default()
+                .extend(candidate.certificate_names());
         }
-        let names = by_tenant.remove(&None).or_else(|| by_tenant.into_values().reduce(|a, b| &a & &b));
+        let names = by_tenant
+            .remove(&None)
+            .or_else(|| by_tenant.into_values().reduce(|a, b| &a & &b));
         names.into_iter().flatten().collect()
     }
 
     /// The first target that a party at this address has there, over a transport.
     pub(crate) fn target_at(&self, ip: IpAddr, transport: Transport) -> Option<SocketAddr> {
         let there = |target: &SipTarget| {
-            target.address().filter(|at| at.ip() == ip && target.transport() == transport)
+            target
+                .address()
+                .filter(|at| at.ip() == ip && target.transport() == transport)
         };
         self.at(ip).find_map(|(candidate, _)| match candidate {
             Candidate::Gateway(_) => candidate.peers().find_map(there),
             Candidate::Trunk(trunk) => {
-                trunk.delivery.targets.iter().find_map(|target| match target.plain() {
-                    TargetSpec::Sip(target) => there(target),
-                    _ => None,
-                })
+                trunk
+                    .delivery
+                    .targets
+                    .iter()
+                    .find_map(|target| match target.plain() {
+                        TargetSpec::Sip(target) => there(target),
+                        _ => None,
+                    })
             }
         })
     }
 
     /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.
     pub(crate) fn claim_of(&self, tenant: &Name, ip: IpAddr) -> u8 {
-        let is_its =
-            |it: &Candidate| matches!(it, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
-        self.at(ip).filter(|(candidate, _)| is_its(candidate)).map(|(_, length)| length).max().unwrap_or(0)
+        let is_its = |it: &Candidate| matches!(it, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
+        self.at(ip)
+            .filter(|(candidate, _)| is_its(candidate))
+            .map(|(_, length)| length)
+            .max()
+            .unwrap_or(0)
     }
 
     /// The first gateway that has a target at this address and port.
     pub(crate) fn gateway_at(&self, at: SocketAddr) -> Option<&Gateway> {
-        self.targets_at(at.ip()).find(|(_, port)| *port == at.port())?.0.gateway()
+        self.targets_at(at.ip())
+            .find(|(_, port)| *port == at.port())?
+            .0
+            .gateway()
     }
 
     /// Whether a gateway has a target at this address and port.
@@ -279,7 +341,10 @@ impl Sources {
 
     /// The host names that trunks and gateways admit, and those of gateways' targets.
     pub(crate) fn host_names(&self) -> BTreeSet<String> {
-        self.with_names.values().flat_map(Candidate::host_names).collect()
+        self.with_names
+            .values()
+            .flat_map(Candidate::host_names)
+            .collect()
     }
 
     /// Host names have these addresses from now on.
@@ -293,26 +358,37 @@ impl Sources {
     pub(super) fn add(&mut self, candidate: &Candidate) {
         let (is_gateway, name) = candidate.key();
         if candidate.host_names().next().is_some() {
-            self.with_names.insert((is_gateway, name.clone()), candidate.clone());
+            self.with_names
+                .insert((is_gateway, name.clone()), candidate.clone());
         }
         for (ip, port) in self.addresses_of_targets(candidate) {
             let all = Arc::make_mut(self.targets.entry(ip).or_default());
-            all.insert(all.partition_point(|(it, _)| it.key() <= candidate.key()), (candidate.clone(), port));
+            all.insert(
+                all.partition_point(|(it, _)| it.key() <= candidate.key()),
+                (candidate.clone(), port),
+            );
         }
         let places = self.places(candidate);
         let Some(trunk) = candidate.by_username() else {
-            return places.iter().for_each(|place| self.list(*place, candidate.clone()));
+            return places
+                .iter()
+                .for_each(|place| self.list(*place, candidate.clone()));
         };
         let likeness = Likeness::of(trunk);
         for place in places.iter().copied() {
             let first = self.first_alike(place, &likeness);
-            self.alike.insert((place, likeness.clone(), name.clone()), trunk.clone());
-            if first.as_ref().is_none_or(|first| first.key() > candidate.key()) {
+            self.alike
+                .insert((place, likeness.clone(), name.clone()), trunk.clone());
+            if first
+                .as_ref()
+                .is_none_or(|first| first.key() > candidate.key())
+            {
                 self.list(place, candidate.clone());
                 first.inspect(|first| self.unlist(place, first));
             }
         }
-        self.by_username.insert(name.clone(), (candidate.clone(), places));
+        self.by_username
+            .insert(name.clone(), (candidate.clone(), places));
     }
 
     pub(super) fn remove(&mut self, candidate: &Candidate) {
@@ -326,8 +402,12 @@ impl Sources {
             }
         }
         let places = self.places(candidate);
-        places.iter().for_each(|place| self.unlist(*place, candidate));
-        let Some(trunk) = candidate.by_username() else { return };
+        places
+            .iter()
+            .for_each(|place| self.unlist(*place, candidate));
+        let Some(trunk) = candidate.by_username() else {
+            return;
+        };
         let likeness = Likeness::of(trunk);
         for place in places.iter().copied() {
             self.alike.remove(&(place, likeness.clone(), name.clone()));
@@ -349,13 +429,16 @@ impl Sources {
     }
 
     fn unlist(&mut self, place: Place, candidate: &Candidate) {
-        let Some(all) = self.listed.get_mut(&place) else { return };
+        let Some(all) = self.listed.get_mut(&place) else {
+            return;
+        };
         if let Ok(at) = all.binary_search_by(|it| it.key().cmp(&candidate.key())) {
             Arc::make_mut(all).remove(at);
         }
         if all.is_empty() {
             self.listed.remove(&place);
-            if let Some(count) = place.and_then(|network| self.lengths.get_mut(&length_of(network))) {
+            if let Some(count) = place.and_then(|network| self.lengths.get_mut(&length_of(network)))
+            {
                 *count -= 1;
             }
             self.lengths.retain(|_, count| *count > 0);
@@ -363,7 +446,10 @@ impl Sources {
     }
 
     fn first_alike(&self, place: Place, likeness: &Arc<Likeness>) -> Option<Candidate> {
-        let ((at, like, _), trunk) = self.alike.range((place, likeness.clone(), Name::least())..).next()?;
+        let ((at, like, _), trunk) = self
+            .alike
+            .range((place, likeness.clone(), Name::least())..)
+            .next()?;
         (*at == place && like == likeness).then(|| Candidate::Trunk(trunk.clone()))
     }
 
@@ -375,15 +461,26 @@ impl Sources {
         }
         let access = &candidate.settings().access;
         let hosts = access.hosts.iter().filter_map(|host| Host::parse(host));
-        let addresses = hosts.flat_map(|host| self.addresses(&host)).map(IpNet::from);
-        let networks: BTreeSet<IpNet> = access.networks.iter().map(IpNet::trunc).chain(addresses).collect();
+        let addresses = hosts
+            .flat_map(|host| self.addresses(&host))
+            .map(IpNet::from);
+        let networks: BTreeSet<IpNet> = access
+            .networks
+            .iter()
+            .map(IpNet::trunc)
+            .chain(addresses)
+            .collect();
         networks.into_iter().map(Some).collect()
     }
 
     fn addresses_of_targets(&self, candidate: &Candidate) -> Vec<(IpAddr, u16)> {
         let addresses = candidate.peers().flat_map(|target| {
-            let port = target.port.unwrap_or_else(|| target.transport().default_port());
-            self.addresses(&target.host).into_iter().map(move |ip| (ip.to_canonical(), port))
+            let port = target
+                .port
+                .unwrap_or_else(|| target.transport().default_port());
+            self.addresses(&target.host)
+                .into_iter()
+                .map(move |ip| (ip.to_canonical(), port))
         });
         addresses.collect()
     }
@@ -397,21 +494,36 @@ impl Sources {
 
     /// The candidates whose networks hold an address, each with the length of its network, the longest first.
     fn networks_of(&self, ip: IpAddr) -> impl Iterator<Item = (&Candidate, u8)> {
-        let lengths = self.lengths.keys().filter(move |(is_v6, _)| *is_v6 == ip.is_ipv6());
+        let lengths = self
+            .lengths
+            .keys()
+            .filter(move |(is_v6, _)| *is_v6 == ip.is_ipv6());
         lengths.flat_map(move |(_, Reverse(length))| {
-            let listed = IpNet::new(ip, *length).ok().and_then(|it| self.listed.get(&Some(it.trunc())));
-            listed.into_iter().flat_map(|all| all.iter()).map(|candidate| (candidate, *length))
+            let listed = IpNet::new(ip, *length)
+                .ok()
+                .and_then(|it| self.listed.get(&Some(it.trunc())));
+            listed
+                .into_iter()
+                .flat_map(|all| all.iter())
+                .map(|candidate| (candidate, *length))
         })
     }
 
     fn targets_at(&self, ip: IpAddr) -> impl Iterator<Item = &(Candidate, u16)> {
-        self.targets.get(&ip.to_canonical()).into_iter().flat_map(|all| all.iter())
+        self.targets
+            .get(&ip.to_canonical())
+            .into_iter()
+            .flat_map(|all| all.iter())
     }
 
     fn at(&self, ip: IpAddr) -> impl Iterator<Item = (&Candidate, u8)> {
         let ip = ip.to_canonical();
-        let targets = self.targets_at(ip).map(move |(it, _)| (it, IpNet::from(ip).prefix_len()));
-        self.networks_of(ip).filter(|(_, length)| *length > 0).chain(targets)
+        let targets = self
+            .targets_at(ip)
+            .map(move |(it, _)| (it, IpNet::from(ip).prefix_len()));
+        self.networks_of(ip)
+            .filter(|(_, length)| *length > 0)
+            .chain(targets)
     }
 }
 

@@ -24,7 +24,9 @@ impl Targets {
     pub(super) fn change(&mut self, resource: &Resource, adds: bool) {
         let (trunk, proxy) = match resource {
             Resource::Trunk(trunk) => (&trunk.name, trunk.outbound.proxy.as_ref()),
-            Resource::Number(Number { trunk: Some(trunk), .. }) => (trunk, None),
+            Resource::Number(Number {
+                trunk: Some(trunk), ..
+            }) => (trunk, None),
             _ => return,
         };
         for target in resource.provider_targets().iter().chain(proxy) {

@@ -16,7 +16,11 @@ type Key = (String, Option<String>, bool, bool, Name);
 
 impl TlsIdentities {
     pub(super) fn add(&mut self, candidate: &Candidate) {
-        self.0.extend(keys(candidate).into_iter().map(|key| (key, candidate.clone())));
+        self.0.extend(
+            keys(candidate)
+                .into_iter()
+                .map(|key| (key, candidate.clone())),
+        );
     }
 
     pub(super) fn remove(&mut self, candidate: &Candidate) {
@@ -39,7 +43,9 @@ impl TlsIdentities {
 
     /// Our name in the OPTIONS to a target, if it has one of its own.
     pub fn contact_name_at(&self, target: &SipTarget) -> Option<&str> {
-        self.first(&target.host.to_string())?.contact_name.as_deref()
+        self.first(&target.host.to_string())?
+            .contact_name
+            .as_deref()
     }
 
     /// The settings of the first party at a host that has this Contact name, or none.
@@ -56,7 +62,8 @@ impl TlsIdentities {
             .0
             .range((host.clone(), None, false, false, Name::least())..)
             .take_while(|(key, _)| key.0 == host);
-        all.min_by_key(|(key, _)| (key.2, key.3, &key.4)).map(|(_, candidate)| &candidate.settings().tls)
+        all.min_by_key(|(key, _)| (key.2, key.3, &key.4))
+            .map(|(_, candidate)| &candidate.settings().tls)
     }
 }
 
@@ -66,25 +73,46 @@ fn keys(candidate: &Candidate) -> Vec<Key> {
         return Vec::new();
     }
     let (hosts, tenant, is_trunk, name): (Vec<Host>, _, _, _) = match candidate {
-        Candidate::Gateway(it) => {
-            (it.targets.iter().map(|it| it.host.clone()).collect(), &it.tenant, false, &it.name)
-        }
+        Candidate::Gateway(it) => (
+            it.targets.iter().map(|it| it.host.clone()).collect(),
+            &it.tenant,
+            false,
+            &it.name,
+        ),
         Candidate::Trunk(it) => {
-            let hosts = it.delivery.targets.iter().chain(&it.delivery.failover).filter_map(|spec| match spec
-                .plain()
-            {
-                TargetSpec::Sip(target) => Some(target.host.clone()),
-                TargetSpec::Srv(domain) => Some(Host::Name(domain.clone())),
-                _ => None,
-            });
+            let hosts = it
+                .delivery
+                .targets
+                .iter()
+                .chain(&it.delivery.failover)
+                .filter_map(|spec| match spec.plain() {
+                    TargetSpec::Sip(target) => Some(target.host.clone()),
+                    TargetSpec::Srv(domain) => Some(Host::Name(domain.clone())),
+                    _ => None,
+                });
             (hosts.collect(), &it.tenant, true, &it.name)
         }
     };
-    let hosts = hosts.iter().map(ToString::to_string).chain(tls.peer_names.iter().cloned());
+    let hosts = hosts
+        .iter()
+        .map(ToString::to_string)
+        .chain(tls.peer_names.iter().cloned());
     let ours = tls.contact_name.as_deref().map(plain);
-    hosts.map(|host| (plain(&host), ours.clone(), tenant.is_some(), is_trunk, name.clone())).collect()
+    hosts
+        .map(|host| {
+            (
+                plain(&host),
+                ours.clone(),
+                tenant.is_some(),
+                is_trunk,
+                name.clone(),
+            )
+        })
+        .collect()
 }
 
 fn plain(host: &str) -> String {
-    host.trim_start_matches('[').trim_end_matches([']', '.']).to_ascii_lowercase()
+    host.trim_start_matches('[')
+        .trim_end_matches([']', '.'])
+        .to_ascii_lowercase()
 }

@@ -5,7 +5,9 @@
 pub(crate) fn countries(digits: &str) -> &'static [&'static str] {
     // The longest assigned prefix decides: area codes are longer than the code that they divide.
     for length in (1..=CODE_DIGITS_MAX).rev() {
-        let Some(prefix) = digits.get(..length) else { continue };
+        let Some(prefix) = digits.get(..length) else {
+            continue;
+        };
         if let Ok(at) = CODES.binary_search_by(|(code, _)| (*code).cmp(prefix)) {
             return CODES.get(at).map_or(&[], |(_, countries)| countries);
         }
@@ -21,7 +23,9 @@ pub fn is_country(iso: &str) -> bool {
 
 /// The calling code that a text is: nothing, where it is none, or more than one.
 pub(crate) fn calling_code(digits: &str) -> Option<&'static str> {
-    let at = CODES.binary_search_by(|(code, _)| (*code).cmp(digits)).ok()?;
+    let at = CODES
+        .binary_search_by(|(code, _)| (*code).cmp(digits))
+        .ok()?;
     let (code, _) = CODES.get(at)?;
     // Below 1 and 7 are areas that have a code together.
     let is_area = code.len() > 1 && code.starts_with(['1', '7']);
@@ -35,20 +39,34 @@ pub(crate) fn calling_code(digits: &str) -> Option<&'static str> {
 pub fn has_possible_length(digits: &str, had_plus: bool) -> bool {
     let found = (1..=3).find_map(|length| {
         let (code, national) = digits.split_at_checked(length)?;
-        Some((LENGTHS.get(LENGTHS.binary_search_by(|(it, _)| (*it).cmp(code)).ok()?)?.1, national))
+        Some((
+            LENGTHS
+                .get(LENGTHS.binary_search_by(|(it, _)| (*it).cmp(code)).ok()?)?
+                .1,
+            national,
+        ))
     });
-    let Some((by_digit, national)) = found else { return false };
-    let lengths = match national.get(..1).and_then(|first| first.parse::<usize>().ok()) {
+    let Some((by_digit, national)) = found else {
+        return false;
+    };
+    let lengths = match national
+        .get(..1)
+        .and_then(|first| first.parse::<usize>().ok())
+    {
         Some(first) if !had_plus => by_digit.get(first).copied().unwrap_or(0),
         _ => by_digit.iter().fold(0, |all, lengths| all | lengths),
     };
-    lengths.checked_shr(national.len() as u32).is_some_and(|bits| bits & 1 == 1)
+    lengths
+        .checked_shr(national.len() as u32)
+        .is_some_and(|bits| bits & 1 == 1)
 }
 
 /// Whether an international number can begin with a prefix: it has a country code, or the beginning of one.
 pub fn may_begin_a_number(prefix: &str) -> bool {
     let digits = prefix.trim_start_matches('+');
-    LENGTHS.iter().any(|(code, _)| digits.starts_with(code) || code.starts_with(digits))
+    LENGTHS
+        .iter()
+        .any(|(code, _)| digits.starts_with(code) || code.starts_with(digits))
 }
 
 const CODE_DIGITS_MAX: usize = 4;
@@ -71,7 +89,8 @@ mod tests {
 
     #[test]
     fn the_longest_code_decides() {
-        let check = |digits: &str, expected: &[&str]| assert_eq!(countries(digits), expected, "{digits}");
+        let check =
+            |digits: &str, expected: &[&str]| assert_eq!(countries(digits), expected, "{digits}");
         check("31201234567", &["NL"]);
         check("12066418000", &["US"]);
         check("16045551234", &["CA"]);
@@ -92,7 +111,10 @@ mod tests {
             ["31", "1", "7", "353"].map(calling_code),
             [Some("31"), Some("1"), Some("7"), Some("353")]
         );
-        assert_eq!(["1204", "77", "800", "3120", "", "x"].map(calling_code), [None; 6]);
+        assert_eq!(
+            ["1204", "77", "800", "3120", "", "x"].map(calling_code),
+            [None; 6]
+        );
     }
 
     /// ISO 3166: NL is the Netherlands, CA shares +1, XX is unassigned.
@@ -106,14 +128,29 @@ mod tests {
     /// digits are service numbers, which do not begin with 2.
     #[test]
     fn a_number_has_a_length_of_its_country() {
-        for number in
-            ["12066418000", "41446681800", "31201234567", "4930123456", "493012345678901", "80032555939"]
-        {
+        for number in [
+            "12066418000",
+            "41446681800",
+            "31201234567",
+            "4930123456",
+            "493012345678901",
+            "80032555939",
+        ] {
             assert!(has_possible_length(number, false), "{number}");
         }
-        for number in ["1206641800", "120664180000", "4155551234", "2105551234", "1", ""] {
+        for number in [
+            "1206641800",
+            "120664180000",
+            "4155551234",
+            "2105551234",
+            "1",
+            "",
+        ] {
             assert!(!has_possible_length(number, true), "{number}");
         }
-        assert_eq!([true, false].map(|had_plus| has_possible_length("3120202020", had_plus)), [true, false]);
+        assert_eq!(
+            [true, false].map(|had_plus| has_possible_length("3120202020", had_plus)),
+            [true, false]
+        );
     }
 }

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use machine::museum::planted;
 
 use crate::numbering::country::calling_code;
-use crate::numbering::dial_plan::{NationalPlan, calling_code_of, is_valid_number, without_trunk_zero};
+use crate::numbering::dial_plan::{
+    NationalPlan, calling_code_of, is_valid_number, without_trunk_zero,
+};
 use crate::numbering::number::unescape;
 use crate::settings::Identity;
 
@@ -39,7 +41,10 @@ impl<'a> Dialled<'a> {
         }
         let digits = written.strip_prefix('+').unwrap_or(written);
         if digits.bytes().all(|b| b.is_ascii_digit()) && is_dialled(written) {
-            return Dialled::Number { digits: Cow::Borrowed(written), context: None };
+            return Dialled::Number {
+                digits: Cow::Borrowed(written),
+                context: None,
+            };
         }
         match unescape(written) {
             // Escapes that make no text.
@@ -54,7 +59,11 @@ impl<'a> Dialled<'a> {
     pub(crate) fn value(self, prefixes: &BTreeMap<String, String>) -> Cow<'a, str> {
         match self {
             Dialled::Number { digits, context } => {
-                let global = if digits.starts_with('+') { None } else { global(&digits, context, prefixes) };
+                let global = if digits.starts_with('+') {
+                    None
+                } else {
+                    global(&digits, context, prefixes)
+                };
                 global.map_or(digits, Cow::Owned)
             }
             Dialled::Service(urn) => Cow::Owned(urn),
@@ -66,7 +75,10 @@ impl<'a> Dialled<'a> {
     fn into_owned(self) -> Dialled<'static> {
         let owned = |text: Cow<'_, str>| Cow::Owned(text.into_owned());
         match self {
-            Dialled::Number { digits, context } => Dialled::Number { digits: owned(digits), context },
+            Dialled::Number { digits, context } => Dialled::Number {
+                digits: owned(digits),
+                context,
+            },
             Dialled::Service(urn) => Dialled::Service(urn),
             Dialled::Name(name) => Dialled::Name(owned(name)),
             Dialled::Nonsense => Dialled::Nonsense,
@@ -88,25 +100,44 @@ impl Identity {
 }
 
 /// Replaces the longest prefix of a number that is in a table.
-pub(crate) fn with_prefix<'a>(prefixes: &BTreeMap<String, String>, number: &'a str) -> Cow<'a, str> {
-    let is_number = || number.strip_prefix('+').unwrap_or(number).starts_with(|c: char| c.is_ascii_digit());
+pub(crate) fn with_prefix<'a>(
+    prefixes: &BTreeMap<String, String>,
+    number: &'a str,
+) -> Cow<'a, str> {
+    let is_number = || {
+        number
+            .strip_prefix('+')
+            .unwrap_or(number)
+            .starts_with(|c: char| c.is_ascii_digit())
+    };
     if prefixes.is_empty() || !is_number() {
         return Cow::Borrowed(number);
     }
-    let fitting = prefixes.iter().filter(|(first, _)| number.starts_with(first.as_str()));
+    let fitting = prefixes
+        .iter()
+        .filter(|(first, _)| number.starts_with(first.as_str()));
     match fitting.max_by_key(|(first, _)| first.len()) {
-        Some((first, sent)) => Cow::Owned(format!("{sent}{}", number.get(first.len()..).unwrap_or_default())),
+        Some((first, sent)) => Cow::Owned(format!(
+            "{sent}{}",
+            number.get(first.len()..).unwrap_or_default()
+        )),
         None => Cow::Borrowed(number),
     }
 }
 
 /// The international form of a local number, where one is known.
-fn global(digits: &str, context: Option<&str>, prefixes: &BTreeMap<String, String>) -> Option<String> {
+fn global(
+    digits: &str,
+    context: Option<&str>,
+    prefixes: &BTreeMap<String, String>,
+) -> Option<String> {
     if let Some(code) = context {
         return in_country(code, digits);
     }
     // The longest prefix is the one that was meant: `00` before `0`.
-    let fits = prefixes.iter().filter(|(prefix, _)| digits.starts_with(prefix.as_str()));
+    let fits = prefixes
+        .iter()
+        .filter(|(prefix, _)| digits.starts_with(prefix.as_str()));
     let (prefix, meaning) = fits.max_by_key(|(prefix, _)| prefix.len())?;
     // Without any prefix it may as well be an extension.
     let is_long_enough = !prefix.is_empty() || digits.len() >= UNMARKED_MIN;
@@ -142,21 +173,32 @@ fn in_country(code: &str, digits: &str) -> Option<String> {
 
 /// Whether a text is a plus and an international number: 7 to 15 digits (E.164 §6), 11 in the countries of +1.
 fn is_global(text: &str) -> bool {
-    let Some(digits) = text.strip_prefix('+') else { return false };
-    let good_length =
-        if digits.starts_with('1') { digits.len() == 11 } else { (7..=15).contains(&digits.len()) };
+    let Some(digits) = text.strip_prefix('+') else {
+        return false;
+    };
+    let good_length = if digits.starts_with('1') {
+        digits.len() == 11
+    } else {
+        (7..=15).contains(&digits.len())
+    };
     good_length && !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit())
 }
 
 fn read_text(text: &str) -> Dialled<'_> {
     // RFC 8141 §2, RFC 5031 §4.2: scheme, namespace and labels are case-insensitive.
-    if text.get(..4).is_some_and(|scheme| scheme.eq_ignore_ascii_case("urn:")) {
+    if text
+        .get(..4)
+        .is_some_and(|scheme| scheme.eq_ignore_ascii_case("urn:"))
+    {
         let name = text.split([';', '?', '#']).next().unwrap_or(text);
         return Dialled::Service(name.to_ascii_lowercase());
     }
     let (subscriber, parameters) = text.split_once(';').unwrap_or((text, ""));
     match digits_of(subscriber) {
-        Some(digits) if is_dialled(&digits) => Dialled::Number { digits, context: context_of(parameters) },
+        Some(digits) if is_dialled(&digits) => Dialled::Number {
+            digits,
+            context: context_of(parameters),
+        },
         Some(_) => Dialled::Nonsense,
         // A plus begins numbers only, and no name has control characters.
         None if text.is_empty() || text.starts_with('+') || text.contains(char::is_control) => {
@@ -169,7 +211,9 @@ fn read_text(text: &str) -> Dialled<'_> {
 /// Whether so many digits can be a number.
 fn is_dialled(digits: &str) -> bool {
     match digits.strip_prefix('+') {
-        Some(global) => global.starts_with(|c: char| c.is_ascii_digit()) && global.len() <= GLOBAL_MAX,
+        Some(global) => {
+            global.starts_with(|c: char| c.is_ascii_digit()) && global.len() <= GLOBAL_MAX
+        }
         None => (1..=LOCAL_MAX).contains(&digits.len()),
     }
 }
@@ -197,9 +241,12 @@ fn digits_of(text: &str) -> Option<Cow<'_, str>> {
     // `+31 (0)20`: the zero is for those who dial without the country's code.
     let keeps_it = |global: &str| {
         let national = calling_code_of(global).and_then(|code| global.strip_prefix(code));
-        national.is_some_and(|national| national.starts_with('0')) && without_trunk_zero(global).is_none()
+        national.is_some_and(|national| national.starts_with('0'))
+            && without_trunk_zero(global).is_none()
     };
-    if digits.strip_prefix('+').is_some_and(|global| !keeps_it(global))
+    if digits
+        .strip_prefix('+')
+        .is_some_and(|global| !keeps_it(global))
         && let Some((code, rest)) = text.split_once("(0)")
     {
         digits = [code, rest].concat();
@@ -226,7 +273,16 @@ fn context_of(parameters: &str) -> Option<&'static str> {
 fn is_separator(c: char) -> bool {
     matches!(
         c,
-        '-' | '.' | '(' | ')' | ' ' | '/' | '\u{a0}' | '\u{202f}' | '\u{2060}' | '\u{2212}' | '\u{feff}'
+        '-' | '.'
+            | '('
+            | ')'
+            | ' '
+            | '/'
+            | '\u{a0}'
+            | '\u{202f}'
+            | '\u{2060}'
+            | '\u{2212}'
+            | '\u{feff}'
     ) || matches!(c, '\u{2009}'..='\u{2015}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
@@ -252,8 +308,16 @@ mod tests {
     }
 
     fn with(prefixes: &[(&str, &str)], written: &str) -> String {
-        let dial_prefixes = prefixes.iter().map(|(from, to)| ((*from).into(), (*to).into())).collect();
-        Identity { dial_prefixes, ..Identity::default() }.number(written).into_owned()
+        let dial_prefixes = prefixes
+            .iter()
+            .map(|(from, to)| ((*from).into(), (*to).into()))
+            .collect();
+        Identity {
+            dial_prefixes,
+            ..Identity::default()
+        }
+        .number(written)
+        .into_owned()
     }
 
     #[test]
@@ -312,12 +376,25 @@ mod tests {
     fn what_can_be_neither_number_nor_name_is_nothing() {
         let long = "3".repeat(65_000);
         let digits = "1".repeat(41);
-        for written in
-            ["", "+", "++31201234567", "+31abc", "+*21", "31%00900", "a%0D%0Ab", "%ff900", &digits, &long]
-        {
+        for written in [
+            "",
+            "+",
+            "++31201234567",
+            "+31abc",
+            "+*21",
+            "31%00900",
+            "a%0D%0Ab",
+            "%ff900",
+            &digits,
+            &long,
+        ] {
             assert_eq!(Dialled::read(written), Dialled::Nonsense, "{:.20}", written);
         }
-        assert_eq!(Dialled::read("+312012345678901234567"), Dialled::Nonsense, "21 digits");
+        assert_eq!(
+            Dialled::read("+312012345678901234567"),
+            Dialled::Nonsense,
+            "21 digits"
+        );
     }
 
     /// ITU-T E.164, national plans: 00 and 0 in the Netherlands, 011 and 1 in the United States.
@@ -327,8 +404,16 @@ mod tests {
         assert_eq!(with(&dutch, "0201234567"), "+31201234567");
         assert_eq!(with(&dutch, "020-123 45 67"), "+31201234567");
         assert_eq!(with(&dutch, "0049301234567"), "+49301234567");
-        for same in ["+31201234567", "112", "101", "0", "0800", "31201234567", "*21*0201234567#", "MainQueue"]
-        {
+        for same in [
+            "+31201234567",
+            "112",
+            "101",
+            "0",
+            "0800",
+            "31201234567",
+            "*21*0201234567#",
+            "MainQueue",
+        ] {
             assert_eq!(with(&dutch, same), same);
         }
         let american = [("011", "+"), ("1", "+1"), ("", "+1")];

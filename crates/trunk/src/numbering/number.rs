@@ -20,7 +20,9 @@ pub(crate) fn unescape(user: &str) -> Cow<'_, str> {
     let mut rest = user.as_bytes();
     while let Some((&byte, tail)) = rest.split_first() {
         match (byte, tail) {
-            (b'%', [high, low, after @ ..]) if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {
+            (b'%', [high, low, after @ ..])
+                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
+            {
                 bytes.push(nibble(*high) << 4 | nibble(*low));
                 rest = after;
             }
@@ -45,7 +47,8 @@ pub fn escape(text: &str) -> Cow<'_, str> {
         } else {
             escaped.push('%');
             for digit in [byte >> 4, byte & 15] {
-                escaped.extend(char::from_digit(u32::from(digit), 16).map(|c| c.to_ascii_uppercase()));
+                escaped
+                    .extend(char::from_digit(u32::from(digit), 16).map(|c| c.to_ascii_uppercase()));
             }
         }
     }
@@ -54,7 +57,10 @@ pub fn escape(text: &str) -> Cow<'_, str> {
 
 /// Truncates a text for a CDR or a reason, and replaces control characters.
 pub fn clipped(text: &str) -> String {
-    text.chars().take(CLIPPED).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    text.chars()
+        .take(CLIPPED)
+        .map(|c| if c.is_control() { '\u{fffd}' } else { c })
+        .collect()
 }
 
 /// Most characters of a text from outside that are kept.
@@ -62,7 +68,10 @@ const CLIPPED: usize = 128;
 
 /// Whether a call to this number is free in North America: who shows it as a caller ID is billed by another number.
 pub fn is_toll_free(number: &str) -> bool {
-    let area = number.trim_start_matches('+').strip_prefix('1').and_then(|rest| rest.get(..3));
+    let area = number
+        .trim_start_matches('+')
+        .strip_prefix('1')
+        .and_then(|rest| rest.get(..3));
     area.is_some_and(|area| ["800", "833", "844", "855", "866", "877", "888"].contains(&area))
 }
 
@@ -107,7 +116,9 @@ pub fn international(text: &str) -> Option<Cow<'_, str>> {
     let is_separator = |b: u8| matches!(b, b'-' | b'.' | b'(' | b')');
     let has_plus = body.len() < number.len();
     let digits = body.bytes().filter(u8::is_ascii_digit).count();
-    let clean = body.bytes().all(|b| b.is_ascii_digit() || (has_plus && is_separator(b)));
+    let clean = body
+        .bytes()
+        .all(|b| b.is_ascii_digit() || (has_plus && is_separator(b)));
     let good = clean && (DIGITS_MIN..=DIGITS_MAX).contains(&digits) && !body.starts_with('0');
     if !good {
         return None;
@@ -123,7 +134,9 @@ pub fn international(text: &str) -> Option<Cow<'_, str>> {
 
 /// Whether a called user means something inside a PBX only: a name, or fewer digits than a public number has.
 pub fn is_extension(called: &str) -> bool {
-    let is_dialled = called.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
+    let is_dialled = called
+        .bytes()
+        .all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
     let is_short = called.bytes().filter(u8::is_ascii_digit).count() < DIGITS_MIN;
     !called.starts_with('+') && (!is_dialled || is_short)
 }
@@ -132,7 +145,11 @@ pub fn is_extension(called: &str) -> bool {
 /// `06` and `+31`, the one that leaves fewer is the more specific.
 pub(crate) fn digits_after(prefix: &str, number: &str) -> usize {
     let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
-    if prefix.is_empty() { usize::MAX } else { digits(number).saturating_sub(digits(prefix)) }
+    if prefix.is_empty() {
+        usize::MAX
+    } else {
+        digits(number).saturating_sub(digits(prefix))
+    }
 }
 
 /// Whether a prefix is written for the dialled form of numbers, such as `06`: no international number begins with it.
@@ -145,7 +162,10 @@ pub(crate) fn is_dialled_form(prefix: &str) -> bool {
 ///
 /// Stored prices depend on this list, so a change needs a new [`Matching`](crate::Matching).
 pub(crate) fn is_service_number(digits: &str) -> bool {
-    matches!(digits.as_bytes(), b"112" | b"988" | b"999" | [b'2'..=b'9', b'1', b'1'])
+    matches!(
+        digits.as_bytes(),
+        b"112" | b"988" | b"999" | [b'2'..=b'9', b'1', b'1']
+    )
 }
 
 /// A number as people write it, without its spaces, punctuation and `(0)`: `+31 (0)20 555-0101` is `+31205550101`.
@@ -169,15 +189,25 @@ pub(crate) fn same(a: &str, b: &str) -> bool {
 /// other ways to write the same number.
 pub(crate) fn international_readings(called: &str) -> impl Iterator<Item = &str> {
     let plain = called.strip_prefix('+').unwrap_or(called);
-    [Some(plain), plain.strip_prefix("00"), plain.strip_prefix("011")].into_iter().flatten()
+    [
+        Some(plain),
+        plain.strip_prefix("00"),
+        plain.strip_prefix("011"),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// Eight digits and `*`, `#` or `%23` at the start of a user part, as it was written: the digits, and how many
 /// bytes both take.
 pub(crate) fn tech_prefix(user: &str) -> Option<(&str, usize)> {
-    let digits = user.get(..8).filter(|head| head.bytes().all(|b| b.is_ascii_digit()))?;
+    let digits = user
+        .get(..8)
+        .filter(|head| head.bytes().all(|b| b.is_ascii_digit()))?;
     let rest = user.get(8..)?;
-    let delimiter = ["*", "#", "%23", "%2A", "%2a"].into_iter().find(|mark| rest.starts_with(mark))?;
+    let delimiter = ["*", "#", "%23", "%2A", "%2a"]
+        .into_iter()
+        .find(|mark| rest.starts_with(mark))?;
     Some((digits, 8 + delimiter.len()))
 }
 
@@ -218,8 +248,9 @@ mod tests {
 
     #[test]
     fn a_tech_prefix_is_eight_digits_and_a_mark() {
-        let check =
-            |user: &str, expected: Option<(&str, usize)>| assert_eq!(tech_prefix(user), expected, "{user}");
+        let check = |user: &str, expected: Option<(&str, usize)>| {
+            assert_eq!(tech_prefix(user), expected, "{user}")
+        };
         check("12345678*+12066418000", Some(("12345678", 9)));
         check("12345678#+12066418000", Some(("12345678", 9)));
         check("12345678%23+12066418000", Some(("12345678", 11)));

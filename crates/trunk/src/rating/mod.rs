@@ -148,9 +148,21 @@ impl Tariff {
             (Some(ms), Charged::By(quote)) => (quote.charge(ms), quote.billed_s(ms)),
             (Some(_), _) => (None, None),
         };
-        let destination = rate.map(|it| if it.destination.is_empty() { &it.prefix } else { &it.destination });
+        let destination = rate.map(|it| {
+            if it.destination.is_empty() {
+                &it.prefix
+            } else {
+                &it.destination
+            }
+        });
         let (tariff, currency) = (self.name.clone(), self.currency.clone());
-        Some(Price { tariff, currency, amount, billed_s, destination: destination.cloned() })
+        Some(Price {
+            tariff,
+            currency,
+            amount,
+            billed_s,
+            destination: destination.cloned(),
+        })
     }
 
     /// The rate that counts for a call.
@@ -167,7 +179,11 @@ impl Tariff {
                     }
                 });
                 let increments = rate.increments.unwrap_or(self.increments);
-                Charged::By(Quote { rate, per_minute: by_state.unwrap_or(rate.per_minute), increments })
+                Charged::By(Quote {
+                    rate,
+                    per_minute: by_state.unwrap_or(rate.per_minute),
+                    increments,
+                })
             }
             None if incoming => Charged::Nobody,
             None => Charged::Unknown,
@@ -178,7 +194,9 @@ impl Tariff {
     /// of either form always counts.
     fn best(&self, call: Rated<'_>, incoming: bool) -> Option<&Rate> {
         let best = |number| self.rates.best(number, incoming, call);
-        let Some(canonical) = call.canonical else { return best(call.to) };
+        let Some(canonical) = call.canonical else {
+            return best(call.to);
+        };
         let rank = |rate: &Rate, number| (digits_after(&rate.prefix, number), !rate.blocked);
         match (best(call.to), best(canonical)) {
             (Some(dialled), Some(other)) if !dialled.blocked => {
@@ -194,9 +212,14 @@ impl Tariff {
 
     /// The same tariff with only the rates whose prefix matches a number or its canonical form.
     pub fn excerpt(&self, number: &str, canonical: Option<&str>, matching: Matching) -> Tariff {
-        let rates =
-            std::iter::once(number).chain(canonical).flat_map(|number| self.rates.matching(number, matching));
-        Tariff { rates: rates.cloned().collect(), imports: None, ..self.clone() }
+        let rates = std::iter::once(number)
+            .chain(canonical)
+            .flat_map(|number| self.rates.matching(number, matching));
+        Tariff {
+            rates: rates.cloned().collect(),
+            imports: None,
+            ..self.clone()
+        }
     }
 }
 
@@ -207,7 +230,12 @@ impl Quote<'_> {
         if planted("last-second-free") {
             return Some((ms / 1000).max(first));
         }
-        first.checked_add(ms.div_ceil(1000).saturating_sub(first).div_ceil(next).checked_mul(next)?)
+        first.checked_add(
+            ms.div_ceil(1000)
+                .saturating_sub(first)
+                .div_ceil(next)
+                .checked_mul(next)?,
+        )
     }
 
     /// The charge for an answered call, rounded to a millionth, a half up.
@@ -268,40 +296,64 @@ mod tests {
     }
 
     fn amount(tariff: &Tariff, to: &str, ms: u64) -> Option<String> {
-        let call = Rated { lasted_ms: Some(ms), ..call(to) };
-        tariff.price(call).expect("charged to its trunk").amount.map(|amount| amount.to_string())
+        let call = Rated {
+            lasted_ms: Some(ms),
+            ..call(to)
+        };
+        tariff
+            .price(call)
+            .expect("charged to its trunk")
+            .amount
+            .map(|amount| amount.to_string())
     }
 
     /// Twenty calls, charged by hand: seconds up to the increment, by the price of a minute, plus the call's own.
     #[test]
     fn twenty_calls_cost_what_a_table_made_by_hand_says() {
-        let second = tariff([1, 1], &[("+31", "0.012", "0"), ("+316", "0.06", "0.05"), ("+1", "0.01", "0")]);
-        let minute =
-            tariff([60, 60], &[("+31", "0.012", "0"), ("31", "0.5", "0"), ("+44", "0.015", "0.001")]);
+        let second = tariff(
+            [1, 1],
+            &[
+                ("+31", "0.012", "0"),
+                ("+316", "0.06", "0.05"),
+                ("+1", "0.01", "0"),
+            ],
+        );
+        let minute = tariff(
+            [60, 60],
+            &[
+                ("+31", "0.012", "0"),
+                ("31", "0.5", "0"),
+                ("+44", "0.015", "0.001"),
+            ],
+        );
         let half = tariff([30, 6], &[("+33", "0.02", "0"), ("+1", "0.000002", "0")]);
         for (tariff, to, ms, expected) in [
-            (&second, "+31201234567", 60_000, "0.012"),   // 60 s × 0.012 / 60
-            (&second, "+31201234567", 61_000, "0.0122"),  // 61 s
-            (&second, "+31201234567", 60_001, "0.0122"),  // a begun second counts whole
-            (&second, "+31201234567", 1, "0.0002"),       // 1 s
-            (&second, "+31201234567", 0, "0.0002"),       // answered, and over at once: the first increment
-            (&second, "+31612345678", 30_000, "0.08"),    // the longer prefix: 0.03 + 0.05
+            (&second, "+31201234567", 60_000, "0.012"), // 60 s × 0.012 / 60
+            (&second, "+31201234567", 61_000, "0.0122"), // 61 s
+            (&second, "+31201234567", 60_001, "0.0122"), // a begun second counts whole
+            (&second, "+31201234567", 1, "0.0002"),     // 1 s
+            (&second, "+31201234567", 0, "0.0002"), // answered, and over at once: the first increment
+            (&second, "+31612345678", 30_000, "0.08"), // the longer prefix: 0.03 + 0.05
             (&second, "+31612345678", 3_600_000, "3.65"), // 3.60 + 0.05
             (&second, "+12025550100", 7_000, "0.001167"), // 0.0011666… rounds up
             (&second, "+12025550100", 5_000, "0.000833"), // 0.0008333… rounds down
-            (&minute, "+31201234567", 1_000, "0.012"),    // a whole minute
+            (&minute, "+31201234567", 1_000, "0.012"), // a whole minute
             (&minute, "+31201234567", 60_000, "0.012"),
-            (&minute, "+31201234567", 60_001, "0.024"),   // two
+            (&minute, "+31201234567", 60_001, "0.024"), // two
             (&minute, "+441632960000", 119_000, "0.031"), // 2 × 0.015 + 0.001
-            (&minute, "3120", 10_000, "0.5"),             // an extension: the prefix without +
-            (&half, "+33123456789", 10_000, "0.01"),      // 30 s × 0.02 / 60
-            (&half, "+33123456789", 30_001, "0.012"),     // 36 s
-            (&half, "+33123456789", 42_000, "0.014"),     // 42 s
-            (&half, "+33123456789", 42_500, "0.016"),     // 48 s
-            (&half, "+12025550100", 30_000, "0.000001"),  // 30 s × 0.000002 / 60
+            (&minute, "3120", 10_000, "0.5"),           // an extension: the prefix without +
+            (&half, "+33123456789", 10_000, "0.01"),    // 30 s × 0.02 / 60
+            (&half, "+33123456789", 30_001, "0.012"),   // 36 s
+            (&half, "+33123456789", 42_000, "0.014"),   // 42 s
+            (&half, "+33123456789", 42_500, "0.016"),   // 48 s
+            (&half, "+12025550100", 30_000, "0.000001"), // 30 s × 0.000002 / 60
             (&half, "+12025550100", 6_000_000, "0.0002"), // 6,000 s
         ] {
-            assert_eq!(amount(tariff, to, ms).as_deref(), Some(expected), "{to} for {ms} ms");
+            assert_eq!(
+                amount(tariff, to, ms).as_deref(),
+                Some(expected),
+                "{to} for {ms} ms"
+            );
         }
     }
 
@@ -309,7 +361,11 @@ mod tests {
     fn a_number_without_a_rate_has_no_amount_and_an_unanswered_call_costs_nothing() {
         let tariff = tariff([1, 1], &[("+31", "0.012", "0.1")]);
         assert_eq!(amount(&tariff, "+32201234567", 1_000), None);
-        assert_eq!(amount(&tariff, "3120", 1_000), None, "an extension is in no country");
+        assert_eq!(
+            amount(&tariff, "3120", 1_000),
+            None,
+            "an extension is in no country"
+        );
         let call = call("+31201234567");
         assert_eq!(tariff.price(call).unwrap().amount, Some(Money(0)));
     }
@@ -318,13 +374,26 @@ mod tests {
     fn ps7_a_call_that_comes_in_costs_only_where_a_rate_says_so() {
         let tariff = tariff([1, 1], &[("+31", "0.012", "0"), ("in +31800", "0.06", "0")]);
         let price = |direction, to| {
-            let price = tariff.price(Rated { direction, lasted_ms: Some(10_000), ..call(to) })?;
+            let price = tariff.price(Rated {
+                direction,
+                lasted_ms: Some(10_000),
+                ..call(to)
+            })?;
             price.amount.map(|amount| amount.to_string())
         };
         assert_eq!(price(Direction::In, "+31201234567"), None);
-        assert_eq!(price(Direction::In, "+318001234567").as_deref(), Some("0.01"));
-        assert_eq!(price(Direction::Out, "+318001234567").as_deref(), Some("0.002"));
-        assert_eq!(price(Direction::Forward, "+31201234567").as_deref(), Some("0.002"));
+        assert_eq!(
+            price(Direction::In, "+318001234567").as_deref(),
+            Some("0.01")
+        );
+        assert_eq!(
+            price(Direction::Out, "+318001234567").as_deref(),
+            Some("0.002")
+        );
+        assert_eq!(
+            price(Direction::Forward, "+31201234567").as_deref(),
+            Some("0.002")
+        );
     }
 
     /// For how long money lasts, counted by hand.
@@ -333,8 +402,8 @@ mod tests {
         let second = tariff([1, 1], &[("+31", "0.06", "0.05")]);
         let minute = tariff([60, 60], &[("+31", "0.06", "0")]);
         for (tariff, seconds_max, paid, expected) in [
-            (&second, 60, "1", Some((60, "0.11"))),      // 60 × 0.001 + 0.05
-            (&second, 60, "0.06", Some((10, "0.06"))),   // 10 × 0.001 + 0.05
+            (&second, 60, "1", Some((60, "0.11"))),    // 60 × 0.001 + 0.05
+            (&second, 60, "0.06", Some((10, "0.06"))), // 10 × 0.001 + 0.05
             (&second, 60, "0.0609", Some((10, "0.06"))), // not the eleventh
             (&second, 60, "0.051", Some((1, "0.051"))),
             (&second, 60, "0.0509", None),
@@ -342,7 +411,9 @@ mod tests {
             (&minute, 90, "0.119", Some((60, "0.06"))),
             (&minute, 90, "0.059", None),
         ] {
-            let Charged::By(rate) = tariff.rate(call("+31201234567")) else { panic!("there is a rate") };
+            let Charged::By(rate) = tariff.rate(call("+31201234567")) else {
+                panic!("there is a rate")
+            };
             let covered = rate.covers(seconds_max, money(paid));
             let covered = covered.map(|it| (it.seconds, it.cost.to_string()));
             assert_eq!(
@@ -355,9 +426,18 @@ mod tests {
 
     #[test]
     fn no_price_overflows() {
-        let dear = tariff([1, 1], &[("+31", "18446744073.709551615", "18446744073.709551615")]);
+        let dear = tariff(
+            [1, 1],
+            &[("+31", "18446744073.709551615", "18446744073.709551615")],
+        );
         assert_eq!(amount(&dear, "+31201234567", u64::MAX), None);
-        let Charged::By(quote) = dear.rate(call("+31201234567")) else { panic!("there is a rate") };
-        assert!(quote.covers(u64::MAX, Money(u64::MAX)).is_some_and(|it| it.seconds < 60_000));
+        let Charged::By(quote) = dear.rate(call("+31201234567")) else {
+            panic!("there is a rate")
+        };
+        assert!(
+            quote
+                .covers(u64::MAX, Money(u64::MAX))
+                .is_some_and(|it| it.seconds < 60_000)
+        );
     }
 }

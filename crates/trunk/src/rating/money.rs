@@ -33,13 +33,19 @@ impl Sum {
     pub fn parse(text: &str) -> Option<Sum> {
         let digits = text.strip_prefix('-').unwrap_or(text);
         let amount = i64::try_from(Money::parse(digits)?.0).ok()?;
-        Some(Sum(if digits.len() < text.len() { -amount } else { amount }))
+        Some(Sum(if digits.len() < text.len() {
+            -amount
+        } else {
+            amount
+        }))
     }
 
     /// The sum after subtracting `cost`.
     #[must_use]
     pub fn less(self, cost: Money) -> Sum {
-        Sum(self.0.saturating_sub(i64::try_from(cost.0).unwrap_or(i64::MAX)))
+        Sum(self
+            .0
+            .saturating_sub(i64::try_from(cost.0).unwrap_or(i64::MAX)))
     }
 }
 
@@ -62,7 +68,9 @@ impl UnitPrice {
 
     /// The same amount in millionths, if it has no further decimals.
     pub fn exactly(self) -> Option<Money> {
-        self.0.is_multiple_of(1_000).then_some(Money(self.0 / 1_000))
+        self.0
+            .is_multiple_of(1_000)
+            .then_some(Money(self.0 / 1_000))
     }
 }
 
@@ -86,8 +94,13 @@ fn scaled(text: &str, places: u8) -> Option<u64> {
     let significant = decimals.trim_end_matches('0');
     let zeros = usize::from(places).checked_sub(significant.len())?;
     (all_digits(units) && all_digits(decimals)).then_some(())?;
-    let mut digits = units.bytes().chain(significant.bytes()).chain(std::iter::repeat_n(b'0', zeros));
-    digits.try_fold(0_u64, |sum, digit| sum.checked_mul(10)?.checked_add(u64::from(digit - b'0')))
+    let mut digits = units
+        .bytes()
+        .chain(significant.bytes())
+        .chain(std::iter::repeat_n(b'0', zeros));
+    digits.try_fold(0_u64, |sum, digit| {
+        sum.checked_mul(10)?.checked_add(u64::from(digit - b'0'))
+    })
 }
 
 #[cfg(test)]
@@ -98,7 +111,11 @@ mod tests {
     fn money_reads_and_prints_decimals() {
         let check = |text: &str, expected: Option<(u64, &str)>| {
             let got = Money::parse(text).map(|money| (money.0, money.to_string()));
-            assert_eq!(got, expected.map(|(raw, print)| (raw, print.to_owned())), "{text}");
+            assert_eq!(
+                got,
+                expected.map(|(raw, print)| (raw, print.to_owned())),
+                "{text}"
+            );
         };
         check("0.0120", Some((12_000, "0.012")));
         check("0", Some((0, "0")));
@@ -115,7 +132,11 @@ mod tests {
     fn a_sum_may_be_below_zero() {
         let check = |text: &str, expected: Option<(i64, &str)>| {
             let got = Sum::parse(text).map(|sum| (sum.0, sum.to_string()));
-            assert_eq!(got, expected.map(|(raw, print)| (raw, print.to_owned())), "{text}");
+            assert_eq!(
+                got,
+                expected.map(|(raw, print)| (raw, print.to_owned())),
+                "{text}"
+            );
         };
         check("-4.50", Some((-4_500_000, "-4.5")));
         check("50", Some((50_000_000, "50")));
@@ -139,7 +160,11 @@ mod tests {
             ("18446744074", None),
         ] {
             let got = UnitPrice::parse(text).map(|price| (price.0, price.to_string()));
-            assert_eq!(got, expected.map(|(raw, print)| (raw, print.to_owned())), "{text}");
+            assert_eq!(
+                got,
+                expected.map(|(raw, print)| (raw, print.to_owned())),
+                "{text}"
+            );
         }
     }
 }

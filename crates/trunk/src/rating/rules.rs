@@ -11,12 +11,24 @@ use crate::routing::Routing;
 impl<'a> Gate<'a> {
     /// A gateway that a target names, with its price for a call; `None` if its tariff blocks the number.
     pub(crate) fn carried_by(self, gateway: &Gateway, call: Rated<'_>) -> Option<Carried<'a>> {
-        let tariff = gateway.tariff.as_ref().and_then(|name| self.0.tariffs.get(name));
-        Carried::of(self.0.gateways.get(&gateway.name)?, tariff.map(|it| &**it), call)
+        let tariff = gateway
+            .tariff
+            .as_ref()
+            .and_then(|name| self.0.tariffs.get(name));
+        Carried::of(
+            self.0.gateways.get(&gateway.name)?,
+            tariff.map(|it| &**it),
+            call,
+        )
     }
 
     /// The [`Rating`] to store with a leg, if it has one and every node can read it.
-    pub(crate) fn rating(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> Option<Box<Rating>> {
+    pub(crate) fn rating(
+        self,
+        trunk: &Trunk,
+        called: &Called,
+        routing: Routing<'_>,
+    ) -> Option<Box<Rating>> {
         let rating = if self.is_exempt(trunk, called, routing) {
             Rating::Exempt
         } else {
@@ -29,11 +41,18 @@ impl<'a> Gate<'a> {
     pub(crate) fn is_exempt(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> bool {
         match called.kind {
             NumberKind::Emergency => true,
-            NumberKind::Short { is_toll_free: true, .. } => {
-                let tariff = trunk.tariff.as_ref().and_then(|name| self.0.tariffs.get(name));
+            NumberKind::Short {
+                is_toll_free: true, ..
+            } => {
+                let tariff = trunk
+                    .tariff
+                    .as_ref()
+                    .and_then(|name| self.0.tariffs.get(name));
                 match tariff.map(|tariff| tariff.rate(routing.leg(called))) {
                     // A country code without its plus, such as 98, is no rate for 988.
-                    Some(Charged::Blocked(rate) | Charged::By(Quote { rate, .. })) => rate.prefix.len() < 3,
+                    Some(Charged::Blocked(rate) | Charged::By(Quote { rate, .. })) => {
+                        rate.prefix.len() < 3
+                    }
                     _ => true,
                 }
             }
@@ -53,7 +72,8 @@ impl<'a> Gate<'a> {
             return Ok(());
         }
         for reading in &called.suspected {
-            if let blocked @ Err(Reject::RateBlocked { .. }) = self.check_price(trunk, routing.rated(reading))
+            if let blocked @ Err(Reject::RateBlocked { .. }) =
+                self.check_price(trunk, routing.rated(reading))
             {
                 return blocked;
             }
@@ -68,20 +88,36 @@ impl<'a> Gate<'a> {
 
     /// Whether a trunk may make a call at the price that it has.
     fn check_price(self, trunk: &Trunk, call: Rated<'_>) -> Result<(), Reject> {
-        let Some(tariff) = trunk.tariff.as_ref().and_then(|name| self.0.tariffs.get(name)) else {
+        let Some(tariff) = trunk
+            .tariff
+            .as_ref()
+            .and_then(|name| self.0.tariffs.get(name))
+        else {
             return Ok(());
         };
-        let of_tenant = trunk.tenant.as_ref().and_then(|name| self.0.tenants.get(name)?.max_per_minute);
+        let of_tenant = trunk
+            .tenant
+            .as_ref()
+            .and_then(|name| self.0.tenants.get(name)?.max_per_minute);
         let highest = of_tenant.into_iter().chain(trunk.max_per_minute).min();
         match (tariff.rate(call), highest) {
-            (Charged::Blocked(rate), _) => {
-                Err(Reject::RateBlocked { tariff: tariff.name.clone(), prefix: rate.prefix.to_string() })
-            }
-            (Charged::Unknown, _) if trunk.refuse_unrated || trunk.refuse_loss || highest.is_some() => {
-                Err(Reject::NoRate { tariff: tariff.name.clone(), called: call.to.to_owned() })
+            (Charged::Blocked(rate), _) => Err(Reject::RateBlocked {
+                tariff: tariff.name.clone(),
+                prefix: rate.prefix.to_string(),
+            }),
+            (Charged::Unknown, _)
+                if trunk.refuse_unrated || trunk.refuse_loss || highest.is_some() =>
+            {
+                Err(Reject::NoRate {
+                    tariff: tariff.name.clone(),
+                    called: call.to.to_owned(),
+                })
             }
             (Charged::By(quote), Some(highest)) if quote.per_minute > highest => {
-                Err(Reject::PriceTooHigh { price: quote.per_minute, highest })
+                Err(Reject::PriceTooHigh {
+                    price: quote.per_minute,
+                    highest,
+                })
             }
             _ => Ok(()),
         }
@@ -97,15 +133,38 @@ impl<'a> Gate<'a> {
         call: Rated<'_>,
         carriers: &mut Vec<Carried<'_>>,
     ) -> Result<(), Reject> {
-        let tariff = trunk.tariff.as_ref().filter(|_| trunk.refuse_loss && !carriers.is_empty());
-        let Some(tariff) = tariff.and_then(|name| self.0.tariffs.get(name)) else { return Ok(()) };
-        let price = tariff.price(Rated { lasted_ms: Some(COMPARED_MS), ..call }).and_then(|it| it.amount);
-        carriers.retain(|it| {
-            it.gateway.tariff.as_ref().and_then(|name| self.0.tariffs.get(name)).is_none_or(|own| {
-                own.currency == tariff.currency
-                    && it.price.zip(price).is_some_and(|(cost, price)| cost <= price)
+        let tariff = trunk
+            .tariff
+            .as_ref()
+            .filter(|_| trunk.refuse_loss && !carriers.is_empty());
+        let Some(tariff) = tariff.and_then(|name| self.0.tariffs.get(name)) else {
+            return Ok(());
+        };
+        let price = tariff
+            .price(Rated {
+                lasted_ms: Some(COMPARED_MS),
+                ..call
             })
+            .and_then(|it| it.amount);
+        carriers.retain(|it| {
+            it.gateway
+                .tariff
+                .as_ref()
+                .and_then(|name| self.0.tariffs.get(name))
+                .is_none_or(|own| {
+                    own.currency == tariff.currency
+                        && it
+                            .price
+                            .zip(price)
+                            .is_some_and(|(cost, price)| cost <= price)
+                })
         });
-        if carriers.is_empty() { Err(Reject::Loss { called: call.to.to_owned() }) } else { Ok(()) }
+        if carriers.is_empty() {
+            Err(Reject::Loss {
+                called: call.to.to_owned(),
+            })
+        } else {
+            Ok(())
+        }
     }
 }

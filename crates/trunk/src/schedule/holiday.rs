@@ -35,10 +35,15 @@ impl Holiday {
         let text = text.to_lowercase();
         let words: Vec<&str> = text.split_whitespace().collect();
         let rule = match words[..] {
-            [first, ..] if first.starts_with("easter") => match words.concat().get("easter".len()..) {
-                Some("") => Some(Rule::Easter(0)),
-                days => days.filter(|it| it.starts_with(['+', '-'])).and_then(read_offset).map(Rule::Easter),
-            },
+            [first, ..] if first.starts_with("easter") => {
+                match words.concat().get("easter".len()..) {
+                    Some("") => Some(Rule::Easter(0)),
+                    days => days
+                        .filter(|it| it.starts_with(['+', '-']))
+                        .and_then(read_offset)
+                        .map(Rule::Easter),
+                }
+            }
             [nth, day, "of", month] => read_nth(nth, day, month),
             [day, month] | [month, day] if index_of(&MONTHS, month).is_some() => {
                 Some(read_yearly(day, month)?)
@@ -52,12 +57,17 @@ impl Holiday {
     pub(super) fn has(self, date: Date) -> bool {
         let (this_month, this_day) = (date.month().unsigned_abs() - 1, date.day().unsigned_abs());
         match self.0 {
-            Rule::Dates(first, last) => (first..=last).contains(&(date.year(), date.month(), date.day())),
-            Rule::Yearly { month, day } => (month, day) == (this_month, this_day),
-            Rule::Easter(days) => {
-                easter(date.year()).is_some_and(|it| date.day_of_year() - it.day_of_year() == i16::from(days))
+            Rule::Dates(first, last) => {
+                (first..=last).contains(&(date.year(), date.month(), date.day()))
             }
-            Rule::Nth { nth, weekday: day, month } => {
+            Rule::Yearly { month, day } => (month, day) == (this_month, this_day),
+            Rule::Easter(days) => easter(date.year())
+                .is_some_and(|it| date.day_of_year() - it.day_of_year() == i16::from(days)),
+            Rule::Nth {
+                nth,
+                weekday: day,
+                month,
+            } => {
                 let is_nth = if nth == LAST {
                     date.day() + 7 > date.days_in_month()
                 } else {
@@ -78,9 +88,18 @@ impl fmt::Display for Holiday {
             Rule::Yearly { month, day } => write!(f, "{day} {}", name_of(&MONTHS, month)),
             Rule::Easter(0) => f.write_str("easter"),
             Rule::Easter(days) => write!(f, "easter{days:+}"),
-            Rule::Nth { nth, weekday, month } => {
+            Rule::Nth {
+                nth,
+                weekday,
+                month,
+            } => {
                 let nth = ORDINALS.get(usize::from(nth)).unwrap_or(&"?");
-                write!(f, "{nth} {} of {}", name_of(&WEEKDAYS, weekday), name_of(&MONTHS, month))
+                write!(
+                    f,
+                    "{nth} {} of {}",
+                    name_of(&WEEKDAYS, weekday),
+                    name_of(&MONTHS, month)
+                )
             }
         }
     }
@@ -93,11 +112,19 @@ fn read_offset(days: &str) -> Option<i8> {
 
 fn read_nth(nth: &str, day: &str, month: &str) -> Option<Rule> {
     let nth = index_of(&ORDINALS, nth).or_else(|| index_of(&["1st", "2nd", "3rd", "4th"], nth))?;
-    Some(Rule::Nth { nth, weekday: index_of(&WEEKDAYS, day)?, month: index_of(&MONTHS, month)? })
+    Some(Rule::Nth {
+        nth,
+        weekday: index_of(&WEEKDAYS, day)?,
+        month: index_of(&MONTHS, month)?,
+    })
 }
 
 fn read_yearly(day: &str, month: &str) -> Result<Rule, ScheduleError> {
-    let (day, month) = day.parse::<u8>().ok().zip(index_of(&MONTHS, month)).ok_or(ScheduleError::Holiday)?;
+    let (day, month) = day
+        .parse::<u8>()
+        .ok()
+        .zip(index_of(&MONTHS, month))
+        .ok_or(ScheduleError::Holiday)?;
     // 2000 is a leap year, so 29 February exists.
     Date::new(2000, month.cast_signed() + 1, day.cast_signed()).map_err(|_| ScheduleError::Date)?;
     Ok(Rule::Yearly { month, day })
@@ -106,7 +133,11 @@ fn read_yearly(day: &str, month: &str) -> Result<Rule, ScheduleError> {
 fn read_dates(text: &str) -> Result<Rule, ScheduleError> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
     let (first, last) = (read_date(first)?, read_date(last)?);
-    if last < first { Err(ScheduleError::Backwards) } else { Ok(Rule::Dates(first, last)) }
+    if last < first {
+        Err(ScheduleError::Backwards)
+    } else {
+        Ok(Rule::Dates(first, last))
+    }
 }
 
 fn read_date(text: &str) -> Result<Day, ScheduleError> {
@@ -116,7 +147,9 @@ fn read_date(text: &str) -> Result<Day, ScheduleError> {
         Some((year.parse().ok()?, month.parse().ok()?, day.parse().ok()?))
     };
     let (year, month, day) = numbers().ok_or(ScheduleError::Holiday)?;
-    Date::new(year, month, day).map(|_| (year, month, day)).map_err(|_| ScheduleError::Date)
+    Date::new(year, month, day)
+        .map(|_| (year, month, day))
+        .map_err(|_| ScheduleError::Date)
 }
 
 /// Easter Sunday of the western churches, by the anonymous Gregorian algorithm.
@@ -126,7 +159,12 @@ fn easter(year: i16) -> Option<Date> {
     let full_moon = (19 * golden + century - century / 4 - lunar + 15) % 30;
     let to_sunday = (32 + 2 * (century % 4) + 2 * (rest / 4) - full_moon - rest % 4) % 7;
     let days = full_moon + to_sunday - 7 * ((golden + 11 * full_moon + 22 * to_sunday) / 451) + 114;
-    Date::new(year, i8::try_from(days / 31).ok()?, i8::try_from(days % 31 + 1).ok()?).ok()
+    Date::new(
+        year,
+        i8::try_from(days / 31).ok()?,
+        i8::try_from(days % 31 + 1).ok()?,
+    )
+    .ok()
 }
 
 const ORDINALS: [&str; 5] = ["first", "second", "third", "fourth", "last"];

@@ -24,8 +24,15 @@ impl Hours {
     /// # Errors
     /// The text has another form.
     pub fn parse(text: &str) -> Result<Hours, ScheduleError> {
-        let text: String = text.to_lowercase().replace('–', "-").split_whitespace().collect();
-        let (days, times) = text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(text.len()));
+        let text: String = text
+            .to_lowercase()
+            .replace('–', "-")
+            .split_whitespace()
+            .collect();
+        let (days, times) = text.split_at(
+            text.find(|c: char| c.is_ascii_digit())
+                .unwrap_or(text.len()),
+        );
         let days = match days {
             "" if !times.is_empty() => EVERY_DAY,
             _ => days
@@ -33,19 +40,24 @@ impl Hours {
                 .try_fold(0, |all, range| Some(all | read_days(range)?))
                 .ok_or(ScheduleError::Days)?,
         };
-        let (from, until) =
-            if times.is_empty() { (0, DAY) } else { read_times(times).ok_or(ScheduleError::Times)? };
+        let (from, until) = if times.is_empty() {
+            (0, DAY)
+        } else {
+            read_times(times).ok_or(ScheduleError::Times)?
+        };
         Ok(Hours { days, from, until })
     }
 
     /// Whether a local time is within them.
     pub(super) fn has(self, local: DateTime) -> bool {
-        let minute = u16::from(local.hour().unsigned_abs()) * 60 + u16::from(local.minute().unsigned_abs());
+        let minute =
+            u16::from(local.hour().unsigned_abs()) * 60 + u16::from(local.minute().unsigned_abs());
         let today = weekday(local.date());
         if self.from < self.until {
             return self.has_day(today) && (self.from..self.until).contains(&minute);
         }
-        (self.has_day(today) && minute >= self.from) || (self.has_day((today + 6) % 7) && minute < self.until)
+        (self.has_day(today) && minute >= self.from)
+            || (self.has_day((today + 6) % 7) && minute < self.until)
     }
 
     fn has_day(self, day: u8) -> bool {
@@ -55,18 +67,29 @@ impl Hours {
 
 impl fmt::Display for Hours {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let firsts = (0..7).filter(|day| self.has_day(*day) && (*day == 0 || !self.has_day(day - 1)));
-        let ranges = firsts.map(|first| match (first..7).take_while(|day| self.has_day(*day)).last() {
-            Some(last) if last > first => {
-                format!("{}-{}", name_of(&WEEKDAYS, first), name_of(&WEEKDAYS, last))
-            }
-            _ => name_of(&WEEKDAYS, first).to_owned(),
-        });
+        let firsts =
+            (0..7).filter(|day| self.has_day(*day) && (*day == 0 || !self.has_day(day - 1)));
+        let ranges =
+            firsts.map(
+                |first| match (first..7).take_while(|day| self.has_day(*day)).last() {
+                    Some(last) if last > first => {
+                        format!("{}-{}", name_of(&WEEKDAYS, first), name_of(&WEEKDAYS, last))
+                    }
+                    _ => name_of(&WEEKDAYS, first).to_owned(),
+                },
+            );
         f.write_str(&ranges.collect::<Vec<_>>().join(","))?;
         match (self.from, self.until) {
             (0, DAY) => Ok(()),
             (from, until) => {
-                write!(f, " {:02}:{:02}-{:02}:{:02}", from / 60, from % 60, until / 60, until % 60)
+                write!(
+                    f,
+                    " {:02}:{:02}-{:02}:{:02}",
+                    from / 60,
+                    from % 60,
+                    until / 60,
+                    until % 60
+                )
             }
         }
     }
@@ -81,8 +104,13 @@ fn read_days(range: &str) -> Option<u8> {
 
 fn read_times(range: &str) -> Option<(u16, u16)> {
     let minute = |time: &str| {
-        let (hour, minute) = time.split_once(':').filter(|(_, minute)| minute.len() == 2)?;
-        let (hour, minute) = (u16::from(hour.parse::<u8>().ok()?), minute.parse::<u16>().ok()?);
+        let (hour, minute) = time
+            .split_once(':')
+            .filter(|(_, minute)| minute.len() == 2)?;
+        let (hour, minute) = (
+            u16::from(hour.parse::<u8>().ok()?),
+            minute.parse::<u16>().ok()?,
+        );
         Some(hour * 60 + minute).filter(|sum| minute < 60 && *sum <= DAY)
     };
     let (from, until) = range.split_once('-')?;

@@ -58,14 +58,23 @@ impl Schedule {
             return Opening::Holiday(*holiday);
         }
         let is_open = self.hours.is_empty() || self.hours.iter().any(|it| it.has(local));
-        if is_open { Opening::Open } else { Opening::Closed }
+        if is_open {
+            Opening::Open
+        } else {
+            Opening::Closed
+        }
     }
 
     /// A time in its zone, as `mon 2027-01-04 09:30`.
     pub fn local_time(&self, now: WallTime) -> String {
         let local = self.time_zone.local(now);
         let day = name_of(&WEEKDAYS, weekday(local.date()));
-        format!("{day} {} {:02}:{:02}", local.date(), local.hour(), local.minute())
+        format!(
+            "{day} {} {:02}:{:02}",
+            local.date(),
+            local.hour(),
+            local.minute()
+        )
     }
 }
 
@@ -91,10 +100,14 @@ pub enum ScheduleError {
     #[error("write days as `mon-fri` or `sat,sun`, then one range of times as `09:00-17:30`")]
     Days,
     /// Not two times of day.
-    #[error("write two different times from 00:00 to 24:00, as `09:00-17:30`, and one range in each entry")]
+    #[error(
+        "write two different times from 00:00 to 24:00, as `09:00-17:30`, and one range in each entry"
+    )]
     Times,
     /// None of the forms of a holiday.
-    #[error("write `2027-05-05`, `2026-12-28..2026-12-31`, `25 dec`, `easter+1` or `last mon of may`")]
+    #[error(
+        "write `2027-05-05`, `2026-12-28..2026-12-31`, `25 dec`, `easter+1` or `last mon of may`"
+    )]
     Holiday,
     /// A day that the calendar does not have.
     #[error("the calendar has no such day")]
@@ -106,27 +119,41 @@ pub enum ScheduleError {
 
 impl Schedule {
     /// Whether a schedule is open (`is_during`) or closed. Neither holds for one that does not exist.
-    pub(crate) fn holds(resources: &Resources, schedule: &Name, is_during: bool, now: WallTime) -> bool {
-        resources.schedules.get(schedule).is_some_and(|it| (it.at(now) == Opening::Open) == is_during)
+    pub(crate) fn holds(
+        resources: &Resources,
+        schedule: &Name,
+        is_during: bool,
+        now: WallTime,
+    ) -> bool {
+        resources
+            .schedules
+            .get(schedule)
+            .is_some_and(|it| (it.at(now) == Opening::Open) == is_during)
     }
 
     /// The schedules on which a trunk's call to a number depends: those of its delivery, else those of its routes.
-    pub fn of_call<'a>(resources: &'a Resources, trunk: &Trunk, called: Called) -> Vec<&'a Arc<Schedule>> {
+    pub fn of_call<'a>(
+        resources: &'a Resources,
+        trunk: &Trunk,
+        called: Called,
+    ) -> Vec<&'a Arc<Schedule>> {
         let (mut names, mut seen) = (BTreeSet::new(), BTreeSet::new());
         let mut waiting = vec![(trunk.tenant.as_ref(), called)];
         while let Some((tenant, called)) = waiting.pop().filter(|_| seen.len() < FORWARDS_MAX) {
             if called.kind == NumberKind::Emergency || !seen.insert(called.number.clone()) {
                 continue;
             }
-            let Some((number, owner)) =
-                called.hosted(resources).and_then(|(it, _)| Some((it, resources.trunk_of(it)?)))
+            let Some((number, owner)) = called
+                .hosted(resources)
+                .and_then(|(it, _)| Some((it, resources.trunk_of(it)?)))
             else {
                 let routes = resources
                     .routes
                     .values()
                     .filter(|it| it.tenant.is_none() || it.tenant.as_ref() == tenant);
                 let routes = routes.filter(|it| {
-                    it.beginnings().any(|prefix| called.forms().any(|form| form.starts_with(prefix)))
+                    it.beginnings()
+                        .any(|prefix| called.forms().any(|form| form.starts_with(prefix)))
                 });
                 names.extend(routes.flat_map(|it| it.during.iter().chain(&it.outside)));
                 continue;
@@ -135,18 +162,27 @@ impl Schedule {
                 names.extend(spec.schedule());
                 match spec.plain() {
                     TargetSpec::Number(next) => {
-                        waiting.push((owner.tenant.as_ref(), DialPlan::new(resources, owner).target(next)));
+                        waiting.push((
+                            owner.tenant.as_ref(),
+                            DialPlan::new(resources, owner).target(next),
+                        ));
                     }
                     TargetSpec::Trunk { name, .. } => {
-                        let targets =
-                            resources.trunks.get(name).into_iter().flat_map(|it| &it.delivery.targets);
+                        let targets = resources
+                            .trunks
+                            .get(name)
+                            .into_iter()
+                            .flat_map(|it| &it.delivery.targets);
                         names.extend(targets.filter_map(TargetSpec::schedule));
                     }
                     _ => {}
                 }
             }
         }
-        names.into_iter().filter_map(|name| resources.schedules.get(name)).collect()
+        names
+            .into_iter()
+            .filter_map(|name| resources.schedules.get(name))
+            .collect()
     }
 }
 
@@ -157,16 +193,29 @@ fn weekday(date: jiff::civil::Date) -> u8 {
 
 /// The index of a name that is written in full or with at least its first three letters.
 fn index_of(names: &[&str], word: &str) -> Option<u8> {
-    let at = names.iter().position(|name| word.len() >= 3 && name.starts_with(word))?;
+    let at = names
+        .iter()
+        .position(|name| word.len() >= 3 && name.starts_with(word))?;
     u8::try_from(at).ok()
 }
 
 /// The first three letters of a name.
 fn name_of(names: &[&'static str], index: u8) -> &'static str {
-    names.get(usize::from(index)).and_then(|name| name.get(..3)).unwrap_or("?")
+    names
+        .get(usize::from(index))
+        .and_then(|name| name.get(..3))
+        .unwrap_or("?")
 }
 
-const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+const WEEKDAYS: [&str; 7] = [
+    "monday",
+    "tuesday",
+    "wednesday",
+    "thursday",
+    "friday",
+    "saturday",
+    "sunday",
+];
 
 /// The maximum count of numbers through which [`Schedule::of_call`] follows a call.
 const FORWARDS_MAX: usize = 64;

@@ -20,7 +20,10 @@ pub struct Zone {
 impl Zone {
     /// UTC.
     pub fn utc() -> Zone {
-        Zone { name: "UTC".into(), rules: TimeZone::UTC }
+        Zone {
+            name: "UTC".into(),
+            rules: TimeZone::UTC,
+        }
     }
 
     /// Finds a zone by its name, in any case.
@@ -28,13 +31,19 @@ impl Zone {
     /// # Errors
     /// There is none of this name.
     pub fn parse(text: &str) -> Result<Zone, ScheduleError> {
-        let rules = TimeZoneDatabase::bundled().get(text).map_err(|_| ScheduleError::Zone)?;
-        Ok(Zone { name: rules.iana_name().ok_or(ScheduleError::Zone)?.into(), rules })
+        let rules = TimeZoneDatabase::bundled()
+            .get(text)
+            .map_err(|_| ScheduleError::Zone)?;
+        Ok(Zone {
+            name: rules.iana_name().ok_or(ScheduleError::Zone)?.into(),
+            rules,
+        })
     }
 
     /// The date and time that clocks in the zone show.
     pub(super) fn local(&self, now: WallTime) -> DateTime {
-        self.rules.to_datetime(Timestamp::from_millisecond(now.0).unwrap_or(Timestamp::UNIX_EPOCH))
+        self.rules
+            .to_datetime(Timestamp::from_millisecond(now.0).unwrap_or(Timestamp::UNIX_EPOCH))
     }
 }
 
@@ -63,6 +72,9 @@ impl<'de> Deserialize<'de> for Zone {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Zone, D::Error> {
         let name = String::deserialize(deserializer)?;
         let rules = Zone::parse(&name).map_or(TimeZone::UTC, |zone| zone.rules);
-        Ok(Zone { name: name.into(), rules })
+        Ok(Zone {
+            name: name.into(),
+            rules,
+        })
     }
 }

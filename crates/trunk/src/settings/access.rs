@@ -62,7 +62,9 @@ settings! {
     }
 }
 
-const METHODS: [&str; 8] = ["INVITE", "ACK", "CANCEL", "BYE", "REGISTER", "OPTIONS", "PRACK", "UPDATE"];
+const METHODS: [&str; 8] = [
+    "INVITE", "ACK", "CANCEL", "BYE", "REGISTER", "OPTIONS", "PRACK", "UPDATE",
+];
 
 impl Access {
     /// Whether requests of this method are served.

@@ -30,18 +30,28 @@ settings! {
 impl HeaderRule {
     /// Whether the value of a line matches.
     pub fn selects(&self, read: &str) -> bool {
-        self.matches.as_ref().is_none_or(|it| it.compiled.as_ref().is_some_and(|it| it.is_match(read)))
+        self.matches
+            .as_ref()
+            .is_none_or(|it| it.compiled.as_ref().is_some_and(|it| it.is_match(read)))
     }
 
     /// The new value for one that was read. `None` if that does not match, or a placeholder has no value.
-    pub fn written(&self, read: &str, placeholder: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+    pub fn written(
+        &self,
+        read: &str,
+        placeholder: &dyn Fn(&str) -> Option<String>,
+    ) -> Option<String> {
         let groups = match &self.matches {
             Some(pattern) => Some(pattern.compiled.as_ref()?.captures(read)?),
             None => None,
         };
-        let Some(value) = &self.value else { return Some(read.to_owned()) };
+        let Some(value) = &self.value else {
+            return Some(read.to_owned());
+        };
         fill(value, &|key| match (key.parse::<usize>(), &groups) {
-            (Ok(group), Some(groups)) => Some(groups.get(group).map_or("", |it| it.as_str()).to_owned()),
+            (Ok(group), Some(groups)) => {
+                Some(groups.get(group).map_or("", |it| it.as_str()).to_owned())
+            }
             (Ok(_), None) => Some(read.to_owned()),
             (Err(_), _) => placeholder(key),
         })
@@ -49,8 +59,11 @@ impl HeaderRule {
 
     /// Why no rule may change a field, if that is so.
     pub fn protection(name: &str) -> Option<&'static str> {
-        let row = PROTECTED.iter().find(|(names, _)| names.split(' ').any(|it| is_same_header(it, name)));
-        row.map(|(_, why)| *why).or_else(|| HeaderRule::is_secret(name).then_some("holds credentials"))
+        let row = PROTECTED
+            .iter()
+            .find(|(names, _)| names.split(' ').any(|it| is_same_header(it, name)));
+        row.map(|(_, why)| *why)
+            .or_else(|| HeaderRule::is_secret(name).then_some("holds credentials"))
     }
 
     /// Whether no rule may read a field.
@@ -121,8 +134,13 @@ impl Pattern {
     /// # Errors
     /// Its syntax is wrong, or it is too large.
     pub fn parse(text: &str) -> Result<Pattern, regex_lite::Error> {
-        let compiled = regex_lite::RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build()?;
-        Ok(Pattern { text: text.into(), compiled: Some(compiled) })
+        let compiled = regex_lite::RegexBuilder::new(text)
+            .size_limit(COMPILED_BYTES_MAX)
+            .build()?;
+        Ok(Pattern {
+            text: text.into(),
+            compiled: Some(compiled),
+        })
     }
 
     /// The pattern as it was written.
@@ -132,7 +150,9 @@ impl Pattern {
 
     /// The number of its capturing groups.
     pub fn groups(&self) -> usize {
-        self.compiled.as_ref().map_or(0, |it| it.captures_len().saturating_sub(1))
+        self.compiled
+            .as_ref()
+            .map_or(0, |it| it.captures_len().saturating_sub(1))
     }
 }
 
@@ -153,7 +173,10 @@ impl Serialize for Pattern {
 impl<'de> Deserialize<'de> for Pattern {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Pattern, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Ok(Pattern::parse(&text).unwrap_or_else(|_| Pattern { text: text.into(), compiled: None }))
+        Ok(Pattern::parse(&text).unwrap_or_else(|_| Pattern {
+            text: text.into(),
+            compiled: None,
+        }))
     }
 }
 
@@ -161,9 +184,18 @@ impl<'de> Deserialize<'de> for Pattern {
 const COMPILED_BYTES_MAX: usize = 16 << 10;
 
 const PROTECTED: &[(&str, &str)] = &[
-    ("From To Call-ID CSeq Contact Replaces Join Target-Dialog", "identifies the dialog"),
-    ("Via Route Record-Route Max-Forwards Path Service-Route Request-URI", "routes the message"),
-    ("Content-Length Content-Type Content-Encoding Content-Disposition", "describes the body"),
+    (
+        "From To Call-ID CSeq Contact Replaces Join Target-Dialog",
+        "identifies the dialog",
+    ),
+    (
+        "Via Route Record-Route Max-Forwards Path Service-Route Request-URI",
+        "routes the message",
+    ),
+    (
+        "Content-Length Content-Type Content-Encoding Content-Disposition",
+        "describes the body",
+    ),
     (
         "Allow Supported Require Proxy-Require Unsupported Session-Expires Min-SE RSeq RAck Expires",
         "is negotiated with the peer",

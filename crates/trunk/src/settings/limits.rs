@@ -49,9 +49,15 @@ words! {
 impl Limits {
     /// Whether any of `per_second` to `per_week` is set.
     pub fn has_rate(&self) -> bool {
-        [self.per_second, self.per_minute, self.per_hour, self.per_day, self.per_week]
-            .iter()
-            .any(Option::is_some)
+        [
+            self.per_second,
+            self.per_minute,
+            self.per_hour,
+            self.per_day,
+            self.per_week,
+        ]
+        .iter()
+        .any(Option::is_some)
     }
 
     /// The value of one limit.

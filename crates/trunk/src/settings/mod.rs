@@ -20,12 +20,14 @@ pub use access::{Access, AuthMethod, DigestAlgorithm, OnBadPrefix, Qop, Unsuppor
 pub use delivery::{AfterProgress, Delivery, HandBack, StatusPattern};
 pub use header_rule::{HeaderRule, Pattern, RuleAction, RuleDirection, RuleMessage};
 pub use identity::{
-    DisplayName, Identity, IdentityHeader, NumberFormat, OnForeign, ShowAttestation, StirPolicy, StirSign,
+    DisplayName, Identity, IdentityHeader, NumberFormat, OnForeign, ShowAttestation, StirPolicy,
+    StirSign,
 };
 pub use ipnet::IpNet;
 pub use limits::{Answers, Destinations, LimitKind, Limits};
 pub use media::{
-    Dtmf, Media, MediaMode, Nat, PortRange, Probe, Refresh, Reinvite, SessionTimer, Srtp, Timers, Transcode,
+    Dtmf, Media, MediaMode, Nat, PortRange, Probe, Refresh, Reinvite, SessionTimer, Srtp, Timers,
+    Transcode,
 };
 pub use outbound::{Forwarding, NumberParameter, Outbound, RequestUser, TrunkGroupIn};
 pub use portability::{OnFailure, Portability};

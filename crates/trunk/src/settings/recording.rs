@@ -36,11 +36,21 @@ impl Recording {
         if !self.required || !self.is_on() {
             return false;
         }
-        let providers: Vec<_> =
-            self.siprec.iter().filter(|it| !it.is_restricted).map(|it| &it.target).collect();
-        let kept: Vec<_> =
-            new.siprec.iter().map(|it| &it.target).filter(|it| providers.contains(it)).collect();
-        !new.is_on() || kept != providers || (providers.len() > 1 && new.siprec_mode != self.siprec_mode)
+        let providers: Vec<_> = self
+            .siprec
+            .iter()
+            .filter(|it| !it.is_restricted)
+            .map(|it| &it.target)
+            .collect();
+        let kept: Vec<_> = new
+            .siprec
+            .iter()
+            .map(|it| &it.target)
+            .filter(|it| providers.contains(it))
+            .collect();
+        !new.is_on()
+            || kept != providers
+            || (providers.len() > 1 && new.siprec_mode != self.siprec_mode)
     }
 }
 

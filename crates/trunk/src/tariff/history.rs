@@ -30,10 +30,22 @@ impl RateHistory {
             return before;
         }
         if old.currency != new.currency {
-            return RateHistory { known_from: Some(now), ..RateHistory::default() };
+            return RateHistory {
+                known_from: Some(now),
+                ..RateHistory::default()
+            };
         }
-        let gone: Vec<&Rate> = old.rates.counted().filter(|rate| !continues(rate, old, new)).collect();
-        let added: Rates = new.rates.counted().filter(|rate| !continues(rate, new, old)).cloned().collect();
+        let gone: Vec<&Rate> = old
+            .rates
+            .counted()
+            .filter(|rate| !continues(rate, old, new))
+            .collect();
+        let added: Rates = new
+            .rates
+            .counted()
+            .filter(|rate| !continues(rate, new, old))
+            .cloned()
+            .collect();
         if gone.is_empty() && added.is_empty() {
             return before;
         }
@@ -47,7 +59,9 @@ impl RateHistory {
         }
         // A rate with a date in the past corrects the time since that date.
         for rate in &mut ended {
-            let corrected_from = for_same_calls(&added, rate).filter_map(|other| other.effective_from).min();
+            let corrected_from = for_same_calls(&added, rate)
+                .filter_map(|other| other.effective_from)
+                .min();
             if let Some(from) = corrected_from {
                 rate.effective_until = rate.effective_until.min(Some(from));
             }
@@ -56,10 +70,22 @@ impl RateHistory {
         join_equal_periods(&mut ended);
 
         let mut starts = Vec::new();
-        for rate in new.rates.counted().filter(|rate| rate.effective_from.is_none()) {
-            let start = if added.same(rate).is_some() { Some(now) } else { before.start_of(rate) };
+        for rate in new
+            .rates
+            .counted()
+            .filter(|rate| rate.effective_from.is_none())
+        {
+            let start = if added.same(rate).is_some() {
+                Some(now)
+            } else {
+                before.start_of(rate)
+            };
             if start.is_some() {
-                let calls = Rate { prefix: rate.prefix.clone(), incoming: rate.incoming, ..Rate::default() };
+                let calls = Rate {
+                    prefix: rate.prefix.clone(),
+                    incoming: rate.incoming,
+                    ..Rate::default()
+                };
                 starts.push(calls.with_origins(rate.origins.clone()).with_start(start));
             }
         }
@@ -75,17 +101,26 @@ impl RateHistory {
         ended_max: usize,
         now: WallTime,
     ) -> RateHistory {
-        let mut ends: Vec<WallTime> = ended.iter().filter_map(|rate| rate.effective_until).collect();
+        let mut ends: Vec<WallTime> = ended
+            .iter()
+            .filter_map(|rate| rate.effective_until)
+            .collect();
         ends.sort_unstable();
         let mut cutoff = WallTime(now.0.saturating_sub(KEPT_MS));
         if let Some(last_surplus) = ends.iter().rev().nth(ended_max) {
             cutoff = cutoff.max(*last_surplus);
         }
-        let changes = ends.into_iter().chain(starts.iter().filter_map(|start| start.effective_from));
+        let changes = ends
+            .into_iter()
+            .chain(starts.iter().filter_map(|start| start.effective_from));
         let last_dropped = changes.filter(|time| *time <= cutoff).max();
         ended.retain(|rate| rate.effective_until > Some(cutoff));
         starts.retain(|start| start.effective_from > Some(cutoff));
-        RateHistory { ended: ended.into(), starts: starts.into(), known_from: known_from.max(last_dropped) }
+        RateHistory {
+            ended: ended.into(),
+            starts: starts.into(),
+            known_from: known_from.max(last_dropped),
+        }
     }
 
     /// Whether it adds nothing to the present rates.
@@ -96,21 +131,40 @@ impl RateHistory {
     /// The tariff with its former and its present rates, each in the period in which it was in force.
     pub fn timeline(&self, tariff: &Tariff) -> Tariff {
         let dated = |rate: &Rate| rate.clone().with_start(self.start_of(rate));
-        let rates = tariff.rates.counted().map(dated).chain(self.ended.iter().cloned()).collect();
-        Tariff { rates, imports: None, ..tariff.clone() }
+        let rates = tariff
+            .rates
+            .counted()
+            .map(dated)
+            .chain(self.ended.iter().cloned())
+            .collect();
+        Tariff {
+            rates,
+            imports: None,
+            ..tariff.clone()
+        }
     }
 
     /// When a present rate began.
     fn start_of(&self, rate: &Rate) -> Option<WallTime> {
-        rate.effective_from.or_else(|| for_same_calls(&self.starts, rate).next()?.effective_from)
+        rate.effective_from
+            .or_else(|| for_same_calls(&self.starts, rate).next()?.effective_from)
     }
 
     /// Moves the rates out, as parts with at most so many.
-    pub(crate) fn take_pages(&mut self, rows: usize) -> impl Iterator<Item = RateHistory> + Send + use<> {
+    pub(crate) fn take_pages(
+        &mut self,
+        rows: usize,
+    ) -> impl Iterator<Item = RateHistory> + Send + use<> {
         let ended = std::mem::take(&mut self.ended).pages(rows);
         let starts = std::mem::take(&mut self.starts).pages(rows);
-        let ended = ended.map(|page| RateHistory { ended: page.into(), ..RateHistory::default() });
-        let starts = starts.map(|page| RateHistory { starts: page.into(), ..RateHistory::default() });
+        let ended = ended.map(|page| RateHistory {
+            ended: page.into(),
+            ..RateHistory::default()
+        });
+        let starts = starts.map(|page| RateHistory {
+            starts: page.into(),
+            ..RateHistory::default()
+        });
         ended.chain(starts)
     }
 
@@ -125,13 +179,21 @@ impl RateHistory {
 fn continues(rate: &Rate, own: &Tariff, other: &Tariff) -> bool {
     other.rates.same(rate).is_some_and(|same| {
         has_same_prices(rate, same)
-            && rate.increments.unwrap_or(own.increments) == same.increments.unwrap_or(other.increments)
+            && rate.increments.unwrap_or(own.increments)
+                == same.increments.unwrap_or(other.increments)
     })
 }
 
 fn has_same_prices(first: &Rate, second: &Rate) -> bool {
-    let prices =
-        |rate: &Rate| (rate.blocked, rate.per_minute, rate.setup, rate.intrastate, rate.indeterminate);
+    let prices = |rate: &Rate| {
+        (
+            rate.blocked,
+            rate.per_minute,
+            rate.setup,
+            rate.intrastate,
+            rate.indeterminate,
+        )
+    };
     prices(first) == prices(second)
 }
 
@@ -149,7 +211,9 @@ fn join_equal_periods(ended: &mut Vec<Rate>) {
         (rate.prefix.as_str(), rate.incoming, rate.origins.as_slice())
     }
     ended.sort_by(|first, second| {
-        calls(first).cmp(&calls(second)).then(first.effective_from.cmp(&second.effective_from))
+        calls(first)
+            .cmp(&calls(second))
+            .then(first.effective_from.cmp(&second.effective_from))
     });
     ended.dedup_by(|later, earlier| {
         let is_continued = calls(earlier) == calls(later)

@@ -94,18 +94,25 @@ impl Rate {
 
     /// Whether a price has more than the six decimals that versions before 14 store.
     pub(crate) fn is_fine(&self) -> bool {
-        self.per_minute.exactly().and(self.setup.exactly()).is_none()
+        self.per_minute
+            .exactly()
+            .and(self.setup.exactly())
+            .is_none()
     }
 
     /// Whether both are for the same calls from the same time on, so that only the later one counts.
     pub fn is_same(&self, other: &Rate) -> bool {
         (&self.prefix, self.incoming, self.effective_from)
             == (&other.prefix, other.incoming, other.effective_from)
-            && (self.origins == other.origins || (self.has_origins_of(other) && other.has_origins_of(self)))
+            && (self.origins == other.origins
+                || (self.has_origins_of(other) && other.has_origins_of(self)))
     }
 
     fn has_origins_of(&self, other: &Rate) -> bool {
-        other.origins.iter().all(|origin| self.origins.contains(origin))
+        other
+            .origins
+            .iter()
+            .all(|origin| self.origins.contains(origin))
     }
 
     /// How well it fits a caller at a time: the digits of the matching origin, and its start. `None` if it does not apply.
@@ -113,14 +120,29 @@ impl Rate {
         let is_in_force = self.effective_from.is_none_or(|from| from <= at)
             && self.effective_until.is_none_or(|end| at < end);
         let digits = caller.trim_start_matches('+');
-        let origins = self.origins.iter().filter(|it| caller.starts_with(*it) || digits.starts_with(*it));
+        let origins = self
+            .origins
+            .iter()
+            .filter(|it| caller.starts_with(*it) || digits.starts_with(*it));
         let origin = origins.map(|it| it.trim_start_matches('+').len()).max();
-        Some((origin.or(self.origins.is_empty().then_some(0)).filter(|_| is_in_force)?, self.effective_from))
+        Some((
+            origin
+                .or(self.origins.is_empty().then_some(0))
+                .filter(|_| is_in_force)?,
+            self.effective_from,
+        ))
     }
 }
 
 /// Reads a date or time of ISO 8601. Without an offset it is UTC.
 pub fn parse_time(text: &str) -> Option<WallTime> {
-    let in_utc = || jiff::tz::Offset::UTC.to_timestamp(text.parse::<jiff::civil::DateTime>().ok()?).ok();
-    text.parse::<jiff::Timestamp>().ok().or_else(in_utc).map(|it| WallTime(it.as_millisecond()))
+    let in_utc = || {
+        jiff::tz::Offset::UTC
+            .to_timestamp(text.parse::<jiff::civil::DateTime>().ok()?)
+            .ok()
+    };
+    text.parse::<jiff::Timestamp>()
+        .ok()
+        .or_else(in_utc)
+        .map(|it| WallTime(it.as_millisecond()))
 }

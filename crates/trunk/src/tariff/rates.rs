@@ -52,7 +52,12 @@ impl Rates {
         incoming: bool,
     ) -> impl DoubleEndedIterator<Item = &Rate> + use<'_> {
         let mut rates = SmallVec::<[&Rate; 4]>::new();
-        let mut row = self.0.last_rows.get(&key(prefix, incoming)).copied().unwrap_or(NO_ROW) as usize;
+        let mut row = self
+            .0
+            .last_rows
+            .get(&key(prefix, incoming))
+            .copied()
+            .unwrap_or(NO_ROW) as usize;
         while let Some(rate) = self.0.rows.get(row) {
             if rate.prefix == prefix && rate.incoming == incoming {
                 rates.push(rate);
@@ -69,12 +74,14 @@ impl Rates {
 
     /// The rate that counts for the same calls from the same time on.
     pub fn same(&self, rate: &Rate) -> Option<&Rate> {
-        self.of_prefix(&rate.prefix, rate.incoming).rfind(|it| it.is_same(rate))
+        self.of_prefix(&rate.prefix, rate.incoming)
+            .rfind(|it| it.is_same(rate))
     }
 
     /// Those that no later one replaces. Only a tariff that an earlier release has stored has others.
     pub fn counted(&self) -> impl Iterator<Item = &Rate> {
-        self.iter().filter(|rate| self.same(rate).is_some_and(|it| std::ptr::eq(it, *rate)))
+        self.iter()
+            .filter(|rate| self.same(rate).is_some_and(|it| std::ptr::eq(it, *rate)))
     }
 
     /// Whether any price depends on the caller ID.
@@ -127,8 +134,9 @@ impl Rates {
         number: &'a str,
         matching: Matching,
     ) -> impl Iterator<Item = &'a Rate> {
-        let rates =
-            self.prefixes(number).flat_map(|it| self.of_prefix(it, false).chain(self.of_prefix(it, true)));
+        let rates = self
+            .prefixes(number)
+            .flat_map(|it| self.of_prefix(it, false).chain(self.of_prefix(it, true)));
         rates.filter(move |rate| self.is_meant_for(&rate.prefix, number, matching))
     }
 
@@ -136,24 +144,36 @@ impl Rates {
     /// fits best.
     pub(crate) fn best(&self, number: &str, incoming: bool, call: Rated<'_>) -> Option<&Rate> {
         self.prefixes(number).find_map(|prefix| {
-            let fitting =
-                self.of_prefix(prefix, incoming).filter_map(|it| Some((it.fit(call.caller, call.at)?, it)));
+            let fitting = self
+                .of_prefix(prefix, incoming)
+                .filter_map(|it| Some((it.fit(call.caller, call.at)?, it)));
             let (_, rate) = fitting.max_by_key(|(fit, _)| *fit)?;
-            self.is_meant_for(prefix, number, call.matching).then_some(rate)
+            self.is_meant_for(prefix, number, call.matching)
+                .then_some(rate)
         })
     }
 }
 
 impl Extend<Rate> for Rates {
     fn extend<I: IntoIterator<Item = Rate>>(&mut self, rates: I) {
-        let Indexed { rows, last_rows, previous_rows, prefix_bytes_max, depend_on_caller, has_plus } =
-            &mut *self.0;
+        let Indexed {
+            rows,
+            last_rows,
+            previous_rows,
+            prefix_bytes_max,
+            depend_on_caller,
+            has_plus,
+        } = &mut *self.0;
         let mut recent = Vec::new();
         for mut rate in rates {
             rate.rare.share(&mut recent);
-            let row = u32::try_from(rows.len()).expect("a tariff has fewer rates than memory would hold");
-            previous_rows
-                .push_back(last_rows.insert(key(&rate.prefix, rate.incoming), row).unwrap_or(NO_ROW));
+            let row =
+                u32::try_from(rows.len()).expect("a tariff has fewer rates than memory would hold");
+            previous_rows.push_back(
+                last_rows
+                    .insert(key(&rate.prefix, rate.incoming), row)
+                    .unwrap_or(NO_ROW),
+            );
             *prefix_bytes_max = rate.prefix.len().max(*prefix_bytes_max);
             *depend_on_caller |= rate.depends_on_caller();
             *has_plus |= rate.prefix.starts_with('+');
@@ -199,7 +219,9 @@ impl<'de> Deserialize<'de> for Rates {
 /// The FNV-1a hash of a direction and a prefix. As a key it takes a sixth of the prefix's room.
 fn key(prefix: &str, incoming: bool) -> u32 {
     let bytes = std::iter::once(u8::from(incoming)).chain(prefix.bytes());
-    bytes.fold(0x811C_9DC5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+    bytes.fold(0x811C_9DC5, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    })
 }
 
 const NO_ROW: u32 = u32::MAX;
@@ -222,9 +244,16 @@ mod tests {
             destination: name.into(),
             ..Rate::default()
         };
-        let rates = Rates::from(vec![rate(&first, "a"), rate(&second, "b"), rate(&first, "c")]);
+        let rates = Rates::from(vec![
+            rate(&first, "a"),
+            rate(&second, "b"),
+            rate(&first, "c"),
+        ]);
         let names = |prefix: &str| {
-            rates.of_prefix(prefix, false).map(|rate| rate.destination.as_str()).collect::<String>()
+            rates
+                .of_prefix(prefix, false)
+                .map(|rate| rate.destination.as_str())
+                .collect::<String>()
         };
         assert_eq!([names(&first), names(&second)], ["ac", "b"]);
     }
@@ -233,7 +262,10 @@ mod tests {
     fn rare_settings_take_one_word_and_equal_ones_are_stored_once() {
         assert_eq!(size_of::<Rate>(), 80);
         let rate = |prefix: &str| {
-            let mut rate = Rate { prefix: prefix.into(), ..Rate::default() };
+            let mut rate = Rate {
+                prefix: prefix.into(),
+                ..Rate::default()
+            };
             rate.increments = Some([60, 1]);
             rate
         };

@@ -51,7 +51,11 @@ fn who(resources: &Resources, call: &Call<'_>) -> String {
     match identify(resources, call) {
         Identified::Trunk { trunk, strip } => format!("trunk {} {strip}", trunk.name),
         Identified::Gateway { gateway } => format!("gateway {}", gateway.name),
-        Identified::Claimed { trunk, account, strip } => format!("claimed {} {account} {strip}", trunk.name),
+        Identified::Claimed {
+            trunk,
+            account,
+            strip,
+        } => format!("claimed {} {account} {strip}", trunk.name),
         Identified::Challenge { candidates } => {
             let names: Vec<&str> = candidates.iter().map(|trunk| trunk.name.as_str()).collect();
             format!("challenge {}", names.join(" "))
@@ -88,19 +92,59 @@ const PREFIX: &[AuthMethod] = &[AuthMethod::Prefix];
 /// EX14: the shared address is accepted on its trunk; the twin comes from another.
 #[test]
 fn ex14_a_shared_address_is_accepted_and_another_is_not() {
-    let resources = Set::new().trunk(with_auth(trunk("a", "10.0.0.0/24"), ADDRESS)).build();
+    let resources = Set::new()
+        .trunk(with_auth(trunk("a", "10.0.0.0/24"), ADDRESS))
+        .build();
     assert_eq!(who(&resources, &CALL), "trunk a 0");
-    assert_eq!(who(&resources, &Call { source: "10.0.1.5:5060", ..CALL }), "unknown");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "10.0.1.5:5060",
+                ..CALL
+            }
+        ),
+        "unknown"
+    );
     // The same address as an IPv4-mapped IPv6 one, as a dual-stack socket reports it.
-    assert_eq!(who(&resources, &Call { source: "[::ffff:10.0.0.5]:5060", ..CALL }), "trunk a 0");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "[::ffff:10.0.0.5]:5060",
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
 }
 
 /// EX16: a port that differs is still matched; the twin's address differs.
 #[test]
 fn ex16_the_source_port_does_not_matter() {
-    let resources = Set::new().trunk(with_auth(trunk("a", "10.0.0.5"), ADDRESS)).build();
-    assert_eq!(who(&resources, &Call { source: "10.0.0.5:40001", ..CALL }), "trunk a 0");
-    assert_eq!(who(&resources, &Call { source: "10.0.0.6:40001", ..CALL }), "unknown");
+    let resources = Set::new()
+        .trunk(with_auth(trunk("a", "10.0.0.5"), ADDRESS))
+        .build();
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "10.0.0.5:40001",
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "10.0.0.6:40001",
+                ..CALL
+            }
+        ),
+        "unknown"
+    );
 }
 
 /// FL11, EX10, KW16: another port or transport of ours does not serve the trunk; the twin has no such rule.
@@ -112,11 +156,29 @@ fn fl11_ex10_kw16_ports_and_transports_bound_a_trunk() {
     let free = with_auth(trunk("a", "10.0.0.5"), ADDRESS);
     for (call, expected) in [
         (Call { ..CALL }, "trunk a 0"),
-        (Call { local_port: 5061, ..CALL }, "unknown"),
-        (Call { transport: Transport::Tcp, ..CALL }, "unknown"),
+        (
+            Call {
+                local_port: 5061,
+                ..CALL
+            },
+            "unknown",
+        ),
+        (
+            Call {
+                transport: Transport::Tcp,
+                ..CALL
+            },
+            "unknown",
+        ),
     ] {
-        assert_eq!(who(&Set::new().trunk(bound.clone()).build(), &call), expected);
-        assert_eq!(who(&Set::new().trunk(free.clone()).build(), &call), "trunk a 0");
+        assert_eq!(
+            who(&Set::new().trunk(bound.clone()).build(), &call),
+            expected
+        );
+        assert_eq!(
+            who(&Set::new().trunk(free.clone()).build(), &call),
+            "trunk a 0"
+        );
     }
 }
 
@@ -124,8 +186,14 @@ fn fl11_ex10_kw16_ports_and_transports_bound_a_trunk() {
 #[test]
 fn fr31_ipv6_is_served_only_where_it_is_on() {
     let mut six = with_auth(trunk("a", "2001:db8::/32"), ADDRESS);
-    let call = Call { source: "[2001:db8::5]:5060", ..CALL };
-    assert_eq!(who(&Set::new().trunk(six.clone()).build(), &call), "trunk a 0");
+    let call = Call {
+        source: "[2001:db8::5]:5060",
+        ..CALL
+    };
+    assert_eq!(
+        who(&Set::new().trunk(six.clone()).build(), &call),
+        "trunk a 0"
+    );
     six.settings.access.ipv6 = false;
     assert_eq!(who(&Set::new().trunk(six).build(), &call), "unknown");
 }
@@ -134,14 +202,52 @@ fn fr31_ipv6_is_served_only_where_it_is_on() {
 #[test]
 fn fr6_fr7_the_tech_prefix_selects_the_account_and_is_stripped() {
     let resources = Set::new()
-        .trunk(with_prefix(with_auth(trunk("a", "10.0.0.0/24"), PREFIX), "12345678", OnBadPrefix::Challenge))
+        .trunk(with_prefix(
+            with_auth(trunk("a", "10.0.0.0/24"), PREFIX),
+            "12345678",
+            OnBadPrefix::Challenge,
+        ))
         .build();
-    assert_eq!(who(&resources, &Call { user: "12345678*+12066418000", ..CALL }), "trunk a 9");
-    assert_eq!(who(&resources, &Call { user: "12345678#+12066418000", ..CALL }), "trunk a 9");
-    assert_eq!(who(&resources, &Call { user: "12345678%23+12066418000", ..CALL }), "trunk a 11");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "12345678*+12066418000",
+                ..CALL
+            }
+        ),
+        "trunk a 9"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "12345678#+12066418000",
+                ..CALL
+            }
+        ),
+        "trunk a 9"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "12345678%23+12066418000",
+                ..CALL
+            }
+        ),
+        "trunk a 11"
+    );
     // The prefix alone, from elsewhere, proves nothing.
     assert_eq!(
-        who(&resources, &Call { user: "12345678*+12066418000", source: "10.9.9.9:1", ..CALL }),
+        who(
+            &resources,
+            &Call {
+                user: "12345678*+12066418000",
+                source: "10.9.9.9:1",
+                ..CALL
+            }
+        ),
         "unknown"
     );
 }
@@ -151,12 +257,31 @@ fn fr6_fr7_the_tech_prefix_selects_the_account_and_is_stripped() {
 fn fr8_a_bad_prefix_is_challenged_or_refused_by_profile() {
     let set = |on_bad| {
         let auth = [AuthMethod::Digest, AuthMethod::Prefix];
-        Set::new().trunk(with_prefix(with_auth(trunk("a", "10.0.0.0/24"), &auth), "12345678", on_bad)).build()
+        Set::new()
+            .trunk(with_prefix(
+                with_auth(trunk("a", "10.0.0.0/24"), &auth),
+                "12345678",
+                on_bad,
+            ))
+            .build()
     };
     let (challenge, reject) = (set(OnBadPrefix::Challenge), set(OnBadPrefix::Reject));
-    for user in ["+12066418000", "87654321*+12066418000", "1234567*+12066418000", "12345678+12066418000"] {
-        assert_eq!(who(&challenge, &Call { user, ..CALL }), "challenge a", "{user}");
-        assert_eq!(who(&reject, &Call { user, ..CALL }), "refuse access.tech_prefix", "{user}");
+    for user in [
+        "+12066418000",
+        "87654321*+12066418000",
+        "1234567*+12066418000",
+        "12345678+12066418000",
+    ] {
+        assert_eq!(
+            who(&challenge, &Call { user, ..CALL }),
+            "challenge a",
+            "{user}"
+        );
+        assert_eq!(
+            who(&reject, &Call { user, ..CALL }),
+            "refuse access.tech_prefix",
+            "{user}"
+        );
     }
 }
 
@@ -164,12 +289,46 @@ fn fr8_a_bad_prefix_is_challenged_or_refused_by_profile() {
 #[test]
 fn fr9_two_trunks_share_an_address_by_prefix() {
     let one = |text: &str, prefix: &str| {
-        with_prefix(with_auth(trunk(text, "10.0.0.5"), PREFIX), prefix, OnBadPrefix::Reject)
+        with_prefix(
+            with_auth(trunk(text, "10.0.0.5"), PREFIX),
+            prefix,
+            OnBadPrefix::Reject,
+        )
     };
-    let resources = Set::new().trunk(one("a", "11111111")).trunk(one("b", "22222222")).build();
-    assert_eq!(who(&resources, &Call { user: "11111111*+12066418000", ..CALL }), "trunk a 9");
-    assert_eq!(who(&resources, &Call { user: "22222222*+12066418000", ..CALL }), "trunk b 9");
-    assert_eq!(who(&resources, &Call { user: "+12066418000", ..CALL }), "refuse access.tech_prefix");
+    let resources = Set::new()
+        .trunk(one("a", "11111111"))
+        .trunk(one("b", "22222222"))
+        .build();
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "11111111*+12066418000",
+                ..CALL
+            }
+        ),
+        "trunk a 9"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "22222222*+12066418000",
+                ..CALL
+            }
+        ),
+        "trunk b 9"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "+12066418000",
+                ..CALL
+            }
+        ),
+        "refuse access.tech_prefix"
+    );
 }
 
 /// EX2, EX3: the account header must be there and agree; the twin does not ask for it.
@@ -179,17 +338,46 @@ fn ex2_ex3_the_account_header_must_agree() {
     asks.tenant = Some(name("easycall"));
     let free = asks.clone();
     asks.settings.access.account_header = Some("X-Account".into());
-    let resources = Set::new().tenant(tenant("easycall", "sid-1")).trunk(asks).build();
-    let twin = Set::new().tenant(tenant("easycall", "sid-1")).trunk(free).build();
-    assert_eq!(who(&resources, &Call { account: Some("sid-1"), ..CALL }), "trunk a 0");
+    let resources = Set::new()
+        .tenant(tenant("easycall", "sid-1"))
+        .trunk(asks)
+        .build();
+    let twin = Set::new()
+        .tenant(tenant("easycall", "sid-1"))
+        .trunk(free)
+        .build();
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                account: Some("sid-1"),
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
     for account in [None, Some("sid-2")] {
         assert_eq!(who(&twin, &Call { account, ..CALL }), "trunk a 0");
     }
     let header = "X-Account".to_owned();
     let missing = identify(&resources, &CALL);
-    assert_eq!(missing, Identified::Refuse(Reject::AccountHeaderMissing { header: header.clone() }));
-    let wrong = identify(&resources, &Call { account: Some("sid-2"), ..CALL });
-    assert_eq!(wrong, Identified::Refuse(Reject::AccountHeaderMismatch { header }));
+    assert_eq!(
+        missing,
+        Identified::Refuse(Reject::AccountHeaderMissing {
+            header: header.clone()
+        })
+    );
+    let wrong = identify(
+        &resources,
+        &Call {
+            account: Some("sid-2"),
+            ..CALL
+        },
+    );
+    assert_eq!(
+        wrong,
+        Identified::Refuse(Reject::AccountHeaderMismatch { header })
+    );
 }
 
 #[test]
@@ -206,8 +394,26 @@ fn the_account_header_tells_trunks_at_one_address_apart() {
         .trunk(one("a", "t1"))
         .trunk(one("b", "t2"))
         .build();
-    assert_eq!(who(&resources, &Call { account: Some("sid-2"), ..CALL }), "trunk b 0");
-    assert_eq!(who(&resources, &Call { account: Some("sid-3"), ..CALL }), "refuse access.account_header");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                account: Some("sid-2"),
+                ..CALL
+            }
+        ),
+        "trunk b 0"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                account: Some("sid-3"),
+                ..CALL
+            }
+        ),
+        "refuse access.account_header"
+    );
 }
 
 /// Rule 3 comes before rule 5: a header that agrees decides before the longest network does, for a trunk that may prove itself
@@ -218,14 +424,27 @@ fn an_account_header_that_agrees_decides_before_the_longest_network() {
         wide.tenant = Some(name("t1"));
         wide.settings.access.account_header = Some("X-Account".into());
         let narrow = with_auth(trunk("b", "10.0.0.5"), ADDRESS);
-        let resources = Set::new().tenant(tenant("t1", "sid-1")).trunk(wide).trunk(narrow).build();
+        let resources = Set::new()
+            .tenant(tenant("t1", "sid-1"))
+            .trunk(wide)
+            .trunk(narrow)
+            .build();
         who(&resources, &Call { account, ..CALL })
     };
     let wide = || trunk("a", "10.0.0.0/8");
-    assert_eq!(who_with(with_auth(wide(), ADDRESS), Some("sid-1")), "trunk a 0");
+    assert_eq!(
+        who_with(with_auth(wide(), ADDRESS), Some("sid-1")),
+        "trunk a 0"
+    );
     assert_eq!(who_with(with_auth(wide(), ADDRESS), None), "trunk b 0");
-    assert_eq!(who_with(with_auth(wide(), DIGEST), Some("sid-1")), "trunk b 0");
-    assert_eq!(who_with(with_auth(Trunk::new(name("a")), ADDRESS), Some("sid-1")), "trunk b 0");
+    assert_eq!(
+        who_with(with_auth(wide(), DIGEST), Some("sid-1")),
+        "trunk b 0"
+    );
+    assert_eq!(
+        who_with(with_auth(Trunk::new(name("a")), ADDRESS), Some("sid-1")),
+        "trunk b 0"
+    );
 }
 
 /// EX18: the From host must be the account's; the twin has no such rule.
@@ -235,14 +454,44 @@ fn ex18_the_from_domain_must_be_the_accounts() {
     asks.tenant = Some(name("easycall"));
     let free = asks.clone();
     asks.settings.access.from_domain = Some("{account_sid}.pstn.example".into());
-    let resources = Set::new().tenant(tenant("easycall", "sid-1")).trunk(asks).build();
-    assert_eq!(who(&resources, &Call { from_host: "SID-1.pstn.example", ..CALL }), "trunk a 0");
+    let resources = Set::new()
+        .tenant(tenant("easycall", "sid-1"))
+        .trunk(asks)
+        .build();
     assert_eq!(
-        who(&resources, &Call { from_host: "sid-2.pstn.example", ..CALL }),
+        who(
+            &resources,
+            &Call {
+                from_host: "SID-1.pstn.example",
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                from_host: "sid-2.pstn.example",
+                ..CALL
+            }
+        ),
         "refuse access.from_domain"
     );
-    let twin = Set::new().tenant(tenant("easycall", "sid-1")).trunk(free).build();
-    assert_eq!(who(&twin, &Call { from_host: "sid-2.pstn.example", ..CALL }), "trunk a 0");
+    let twin = Set::new()
+        .tenant(tenant("easycall", "sid-1"))
+        .trunk(free)
+        .build();
+    assert_eq!(
+        who(
+            &twin,
+            &Call {
+                from_host: "sid-2.pstn.example",
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
 }
 
 /// FL10: another customer's domain is not served; its own is.
@@ -250,36 +499,101 @@ fn ex18_the_from_domain_must_be_the_accounts() {
 fn fl10_another_customers_domain_is_refused() {
     let mut mine = with_auth(trunk("a", "10.0.0.0/24"), ADDRESS);
     mine.tenant = Some(name("mine"));
-    let resources =
-        Set::new().tenant(tenant("mine", "sid-1")).tenant(tenant("other", "sid-2")).trunk(mine).build();
-    assert_eq!(who(&resources, &Call { request_host: "mine.example.net", ..CALL }), "trunk a 0");
-    assert_eq!(who(&resources, &Call { request_host: "Other.example.net", ..CALL }), "refuse tenant.domain");
+    let resources = Set::new()
+        .tenant(tenant("mine", "sid-1"))
+        .tenant(tenant("other", "sid-2"))
+        .trunk(mine)
+        .build();
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                request_host: "mine.example.net",
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                request_host: "Other.example.net",
+                ..CALL
+            }
+        ),
+        "refuse tenant.domain"
+    );
 }
 
 #[test]
 fn a_gateway_is_known_by_its_target_before_any_network() {
     let pbx = with_auth(trunk("a", "127.0.0.0/8"), ADDRESS);
-    let resources = Set::new().trunk(pbx).gateway(gateway("g", "sip:127.0.0.11:5080", &[])).build();
-    assert_eq!(who(&resources, &Call { source: "127.0.0.11:5080", ..CALL }), "gateway g");
+    let resources = Set::new()
+        .trunk(pbx)
+        .gateway(gateway("g", "sip:127.0.0.11:5080", &[]))
+        .build();
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "127.0.0.11:5080",
+                ..CALL
+            }
+        ),
+        "gateway g"
+    );
     // From another port the gateway's target does not match, and the trunk's network decides.
-    assert_eq!(who(&resources, &Call { source: "127.0.0.11:5081", ..CALL }), "trunk a 0");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "127.0.0.11:5081",
+                ..CALL
+            }
+        ),
+        "trunk a 0"
+    );
 }
 
 #[test]
 fn a_connection_from_the_address_of_a_gateway_is_its_own_from_any_port() {
     let carrier = || gateway("g", "sip:10.0.0.5:5060;transport=tcp", &[]);
-    let connection = Call { source: "10.0.0.5:40001", transport: Transport::Tcp, ..CALL };
-    assert_eq!(who(&Set::new().gateway(carrier()).build(), &connection), "gateway g");
+    let connection = Call {
+        source: "10.0.0.5:40001",
+        transport: Transport::Tcp,
+        ..CALL
+    };
+    assert_eq!(
+        who(&Set::new().gateway(carrier()).build(), &connection),
+        "gateway g"
+    );
 
     // A trunk that names the address keeps it.
-    let named = Set::new().gateway(carrier()).trunk(with_auth(trunk("a", "10.0.0.5"), ADDRESS)).build();
+    let named = Set::new()
+        .gateway(carrier())
+        .trunk(with_auth(trunk("a", "10.0.0.5"), ADDRESS))
+        .build();
     assert_eq!(who(&named, &connection), "trunk a 0");
 
     // A PBX that may call from anywhere is challenged, unless the call is for a number of ours.
     let roaming = with_account(with_auth(Trunk::new(name("a")), DIGEST), "office");
-    let both = Set::new().gateway(carrier()).trunk(roaming).number(number("+31201234567", "a")).build();
+    let both = Set::new()
+        .gateway(carrier())
+        .trunk(roaming)
+        .number(number("+31201234567", "a"))
+        .build();
     assert_eq!(who(&both, &connection), "gateway g");
-    assert_eq!(who(&both, &Call { user: "+493012345678", ..connection }), "challenge a");
+    assert_eq!(
+        who(
+            &both,
+            &Call {
+                user: "+493012345678",
+                ..connection
+            }
+        ),
+        "challenge a"
+    );
 }
 
 #[test]
@@ -287,14 +601,26 @@ fn no_tenant_adds_a_certificate_name_to_the_party_of_another() {
     let carrier = |text: &str, owner: Option<&str>| {
         let mut carrier = gateway(text, "sip:10.0.0.5", &[]);
         carrier.tenant = owner.map(name);
-        carrier.settings.tls.peer_names = vec!["carrier.example".to_owned(), format!("{text}.example")];
+        carrier.settings.tls.peer_names =
+            vec!["carrier.example".to_owned(), format!("{text}.example")];
         carrier
     };
     let names = |set: Set| set.build().names_at("10.0.0.5".parse().unwrap());
-    let tenants = || Set::new().tenant(tenant("x", "AC1")).tenant(tenant("y", "AC2"));
-    let private = || tenants().gateway(carrier("a", Some("x"))).gateway(carrier("b", Some("y")));
+    let tenants = || {
+        Set::new()
+            .tenant(tenant("x", "AC1"))
+            .tenant(tenant("y", "AC2"))
+    };
+    let private = || {
+        tenants()
+            .gateway(carrier("a", Some("x")))
+            .gateway(carrier("b", Some("y")))
+    };
     assert_eq!(names(private()), ["carrier.example"]);
-    assert_eq!(names(private().gateway(carrier("shared", None))), ["carrier.example", "shared.example"]);
+    assert_eq!(
+        names(private().gateway(carrier("shared", None))),
+        ["carrier.example", "shared.example"]
+    );
 
     // A PBX within the network of a gateway has its own names.
     let mut wide = gateway("g", "sip:edge.example", &[]);
@@ -314,8 +640,26 @@ fn the_longest_network_decides() {
         .gateway(carrier)
         .build();
     assert_eq!(who(&resources, &CALL), "trunk one 0");
-    assert_eq!(who(&resources, &Call { source: "10.0.0.6:5060", ..CALL }), "gateway g");
-    assert_eq!(who(&resources, &Call { source: "10.0.1.6:5060", ..CALL }), "trunk wide 0");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "10.0.0.6:5060",
+                ..CALL
+            }
+        ),
+        "gateway g"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                source: "10.0.1.6:5060",
+                ..CALL
+            }
+        ),
+        "trunk wide 0"
+    );
 }
 
 /// A shorter network that asks for less does not take over calls of a longer one that asks for more.
@@ -333,9 +677,27 @@ fn a_trunk_without_networks_takes_any_source_that_authenticates() {
     open.settings.access.auth = DIGEST.to_vec();
     let resources = Set::new().trunk(open).build();
     assert_eq!(who(&resources, &CALL), "challenge open");
-    assert_eq!(who(&resources, &Call { username: Some("alice"), ..CALL }), "claimed open 1 0");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                username: Some("alice"),
+                ..CALL
+            }
+        ),
+        "claimed open 1 0"
+    );
     // Unknown usernames get the same challenge.
-    assert_eq!(who(&resources, &Call { username: Some("bob"), ..CALL }), "challenge open");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                username: Some("bob"),
+                ..CALL
+            }
+        ),
+        "challenge open"
+    );
 }
 
 /// An address that nothing bounds proves nothing, whatever `auth` lists.
@@ -343,9 +705,20 @@ fn a_trunk_without_networks_takes_any_source_that_authenticates() {
 fn a_trunk_without_networks_is_never_known_by_address_or_prefix() {
     let open = with_prefix(Trunk::new(name("open")), "12345678", OnBadPrefix::Challenge);
     assert!(open.access.takes(AuthMethod::Address) && open.access.takes(AuthMethod::Prefix));
-    let resources = Set::new().trunk(with_account(open.clone(), "alice")).build();
+    let resources = Set::new()
+        .trunk(with_account(open.clone(), "alice"))
+        .build();
     assert_eq!(who(&resources, &CALL), "challenge open");
-    assert_eq!(who(&resources, &Call { user: "12345678*+12066418000", ..CALL }), "challenge open");
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                user: "12345678*+12066418000",
+                ..CALL
+            }
+        ),
+        "challenge open"
+    );
     // Without an account an unknown source can't authenticate, so it gets no response.
     let resources = Set::new().trunk(open).build();
     assert_eq!(who(&resources, &CALL), "unknown");
@@ -355,10 +728,17 @@ fn a_trunk_without_networks_is_never_known_by_address_or_prefix() {
 fn a_tech_prefix_counts_only_where_auth_lists_it() {
     let set = |auth: &[AuthMethod]| {
         Set::new()
-            .trunk(with_prefix(with_auth(trunk("a", "10.0.0.5"), auth), "12345678", OnBadPrefix::Reject))
+            .trunk(with_prefix(
+                with_auth(trunk("a", "10.0.0.5"), auth),
+                "12345678",
+                OnBadPrefix::Reject,
+            ))
             .build()
     };
-    let call = Call { user: "12345678*+12066418000", ..CALL };
+    let call = Call {
+        user: "12345678*+12066418000",
+        ..CALL
+    };
     assert_eq!(who(&set(PREFIX), &call), "trunk a 9");
     assert_eq!(who(&set(ADDRESS), &call), "trunk a 0");
     assert_eq!(who(&set(DIGEST), &call), "challenge a");
@@ -369,9 +749,25 @@ fn a_tech_prefix_counts_only_where_auth_lists_it() {
 fn kw11_credentials_from_elsewhere_are_not_even_claims() {
     let closed = with_account(with_auth(trunk("closed", "10.0.0.0/24"), DIGEST), "alice");
     let resources = Set::new().trunk(closed).build();
-    assert_eq!(who(&resources, &Call { username: Some("alice"), ..CALL }), "claimed closed 1 0");
     assert_eq!(
-        who(&resources, &Call { username: Some("alice"), source: "10.9.9.9:5060", ..CALL }),
+        who(
+            &resources,
+            &Call {
+                username: Some("alice"),
+                ..CALL
+            }
+        ),
+        "claimed closed 1 0"
+    );
+    assert_eq!(
+        who(
+            &resources,
+            &Call {
+                username: Some("alice"),
+                source: "10.9.9.9:5060",
+                ..CALL
+            }
+        ),
         "unknown"
     );
 }
@@ -380,18 +776,29 @@ fn kw11_credentials_from_elsewhere_are_not_even_claims() {
 fn a_source_that_proves_nothing_is_refused() {
     let mut silent = trunk("a", "10.0.0.0/24");
     silent.settings.access.auth = Vec::new();
-    assert_eq!(who(&Set::new().trunk(silent).build(), &CALL), "refuse access.auth");
+    assert_eq!(
+        who(&Set::new().trunk(silent).build(), &CALL),
+        "refuse access.auth"
+    );
 }
 
 /// FL24: a source that is added is accepted with its next request.
 #[test]
 fn fl24_an_added_source_is_accepted_at_once() {
-    let before = Set::new().trunk(with_auth(trunk("a", "10.0.1.0/24"), ADDRESS)).build();
+    let before = Set::new()
+        .trunk(with_auth(trunk("a", "10.0.1.0/24"), ADDRESS))
+        .build();
     assert_eq!(who(&before, &CALL), "unknown");
     let mut after = (*before).clone();
     let mut wider = with_auth(trunk("a", "10.0.1.0/24"), ADDRESS);
-    wider.settings.access.networks.push(parse_network("10.0.0.5").unwrap());
-    after.put(crate::resource::Resource::Trunk(Box::new(wider))).unwrap();
+    wider
+        .settings
+        .access
+        .networks
+        .push(parse_network("10.0.0.5").unwrap());
+    after
+        .put(crate::resource::Resource::Trunk(Box::new(wider)))
+        .unwrap();
     assert_eq!(who(&after, &CALL), "trunk a 0");
 }
 
@@ -401,30 +808,61 @@ fn ex15_a_host_name_admits_what_dns_says() {
     let mut named = with_auth(Trunk::new(name("a")), ADDRESS);
     named.settings.access.hosts = vec!["sbc.example.com".into()];
     let carrier = gateway("g", "sip:carrier.example.com", &[]);
-    let resources =
-        Set::new().trunk(named).gateway(carrier).gateway(gateway("h", "sip:192.0.2.9", &[])).build();
+    let resources = Set::new()
+        .trunk(named)
+        .gateway(carrier)
+        .gateway(gateway("h", "sip:192.0.2.9", &[]))
+        .build();
     assert_eq!(who(&resources, &CALL), "unknown");
     let names = resources.host_names().into_iter().collect::<Vec<_>>();
-    assert_eq!(names, ["carrier.example.com", "sbc.example.com"], "those of gateways' targets, too");
-    let seen =
-        resources.with_hosts([("sbc.example.com".to_owned(), vec!["10.0.0.5".parse().unwrap()])].into());
+    assert_eq!(
+        names,
+        ["carrier.example.com", "sbc.example.com"],
+        "those of gateways' targets, too"
+    );
+    let seen = resources.with_hosts(
+        [(
+            "sbc.example.com".to_owned(),
+            vec!["10.0.0.5".parse().unwrap()],
+        )]
+        .into(),
+    );
     assert_eq!(who(&seen, &CALL), "trunk a 0");
-    assert_eq!(who(&seen, &Call { source: "10.0.0.6:5060", ..CALL }), "unknown");
+    assert_eq!(
+        who(
+            &seen,
+            &Call {
+                source: "10.0.0.6:5060",
+                ..CALL
+            }
+        ),
+        "unknown"
+    );
 }
 
 #[test]
 fn a_dialog_admits_its_own_party_from_any_port() {
     let mut named = gateway("g", "sip:127.0.0.11:5080", &[]);
     named.settings.access.networks = vec![parse_network("192.0.2.0/24").unwrap()];
-    let resources = Set::new().trunk(with_auth(trunk("a", "10.0.0.0/24"), DIGEST)).gateway(named).build();
-    let party = Party::Trunk { name: name("a"), account: None };
+    let resources = Set::new()
+        .trunk(with_auth(trunk("a", "10.0.0.0/24"), DIGEST))
+        .gateway(named)
+        .build();
+    let party = Party::Trunk {
+        name: name("a"),
+        account: None,
+    };
     let carrier = Party::Gateway { name: name("g") };
-    let admits =
-        |party: &Party, source: &str| resources.admits(party, source.parse().unwrap(), Transport::Udp, 5060);
+    let admits = |party: &Party, source: &str| {
+        resources.admits(party, source.parse().unwrap(), Transport::Udp, 5060)
+    };
     assert!(admits(&party, "10.0.0.9:1234"));
     assert!(!admits(&party, "10.0.9.9:1234"));
     assert!(admits(&carrier, "192.0.2.7:1234"));
-    assert!(admits(&carrier, "127.0.0.11:1234"), "the address that we called");
+    assert!(
+        admits(&carrier, "127.0.0.11:1234"),
+        "the address that we called"
+    );
     assert!(!admits(&carrier, "10.0.0.9:1234"));
     assert!(resources.is_known("10.0.0.9:1".parse().unwrap(), Transport::Udp, 5060));
     assert!(!resources.is_known("10.9.9.9:1".parse().unwrap(), Transport::Udp, 5060));
@@ -443,24 +881,42 @@ fn of_two_gateways_at_one_address_the_one_whose_account_is_called_calls() {
         });
         gateway
     };
-    let of =
-        |register| Set::new().gateway(with("a", "one", true)).gateway(with("b", "two", register)).build();
+    let of = |register| {
+        Set::new()
+            .gateway(with("a", "one", true))
+            .gateway(with("b", "two", register))
+            .build()
+    };
     let calls = |user| Call { user, ..CALL };
     assert_eq!(who(&of(true), &calls("two")), "gateway b");
     assert_eq!(who(&of(true), &calls("one")), "gateway a");
     assert_eq!(who(&of(true), &calls("+31201234567")), "gateway a");
     // The twin registers nowhere; and a name proves nothing about where a call comes from.
     assert_eq!(who(&of(false), &calls("two")), "gateway a");
-    assert_eq!(who(&of(true), &Call { source: "10.0.0.6:5060", ..calls("two") }), "unknown");
+    assert_eq!(
+        who(
+            &of(true),
+            &Call {
+                source: "10.0.0.6:5060",
+                ..calls("two")
+            }
+        ),
+        "unknown"
+    );
 }
 
 #[test]
 fn a_thousand_trunks_that_only_a_user_name_tells_apart_are_one_candidate() {
     for network in [None, Some("0.0.0.0/0"), Some("10.0.0.5/32")] {
         let customer = |n: u32| {
-            let mut it =
-                with_auth(trunk(&format!("t{n:04}"), network.unwrap_or("0.0.0.0/0")), &[AuthMethod::Digest]);
-            it.settings.access.networks.truncate(usize::from(network.is_some()));
+            let mut it = with_auth(
+                trunk(&format!("t{n:04}"), network.unwrap_or("0.0.0.0/0")),
+                &[AuthMethod::Digest],
+            );
+            it.settings
+                .access
+                .networks
+                .truncate(usize::from(network.is_some()));
             it.accounts = vec![Account {
                 username: format!("user{n}"),
                 password: Secret::given("secret"),
@@ -472,16 +928,55 @@ fn a_thousand_trunks_that_only_a_user_name_tells_apart_are_one_candidate() {
             }
             it
         };
-        let resources = (0..1_000).map(customer).fold(Set::new(), Set::trunk).build();
+        let resources = (0..1_000)
+            .map(customer)
+            .fold(Set::new(), Set::trunk)
+            .build();
         let source = CALL.source.parse::<std::net::SocketAddr>().unwrap();
-        assert_eq!(resources.index.sources.candidates(source.ip(), Transport::Udp, 5060).len(), 1);
-        assert_eq!(who(&resources, &Call { username: Some("user700"), ..CALL }), "claimed t0700 1 0");
-        let last = Call { username: Some("user999"), ..CALL };
+        assert_eq!(
+            resources
+                .index
+                .sources
+                .candidates(source.ip(), Transport::Udp, 5060)
+                .len(),
+            1
+        );
+        assert_eq!(
+            who(
+                &resources,
+                &Call {
+                    username: Some("user700"),
+                    ..CALL
+                }
+            ),
+            "claimed t0700 1 0"
+        );
+        let last = Call {
+            username: Some("user999"),
+            ..CALL
+        };
         assert_eq!(who(&resources, &last), "challenge t0000");
-        assert_eq!(who(&resources, &Call { transport: Transport::Tcp, ..last }), "claimed t0999 1 0");
-        let party = Party::Trunk { name: name("t0700"), account: Some(1) };
+        assert_eq!(
+            who(
+                &resources,
+                &Call {
+                    transport: Transport::Tcp,
+                    ..last
+                }
+            ),
+            "claimed t0999 1 0"
+        );
+        let party = Party::Trunk {
+            name: name("t0700"),
+            account: Some(1),
+        };
         assert!(resources.admits(&party, source, Transport::Udp, 5060));
-        let elsewhere = resources.admits(&party, "10.0.0.6:5060".parse().unwrap(), Transport::Udp, 5060);
+        let elsewhere = resources.admits(
+            &party,
+            "10.0.0.6:5060".parse().unwrap(),
+            Transport::Udp,
+            5060,
+        );
         assert_eq!(elsewhere, network != Some("10.0.0.5/32"));
     }
 }

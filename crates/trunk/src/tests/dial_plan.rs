@@ -3,8 +3,9 @@
 use crate::fixture::{gateway, name, number, spec, trunk};
 use crate::settings::NumberFormat;
 use crate::{
-    DialPlan, Emergency, Given, ListChange, ListId, ListKind, Matching, Party, Pattern, Plan, Rate, Rating,
-    Received, Reject, Resource, Resources, Route, Routing, Tariff, Tenant, Trunk, UnitPrice,
+    DialPlan, Emergency, Given, ListChange, ListId, ListKind, Matching, Party, Pattern, Plan, Rate,
+    Rating, Received, Reject, Resource, Resources, Route, Routing, Tariff, Tenant, Trunk,
+    UnitPrice,
 };
 
 /// A trunk `pbx` with a Dutch number, and a carrier for all numbers.
@@ -22,11 +23,18 @@ fn resources(change: impl FnOnce(&mut Trunk), more: Vec<Resource>) -> Resources 
 }
 
 fn carrier(name: &str, prefixes: &[&str]) -> Resource {
-    Resource::Gateway(Box::new(gateway(name, &format!("sip:{name}.example.net"), prefixes)))
+    Resource::Gateway(Box::new(gateway(
+        name,
+        &format!("sip:{name}.example.net"),
+        prefixes,
+    )))
 }
 
 fn emergency(number: &str, gateway: &str) -> Resource {
-    Resource::Emergency(Emergency { numbers: vec![number.into()], gateways: vec![name(gateway)] })
+    Resource::Emergency(Emergency {
+        numbers: vec![number.into()],
+        gateways: vec![name(gateway)],
+    })
 }
 
 fn tariff(priced: &[&str], blocked: &[&str]) -> Resource {
@@ -37,19 +45,40 @@ fn tariff(priced: &[&str], blocked: &[&str]) -> Resource {
         ..Rate::default()
     };
     let rates = priced.iter().chain(blocked).map(rate).collect();
-    Resource::Tariff(Tariff { name: name("t"), currency: "EUR".into(), rates, ..Tariff::default() })
+    Resource::Tariff(Tariff {
+        name: name("t"),
+        currency: "EUR".into(),
+        rates,
+        ..Tariff::default()
+    })
 }
 
 fn plan(resources: &Resources, called: &str) -> Result<Plan, Reject> {
-    resources.plan(&Party::Trunk { name: name("pbx"), account: None }, called, 1)
+    resources.plan(
+        &Party::Trunk {
+            name: name("pbx"),
+            account: None,
+        },
+        called,
+        1,
+    )
 }
 
 /// The Request-URIs without scheme and domain, behind `!` for an emergency call.
 fn route(resources: &Resources, called: &str) -> String {
-    let Ok(plan) = plan(resources, called) else { return "refused".into() };
-    let uris: Vec<_> =
-        plan.targets.iter().map(|target| target.uri[4..].replace(".example.net", "")).collect();
-    format!("{}{}", if plan.emergency { "!" } else { "" }, uris.join(" "))
+    let Ok(plan) = plan(resources, called) else {
+        return "refused".into();
+    };
+    let uris: Vec<_> = plan
+        .targets
+        .iter()
+        .map(|target| target.uri[4..].replace(".example.net", ""))
+        .collect();
+    format!(
+        "{}{}",
+        if plan.emergency { "!" } else { "" },
+        uris.join(" ")
+    )
 }
 
 #[test]
@@ -96,10 +125,19 @@ fn each_way_of_dialling_gives_one_canonical_number() {
         ("NL", "3120", "3120"),
         ("NL", "*21*0612345678#", "*21*0612345678#"),
     ] {
-        let trunk = Trunk { country: Some(country.into()), ..Trunk::default() };
+        let trunk = Trunk {
+            country: Some(country.into()),
+            ..Trunk::default()
+        };
         for spelling in spellings.split(' ') {
-            let called = DialPlan::new(&Resources::default(), &trunk).dialled(spelling).unwrap();
-            assert_eq!((called.canonical(), called.number.as_str()), (expected, spelling), "in {country}");
+            let called = DialPlan::new(&Resources::default(), &trunk)
+                .dialled(spelling)
+                .unwrap();
+            assert_eq!(
+                (called.canonical(), called.number.as_str()),
+                (expected, spelling),
+                "in {country}"
+            );
         }
     }
 }
@@ -115,7 +153,10 @@ fn rules_routes_and_rates_see_the_canonical_number_and_the_carrier_the_dialled_o
         },
         more,
     );
-    let list = ListId { tenant: None, kind: ListKind::Destinations };
+    let list = ListId {
+        tenant: None,
+        kind: ListKind::Destinations,
+    };
     resources.blocklists.change(&ListChange {
         list,
         add: vec![Pattern::parse("+31909*", None).unwrap()],
@@ -124,15 +165,34 @@ fn rules_routes_and_rates_see_the_canonical_number_and_the_carrier_the_dialled_o
     for prefix in ["+31", "0031", "31", "0"] {
         let call = |national: &str| plan(&resources, &format!("{prefix}{national}"));
         let mobile = call("612345678").unwrap();
-        assert_eq!(mobile.targets[0].uri, format!("sip:{prefix}612345678@mobile.example.net"));
         assert_eq!(
-            mobile.rating.as_deref().and_then(Rating::canonical).unwrap_or(&mobile.called),
+            mobile.targets[0].uri,
+            format!("sip:{prefix}612345678@mobile.example.net")
+        );
+        assert_eq!(
+            mobile
+                .rating
+                .as_deref()
+                .and_then(Rating::canonical)
+                .unwrap_or(&mobile.called),
             "+31612345678"
         );
-        assert!(matches!(call("9001234567"), Err(Reject::Destination { .. })), "{prefix}");
-        assert!(matches!(call("9061234567"), Err(Reject::RateBlocked { .. })), "{prefix}");
-        assert!(matches!(call("9091234567"), Err(Reject::BlockedDestination { .. })), "{prefix}");
-        assert_eq!(call("201234567").unwrap().targets[0].uri, "sip:+31201234567@127.0.0.2:5080");
+        assert!(
+            matches!(call("9001234567"), Err(Reject::Destination { .. })),
+            "{prefix}"
+        );
+        assert!(
+            matches!(call("9061234567"), Err(Reject::RateBlocked { .. })),
+            "{prefix}"
+        );
+        assert!(
+            matches!(call("9091234567"), Err(Reject::BlockedDestination { .. })),
+            "{prefix}"
+        );
+        assert_eq!(
+            call("201234567").unwrap().targets[0].uri,
+            "sip:+31201234567@127.0.0.2:5080"
+        );
     }
 }
 
@@ -146,13 +206,20 @@ fn a_prefix_in_dialled_form_comes_first_and_a_block_of_either_form_holds() {
     let resources = resources(|pbx| pbx.tariff = Some(name("t")), more);
     let rate = |written: &str| {
         let called = DialPlan::new(&resources, &resources.trunks["pbx"]).target(written);
-        resources.tariffs["t"].price(Routing::drawn(1).leg(&called)).unwrap().destination.unwrap()
+        resources.tariffs["t"]
+            .price(Routing::drawn(1).leg(&called))
+            .unwrap()
+            .destination
+            .unwrap()
     };
     assert_eq!(
         ["0612345678", "0301234567", "004930123456", "005352345678"].map(rate),
         ["06", "+31", "00", "+53"]
     );
-    assert_eq!(route(&resources, "0612345678"), "0612345678@dialled 0612345678@nl 0612345678@any");
+    assert_eq!(
+        route(&resources, "0612345678"),
+        "0612345678@dialled 0612345678@nl 0612345678@any"
+    );
 }
 
 #[test]
@@ -175,8 +242,15 @@ fn emergency_numbers_need_no_configuration_and_pass_every_rule() {
         assert_eq!(route(&plain, called), expected, "{called}");
     }
     assert!(plan(&plain, "112").unwrap().max_duration.as_secs() >= 3_600);
-    let listed = resources(strict, vec![carrier("psap", &["+999"]), emergency("15", "psap")]);
-    for (called, expected) in [("15", "!15@psap"), ("112", "!112@psap 112@any"), ("999", "refused")] {
+    let listed = resources(
+        strict,
+        vec![carrier("psap", &["+999"]), emergency("15", "psap")],
+    );
+    for (called, expected) in [
+        ("15", "!15@psap"),
+        ("112", "!112@psap 112@any"),
+        ("999", "refused"),
+    ] {
         assert_eq!(route(&listed, called), expected, "{called}");
     }
 }
@@ -185,10 +259,21 @@ fn emergency_numbers_need_no_configuration_and_pass_every_rule() {
 fn an_emergency_call_from_an_extension_presents_the_trunks_number() {
     let resources = resources(|_| {}, vec![emergency("112", "any")]);
     let shown = |called: &str, user: &str| {
-        let from = Given { user, display: None };
-        let received =
-            Received { pai: None, rpid: None, preferred: [None; 2], from, to_user: called, privacy: None };
-        DialPlan::new(&resources, &resources.trunks["pbx"]).emergency_caller(called, &received).number
+        let from = Given {
+            user,
+            display: None,
+        };
+        let received = Received {
+            pai: None,
+            rpid: None,
+            preferred: [None; 2],
+            from,
+            to_user: called,
+            privacy: None,
+        };
+        DialPlan::new(&resources, &resources.trunks["pbx"])
+            .emergency_caller(called, &received)
+            .number
     };
     assert_eq!(shown("112", "204"), "+31201234567");
     assert_eq!(shown("112", "+31307654321"), "+31307654321");
@@ -212,7 +297,11 @@ fn a_country_brings_its_emergency_numbers_and_public_short_numbers() {
         ("US", "110", "refused"),
         ("US", "2001", "refused"),
     ] {
-        let tenant = Tenant { name: name("acme"), country: Some(country.into()), ..Tenant::default() };
+        let tenant = Tenant {
+            name: name("acme"),
+            country: Some(country.into()),
+            ..Tenant::default()
+        };
         let resources = resources(
             |pbx| {
                 pbx.tenant = Some(name("acme"));
@@ -220,19 +309,33 @@ fn a_country_brings_its_emergency_numbers_and_public_short_numbers() {
                 pbx.settings.destinations.allow_countries = vec![country.into()];
                 pbx.settings.destinations.deny_prefixes = vec!["+98".into()];
             },
-            vec![Resource::Tenant(tenant), carrier("us", &["+1"]), carrier("area", &["+19", "+331", "+491"])],
+            vec![
+                Resource::Tenant(tenant),
+                carrier("us", &["+1"]),
+                carrier("area", &["+19", "+331", "+491"]),
+            ],
         );
         assert_eq!(route(&resources, called), expected, "{called} in {country}");
-        assert!(!expected.starts_with('!') || DialPlan::may_be_emergency(&resources, called), "{called}");
+        assert!(
+            !expected.starts_with('!') || DialPlan::may_be_emergency(&resources, called),
+            "{called}"
+        );
     }
 }
 
 #[test]
 fn only_the_customers_own_extension_hides_a_public_short_number() {
     let other = Resource::Trunk(Box::new(trunk("other", "172.16.0.0/12")));
-    let extensions = [("+211", "pbx"), ("+911", "pbx"), ("+988", "other"), ("+112", "other")];
-    let more =
-        extensions.into_iter().map(|(e164, owner)| Resource::Number(number(e164, owner))).chain([other]);
+    let extensions = [
+        ("+211", "pbx"),
+        ("+911", "pbx"),
+        ("+988", "other"),
+        ("+112", "other"),
+    ];
+    let more = extensions
+        .into_iter()
+        .map(|(e164, owner)| Resource::Number(number(e164, owner)))
+        .chain([other]);
     let resources = resources(|pbx| pbx.country = Some("US".into()), more.collect());
     assert_eq!(
         ["211", "911", "988", "112"].map(|called| route(&resources, called)),
@@ -253,13 +356,22 @@ fn a_forwarded_leg_is_classified_like_a_dialled_one() {
         },
         vec![tariff(&["+31"], &["+53"])],
     );
-    let plan = resources.plan(&Party::Gateway { name: name("any") }, "+31201234567", 1).unwrap();
-    let legs = plan.targets.into_iter().map(|target| target.forwarded.unwrap());
+    let plan = resources
+        .plan(&Party::Gateway { name: name("any") }, "+31201234567", 1)
+        .unwrap();
+    let legs = plan
+        .targets
+        .into_iter()
+        .map(|target| target.forwarded.unwrap());
     let legs: Vec<_> = legs.map(|leg| (leg.called, *leg.rating.unwrap())).collect();
     let mobile = Rating::Canonical("+31612345678".into());
     assert_eq!(
         legs,
-        [("0612345678".into(), mobile), ("116111".into(), Rating::Exempt), ("112".into(), Rating::Exempt)]
+        [
+            ("0612345678".into(), mobile),
+            ("116111".into(), Rating::Exempt),
+            ("112".into(), Rating::Exempt)
+        ]
     );
 }
 
@@ -285,10 +397,19 @@ fn an_uncertain_reading_refuses_a_call_but_never_prices_it() {
                 pbx.tariff = Some(name("t"));
                 pbx.refuse_unrated = true;
             },
-            vec![tariff(&["+1", "+31", "+44", "+49"], &["+53", "+31900", "+1876", "+34803"])],
+            vec![tariff(
+                &["+1", "+31", "+44", "+49"],
+                &["+53", "+31900", "+1876", "+34803"],
+            )],
         );
-        assert!(matches!(plan(&resources, blocked), Err(Reject::RateBlocked { .. })), "{blocked}");
-        assert!(matches!(plan(&resources, other), Err(Reject::NoRate { .. })), "{other}");
+        assert!(
+            matches!(plan(&resources, blocked), Err(Reject::RateBlocked { .. })),
+            "{blocked}"
+        );
+        assert!(
+            matches!(plan(&resources, other), Err(Reject::NoRate { .. })),
+            "{other}"
+        );
     }
 }
 
@@ -302,7 +423,8 @@ fn a_national_number_is_not_denied_as_a_foreign_one_and_a_dialled_block_holds() 
         },
         vec![tariff(&["+31"], &["011"])],
     );
-    let routes = ["2125550100", "9005550100", "01131612345678"].map(|called| route(&resources, called));
+    let routes =
+        ["2125550100", "9005550100", "01131612345678"].map(|called| route(&resources, called));
     assert_eq!(routes, ["2125550100@any", "refused", "refused"]);
 }
 
@@ -332,9 +454,20 @@ fn beside_an_older_node_a_call_that_would_be_recorded_without_a_price_is_unrated
         },
         vec![tariff(&["+31"], &[])],
     );
-    let party = Party::Trunk { name: name("pbx"), account: None };
-    let plan =
-        |called| resources.plan_with(&party, called, Routing { bindings: &Mixed, ..Routing::drawn(1) });
+    let party = Party::Trunk {
+        name: name("pbx"),
+        account: None,
+    };
+    let plan = |called| {
+        resources.plan_with(
+            &party,
+            called,
+            Routing {
+                bindings: &Mixed,
+                ..Routing::drawn(1)
+            },
+        )
+    };
     assert!(matches!(plan("0031612345678"), Err(Reject::NoRate { .. })));
     assert_eq!(plan("112").unwrap().rating, None);
 }
@@ -342,20 +475,34 @@ fn beside_an_older_node_a_call_that_would_be_recorded_without_a_price_is_unrated
 #[test]
 fn an_emergency_number_is_found_behind_the_prefix_that_the_pbx_dials() {
     let plain = resources(|_| {}, vec![]);
-    let outside_line =
-        resources(|pbx| pbx.settings.identity.dial_prefixes = [("90".into(), "+31".into())].into(), vec![]);
-    let without_plus = resources(|pbx| pbx.settings.identity.number_format = NumberFormat::E164, vec![]);
+    let outside_line = resources(
+        |pbx| pbx.settings.identity.dial_prefixes = [("90".into(), "+31".into())].into(),
+        vec![],
+    );
+    let without_plus = resources(
+        |pbx| pbx.settings.identity.number_format = NumberFormat::E164,
+        vec![],
+    );
     for (resources, called) in [(outside_line, "9112"), (without_plus, "31112")] {
-        assert_eq!([route(&resources, called), route(&plain, called)], ["!112@any", "refused"]);
+        assert_eq!(
+            [route(&resources, called), route(&plain, called)],
+            ["!112@any", "refused"]
+        );
         assert!(DialPlan::may_be_emergency(&resources, called));
     }
 }
 
 #[test]
 fn a_forward_to_an_extension_does_not_call_the_emergency_service_of_the_same_number() {
-    let forwarded = crate::Number { delivery: vec![spec("number:+110")], ..number("+31201234567", "pbx") };
-    let more =
-        vec![emergency("110", "any"), Resource::Number(forwarded), Resource::Number(number("+110", "pbx"))];
+    let forwarded = crate::Number {
+        delivery: vec![spec("number:+110")],
+        ..number("+31201234567", "pbx")
+    };
+    let more = vec![
+        emergency("110", "any"),
+        Resource::Number(forwarded),
+        Resource::Number(number("+110", "pbx")),
+    ];
     let resources = resources(|_| {}, more);
     assert_eq!(
         [route(&resources, "+31201234567"), route(&resources, "110")],
@@ -365,9 +512,10 @@ fn a_forward_to_an_extension_does_not_call_the_emergency_service_of_the_same_num
 
 #[test]
 fn a_zero_is_an_outside_line_only_if_national_numbers_have_a_second_one() {
-    for (meaning, expected) in
-        [("+49", ["!112@any", "!110@any", "116117@any"]), ("+", ["refused", "refused", "0116117@any"])]
-    {
+    for (meaning, expected) in [
+        ("+49", ["!112@any", "!110@any", "116117@any"]),
+        ("+", ["refused", "refused", "0116117@any"]),
+    ] {
         let resources = resources(
             |pbx| {
                 pbx.country = Some("DE".into());
@@ -375,7 +523,10 @@ fn a_zero_is_an_outside_line_only_if_national_numbers_have_a_second_one() {
             },
             vec![],
         );
-        assert_eq!(["0112", "0110", "0116117"].map(|called| route(&resources, called)), expected);
+        assert_eq!(
+            ["0112", "0110", "0116117"].map(|called| route(&resources, called)),
+            expected
+        );
         assert!(DialPlan::may_be_emergency(&resources, "0110"));
     }
 }
@@ -386,7 +537,10 @@ fn fl20_a_fallout_number_in_national_form_reaches_the_queue_unchanged() {
         |pbx| pbx.settings.destinations.fallout = vec!["+31201234567".into(), "0201234567".into()],
         Vec::new(),
     );
-    for (dialled, user) in [("0201234567", "0201234567"), ("0031201234567", "+31201234567")] {
+    for (dialled, user) in [
+        ("0201234567", "0201234567"),
+        ("0031201234567", "+31201234567"),
+    ] {
         let route = route(&resources, dialled);
         assert!(route.starts_with(&format!("{user}@")), "{dialled}: {route}");
     }
@@ -398,13 +552,20 @@ fn with_country(country: &str, more: Vec<Resource>) -> Resources {
 
 #[test]
 fn without_a_country_the_trunks_own_numbers_decide_which_emergency_numbers_it_has() {
-    for (own, emergency, other) in
-        [("+358912345678", "112", "118"), ("+442079460000", "999", "110"), ("+81312345678", "118", "999")]
-    {
-        let by_caller_id =
-            resources(|pbx| (pbx.suspended, pbx.default_caller_id) = (true, Some(own.into())), vec![]);
+    for (own, emergency, other) in [
+        ("+358912345678", "112", "118"),
+        ("+442079460000", "999", "110"),
+        ("+81312345678", "118", "999"),
+    ] {
+        let by_caller_id = resources(
+            |pbx| (pbx.suspended, pbx.default_caller_id) = (true, Some(own.into())),
+            vec![],
+        );
         let mut by_number = Resources::default();
-        let pbx = Trunk { suspended: true, ..trunk("pbx", "10.0.0.0/8") };
+        let pbx = Trunk {
+            suspended: true,
+            ..trunk("pbx", "10.0.0.0/8")
+        };
         by_number
             .apply(vec![
                 Resource::Trunk(Box::new(pbx)),
@@ -455,8 +616,15 @@ fn each_countrys_services_have_emergency_numbers() {
     for plan in crate::NationalPlan::all() {
         let resources = with_country(plan.country, vec![]);
         for service in ["sos", "sos.police", "sos.fire", "sos.ambulance"] {
-            let number = self::plan(&resources, &format!("urn:service:{service}")).unwrap().called;
-            assert_eq!(route(&resources, &number), format!("!{number}@any"), "{} {service}", plan.country);
+            let number = self::plan(&resources, &format!("urn:service:{service}"))
+                .unwrap()
+                .called;
+            assert_eq!(
+                route(&resources, &number),
+                format!("!{number}@any"),
+                "{} {service}",
+                plan.country
+            );
         }
     }
 }
@@ -472,27 +640,55 @@ fn an_emergency_number_takes_the_gateway_that_was_made_for_it() {
             ..Route::default()
         })
     };
-    let named = Resource::Emergency(Emergency { numbers: vec![], gateways: vec![name("named")] });
+    let named = Resource::Emergency(Emergency {
+        numbers: vec![],
+        gateways: vec![name("named")],
+    });
     for (more, expected) in [
-        (vec![carrier("e911", &["911"]), route_to("any", &[])], "!911@e911 911@any"),
-        (vec![carrier("e911", &["911"]), route_to("any", &["+1"])], "!911@e911 911@any"),
-        (vec![carrier("e911", &["+999"]), route_to("e911", &["911"])], "!911@e911"),
-        (vec![carrier("india", &["91"]), carrier("named", &["933"]), named], "!911@named 911@any"),
+        (
+            vec![carrier("e911", &["911"]), route_to("any", &[])],
+            "!911@e911 911@any",
+        ),
+        (
+            vec![carrier("e911", &["911"]), route_to("any", &["+1"])],
+            "!911@e911 911@any",
+        ),
+        (
+            vec![carrier("e911", &["+999"]), route_to("e911", &["911"])],
+            "!911@e911",
+        ),
+        (
+            vec![carrier("india", &["91"]), carrier("named", &["933"]), named],
+            "!911@named 911@any",
+        ),
     ] {
         assert_eq!(route(&with_country("US", more), "911"), expected);
     }
     for (country, number, wider) in [("AU", "000", "00"), ("NL", "112", "11")] {
-        let resources = with_country(country, vec![carrier("sos", &[number]), route_to("any", &[wider])]);
-        assert_eq!(route(&resources, number), format!("!{number}@sos {number}@any"));
+        let resources = with_country(
+            country,
+            vec![carrier("sos", &[number]), route_to("any", &[wider])],
+        );
+        assert_eq!(
+            route(&resources, number),
+            format!("!{number}@sos {number}@any")
+        );
     }
     let brazil = with_country("BR", vec![carrier("sos", &["190", "193"])]);
     assert_eq!(route(&brazil, "1932345678"), "1932345678@any");
-    for (country, dialled, expected) in [("JP", "184110", "!110@any"), ("GB", "141999", "!999@any")] {
+    for (country, dialled, expected) in [("JP", "184110", "!110@any"), ("GB", "141999", "!999@any")]
+    {
         assert_eq!(route(&with_country(country, vec![]), dialled), expected);
     }
     let chicago = with_country("US", vec![carrier("chicago", &["1312"])]);
-    assert_eq!(route(&chicago, "13125550100"), "13125550100@chicago 13125550100@any");
-    let resources = with_country("US", vec![carrier("e911", &["911"]), carrier("iran", &["98"])]);
+    assert_eq!(
+        route(&chicago, "13125550100"),
+        "13125550100@chicago 13125550100@any"
+    );
+    let resources = with_country(
+        "US",
+        vec![carrier("e911", &["911"]), carrier("iran", &["98"])],
+    );
     assert_eq!(
         ["911123456789", "988"].map(|called| route(&resources, called)),
         ["911123456789@any", "988@any"]
@@ -502,8 +698,13 @@ fn an_emergency_number_takes_the_gateway_that_was_made_for_it() {
 #[test]
 fn a_rate_for_a_short_number_prices_no_long_one_nor_the_reverse() {
     let price = |prefixes: &[&str], called: &str, matching| {
-        let Resource::Tariff(tariff) = tariff(prefixes, &[]) else { unreachable!() };
-        let call = crate::Rated { matching, ..Routing::drawn(1).rated(called) };
+        let Resource::Tariff(tariff) = tariff(prefixes, &[]) else {
+            unreachable!()
+        };
+        let call = crate::Rated {
+            matching,
+            ..Routing::drawn(1).rated(called)
+        };
         let [whole, pinned] = [&tariff, &tariff.excerpt(called, None, matching)]
             .map(|tariff| tariff.price(call).unwrap().destination);
         assert_eq!(whole, pinned);
@@ -511,31 +712,70 @@ fn a_rate_for_a_short_number_prices_no_long_one_nor_the_reverse() {
     };
     assert_eq!(price(&["+1", "211"], "+211912345678", Matching::ByForm), "");
     assert_eq!(price(&["+1", "211"], "211", Matching::ByForm), "211");
-    assert_eq!(price(&["1", "211"], "+211912345678", Matching::ByForm), "211", "no prefix has a plus");
-    assert_eq!(price(&["+1", "1345"], "+13455551234", Matching::ByForm), "1345");
-    assert_eq!(price(&["+61", "190"], "1902123456", Matching::ByForm), "190");
+    assert_eq!(
+        price(&["1", "211"], "+211912345678", Matching::ByForm),
+        "211",
+        "no prefix has a plus"
+    );
+    assert_eq!(
+        price(&["+1", "1345"], "+13455551234", Matching::ByForm),
+        "1345"
+    );
+    assert_eq!(
+        price(&["+61", "190"], "1902123456", Matching::ByForm),
+        "190"
+    );
     assert_eq!(price(&["1", "41"], "411", Matching::ByForm), "");
-    assert_eq!(price(&["+1", "211"], "+211912345678", Matching::Specific), "211", "as release 0.4 has it");
+    assert_eq!(
+        price(&["+1", "211"], "+211912345678", Matching::Specific),
+        "211",
+        "as release 0.4 has it"
+    );
 }
 
 #[test]
 fn a_branch_presents_its_own_number_in_any_form() {
     let resources = with_country("US", vec![Resource::Number(number("+13125550111", "pbx"))]);
     for user in ["+13125550111", "3125550111", "13125550111"] {
-        let from = Given { user, display: None };
-        let received =
-            Received { pai: None, rpid: None, preferred: [None; 2], from, to_user: "911", privacy: None };
+        let from = Given {
+            user,
+            display: None,
+        };
+        let received = Received {
+            pai: None,
+            rpid: None,
+            preferred: [None; 2],
+            from,
+            to_user: "911",
+            privacy: None,
+        };
         let pbx = &resources.trunks["pbx"];
-        assert_eq!(DialPlan::new(&resources, pbx).emergency_caller("911", &received).number, "+13125550111");
-        assert_eq!(resources.caller_from_trunk(pbx, &received).unwrap().number, "+13125550111");
+        assert_eq!(
+            DialPlan::new(&resources, pbx)
+                .emergency_caller("911", &received)
+                .number,
+            "+13125550111"
+        );
+        assert_eq!(
+            resources.caller_from_trunk(pbx, &received).unwrap().number,
+            "+13125550111"
+        );
     }
 }
 
 #[test]
 fn a_tenant_does_not_reach_another_tenants_extension() {
-    let tenant = |tenant: &str| Resource::Tenant(Tenant { name: name(tenant), ..Tenant::default() });
+    let tenant = |tenant: &str| {
+        Resource::Tenant(Tenant {
+            name: name(tenant),
+            ..Tenant::default()
+        })
+    };
     for (owner, is_reached) in [(Some("acme"), true), (None, true), (Some("rival"), false)] {
-        let other = Trunk { tenant: owner.map(name), ..trunk("other", "172.16.0.0/12") };
+        let other = Trunk {
+            tenant: owner.map(name),
+            ..trunk("other", "172.16.0.0/12")
+        };
         let more = vec![
             tenant("acme"),
             tenant("rival"),
@@ -546,7 +786,11 @@ fn a_tenant_does_not_reach_another_tenants_extension() {
         for called in ["204", "+204"] {
             assert_eq!(
                 route(&resources, called),
-                if is_reached { "+204@127.0.0.2:5080" } else { "refused" },
+                if is_reached {
+                    "+204@127.0.0.2:5080"
+                } else {
+                    "refused"
+                },
                 "{owner:?}"
             );
         }
@@ -565,26 +809,59 @@ fn a_carrier_gets_a_form_that_it_reads_as_the_checked_number() {
         ("DE", &dutch, "0301234567", "0049301234567"),
         ("DE", &dutch, "*31#0301234567", "*31%230049301234567"),
         ("DE", &dutch, "01033301234567", "refused"),
-        ("DE", &[("+49", "0"), ("+", "00")], "+491033005352345678", "refused"),
+        (
+            "DE",
+            &[("+49", "0"), ("+", "00")],
+            "+491033005352345678",
+            "refused",
+        ),
         ("DE", &[("0", "+31")], "0301234567", "+49301234567"),
-        ("US", &[("+1", ""), ("+", "011")], "+10115352345678", "refused"),
+        (
+            "US",
+            &[("+1", ""), ("+", "011")],
+            "+10115352345678",
+            "refused",
+        ),
         ("US", &[("+1", ""), ("+", "011")], "5550100", "5550100"),
         ("US", &[("+", "")], "2025550100", "12025550100"),
         ("US", &[("+", "")], "5550100", "refused"),
         ("US", &[], "2025550100", "2025550100"),
         ("DE", &dutch, "23456789", "refused"),
-        ("MX", &[("+52", ""), ("+", "00")], "+5215512345678", "5512345678"),
+        (
+            "MX",
+            &[("+52", ""), ("+", "00")],
+            "+5215512345678",
+            "5512345678",
+        ),
         ("US", &[("+", "011")], "2025550100", "2025550100"),
         ("US", &[("+1", ""), ("+", "011")], "+1411", "refused"),
         ("US", &[("+1", ""), ("+", "011")], "+19761234", "refused"),
-        ("NL", &[("00", ""), ("0", "31")], "0301234567", "31301234567"),
-        ("DE", &[("00", ""), ("0", "31")], "0301234567", "+49301234567"),
+        (
+            "NL",
+            &[("00", ""), ("0", "31")],
+            "0301234567",
+            "31301234567",
+        ),
+        (
+            "DE",
+            &[("00", ""), ("0", "31")],
+            "0301234567",
+            "+49301234567",
+        ),
     ] {
         let mut gateway = gateway("any", "sip:any.example.net", &[]);
-        gateway.settings.identity.sent_prefixes =
-            prefixes.iter().map(|(from, to)| ((*from).into(), (*to).into())).collect();
+        gateway.settings.identity.sent_prefixes = prefixes
+            .iter()
+            .map(|(from, to)| ((*from).into(), (*to).into()))
+            .collect();
         let mut resources = with_country(country, vec![]);
-        resources.apply(vec![Resource::Gateway(Box::new(gateway))]).unwrap();
-        assert_eq!(route(&resources, dialled).trim_end_matches("@any"), expected, "{dialled} in {country}");
+        resources
+            .apply(vec![Resource::Gateway(Box::new(gateway))])
+            .unwrap();
+        assert_eq!(
+            route(&resources, dialled).trim_end_matches("@any"),
+            expected,
+            "{dialled} in {country}"
+        );
     }
 }

@@ -19,12 +19,21 @@ struct Example {
 }
 
 fn examples() -> Vec<Example> {
-    let kinds =
-        [Type::FixedLine, Type::Mobile, Type::TollFree, Type::PremiumRate, Type::SharedCost, Type::Voip];
+    let kinds = [
+        Type::FixedLine,
+        Type::Mobile,
+        Type::TollFree,
+        Type::PremiumRate,
+        Type::SharedCost,
+        Type::Voip,
+    ];
     let mut examples = Vec::new();
     for plan in NationalPlan::all() {
         let metadata = metadata(plan.country);
-        for digits in kinds.iter().filter_map(|kind| metadata.descriptors().get(*kind)?.example()) {
+        for digits in kinds
+            .iter()
+            .filter_map(|kind| metadata.descriptors().get(*kind)?.example())
+        {
             let e164 = format!("+{}{digits}", metadata.country_code());
             let parsed = phonenumber::parse(None, &e164).unwrap();
             // The library takes the 8 of +7 800 for a prefix, so it can't print such a number.
@@ -34,7 +43,11 @@ fn examples() -> Vec<Example> {
                 format!("{}{digits}", metadata.national_prefix().unwrap())
             };
             let national = printed.chars().filter(char::is_ascii_digit).collect();
-            examples.push(Example { country: plan.country, e164, national });
+            examples.push(Example {
+                country: plan.country,
+                e164,
+                national,
+            });
         }
     }
     assert!(examples.len() > 800, "{}", examples.len());
@@ -49,48 +62,80 @@ fn metadata(country: &str) -> &'static Metadata {
 fn international_prefix(country: &str) -> &'static str {
     let metadata = metadata(country);
     let pattern = metadata.international_prefix().unwrap();
-    let usual =
-        ["00", "011", "0011", "810", "010", "001", "000", "009", "008", "002", "0021", "1230", "0", "119"];
+    let usual = [
+        "00", "011", "0011", "810", "010", "001", "000", "009", "008", "002", "0021", "1230", "0",
+        "119",
+    ];
     usual
         .into_iter()
-        .find(|prefix| pattern.find(prefix).is_some_and(|found| found.as_str() == *prefix))
+        .find(|prefix| {
+            pattern
+                .find(prefix)
+                .is_some_and(|found| found.as_str() == *prefix)
+        })
         .unwrap()
 }
 
 fn in_country(country: &str) -> Trunk {
-    Trunk { country: Some(country.into()), ..trunk("pbx", "10.0.0.0/8") }
+    Trunk {
+        country: Some(country.into()),
+        ..trunk("pbx", "10.0.0.0/8")
+    }
 }
 
 #[test]
 fn each_example_is_read_in_each_form_and_by_each_reader() {
     let (resources, examples) = (Resources::default(), examples());
     let mut wrong = Vec::new();
-    for (Example { country, e164, national }, abroad) in examples.iter().zip(examples.iter().rev()) {
+    for (
+        Example {
+            country,
+            e164,
+            national,
+        },
+        abroad,
+    ) in examples.iter().zip(examples.iter().rev())
+    {
         let trunk = in_country(country);
         let code = format!("+{}", metadata(country).country_code());
         let dial = |written: &str| {
-            DialPlan::new(&resources, &trunk).dialled(written).unwrap().canonical().to_owned()
+            DialPlan::new(&resources, &trunk)
+                .dialled(written)
+                .unwrap()
+                .canonical()
+                .to_owned()
         };
         let mut readings = vec![
             ("national", dial(national), e164),
             ("with a plus", dial(e164), e164),
             (
                 "abroad",
-                dial(&format!("{}{}", international_prefix(country), &abroad.e164[1..])),
+                dial(&format!(
+                    "{}{}",
+                    international_prefix(country),
+                    &abroad.e164[1..]
+                )),
                 &abroad.e164,
             ),
         ];
         // These know a calling code only, and read by the plan of its largest country.
         if metadata(country).is_main_country_for_code() && national.len() >= 5 {
-            let context =
-                Identity::default().number(&format!("{national};phone-context={code}")).into_owned();
-            let entry =
-                Pattern::parse(national, Some(&code)).map(|entry| entry.to_string()).unwrap_or_default();
-            readings.extend([("phone-context", context, e164), ("block list", entry, e164)]);
+            let context = Identity::default()
+                .number(&format!("{national};phone-context={code}"))
+                .into_owned();
+            let entry = Pattern::parse(national, Some(&code))
+                .map(|entry| entry.to_string())
+                .unwrap_or_default();
+            readings.extend([
+                ("phone-context", context, e164),
+                ("block list", entry, e164),
+            ]);
         }
         for (form, read, expected) in readings {
             if read != *expected {
-                wrong.push(format!("{country} {national}, {form}: {read}, not {expected}"));
+                wrong.push(format!(
+                    "{country} {national}, {form}: {read}, not {expected}"
+                ));
             }
         }
     }
@@ -108,8 +153,10 @@ struct Carrier {
 impl Carrier {
     fn draw(rng: &mut Rng, country: &'static str) -> Carrier {
         let code = format!("+{}", metadata(country).country_code());
-        let (national, abroad) =
-            (metadata(country).national_prefix().unwrap_or_default(), international_prefix(country));
+        let (national, abroad) = (
+            metadata(country).national_prefix().unwrap_or_default(),
+            international_prefix(country),
+        );
         let (tech_prefix, omits_plus, rules) = match rng.below(5) {
             0 => ("", false, vec![(code.as_str(), national), ("+", abroad)]),
             1 => ("", false, vec![(code.as_str(), national)]),
@@ -117,8 +164,16 @@ impl Carrier {
             3 => ("", true, vec![("+", "")]),
             _ => ("7001", true, vec![("+", "7001")]),
         };
-        let sent_prefixes = rules.into_iter().map(|(from, to)| (from.to_owned(), to.to_owned())).collect();
-        Carrier { country, tech_prefix, sent_prefixes, omits_plus }
+        let sent_prefixes = rules
+            .into_iter()
+            .map(|(from, to)| (from.to_owned(), to.to_owned()))
+            .collect();
+        Carrier {
+            country,
+            tech_prefix,
+            sent_prefixes,
+            omits_plus,
+        }
     }
 
     /// The number that its network calls; `None` if it calls none.
@@ -133,7 +188,9 @@ impl Carrier {
             return Some(format!("+{abroad}"));
         }
         let number = phonenumber::parse(Some(self.country.parse().unwrap()), user).ok()?;
-        number.is_valid().then(|| number.format().mode(Mode::E164).to_string())
+        number
+            .is_valid()
+            .then(|| number.format().mode(Mode::E164).to_string())
     }
 }
 
@@ -143,8 +200,13 @@ fn a_carrier_reads_the_number_that_was_priced_or_the_call_is_refused() {
     let mut rng = Rng::from_u64(75);
     let (mut sent, mut wrong) = (0, Vec::new());
     for _ in 0..TRIALS {
-        let [home, other, far] = [(); 3].map(|()| &examples[rng.below(examples.len() as u64) as usize]);
-        let country = if rng.below(2) == 0 { home.country } else { other.country };
+        let [home, other, far] =
+            [(); 3].map(|()| &examples[rng.below(examples.len() as u64) as usize]);
+        let country = if rng.below(2) == 0 {
+            home.country
+        } else {
+            other.country
+        };
         let carrier = Carrier::draw(&mut rng, country);
         let abroad = format!("{}{}", international_prefix(country), &far.e164[1..]);
         let carriers_code = metadata(country).country_code();
@@ -156,11 +218,18 @@ fn a_carrier_reads_the_number_that_was_priced_or_the_call_is_refused() {
             3 => format!("{}{}", international_prefix(home.country), &far.e164[1..]),
             // A foreign number, disguised as one of the carrier's country.
             4 => format!("+{carriers_code}{abroad}"),
-            _ => format!("+{carriers_code}{}", abroad.strip_prefix(national_prefix).unwrap_or(&abroad)),
+            _ => format!(
+                "+{carriers_code}{}",
+                abroad.strip_prefix(national_prefix).unwrap_or(&abroad)
+            ),
         };
 
         let mut gateway = gateway("any", "sip:any.example.net", &[]);
-        gateway.settings.identity.sent_prefixes.clone_from(&carrier.sent_prefixes);
+        gateway
+            .settings
+            .identity
+            .sent_prefixes
+            .clone_from(&carrier.sent_prefixes);
         let mut resources = Resources::default();
         resources
             .apply(vec![
@@ -168,10 +237,21 @@ fn a_carrier_reads_the_number_that_was_priced_or_the_call_is_refused() {
                 Resource::Gateway(Box::new(gateway)),
             ])
             .unwrap();
-        let Ok(plan) = resources.plan(&Party::Trunk { name: name("pbx"), account: None }, &dialled, 1) else {
+        let Ok(plan) = resources.plan(
+            &Party::Trunk {
+                name: name("pbx"),
+                account: None,
+            },
+            &dialled,
+            1,
+        ) else {
             continue;
         };
-        let priced = plan.rating.as_deref().and_then(crate::Rating::canonical).unwrap_or(&plan.called);
+        let priced = plan
+            .rating
+            .as_deref()
+            .and_then(crate::Rating::canonical)
+            .unwrap_or(&plan.called);
         let (_, user, _) = crate::split_uri(&plan.targets[0].uri).unwrap();
         sent += 1;
         // A number without a canonical form has no price in any country.

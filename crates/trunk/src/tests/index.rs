@@ -26,15 +26,24 @@ impl Dice {
     }
 
     fn specs(&mut self) -> Vec<TargetSpec> {
-        (0..self.below(3)).map(|_| TargetSpec::Sip(self.target())).collect()
+        (0..self.below(3))
+            .map(|_| TargetSpec::Sip(self.target()))
+            .collect()
     }
 
     fn settings(&mut self) -> Settings {
         let mut it = Settings::default();
         let networks = ["10.0.0.0/24", "10.0.0.1/32", "10.0.0.2/31"];
-        it.access.networks =
-            networks.iter().filter(|_| self.below(3) == 0).map(|it| it.parse().unwrap()).collect();
-        it.access.auth = vec![if self.below(2) == 0 { AuthMethod::Digest } else { AuthMethod::Address }];
+        it.access.networks = networks
+            .iter()
+            .filter(|_| self.below(3) == 0)
+            .map(|it| it.parse().unwrap())
+            .collect();
+        it.access.auth = vec![if self.below(2) == 0 {
+            AuthMethod::Digest
+        } else {
+            AuthMethod::Address
+        }];
         it.probe.interval = Duration::from_secs(self.below(3));
         it.delivery.targets = self.specs();
         it.redirect.reauthorize_as = (self.below(8) == 0).then(|| self.name("t"));
@@ -49,7 +58,11 @@ impl Dice {
                     password: Secret::given("x"),
                     auth_username: None,
                 };
-                let accounts = if self.below(3) == 0 { Vec::new() } else { vec![account] };
+                let accounts = if self.below(3) == 0 {
+                    Vec::new()
+                } else {
+                    vec![account]
+                };
                 Resource::Trunk(Box::new(Trunk {
                     accounts,
                     settings: self.settings(),
@@ -68,21 +81,35 @@ impl Dice {
             }
             _ => {
                 let (e164, trunk, delivery) = (self.name("+31"), self.name("t"), self.specs());
-                Resource::Number(Number { delivery, ..Number::new(e164, trunk) })
+                Resource::Number(Number {
+                    delivery,
+                    ..Number::new(e164, trunk)
+                })
             }
         }
     }
 }
 
 fn all(resources: &Resources) -> Vec<Resource> {
-    Kind::ALL.iter().flat_map(|kind| resources.all(*kind)).collect()
+    Kind::ALL
+        .iter()
+        .flat_map(|kind| resources.all(*kind))
+        .collect()
 }
 
 /// Whether every reference is met and no user name is in two trunks.
 fn is_whole(all: &[Resource]) -> bool {
-    let has = |it: &Reference| all.iter().any(|other| other.kind() == it.kind && other.name() == &*it.name);
-    let accounts =
-        all.iter().filter_map(|it| if let Resource::Trunk(it) = it { it.accounts.first() } else { None });
+    let has = |it: &Reference| {
+        all.iter()
+            .any(|other| other.kind() == it.kind && other.name() == &*it.name)
+    };
+    let accounts = all.iter().filter_map(|it| {
+        if let Resource::Trunk(it) = it {
+            it.accounts.first()
+        } else {
+            None
+        }
+    });
     let mut users: Vec<&str> = accounts.map(|it| it.username.as_str()).collect();
     users.sort_unstable();
     all.iter().flat_map(Resource::references).all(|it| has(&it))
@@ -95,7 +122,9 @@ fn interval(resources: &Resources, target: &SipTarget) -> Option<Duration> {
     let owners = all(resources).into_iter().filter_map(|it| match it {
         Resource::Gateway(it) if it.targets.contains(target) => Some(it.probe.interval),
         Resource::Trunk(it) if it.delivery.targets.contains(&spec) => Some(it.probe.interval),
-        Resource::Number(it) if it.delivery.contains(&spec) => Some(resources.trunk_of(&it)?.probe.interval),
+        Resource::Number(it) if it.delivery.contains(&spec) => {
+            Some(resources.trunk_of(&it)?.probe.interval)
+        }
         _ => None,
     });
     owners.filter(|it| !it.is_zero()).min()
@@ -113,49 +142,81 @@ fn indexes_after_many_changes_are_those_of_the_resources_alone() {
             wanted.extend((!deletes).then(|| new.clone()));
         }
         let is_done = match deletes {
-            true => !matches!(resources.delete(set[0].kind(), set[0].name()), Err(DeleteError::Named { .. })),
+            true => !matches!(
+                resources.delete(set[0].kind(), set[0].name()),
+                Err(DeleteError::Named { .. })
+            ),
             false => resources.apply(set).is_ok(),
         };
         assert_eq!(is_done, is_whole(&wanted), "{wanted:?}");
         made += u32::from(is_done);
         let mut anew = Resources::default();
-        anew.apply(all(&resources).into_iter().rev().collect()).unwrap();
+        anew.apply(all(&resources).into_iter().rev().collect())
+            .unwrap();
         assert_eq!(resources.probed(), anew.probed());
         for host in 0..5 {
             let ip = IpAddr::from([10, 0, 0, host]);
-            let found =
-                |it: &Resources| format!("{:?}", it.index.sources.candidates(ip, Transport::Udp, 5060));
+            let found = |it: &Resources| {
+                format!(
+                    "{:?}",
+                    it.index.sources.candidates(ip, Transport::Udp, 5060)
+                )
+            };
             assert_eq!(found(&resources), found(&anew));
             let target = SipTarget::parse(&format!("sip:{ip}")).unwrap();
             assert_eq!(
-                resources.probed().get(&target.peer()).map(|it| it.probe.interval),
+                resources
+                    .probed()
+                    .get(&target.peer())
+                    .map(|it| it.probe.interval),
                 interval(&resources, &target)
             );
             let trunk = format!("t{host}");
             assert!(
-                resources.numbers_of(&trunk).eq(resources.numbers.values().filter(|it| it.is_of(&trunk)))
+                resources
+                    .numbers_of(&trunk)
+                    .eq(resources.numbers.values().filter(|it| it.is_of(&trunk)))
             );
         }
     }
-    assert!((500..1_400).contains(&made), "changes were made and refused: {made}");
+    assert!(
+        (500..1_400).contains(&made),
+        "changes were made and refused: {made}"
+    );
 }
 
 /// A route, a gateway or a tariff. Few names, prefixes and currencies make conflicts frequent.
 fn routing_resource(dice: &mut Dice) -> Resource {
-    let prefixes: Vec<String> = (0..dice.below(3)).map(|_| format!("+3{}", dice.below(9))).collect();
+    let prefixes: Vec<String> = (0..dice.below(3))
+        .map(|_| format!("+3{}", dice.below(9)))
+        .collect();
     let tenant = (dice.below(5) == 0).then(|| dice.name("c"));
     match dice.below(5) {
         0 => {
             let currency = if dice.below(6) == 0 { "USD" } else { "EUR" }.to_owned();
-            Resource::Tariff(Tariff { name: dice.name("p"), currency, ..Tariff::default() })
+            Resource::Tariff(Tariff {
+                name: dice.name("p"),
+                currency,
+                ..Tariff::default()
+            })
         }
         1 | 2 => {
             let tariff = (dice.below(2) == 0).then(|| dice.name("p"));
-            Resource::Gateway(Box::new(Gateway { prefixes, tenant, tariff, ..Gateway::new(dice.name("g")) }))
+            Resource::Gateway(Box::new(Gateway {
+                prefixes,
+                tenant,
+                tariff,
+                ..Gateway::new(dice.name("g"))
+            }))
         }
         _ => {
             let gateways = vec![dice.name("g")];
-            Resource::Route(Route { prefixes, tenant, gateways, ..Route::new(dice.name("r")) })
+            Resource::Route(Route {
+                prefixes,
+                tenant,
+                gateways,
+                ..Route::new(dice.name("r"))
+            })
         }
     }
 }
@@ -169,7 +230,10 @@ fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_fin
         let mut next = resources.clone();
         let resource = routing_resource(&mut dice);
         if dice.below(4) == 0 {
-            if next.remove_unless_named(resource.kind(), resource.name()).is_err() {
+            if next
+                .remove_unless_named(resource.kind(), resource.name())
+                .is_err()
+            {
                 continue;
             }
         } else if next.insert(resource) == Change::Unchanged {
@@ -186,8 +250,9 @@ fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_fin
         }
 
         let mut rebuilt = Resources::default();
-        for resource in
-            [Kind::Tariff, Kind::Gateway, Kind::Route].into_iter().flat_map(|kind| resources.all(kind))
+        for resource in [Kind::Tariff, Kind::Gateway, Kind::Route]
+            .into_iter()
+            .flat_map(|kind| resources.all(kind))
         {
             rebuilt.insert(resource);
         }
@@ -200,9 +265,15 @@ fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_fin
         };
         let chosen = |resources: &Resources| -> Vec<Gateway> {
             let carriers = resources.carriers_of(Some(&tenant), routed, 1);
-            carriers.iter().map(|carried| Gateway::clone(carried.gateway)).collect()
+            carriers
+                .iter()
+                .map(|carried| Gateway::clone(carried.gateway))
+                .collect()
         };
         assert_eq!(chosen(&resources), chosen(&rebuilt));
     }
-    assert!(conflicts > 300 && clean > 300, "{conflicts} with a conflict, {clean} without");
+    assert!(
+        conflicts > 300 && clean > 300,
+        "{conflicts} with a conflict, {clean} without"
+    );
 }

@@ -5,15 +5,18 @@ use std::net::{IpAddr, SocketAddr};
 use crate::fixture::{Set, gateway, name, spec, tenant, trunk};
 use crate::settings::{AuthMethod, parse_network};
 use crate::{
-    Barred, Bindings, Host, Kind, Name, NoBindings, Ownership, Party, Registered, Resource, Resources,
-    SipTarget, Trunk,
+    Barred, Bindings, Host, Kind, Name, NoBindings, Ownership, Party, Registered, Resource,
+    Resources, SipTarget, Trunk,
 };
 
 /// Each customer has one digest trunk of its own name, with a network and a target.
 fn customers(all: &[(&str, &str, &str)]) -> Resources {
     let mut set = Set::new().gateway(gateway("carrier", "sip:198.51.100.1", &[]));
     for (customer, network, target) in all {
-        let mut trunk = Trunk { tenant: Some(name(customer)), ..trunk(customer, network) };
+        let mut trunk = Trunk {
+            tenant: Some(name(customer)),
+            ..trunk(customer, network)
+        };
         trunk.settings.access.auth = vec![AuthMethod::Digest];
         trunk.settings.delivery.targets = vec![spec(target)];
         set = set.tenant(tenant(customer, customer)).trunk(trunk);
@@ -22,11 +25,16 @@ fn customers(all: &[(&str, &str, &str)]) -> Resources {
 }
 
 fn party(trunk: &str) -> Party {
-    Party::Trunk { name: name(trunk), account: None }
+    Party::Trunk {
+        name: name(trunk),
+        account: None,
+    }
 }
 
 fn barred(all: &Resources, trunk: &str, at: &str) -> Option<Barred> {
-    Ownership::of(all, &NoBindings, &party(trunk)).check(at.parse().unwrap()).err()
+    Ownership::of(all, &NoBindings, &party(trunk))
+        .check(at.parse().unwrap())
+        .err()
 }
 
 fn set_target(all: &mut Resources, trunk: &str, target: &str, is_by_tenant: bool) {
@@ -64,20 +72,35 @@ fn the_most_specific_claim_decides() {
         assert_eq!(barred(&all, trunk, at), expected, "{trunk} {at}");
     }
     let a = party("a");
-    let trusting = Ownership::of(&all, &NoBindings, &a).trusting(parse_network("10.0.0.0/8").unwrap());
+    let trusting =
+        Ownership::of(&all, &NoBindings, &a).trusting(parse_network("10.0.0.0/8").unwrap());
     let checked = ["10.7.0.1:5060", "10.9.0.2:5060"].map(|at| trusting.check(at.parse().unwrap()));
     assert_eq!(checked, [Ok(()), Err(Barred::Customer)]);
 }
 
 #[test]
 fn only_the_providers_targets_are_claims() {
-    let mut all = customers(&[("a", "10.1.0.0/16", "sip:10.9.0.1"), ("b", "10.2.0.0/16", "sip:10.9.0.2")]);
+    let mut all = customers(&[
+        ("a", "10.1.0.0/16", "sip:10.9.0.1"),
+        ("b", "10.2.0.0/16", "sip:10.9.0.2"),
+    ]);
     // The provider stores what it has read, without adopting it.
     for is_by_tenant in [true, false] {
         set_target(&mut all, "a", "sip:10.9.0.2", is_by_tenant);
         assert_eq!(barred(&all, "a", "10.9.0.2:5060"), Some(Barred::Customer));
-        assert_eq!([barred(&all, "a", "10.9.0.1:5060"), barred(&all, "b", "10.9.0.2:5060")], [None; 2]);
-        assert!(all.get(Kind::Trunk, "a").unwrap().key_newer_than(14).is_some());
+        assert_eq!(
+            [
+                barred(&all, "a", "10.9.0.1:5060"),
+                barred(&all, "b", "10.9.0.2:5060")
+            ],
+            [None; 2]
+        );
+        assert!(
+            all.get(Kind::Trunk, "a")
+                .unwrap()
+                .key_newer_than(14)
+                .is_some()
+        );
     }
     set_target(&mut all, "a", "sip:10.9.0.3", false);
     assert_eq!(barred(&all, "a", "10.9.0.1:5060"), Some(Barred::Private));
@@ -86,8 +109,15 @@ fn only_the_providers_targets_are_claims() {
 
 #[test]
 fn a_target_of_another_customer_does_not_take_a_pbx_from_its_owner() {
-    let mut all = customers(&[("bank", "10.9.0.1/32", "account:1"), ("shop", "10.2.0.0/16", "sip:10.9.0.1")]);
-    all.put(Resource::Number(crate::fixture::number("+31202220001", "bank"))).unwrap();
+    let mut all = customers(&[
+        ("bank", "10.9.0.1/32", "account:1"),
+        ("shop", "10.2.0.0/16", "sip:10.9.0.1"),
+    ]);
+    all.put(Resource::Number(crate::fixture::number(
+        "+31202220001",
+        "bank",
+    )))
+    .unwrap();
     assert_eq!(barred(&all, "bank", "10.9.0.1:5060"), None);
     let (shop, at) = (party("shop"), "10.9.0.1:5060".parse().unwrap());
     let shop = Ownership::of(&all, &NoBindings, &shop);
@@ -130,7 +160,8 @@ fn only_a_registration_from_a_private_address_leads_to_another() {
     ] {
         let bindings = RegisteredFrom(source.parse().unwrap());
         let at = SocketAddr::new(named.parse().unwrap(), 5060);
-        let is_allowed = Ownership::of(&all, &bindings, &a).is_private_next_hop(&Host::Ip(at.ip()), at);
+        let is_allowed =
+            Ownership::of(&all, &bindings, &a).is_private_next_hop(&Host::Ip(at.ip()), at);
         assert_eq!(is_allowed, expected, "{source} names {named}");
     }
 }

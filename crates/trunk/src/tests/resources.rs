@@ -10,17 +10,33 @@ fn boxed(trunk: crate::resource::Trunk) -> Resource {
 }
 
 fn account(password: Secret) -> Account {
-    Account { username: "u".into(), password, auth_username: None }
+    Account {
+        username: "u".into(),
+        password,
+        auth_username: None,
+    }
 }
 
 #[test]
 fn an_apply_says_what_it_did_and_repeating_it_changes_nothing() {
     let mut resources = Resources::default();
-    let changes =
-        |applied: Vec<crate::resources::Applied>| applied.iter().map(|it| it.change).collect::<Vec<_>>();
-    let set = || vec![Resource::Number(number("+31201234567", "a")), boxed(trunk("a", "10.0.0.0/24"))];
-    assert_eq!(changes(resources.apply(set()).unwrap()), [Change::Created, Change::Created]);
-    assert_eq!(changes(resources.apply(set()).unwrap()), [Change::Unchanged, Change::Unchanged]);
+    let changes = |applied: Vec<crate::resources::Applied>| {
+        applied.iter().map(|it| it.change).collect::<Vec<_>>()
+    };
+    let set = || {
+        vec![
+            Resource::Number(number("+31201234567", "a")),
+            boxed(trunk("a", "10.0.0.0/24")),
+        ]
+    };
+    assert_eq!(
+        changes(resources.apply(set()).unwrap()),
+        [Change::Created, Change::Created]
+    );
+    assert_eq!(
+        changes(resources.apply(set()).unwrap()),
+        [Change::Unchanged, Change::Unchanged]
+    );
     assert_eq!(resources.version, 1);
     let mut wider = trunk("a", "10.0.0.0/24");
     wider.settings.limits.concurrent = Some(30);
@@ -31,11 +47,21 @@ fn an_apply_says_what_it_did_and_repeating_it_changes_nothing() {
 #[test]
 fn a_dangling_reference_applies_nothing() {
     let mut resources = Resources::default();
-    let by = ResourceRef { kind: Kind::Number, name: "+31201234567".into() };
-    let set = vec![Resource::Tenant(tenant("t", "s")), Resource::Number(number("+31201234567", "gone"))];
+    let by = ResourceRef {
+        kind: Kind::Number,
+        name: "+31201234567".into(),
+    };
+    let set = vec![
+        Resource::Tenant(tenant("t", "s")),
+        Resource::Number(number("+31201234567", "gone")),
+    ];
     assert_eq!(
         resources.apply(set),
-        Err(ApplyError::Dangling { by, kind: Kind::Trunk, name: "gone".into() })
+        Err(ApplyError::Dangling {
+            by,
+            kind: Kind::Trunk,
+            name: "gone".into()
+        })
     );
     assert_eq!(resources, Resources::default());
 }
@@ -47,23 +73,46 @@ fn a_resource_that_others_name_is_not_deleted() {
     a.settings.redirect.reauthorize_as = Some(name("a"));
     let mut b = trunk("b", "10.0.1.0/24");
     b.settings.delivery.failover = vec![spec("trunk:a:x")];
-    let built =
-        Set::new().tenant(tenant("t", "s")).trunk(a).trunk(b).number(number("+31201234567", "a")).build();
+    let built = Set::new()
+        .tenant(tenant("t", "s"))
+        .trunk(a)
+        .trunk(b)
+        .number(number("+31201234567", "a"))
+        .build();
     let mut resources = (*built).clone();
     let by = vec![
-        ResourceRef { kind: Kind::Trunk, name: "b".into() },
-        ResourceRef { kind: Kind::Number, name: "+31201234567".into() },
+        ResourceRef {
+            kind: Kind::Trunk,
+            name: "b".into(),
+        },
+        ResourceRef {
+            kind: Kind::Number,
+            name: "+31201234567".into(),
+        },
     ];
     let refused = resources.delete(Kind::Trunk, "a").unwrap_err();
-    assert_eq!(refused, DeleteError::Named { kind: Kind::Trunk, name: "a".into(), by });
-    assert_eq!(refused.to_string(), "trunk a is named by trunk b, number +31201234567");
+    assert_eq!(
+        refused,
+        DeleteError::Named {
+            kind: Kind::Trunk,
+            name: "a".into(),
+            by
+        }
+    );
+    assert_eq!(
+        refused.to_string(),
+        "trunk a is named by trunk b, number +31201234567"
+    );
     resources.delete(Kind::Trunk, "b").unwrap();
     resources.delete(Kind::Number, "+31201234567").unwrap();
     // A self-reference does not prevent deletion.
     resources.delete(Kind::Trunk, "a").unwrap();
     resources.delete(Kind::Tenant, "t").unwrap();
     assert_eq!(resources.version, 5, "one apply and four deletions");
-    let unknown = DeleteError::Unknown { kind: Kind::Tenant, name: "t".into() };
+    let unknown = DeleteError::Unknown {
+        kind: Kind::Tenant,
+        name: "t".into(),
+    };
     assert_eq!(resources.delete(Kind::Tenant, "t"), Err(unknown));
 }
 
@@ -75,12 +124,22 @@ fn a_stored_password_is_kept_where_the_apply_says_so() {
         boxed(one)
     };
     let mut resources = Resources::default();
-    let missing = ApplyError::NoStoredPassword { kind: Kind::Trunk, name: "a".into(), username: "u".into() };
+    let missing = ApplyError::NoStoredPassword {
+        kind: Kind::Trunk,
+        name: "a".into(),
+        username: "u".into(),
+    };
     assert_eq!(resources.put(with(Secret::Keep)), Err(missing));
     resources.put(with(Secret::given("first"))).unwrap();
     assert_eq!(resources.put(with(Secret::Keep)), Ok(Change::Unchanged));
-    assert_eq!(resources.trunks["a"].accounts[0].password.reveal(), Some("first"));
-    assert_eq!(resources.put(with(Secret::given("second"))), Ok(Change::Changed));
+    assert_eq!(
+        resources.trunks["a"].accounts[0].password.reveal(),
+        Some("first")
+    );
+    assert_eq!(
+        resources.put(with(Secret::given("second"))),
+        Ok(Change::Changed)
+    );
 }
 
 #[test]
@@ -91,6 +150,10 @@ fn two_trunks_may_not_share_a_username() {
         boxed(one)
     };
     let mut resources = Resources::default();
-    let shared = ApplyError::SharedUsername { username: "u".into(), first: name("a"), second: name("b") };
+    let shared = ApplyError::SharedUsername {
+        username: "u".into(),
+        first: name("a"),
+        second: name("b"),
+    };
     assert_eq!(resources.apply(vec![with("a"), with("b")]), Err(shared));
 }

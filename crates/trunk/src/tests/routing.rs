@@ -15,7 +15,10 @@ use crate::settings::{AfterProgress, Delivery, NumberFormat};
 use crate::target::{Host, SipTarget};
 
 fn from(text: &str) -> Party {
-    Party::Trunk { name: name(text), account: None }
+    Party::Trunk {
+        name: name(text),
+        account: None,
+    }
 }
 
 fn carrier(text: &str) -> Party {
@@ -23,11 +26,17 @@ fn carrier(text: &str) -> Party {
 }
 
 fn slot(text: &str, side: Side) -> Slot {
-    Slot { scope: Scope::Trunk(name(text)), side }
+    Slot {
+        scope: Scope::Trunk(name(text)),
+        side,
+    }
 }
 
 fn uris(plan: &Plan) -> Vec<&str> {
-    plan.targets.iter().map(|target| target.uri.as_str()).collect()
+    plan.targets
+        .iter()
+        .map(|target| target.uri.as_str())
+        .collect()
 }
 
 fn plan(resources: &Resources, party: &Party, called: &str) -> Plan {
@@ -35,7 +44,10 @@ fn plan(resources: &Resources, party: &Party, called: &str) -> Plan {
 }
 
 fn unknown(called: &str) -> Result<Plan, Reject> {
-    Err(Reject::UnknownNumber { called: called.to_owned(), unmatched: 404 })
+    Err(Reject::UnknownNumber {
+        called: called.to_owned(),
+        unmatched: 404,
+    })
 }
 
 /// KW14: each of a trunk's numbers reaches it, with the number in the Request-URI.
@@ -52,11 +64,20 @@ fn kw14_every_number_reaches_its_trunk_with_the_number_in_the_uri() {
         assert_eq!(uris(&plan), [format!("sip:{called}@127.0.0.2:5080")]);
         assert_eq!(plan.targets[0].party, from("a"));
         assert_eq!(plan.targets[0].slots, [slot("a", Side::Egress)]);
-        assert_eq!((plan.direction, plan.slots, plan.windows), (Direction::In, vec![], vec![name("a")]));
+        assert_eq!(
+            (plan.direction, plan.slots, plan.windows),
+            (Direction::In, vec![], vec![name("a")])
+        );
     }
     // With or without the plus; a number that is not ours is unknown.
-    assert_eq!(plan(&resources, &carrier("g"), "31201234567").called, "+31201234567");
-    assert_eq!(resources.plan(&carrier("g"), "+31201234569", 1), unknown("+31201234569"));
+    assert_eq!(
+        plan(&resources, &carrier("g"), "31201234567").called,
+        "+31201234567"
+    );
+    assert_eq!(
+        resources.plan(&carrier("g"), "+31201234569", 1),
+        unknown("+31201234569")
+    );
 }
 
 #[test]
@@ -66,7 +87,11 @@ fn a_call_from_a_trunk_leaves_by_the_longest_prefix_then_priority() {
     let resources = Set::new()
         .trunk(trunk("a", "10.0.0.0/24"))
         .gateway(gateway("any", "sip:192.0.2.9", &[]))
-        .gateway(gateway("first", "sip:192.0.2.1;transport=tcp", &["+31", "+3"]))
+        .gateway(gateway(
+            "first",
+            "sip:192.0.2.1;transport=tcp",
+            &["+31", "+3"],
+        ))
         .gateway(second)
         .gateway(gateway("ams", "sip:192.0.2.3:5070", &["+3120"]))
         .gateway(gateway("de", "sip:192.0.2.4", &["+49"]))
@@ -81,10 +106,16 @@ fn a_call_from_a_trunk_leaves_by_the_longest_prefix_then_priority() {
             "sip:+31201234567@192.0.2.9",
         ]
     );
-    assert_eq!((plan.direction, &plan.slots), (Direction::Out, &vec![slot("a", Side::Ingress)]));
+    assert_eq!(
+        (plan.direction, &plan.slots),
+        (Direction::Out, &vec![slot("a", Side::Ingress)])
+    );
     assert_eq!(
         plan.targets[0].slots,
-        [Slot { scope: Scope::Gateway(name("ams")), side: Side::Egress }],
+        [Slot {
+            scope: Scope::Gateway(name("ams")),
+            side: Side::Egress
+        }],
         "gateway slots are per attempt"
     );
     assert_eq!(plan.max_duration, Duration::from_secs(4 * 3600));
@@ -117,7 +148,10 @@ fn fl9_a_tenants_calls_leave_through_its_own_gateways() {
         .build();
     let ways = |from: &str, called: &str| {
         let plan = plan(&resources, &self::from(from), called);
-        plan.targets.iter().map(|target| target.party.name().to_string()).collect::<Vec<_>>()
+        plan.targets
+            .iter()
+            .map(|target| target.party.name().to_string())
+            .collect::<Vec<_>>()
     };
     assert_eq!(ways("a", "+31201234567"), ["own"]);
     assert_eq!(ways("b", "+31201234567"), ["shared"]);
@@ -127,8 +161,15 @@ fn fl9_a_tenants_calls_leave_through_its_own_gateways() {
     assert_eq!(ways("b", "+31303333333"), ["c", "own"]);
     // Its carrier brings calls to its numbers alone.
     assert!(resources.plan(&carrier("own"), "+31301111111", 1).is_ok());
-    assert_eq!(resources.plan(&carrier("own"), "+31302222222", 1), unknown("+31302222222"));
-    assert!(resources.plan(&carrier("shared"), "+31302222222", 1).is_ok());
+    assert_eq!(
+        resources.plan(&carrier("own"), "+31302222222", 1),
+        unknown("+31302222222")
+    );
+    assert!(
+        resources
+            .plan(&carrier("shared"), "+31302222222", 1)
+            .is_ok()
+    );
 }
 
 #[test]
@@ -147,9 +188,14 @@ fn weights_share_calls_and_the_same_draw_gives_the_same_plan() {
     let mut firsts: BTreeMap<String, u32> = BTreeMap::new();
     for draw in 0..4000 {
         let once = resources.plan(&from("a"), "+31201234567", draw).unwrap();
-        assert_eq!(resources.plan(&from("a"), "+31201234567", draw), Ok(once.clone()));
+        assert_eq!(
+            resources.plan(&from("a"), "+31201234567", draw),
+            Ok(once.clone())
+        );
         assert_eq!(once.targets.len(), 3, "every gateway is there, as failover");
-        *firsts.entry(once.targets[0].party.name().to_string()).or_default() += 1;
+        *firsts
+            .entry(once.targets[0].party.name().to_string())
+            .or_default() += 1;
     }
     // Three to one: 3,000 and 1,000 expected, four standard deviations are 110.
     assert!((2890..=3110).contains(&firsts["three"]), "{firsts:?}");
@@ -177,15 +223,24 @@ fn fl23_a_hairpin_takes_one_slot_or_two() {
     let set = |hairpin| {
         let mut trunk = trunk("a", "10.0.0.0/24");
         trunk.settings.limits.hairpin = hairpin;
-        Set::new().trunk(trunk).number(number("+31201234567", "a")).build()
+        Set::new()
+            .trunk(trunk)
+            .number(number("+31201234567", "a"))
+            .build()
     };
     let two = plan(&set(2), &from("a"), "+31201234567");
     assert_eq!(
         (two.slots, two.targets[0].slots.clone()),
-        (vec![slot("a", Side::Ingress)], vec![slot("a", Side::Egress)])
+        (
+            vec![slot("a", Side::Ingress)],
+            vec![slot("a", Side::Egress)]
+        )
     );
     let one = plan(&set(1), &from("a"), "+31201234567");
-    assert_eq!((one.slots, one.targets[0].slots.clone()), (vec![slot("a", Side::Ingress)], vec![]));
+    assert_eq!(
+        (one.slots, one.targets[0].slots.clone()),
+        (vec![slot("a", Side::Ingress)], vec![])
+    );
     assert_eq!(one.windows, [name("a")], "counted once");
 }
 
@@ -195,13 +250,25 @@ fn fr2_the_plus_is_optional() {
     let set = |format| {
         let mut trunk = trunk("a", "10.0.0.0/24");
         trunk.settings.identity.number_format = format;
-        Set::new().trunk(trunk).gateway(gateway("g", "sip:192.0.2.1", &["+1"])).build()
+        Set::new()
+            .trunk(trunk)
+            .gateway(gateway("g", "sip:192.0.2.1", &["+1"]))
+            .build()
     };
     let e164 = set(NumberFormat::E164);
-    assert_eq!(plan(&e164, &from("a"), "12066418000"), plan(&e164, &from("a"), "+12066418000"));
-    assert_eq!(plan(&e164, &from("a"), "12066418000").called, "+12066418000");
+    assert_eq!(
+        plan(&e164, &from("a"), "12066418000"),
+        plan(&e164, &from("a"), "+12066418000")
+    );
+    assert_eq!(
+        plan(&e164, &from("a"), "12066418000").called,
+        "+12066418000"
+    );
     let any = set(NumberFormat::Any);
-    assert_eq!(plan(&any, &from("a"), "+12066418000").called, "+12066418000");
+    assert_eq!(
+        plan(&any, &from("a"), "+12066418000").called,
+        "+12066418000"
+    );
     assert_eq!(plan(&any, &from("a"), "12066418000").called, "12066418000");
 }
 
@@ -211,23 +278,43 @@ fn fr1_kw23_a_number_in_the_wrong_form_is_refused() {
     let set = |format| {
         let mut trunk = trunk("a", "10.0.0.0/24");
         trunk.settings.identity.number_format = format;
-        Set::new().trunk(trunk).gateway(gateway("g", "sip:192.0.2.1", &[])).build()
+        Set::new()
+            .trunk(trunk)
+            .gateway(gateway("g", "sip:192.0.2.1", &[]))
+            .build()
     };
-    let refused = |format| Err(Reject::NumberForm { field: NumberField::RequestUri, format });
-    assert_eq!(set(NumberFormat::E164).plan(&from("a"), "0201234567", 1), refused(NumberFormat::E164));
+    let refused = |format| {
+        Err(Reject::NumberForm {
+            field: NumberField::RequestUri,
+            format,
+        })
+    };
+    assert_eq!(
+        set(NumberFormat::E164).plan(&from("a"), "0201234567", 1),
+        refused(NumberFormat::E164)
+    );
     assert_eq!(
         set(NumberFormat::PlusE164).plan(&from("a"), "31201234567", 1),
         refused(NumberFormat::PlusE164)
     );
-    assert!(set(NumberFormat::E164).plan(&from("a"), "31201234567", 1).is_ok());
-    assert_eq!(uris(&plan(&set(NumberFormat::Any), &from("a"), "0201234567")), ["sip:0201234567@192.0.2.1"]);
+    assert!(
+        set(NumberFormat::E164)
+            .plan(&from("a"), "31201234567", 1)
+            .is_ok()
+    );
+    assert_eq!(
+        uris(&plan(&set(NumberFormat::Any), &from("a"), "0201234567")),
+        ["sip:0201234567@192.0.2.1"]
+    );
 }
 
 /// FR3, FL20: any text is routed under `any`, escapes and all.
 #[test]
 fn escapes_are_undone_for_looking_up_and_done_again_for_sending() {
-    let resources =
-        Set::new().trunk(trunk("a", "10.0.0.0/24")).gateway(gateway("g", "sip:192.0.2.1", &[])).build();
+    let resources = Set::new()
+        .trunk(trunk("a", "10.0.0.0/24"))
+        .gateway(gateway("g", "sip:192.0.2.1", &[]))
+        .build();
     let plan = plan(&resources, &from("a"), "%2b31201234567%23");
     assert_eq!(plan.called, "+31201234567#");
     assert_eq!(uris(&plan), ["sip:+31201234567%23@192.0.2.1"]);
@@ -246,7 +333,10 @@ fn fl9_pstn_off_leaves_only_its_own_numbers() {
             .build()
     };
     let called = "+31207654321".to_owned();
-    let refused = Err(Reject::Destination { called: called.clone(), rule: DestinationRule::Pstn });
+    let refused = Err(Reject::Destination {
+        called: called.clone(),
+        rule: DestinationRule::Pstn,
+    });
     assert_eq!(set(false).plan(&from("a"), &called, 1), refused);
     assert!(set(false).plan(&from("a"), "+31201234567", 1).is_ok());
     assert!(set(true).plan(&from("a"), &called, 1).is_ok());
@@ -257,11 +347,18 @@ fn fl9_pstn_off_leaves_only_its_own_numbers() {
 fn kw12_a_destination_is_refused_before_any_gateway() {
     let set = |allowed: &[&str]| {
         let mut trunk = trunk("a", "10.0.0.0/24");
-        trunk.settings.destinations.allow_countries = allowed.iter().map(|iso| (*iso).to_owned()).collect();
-        Set::new().trunk(trunk).gateway(gateway("g", "sip:192.0.2.1", &[])).build()
+        trunk.settings.destinations.allow_countries =
+            allowed.iter().map(|iso| (*iso).to_owned()).collect();
+        Set::new()
+            .trunk(trunk)
+            .gateway(gateway("g", "sip:192.0.2.1", &[]))
+            .build()
     };
     let called = "+33142345678".to_owned();
-    let refused = Err(Reject::Destination { called: called.clone(), rule: DestinationRule::Country });
+    let refused = Err(Reject::Destination {
+        called: called.clone(),
+        rule: DestinationRule::Country,
+    });
     assert_eq!(set(&["NL"]).plan(&from("a"), &called, 1), refused);
     assert!(set(&["NL", "FR"]).plan(&from("a"), &called, 1).is_ok());
 }
@@ -271,8 +368,11 @@ fn kw12_a_destination_is_refused_before_any_gateway() {
 fn kw4_kw6_failover_targets_do_not_need_the_trunks_slot() {
     let mut full = trunk("a", "10.0.0.0/24");
     full.settings.delivery.targets = vec![spec("account:1"), spec("sip:127.0.0.2:5080")];
-    full.settings.delivery.failover =
-        vec![spec("number:+31207654321"), spec("number:+4930123456"), spec("trunk:b:Queue")];
+    full.settings.delivery.failover = vec![
+        spec("number:+31207654321"),
+        spec("number:+4930123456"),
+        spec("trunk:b:Queue"),
+    ];
     let resources = Set::new()
         .trunk(full)
         .trunk(trunk("b", "10.0.1.0/24"))
@@ -284,7 +384,13 @@ fn kw4_kw6_failover_targets_do_not_need_the_trunks_slot() {
     let found: Vec<(&str, &str, bool)> = plan
         .targets
         .iter()
-        .map(|target| (target.uri.as_str(), target.slots[0].scope.name().as_str(), target.is_failover))
+        .map(|target| {
+            (
+                target.uri.as_str(),
+                target.slots[0].scope.name().as_str(),
+                target.is_failover,
+            )
+        })
         .collect();
     assert_eq!(
         found,
@@ -303,21 +409,35 @@ fn kw4_kw6_failover_targets_do_not_need_the_trunks_slot() {
 fn fr41_another_number_of_the_same_trunk_is_no_failover() {
     let set = |own_delivery: &str| {
         let mut pbx = trunk("a", "10.0.0.0/24");
-        pbx.settings.delivery.failover =
-            vec![spec("number:+31201234568"), spec("sip:desk@127.0.0.7"), spec("number:+4930123456")];
+        pbx.settings.delivery.failover = vec![
+            spec("number:+31201234568"),
+            spec("sip:desk@127.0.0.7"),
+            spec("number:+4930123456"),
+        ];
         let mut other = number("+31201234568", "a");
         other.delivery = own_delivery.split_whitespace().map(spec).collect();
-        let set = Set::new().trunk(pbx).number(number("+31201234567", "a")).number(other);
+        let set = Set::new()
+            .trunk(pbx)
+            .number(number("+31201234567", "a"))
+            .number(other);
         set.gateway(gateway("g", "sip:192.0.2.1", &[])).build()
     };
-    let (first, rest) =
-        ("sip:+31201234567@127.0.0.2:5080", ["sip:desk@127.0.0.7", "sip:+4930123456@192.0.2.1"]);
+    let (first, rest) = (
+        "sip:+31201234567@127.0.0.2:5080",
+        ["sip:desk@127.0.0.7", "sip:+4930123456@192.0.2.1"],
+    );
     let called = |resources: &Resources| {
         let plan = plan(resources, &carrier("g"), "+31201234567");
-        plan.targets.iter().map(|target| target.uri.clone()).collect::<Vec<_>>()
+        plan.targets
+            .iter()
+            .map(|target| target.uri.clone())
+            .collect::<Vec<_>>()
     };
     assert_eq!(called(&set("")), [first, rest[0], rest[1]]);
-    assert_eq!(called(&set("sip:127.0.0.8")), [first, "sip:+31201234568@127.0.0.8", rest[0], rest[1]]);
+    assert_eq!(
+        called(&set("sip:127.0.0.8")),
+        [first, "sip:+31201234568@127.0.0.8", rest[0], rest[1]]
+    );
 }
 
 #[test]
@@ -330,7 +450,10 @@ fn a_number_is_not_forwarded_to_a_destination_that_its_trunk_may_not_dial() {
     let resources = set.gateway(gateway("g", "sip:192.0.2.1", &[])).build();
     let plan = plan(&resources, &carrier("g"), "+31201234567");
     assert_eq!(
-        plan.targets.iter().map(|it| it.uri.as_str()).collect::<Vec<_>>(),
+        plan.targets
+            .iter()
+            .map(|it| it.uri.as_str())
+            .collect::<Vec<_>>(),
         ["sip:+4930123456@192.0.2.1"]
     );
 }
@@ -339,9 +462,15 @@ fn a_number_is_not_forwarded_to_a_destination_that_its_trunk_may_not_dial() {
 fn a_number_without_a_reachable_target_says_so() {
     let mut silent = trunk("a", "10.0.0.0/24");
     silent.settings.delivery.targets = vec![spec("account:1"), spec("account:2")];
-    let resources = Set::new().trunk(silent).number(number("+31201234567", "a")).build();
+    let resources = Set::new()
+        .trunk(silent)
+        .number(number("+31201234567", "a"))
+        .build();
     let called = "+31201234567".to_owned();
-    assert_eq!(resources.plan(&from("a"), &called, 1), Err(Reject::NoTarget { called }));
+    assert_eq!(
+        resources.plan(&from("a"), &called, 1),
+        Err(Reject::NoTarget { called })
+    );
 }
 
 #[test]
@@ -358,15 +487,24 @@ fn numbers_that_lead_in_a_circle_end() {
         .number(number("+31207654321", "b"))
         .build();
     let called = "+31201234567".to_owned();
-    assert_eq!(resources.plan(&from("a"), &called, 1), Err(Reject::DeliveryLoop { called }));
+    assert_eq!(
+        resources.plan(&from("a"), &called, 1),
+        Err(Reject::DeliveryLoop { called })
+    );
 }
 
 #[test]
 fn a_circle_adds_no_target_twice() {
     let mut pbx = trunk("a", "10.0.0.0/24");
     pbx.settings.delivery.targets = vec![spec("sip:127.0.0.2:5080"), spec("number:+31201234567")];
-    let resources = Set::new().trunk(pbx).number(number("+31201234567", "a")).build();
-    assert_eq!(uris(&plan(&resources, &from("a"), "+31201234567")), ["sip:+31201234567@127.0.0.2:5080"]);
+    let resources = Set::new()
+        .trunk(pbx)
+        .number(number("+31201234567", "a"))
+        .build();
+    assert_eq!(
+        uris(&plan(&resources, &from("a"), "+31201234567")),
+        ["sip:+31201234567@127.0.0.2:5080"]
+    );
 }
 
 #[test]
@@ -379,15 +517,24 @@ fn a_number_may_have_a_delivery_of_its_own() {
         .gateway(gateway("g", "sip:192.0.2.1", &[]))
         .build();
     let plan = plan(&resources, &carrier("g"), "+31201234567");
-    assert_eq!(uris(&plan), ["sip:reception@127.0.0.9", "sip:+31201234567@example.net"]);
+    assert_eq!(
+        uris(&plan),
+        ["sip:reception@127.0.0.9", "sip:+31201234567@example.net"]
+    );
 }
 
 #[test]
 fn each_target_is_tried_as_often_as_the_trunk_says() {
     let mut twice = trunk("a", "10.0.0.0/24");
     twice.settings.delivery.tries = 2;
-    let resources = Set::new().trunk(twice).number(number("+31201234567", "a")).build();
-    assert_eq!(plan(&resources, &from("a"), "+31201234567").targets.len(), 2);
+    let resources = Set::new()
+        .trunk(twice)
+        .number(number("+31201234567", "a"))
+        .build();
+    assert_eq!(
+        plan(&resources, &from("a"), "+31201234567").targets.len(),
+        2
+    );
 }
 
 /// I-27: emergency calls come before every rule; the same number from a cluster without the list is refused.
@@ -407,7 +554,10 @@ fn emergency_calls_bypass_every_rule() {
     let call = plan(&listed, &from("a"), "112");
     assert!(call.emergency);
     assert_eq!(uris(&call), ["sip:112@192.0.2.1"]);
-    assert_eq!(uris(&plan(&listed, &from("a"), "urn:service:sos.fire")), ["urn:service:sos.fire"]);
+    assert_eq!(
+        uris(&plan(&listed, &from("a"), "urn:service:sos.fire")),
+        ["urn:service:sos.fire"]
+    );
     assert!(plan(&set(&["111"]), &from("a"), "111").emergency);
     assert!(listed.plan(&from("a"), "111", 1).is_err());
     assert!(listed.plan(&from("a"), "1123", 1).is_err());
@@ -426,17 +576,37 @@ fn kw5_ps23_malfunction_goes_on_and_busy_stops() {
         assert_eq!(after(status), Next::Stop, "{status}");
     }
     assert_eq!(delivery.after(Outcome::NoAnswer, false), Next::NextTarget);
-    assert_eq!(delivery.after(Outcome::Unreachable, false), Next::NextTarget);
+    assert_eq!(
+        delivery.after(Outcome::Unreachable, false),
+        Next::NextTarget
+    );
     // A 6xx ends every search, even where the list has its class (RFC 3261 §16.7 step 5).
-    let all = ["4xx", "5xx", "6xx"].into_iter().filter_map(crate::settings::StatusPattern::parse).collect();
-    let eager = Delivery { failover_on: all, stop_on: Vec::new(), ..Delivery::default() };
+    let all = ["4xx", "5xx", "6xx"]
+        .into_iter()
+        .filter_map(crate::settings::StatusPattern::parse)
+        .collect();
+    let eager = Delivery {
+        failover_on: all,
+        stop_on: Vec::new(),
+        ..Delivery::default()
+    };
     assert_eq!(eager.after(Outcome::Status(404), false), Next::NextTarget);
     assert_eq!(eager.after(Outcome::Status(604), false), Next::Stop);
-    let named = Delivery { failover_on: vec![crate::settings::StatusPattern::Code(603)], ..eager.clone() };
-    assert_eq!([603, 604].map(|it| named.after(Outcome::Status(it), false)), [Next::NextTarget, Next::Stop]);
+    let named = Delivery {
+        failover_on: vec![crate::settings::StatusPattern::Code(603)],
+        ..eager.clone()
+    };
+    assert_eq!(
+        [603, 604].map(|it| named.after(Outcome::Status(it), false)),
+        [Next::NextTarget, Next::Stop]
+    );
     // A code in both lists stops: the hunt-stop list is the narrower rule.
-    let both =
-        Delivery { stop_on: crate::settings::StatusPattern::parse("503").into_iter().collect(), ..delivery };
+    let both = Delivery {
+        stop_on: crate::settings::StatusPattern::parse("503")
+            .into_iter()
+            .collect(),
+        ..delivery
+    };
     assert_eq!(both.after(Outcome::Status(503), false), Next::Stop);
 }
 
@@ -444,8 +614,15 @@ fn kw5_ps23_malfunction_goes_on_and_busy_stops() {
 #[test]
 fn kw7_after_ringing_was_relayed_nothing_else_rings() {
     let stop = Delivery::default();
-    let on = Delivery { after_progress: AfterProgress::Continue, ..Delivery::default() };
-    for outcome in [Outcome::Status(503), Outcome::NoAnswer, Outcome::Unreachable] {
+    let on = Delivery {
+        after_progress: AfterProgress::Continue,
+        ..Delivery::default()
+    };
+    for outcome in [
+        Outcome::Status(503),
+        Outcome::NoAnswer,
+        Outcome::Unreachable,
+    ] {
         assert_eq!(stop.after(outcome, true), Next::Stop);
         assert_eq!(on.after(outcome, true), Next::NextTarget);
     }
@@ -457,7 +634,10 @@ struct Bound(Vec<(&'static str, u8, Registered)>, &'static [&'static str]);
 
 impl Bindings for Bound {
     fn of(&self, trunk: &Name, account: u8) -> Option<Registered> {
-        let found = self.0.iter().find(|(name, number, _)| *name == trunk.as_str() && *number == account);
+        let found = self
+            .0
+            .iter()
+            .find(|(name, number, _)| *name == trunk.as_str() && *number == account);
         found.map(|(_, _, registered)| registered.clone())
     }
 
@@ -487,7 +667,9 @@ fn i24_kw30_targets_that_are_down_are_tried_when_no_other_is_left() {
     owner.settings.delivery.targets = vec![spec("sip:desk@192.0.2.1"), spec("sip:192.0.2.2")];
     owner.settings.delivery.failover = vec![spec("number:+4930555")];
     let mut first = gateway("first", "sip:192.0.2.11", &[]);
-    first.targets.push(SipTarget::parse("sip:192.0.2.12").unwrap());
+    first
+        .targets
+        .push(SipTarget::parse("sip:192.0.2.12").unwrap());
     let mut second = gateway("second", "sip:192.0.2.13", &[]);
     second.priority = 20;
     let resources = Set::new()
@@ -498,19 +680,36 @@ fn i24_kw30_targets_that_are_down_are_tried_when_no_other_is_left() {
         .emergency(&["112"], &["first"])
         .build();
     let hosts = |party: &Party, called: &str, down: &Down| -> Vec<u8> {
-        let plan =
-            resources.plan_with(party, called, crate::Routing::new(7, down, machine::WallTime(0))).unwrap();
+        let plan = resources
+            .plan_with(
+                party,
+                called,
+                crate::Routing::new(7, down, machine::WallTime(0)),
+            )
+            .unwrap();
         let last = |host: &Host| match host.ip() {
             Some(std::net::IpAddr::V4(ip)) => ip.octets()[3],
             _ => 0,
         };
-        plan.targets.iter().map(|target| last(&target.host)).collect()
+        plan.targets
+            .iter()
+            .map(|target| last(&target.host))
+            .collect()
     };
     let (pbx, gateway) = (from("pbx"), carrier("first"));
     let inbound = |down: &Down| hosts(&gateway, "+31207000001", down);
     assert_eq!(inbound(&Down(&[])), [1, 2, 11, 12, 13]);
-    assert_eq!(inbound(&Down(&["sip:192.0.2.1", "sip:192.0.2.12"])), [2, 11, 13, 1, 12]);
-    let all = Down(&["sip:192.0.2.1", "sip:192.0.2.2", "sip:192.0.2.11", "sip:192.0.2.12", "sip:192.0.2.13"]);
+    assert_eq!(
+        inbound(&Down(&["sip:192.0.2.1", "sip:192.0.2.12"])),
+        [2, 11, 13, 1, 12]
+    );
+    let all = Down(&[
+        "sip:192.0.2.1",
+        "sip:192.0.2.2",
+        "sip:192.0.2.11",
+        "sip:192.0.2.12",
+        "sip:192.0.2.13",
+    ]);
     assert_eq!(inbound(&all), [1, 2, 11, 12, 13]);
     let outbound = |down: &Down| hosts(&pbx, "+4930555", down);
     assert_eq!(outbound(&Down(&[])), [11, 12, 13]);
@@ -530,18 +729,42 @@ fn fr31_a_target_over_ipv6_is_passed_over_where_it_is_off() {
         let mut six = gateway("carrier", "sip:[2001:db8::2]", &[]);
         six.settings.access.ipv6 = ipv6;
         six.targets.push(SipTarget::parse("sip:192.0.2.2").unwrap());
-        let resources = Set::new().trunk(owner).gateway(six).number(number("+31207000001", "pbx")).build();
+        let resources = Set::new()
+            .trunk(owner)
+            .gateway(six)
+            .number(number("+31207000001", "pbx"))
+            .build();
         let all = |party: &Party, called: &str| {
             let plan = resources
-                .plan_with(party, called, crate::Routing::new(7, &NoBindings, machine::WallTime(0)))
+                .plan_with(
+                    party,
+                    called,
+                    crate::Routing::new(7, &NoBindings, machine::WallTime(0)),
+                )
                 .unwrap();
-            plan.targets.iter().filter_map(|it| it.host.ip()).map(|ip| ip.to_string()).collect::<Vec<_>>()
+            plan.targets
+                .iter()
+                .filter_map(|it| it.host.ip())
+                .map(|ip| ip.to_string())
+                .collect::<Vec<_>>()
         };
-        (all(&carrier("carrier"), "+31207000001"), all(&from("pbx"), "+4930555"))
+        (
+            all(&carrier("carrier"), "+31207000001"),
+            all(&from("pbx"), "+4930555"),
+        )
     };
     let both = |a: &str, b: &str| vec![a.to_owned(), b.to_owned()];
-    assert_eq!(hosts(true), (both("2001:db8::1", "192.0.2.1"), both("2001:db8::2", "192.0.2.2")));
-    assert_eq!(hosts(false), (vec!["192.0.2.1".to_owned()], vec!["192.0.2.2".to_owned()]));
+    assert_eq!(
+        hosts(true),
+        (
+            both("2001:db8::1", "192.0.2.1"),
+            both("2001:db8::2", "192.0.2.2")
+        )
+    );
+    assert_eq!(
+        hosts(false),
+        (vec!["192.0.2.1".to_owned()], vec!["192.0.2.2".to_owned()])
+    );
 }
 
 fn at_desk(last: u8, route: &[&str]) -> Registered {
@@ -566,31 +789,65 @@ fn kw2_kw3_kw4_registered_accounts_are_tried_in_order_and_others_are_passed_over
         .gateway(gateway("carrier", "sip:192.0.2.1", &[]))
         .number(number("+31207000001", "pbx"))
         .build();
-    let from = Party::Gateway { name: name("carrier") };
+    let from = Party::Gateway {
+        name: name("carrier"),
+    };
     let targets = |bound: &Bound| {
         let plan = resources
-            .plan_with(&from, "+31207000001", crate::Routing::new(7, bound, machine::WallTime(0)))
+            .plan_with(
+                &from,
+                "+31207000001",
+                crate::Routing::new(7, bound, machine::WallTime(0)),
+            )
             .unwrap();
-        let uris = plan.targets.iter().map(|target| target.uri.clone()).collect::<Vec<_>>();
+        let uris = plan
+            .targets
+            .iter()
+            .map(|target| target.uri.clone())
+            .collect::<Vec<_>>();
         (uris, plan.targets)
     };
     let first = ("pbx", 1, at_desk(1, &["<sip:edge.example;lr>"]));
     let second = ("pbx", 2, at_desk(2, &[]));
     let failover = "sip:+31207000001@192.0.2.9";
     let (uris, both) = targets(&Bound(vec![first.clone(), second.clone()], &[]));
-    assert_eq!(uris, ["sip:desk@192.168.1.1", "sip:desk@192.168.1.2", failover]);
+    assert_eq!(
+        uris,
+        ["sip:desk@192.168.1.1", "sip:desk@192.168.1.2", failover]
+    );
     let registered = both[0].registered.as_ref().unwrap();
-    assert_eq!((registered.user.as_str(), registered.route.len()), ("+31207000001", 1));
-    assert_eq!(both[0].party, Party::Trunk { name: name("pbx"), account: Some(1) });
-    assert_eq!((both[0].host.ip(), both[0].port), (Some([203, 0, 113, 1].into()), Some(40_000)));
+    assert_eq!(
+        (registered.user.as_str(), registered.route.len()),
+        ("+31207000001", 1)
+    );
+    assert_eq!(
+        both[0].party,
+        Party::Trunk {
+            name: name("pbx"),
+            account: Some(1)
+        }
+    );
+    assert_eq!(
+        (both[0].host.ip(), both[0].port),
+        (Some([203, 0, 113, 1].into()), Some(40_000))
+    );
     // The slots are the trunk's, whichever account the call goes to.
     assert_eq!(both[0].slots, both[1].slots);
     // KW27: one that does not answer OPTIONS is tried last, until it does.
     let down = &["sip:203.0.113.1:40000"];
     let (uris, _) = targets(&Bound(vec![first, second.clone()], down));
-    assert_eq!(uris, ["sip:desk@192.168.1.2", failover, "sip:desk@192.168.1.1"]);
-    assert_eq!(targets(&Bound(vec![second], &[])).0, ["sip:desk@192.168.1.2", failover]);
+    assert_eq!(
+        uris,
+        ["sip:desk@192.168.1.2", failover, "sip:desk@192.168.1.1"]
+    );
+    assert_eq!(
+        targets(&Bound(vec![second], &[])).0,
+        ["sip:desk@192.168.1.2", failover]
+    );
     assert_eq!(targets(&Bound(vec![], &[])).0, [failover]);
     // Another trunk's first account is not used.
-    assert_eq!(targets(&Bound(vec![("other", 1, at_desk(3, &[]))], &[])).0, [failover]);
+    assert_eq!(
+        targets(&Bound(vec![("other", 1, at_desk(3, &[]))], &[])).0,
+        [failover]
+    );
 }

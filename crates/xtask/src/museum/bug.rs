@@ -15,7 +15,10 @@ pub struct Bug<'a> {
 impl<'a> Bug<'a> {
     fn parse(line: &'a str) -> Option<Self> {
         let name = line.split_whitespace().next()?;
-        Some(Self { name, test: line.split_once(" --test ").map(|(_, test)| test) })
+        Some(Self {
+            name,
+            test: line.split_once(" --test ").map(|(_, test)| test),
+        })
     }
 }
 
@@ -27,10 +30,15 @@ pub fn select<'a>(listing: &'a str, filters: &[String]) -> Result<Vec<Bug<'a>>, 
     }
     let mut selected = Vec::new();
     for filter in filters.iter().map(String::as_str) {
-        let matching: Vec<&str> =
-            bugs.iter().map(|bug| bug.name).filter(|name| name.contains(filter)).collect();
+        let matching: Vec<&str> = bugs
+            .iter()
+            .map(|bug| bug.name)
+            .filter(|name| name.contains(filter))
+            .collect();
         if matching.is_empty() {
-            return Err(Failure::NoBugs { filter: filter.to_owned() });
+            return Err(Failure::NoBugs {
+                filter: filter.to_owned(),
+            });
         }
         if matching.contains(&filter) {
             selected.push(filter);
@@ -57,17 +65,23 @@ mod tests {
 
     use super::*;
 
-    const LISTING: &str =
-        "ack-lost  wrong (I-1) --nodes 9\nack-lost-twice  wrong (I-2) --test second\nbye  wrong (I-3)\n";
+    const LISTING: &str = "ack-lost  wrong (I-1) --nodes 9\nack-lost-twice  wrong (I-2) --test second\nbye  wrong (I-3)\n";
 
     fn names(filters: &str) -> Result<Vec<&'static str>, Failure> {
         let filters: Vec<String> = filters.split_whitespace().map(str::to_owned).collect();
-        Ok(select(LISTING, &filters)?.iter().map(|bug| bug.name).collect())
+        Ok(select(LISTING, &filters)?
+            .iter()
+            .map(|bug| bug.name)
+            .collect())
     }
 
     #[test]
     fn the_listing_names_the_test_of_a_bug() {
-        let tests: Vec<_> = select(LISTING, &[]).unwrap().iter().map(|bug| bug.test).collect();
+        let tests: Vec<_> = select(LISTING, &[])
+            .unwrap()
+            .iter()
+            .map(|bug| bug.test)
+            .collect();
         assert_eq!(tests, [None, Some("second"), None]);
     }
 
@@ -90,7 +104,9 @@ mod tests {
             bugs[0]
         };
         assert_eq!(first("36e41f07"), first("36e41f07+dirty"));
-        let starts: BTreeSet<_> = (0..100).map(|commit| first(&format!("{commit:08x}"))).collect();
+        let starts: BTreeSet<_> = (0..100)
+            .map(|commit| first(&format!("{commit:08x}")))
+            .collect();
         assert_eq!(starts.len(), 5);
     }
 }

@@ -22,16 +22,27 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     if options.budget.is_some() {
         bug::rotate_for_commit(&mut bugs, &Source::read(&shell::root()).commit);
     }
-    let museum = Museum { options, started: shell::now() };
+    let museum = Museum {
+        options,
+        started: shell::now(),
+    };
     let mut tally = Tally::new(bugs.len());
-    println!("{:18}{:32} {:>6} {:>6} {:>7}  caught by", "", "bug", "seed", "seeds", "CPU s");
+    println!(
+        "{:18}{:32} {:>6} {:>6} {:>7}  caught by",
+        "", "bug", "seed", "seeds", "CPU s"
+    );
     for (index, bug) in bugs.iter().enumerate() {
         if museum.time_left() == Some(Duration::ZERO) {
             break;
         }
         let trial = museum.try_bug(bug)?;
         for row in trial.rows.lines() {
-            println!("{:>3}/{:<3} {:>6} s  {row}", index + 1, bugs.len(), museum.started.elapsed().as_secs());
+            println!(
+                "{:>3}/{:<3} {:>6} s  {row}",
+                index + 1,
+                bugs.len(),
+                museum.started.elapsed().as_secs()
+            );
         }
         tally.add(bug.name, trial.verdict);
     }
@@ -58,13 +69,18 @@ struct Trial {
 
 impl Museum<'_> {
     fn try_bug(&self, bug: &Bug<'_>) -> Result<Trial, Failure> {
-        let Some(test) = bug.test else { return self.simulate(bug.name) };
+        let Some(test) = bug.test else {
+            return self.simulate(bug.name);
+        };
         let tested = self.test(bug.name, test)?;
         if !self.options.anew {
             return Ok(tested);
         }
         let simulated = self.simulate(bug.name)?;
-        Ok(Trial { verdict: tested.verdict.max(simulated.verdict), rows: tested.rows + &simulated.rows })
+        Ok(Trial {
+            verdict: tested.verdict.max(simulated.verdict),
+            rows: tested.rows + &simulated.rows,
+        })
     }
 
     /// The test must pass without the bug and fail with it.
@@ -78,9 +94,15 @@ impl Museum<'_> {
                 _ => (Verdict::Missed, format!("NOTHING: {test} does not fail")),
             },
             Some(shell::TIMED_OUT) => cut_off,
-            _ => (Verdict::Missed, format!("NOTHING: {test} is missing, or fails without the bug")),
+            _ => (
+                Verdict::Missed,
+                format!("NOTHING: {test} is missing, or fails without the bug"),
+            ),
         };
-        Ok(Trial { verdict, rows: format!("{bug:54}  {detail}\n") })
+        Ok(Trial {
+            verdict,
+            rows: format!("{bug:54}  {detail}\n"),
+        })
     }
 
     fn exit_code(&self, tests: &Tests) -> Result<Option<i32>, Failure> {
@@ -92,13 +114,19 @@ impl Museum<'_> {
     }
 
     fn simulate(&self, bug: &str) -> Result<Trial, Failure> {
-        let mut run = simulation("museum").args(["--rows-only", bug]).args(self.options.for_simulation());
+        let mut run = simulation("museum")
+            .args(["--rows-only", bug])
+            .args(self.options.for_simulation());
         if let Some(left) = self.time_left() {
             // The option must be above zero.
             let minutes = left.as_secs_f64().max(0.001) / 60.0;
             run = run.args(["--minutes", &minutes.to_string()]);
         }
-        let output = run.command().stderr(Stdio::inherit()).output().map_err(|error| run.unstarted(error))?;
+        let output = run
+            .command()
+            .stderr(Stdio::inherit())
+            .output()
+            .map_err(|error| run.unstarted(error))?;
         let verdict = match output.status.code() {
             Some(SIMULATION_MISSED) => Verdict::Missed,
             Some(SIMULATION_OUT_OF_TIME) => Verdict::NotTried,
@@ -107,12 +135,17 @@ impl Museum<'_> {
                 Verdict::Caught
             }
         };
-        Ok(Trial { verdict, rows: String::from_utf8_lossy(&output.stdout).into_owned() })
+        Ok(Trial {
+            verdict,
+            rows: String::from_utf8_lossy(&output.stdout).into_owned(),
+        })
     }
 
     /// `None` without a budget.
     fn time_left(&self) -> Option<Duration> {
-        self.options.budget.map(|budget| budget.saturating_sub(self.started.elapsed()))
+        self.options
+            .budget
+            .map(|budget| budget.saturating_sub(self.started.elapsed()))
     }
 }
 

@@ -14,7 +14,11 @@ pub struct Tally<'a> {
 impl<'a> Tally<'a> {
     /// A tally for this number of bugs.
     pub fn new(total: usize) -> Self {
-        Self { total, caught: 0, missed: Vec::new() }
+        Self {
+            total,
+            caught: 0,
+            missed: Vec::new(),
+        }
     }
 
     /// Adds the result for one bug.
@@ -28,14 +32,25 @@ impl<'a> Tally<'a> {
 
     /// Fails if a bug was missed.
     pub fn result(&self) -> Result<(), Failure> {
-        if self.missed.is_empty() { Ok(()) } else { Err(Failure::Missed { bugs: self.missed.join(" ") }) }
+        if self.missed.is_empty() {
+            Ok(())
+        } else {
+            Err(Failure::Missed {
+                bugs: self.missed.join(" "),
+            })
+        }
     }
 }
 
 impl fmt::Display for Tally<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let missed = self.missed.len();
-        write!(f, "{} caught, {missed} missed, {} not tried", self.caught, self.total - self.caught - missed)
+        write!(
+            f,
+            "{} caught, {missed} missed, {} not tried",
+            self.caught,
+            self.total - self.caught - missed
+        )
     }
 }
 

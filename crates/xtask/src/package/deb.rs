@@ -10,7 +10,10 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
     release.install(&root, "usr/share/zsh/vendor-completions/_banyan")?;
     let control = root.join("DEBIAN");
     for script in ["postinst", "prerm", "postrm"] {
-        copy(&shell::root().join("deploy/package").join(script), &control.join(script))?;
+        copy(
+            &shell::root().join("deploy/package").join(script),
+            &control.join(script),
+        )?;
     }
     write(&control.join("conffiles"), "/etc/banyan/node.toml\n")?;
     let libraries = libraries(release)?;
@@ -20,12 +23,23 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
     );
     build(release, &root, "banyan", "net", &about)?;
 
-    let identity = Run::new("readelf").args(["--notes"]).args([&release.program]).read()?;
-    let identity =
-        identity.lines().find_map(|line| line.trim().strip_prefix("Build ID: ")).unwrap_or_default();
+    let identity = Run::new("readelf")
+        .args(["--notes"])
+        .args([&release.program])
+        .read()?;
+    let identity = identity
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("Build ID: "))
+        .unwrap_or_default();
     let (folder, name) = identity.split_at_checked(2).unwrap_or_default();
     let root = release.work.join("symbols");
-    copy(&release.symbols, &root.join("usr/lib/debug/.build-id").join(folder).join(format!("{name}.debug")))?;
+    copy(
+        &release.symbols,
+        &root
+            .join("usr/lib/debug/.build-id")
+            .join(folder)
+            .join(format!("{name}.debug")),
+    )?;
     let about = format!(
         "Depends: banyan (= {})\nDescription: debug symbols for banyan\n For backtraces and profiles with the names of functions.\n",
         release.version
@@ -37,7 +51,10 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
 fn libraries(release: &Release) -> Result<String, Failure> {
     // It wants to stand beside a source package.
     create(&release.work.join("debian"))?;
-    write(&release.work.join("debian/control"), "Source: banyan\n\nPackage: banyan\nArchitecture: any\n")?;
+    write(
+        &release.work.join("debian/control"),
+        "Source: banyan\n\nPackage: banyan\nArchitecture: any\n",
+    )?;
     let said = Run::new("sh")
         .args(["-c", "cd \"$1\" && dpkg-shlibdeps -O banyan", "sh"])
         .args([&release.work])
@@ -45,8 +62,19 @@ fn libraries(release: &Release) -> Result<String, Failure> {
     Ok(said.trim().trim_start_matches("shlibs:Depends=").to_owned())
 }
 
-fn build(release: &Release, root: &Path, name: &str, section: &str, about: &str) -> Result<(), Failure> {
-    let Release { version, architecture, home_page, .. } = release;
+fn build(
+    release: &Release,
+    root: &Path,
+    name: &str,
+    section: &str,
+    about: &str,
+) -> Result<(), Failure> {
+    let Release {
+        version,
+        architecture,
+        home_page,
+        ..
+    } = release;
     let control = root.join("DEBIAN/control");
     write(
         &control,
@@ -60,13 +88,17 @@ fn build(release: &Release, root: &Path, name: &str, section: &str, about: &str)
         .args(["-c", "cd \"$1\" && chmod -R u=rwX,go=rX . && find usr -type f | LC_ALL=C sort | xargs md5sum > DEBIAN/md5sums", "sh"])
         .args([root])
         .run()?;
-    let scripts =
-        "cd \"$1\" && for script in postinst prerm postrm; do [ ! -f $script ] || chmod 755 $script; done";
-    Run::new("sh").args(["-c", scripts, "sh"]).args([root.join("DEBIAN")]).run()?;
+    let scripts = "cd \"$1\" && for script in postinst prerm postrm; do [ ! -f $script ] || chmod 755 $script; done";
+    Run::new("sh")
+        .args(["-c", scripts, "sh"])
+        .args([root.join("DEBIAN")])
+        .run()?;
     Run::new("dpkg-deb")
         .args(["--root-owner-group", "--build"])
         .args([root])
-        .args([release.out.join(format!("{name}_{version}_{architecture}.deb"))])
+        .args([release
+            .out
+            .join(format!("{name}_{version}_{architecture}.deb"))])
         .env("SOURCE_DATE_EPOCH", &release.time)
         .run()
 }

@@ -13,18 +13,31 @@ const USER: &str = "10001";
 pub fn pack(release: &Release) -> Result<(), Failure> {
     let (root, layout) = (release.work.join("root"), release.work.join("image"));
     copy(&release.program, &root.join("usr/bin/banyan"))?;
-    copy(&shell::root().join("deploy/node.toml"), &root.join("etc/banyan/node.toml"))?;
-    write(&root.join("etc/passwd"), &format!("banyan:x:{USER}:{USER}::/var/lib/banyan:/sbin/nologin\n"))?;
+    copy(
+        &shell::root().join("deploy/node.toml"),
+        &root.join("etc/banyan/node.toml"),
+    )?;
+    write(
+        &root.join("etc/passwd"),
+        &format!("banyan:x:{USER}:{USER}::/var/lib/banyan:/sbin/nologin\n"),
+    )?;
     write(&root.join("etc/group"), &format!("banyan:x:{USER}:\n"))?;
     libraries(release, &root)?;
     create(&root.join("var/lib/banyan"))?;
     create(&root.join("tmp"))?;
-    Run::new("sh").args(["-c", CERTIFICATES, "sh"]).args([&root]).run()?;
+    Run::new("sh")
+        .args(["-c", CERTIFICATES, "sh"])
+        .args([&root])
+        .run()?;
 
     let blobs = layout.join("blobs/sha256");
     create(&blobs)?;
     let layer = release.work.join("layer.tar");
-    Run::new("sh").args(["-c", LAYER, "sh"]).args([&root, &layer]).args([&release.time, USER]).run()?;
+    Run::new("sh")
+        .args(["-c", LAYER, "sh"])
+        .args([&root, &layer])
+        .args([&release.time, USER])
+        .run()?;
     let plain = digest(&layer)?;
     Run::new("gzip").args(["-9nf"]).args([&layer]).run()?;
     let packed = release.work.join("layer.tar.gz");
@@ -52,7 +65,10 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
         ),
     )?;
     let manifest = blob(&manifest, &blobs)?;
-    write(&layout.join("oci-layout"), "{\"imageLayoutVersion\":\"1.0.0\"}")?;
+    write(
+        &layout.join("oci-layout"),
+        "{\"imageLayoutVersion\":\"1.0.0\"}",
+    )?;
     write(
         &layout.join("index.json"),
         &format!(
@@ -61,14 +77,24 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
             release.version
         ),
     )?;
-    let archive = release.out.join(format!("banyan-{}-{}.oci.tar", release.version, release.architecture));
-    Run::new("sh").args(["-c", ARCHIVE, "sh"]).args([&layout, &archive]).args([&release.time]).run()
+    let archive = release.out.join(format!(
+        "banyan-{}-{}.oci.tar",
+        release.version, release.architecture
+    ));
+    Run::new("sh")
+        .args(["-c", ARCHIVE, "sh"])
+        .args([&layout, &archive])
+        .args([&release.time])
+        .run()
 }
 
 /// The shared libraries that the program loads, with their terms.
 fn libraries(release: &Release, root: &Path) -> Result<(), Failure> {
     let loaded = Run::new("ldd").args([&release.program]).read()?;
-    for file in loaded.split_whitespace().filter(|word| word.starts_with('/')) {
+    for file in loaded
+        .split_whitespace()
+        .filter(|word| word.starts_with('/'))
+    {
         copy(Path::new(file), &root.join(file.trim_start_matches('/')))?;
     }
     for package in ["libc6", "libgcc-s1", "ca-certificates"] {
@@ -80,7 +106,11 @@ fn libraries(release: &Release, root: &Path) -> Result<(), Failure> {
 
 fn describe(release: &Release, plain: &str) -> Result<String, Failure> {
     let created = Run::new("date")
-        .args(["--utc", "+%Y-%m-%dT%H:%M:%SZ", &format!("--date=@{}", release.time)])
+        .args([
+            "--utc",
+            "+%Y-%m-%dT%H:%M:%SZ",
+            &format!("--date=@{}", release.time),
+        ])
         .read()?;
     Ok(format!(
         "{{\"created\":\"{}\",\"architecture\":\"{}\",\"os\":\"linux\",\"config\":{{\"User\":\"{USER}:{USER}\",\
@@ -97,14 +127,23 @@ fn describe(release: &Release, plain: &str) -> Result<String, Failure> {
 /// Puts a file among the blobs; what names it there.
 fn blob(file: &Path, blobs: &Path) -> Result<String, Failure> {
     let digest = digest(file)?;
-    let size = fs::metadata(file).map_err(|error| Failure::File { path: file.to_owned(), error })?.len();
+    let size = fs::metadata(file)
+        .map_err(|error| Failure::File {
+            path: file.to_owned(),
+            error,
+        })?
+        .len();
     copy(file, &blobs.join(&digest))?;
     Ok(format!("\"digest\":\"sha256:{digest}\",\"size\":{size}"))
 }
 
 fn digest(file: &Path) -> Result<String, Failure> {
     let said = Run::new("sha256sum").args([file]).read()?;
-    Ok(said.split_whitespace().next().unwrap_or_default().to_owned())
+    Ok(said
+        .split_whitespace()
+        .next()
+        .unwrap_or_default()
+        .to_owned())
 }
 
 /// The authorities of Mozilla's programme alone: this machine may trust others.

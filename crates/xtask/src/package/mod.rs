@@ -65,7 +65,10 @@ pub fn run(kinds: &[Kind], program: Option<PathBuf>) -> Result<(), Failure> {
             Kind::Image => image::pack(&release)?,
         }
     }
-    Run::new("sh").args(["-c", "cd \"$1\" && sha256sum banyan*", "sh"]).args([&release.out]).run()
+    Run::new("sh")
+        .args(["-c", "cd \"$1\" && sha256sum banyan*", "sh"])
+        .args([&release.out])
+        .run()
 }
 
 /// When the commit was made.
@@ -78,7 +81,12 @@ fn time() -> Result<String, Failure> {
 fn build() -> Result<(), Failure> {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let cargo = home.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cargo")));
-    let compiler = PathBuf::from(Run::new("rustc").args(["--print", "sysroot"]).read()?.trim());
+    let compiler = PathBuf::from(
+        Run::new("rustc")
+            .args(["--print", "sysroot"])
+            .read()?
+            .trim(),
+    );
     // Of two that fit, the compilers take the last one.
     let places = [
         (cargo, "/cargo"),
@@ -86,12 +94,26 @@ fn build() -> Result<(), Failure> {
         (Some(shell::root()), "/banyan"),
         (Some(shell::target()), "/target"),
     ];
-    let places =
-        places.iter().filter_map(|(place, name)| Some(format!("{}={name}", place.as_ref()?.display())));
-    let (rust, c): (Vec<_>, Vec<_>) =
-        places.map(|it| (format!("--remap-path-prefix={it}"), format!("-ffile-prefix-map={it}"))).unzip();
+    let places = places
+        .iter()
+        .filter_map(|(place, name)| Some(format!("{}={name}", place.as_ref()?.display())));
+    let (rust, c): (Vec<_>, Vec<_>) = places
+        .map(|it| {
+            (
+                format!("--remap-path-prefix={it}"),
+                format!("-ffile-prefix-map={it}"),
+            )
+        })
+        .unzip();
     Run::cargo("build")
-        .args(["--profile", "dist", "--locked", "--package", "banyan", "--config"])
+        .args([
+            "--profile",
+            "dist",
+            "--locked",
+            "--package",
+            "banyan",
+            "--config",
+        ])
         .args([format!("build.rustflags={rust:?}")])
         .env("CFLAGS", c.join(" "))
         .env("SOURCE_DATE_EPOCH", time()?)
@@ -102,11 +124,17 @@ impl Release {
     fn prepare(built: &Path) -> Result<Self, Failure> {
         let work = shell::target().join("package/work");
         if work.exists() {
-            fs::remove_dir_all(&work).map_err(|error| Failure::File { path: work.clone(), error })?;
+            fs::remove_dir_all(&work).map_err(|error| Failure::File {
+                path: work.clone(),
+                error,
+            })?;
         }
         create(&work)?;
         let read = |program: &str, arguments: &[&str]| {
-            Run::new(program).args(arguments).read().map(|said| said.trim().to_owned())
+            Run::new(program)
+                .args(arguments)
+                .read()
+                .map(|said| said.trim().to_owned())
         };
         let release = Release {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -118,8 +146,15 @@ impl Release {
             symbols: work.join("banyan.debug"),
             work,
         };
-        Run::new("objcopy").args(["--only-keep-debug"]).args([built, &release.symbols]).run()?;
-        Run::new("strip").args(["-o"]).args([&release.program]).args([built]).run()?;
+        Run::new("objcopy")
+            .args(["--only-keep-debug"])
+            .args([built, &release.symbols])
+            .run()?;
+        Run::new("strip")
+            .args(["-o"])
+            .args([&release.program])
+            .args([built])
+            .run()?;
         Ok(release)
     }
 
@@ -128,19 +163,35 @@ impl Release {
         let documents = root.join("usr/share/doc/banyan");
         copy(&self.program, &root.join("usr/bin/banyan"))?;
         let unit = read(&shell::root().join("deploy/banyan.service"))?;
-        write(&root.join("usr/lib/systemd/system/banyan.service"), &installed(&unit))?;
-        copy(&shell::root().join("deploy/node.toml"), &root.join("etc/banyan/node.toml"))?;
-        for file in
-            ["README.md", "CHANGELOG.md", "deploy/resources.toml", "deploy/alerts.yml", "deploy/grafana.json"]
-        {
+        write(
+            &root.join("usr/lib/systemd/system/banyan.service"),
+            &installed(&unit),
+        )?;
+        copy(
+            &shell::root().join("deploy/node.toml"),
+            &root.join("etc/banyan/node.toml"),
+        )?;
+        for file in [
+            "README.md",
+            "CHANGELOG.md",
+            "deploy/resources.toml",
+            "deploy/alerts.yml",
+            "deploy/grafana.json",
+        ] {
             let name = Path::new(file).file_name().unwrap_or_default();
             copy(&shell::root().join(file), &documents.join(name))?;
         }
         copy_folder(&shell::root().join("docs"), &documents.join("docs"))?;
         for hook in files(&shell::root().join("deploy/hooks"))? {
-            copy(&hook, &root.join("usr/lib/banyan/hooks").join(hook.file_name().unwrap_or_default()))?;
+            copy(
+                &hook,
+                &root
+                    .join("usr/lib/banyan/hooks")
+                    .join(hook.file_name().unwrap_or_default()),
+            )?;
         }
-        let terms = ["LICENSE", "LICENSE-MIT", "LICENSE-APACHE"].map(|file| read(&shell::root().join(file)));
+        let terms = ["LICENSE", "LICENSE-MIT", "LICENSE-APACHE"]
+            .map(|file| read(&shell::root().join(file)));
         let terms = terms.into_iter().collect::<Result<Vec<_>, _>>()?;
         write(&documents.join("copyright"), &terms.join("\n\n"))?;
         for (shell, file) in [
@@ -148,12 +199,23 @@ impl Release {
             ("zsh", zsh),
             ("fish", "usr/share/fish/vendor_completions.d/banyan.fish"),
         ] {
-            write(&root.join(file), &Run::new(&self.program).args(["completions", shell]).read()?)?;
+            write(
+                &root.join(file),
+                &Run::new(&self.program)
+                    .args(["completions", shell])
+                    .read()?,
+            )?;
         }
         let manual = root.join("usr/share/man/man1");
         create(&manual)?;
-        Run::new(&self.program).args(["manual"]).args([&manual]).run()?;
-        Run::new("sh").args(["-c", "gzip -9n \"$1\"/*", "sh"]).args([manual]).run()
+        Run::new(&self.program)
+            .args(["manual"])
+            .args([&manual])
+            .run()?;
+        Run::new("sh")
+            .args(["-c", "gzip -9n \"$1\"/*", "sh"])
+            .args([manual])
+            .run()
     }
 }
 
@@ -164,31 +226,53 @@ fn installed(unit: &str) -> String {
 }
 
 fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let entries = fs::read_dir(folder).map_err(|error| Failure::File { path: folder.to_owned(), error })?;
-    Ok(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect())
+    let entries = fs::read_dir(folder).map_err(|error| Failure::File {
+        path: folder.to_owned(),
+        error,
+    })?;
+    Ok(entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_file())
+        .collect())
 }
 
 fn create(path: &Path) -> Result<(), Failure> {
-    fs::create_dir_all(path).map_err(|error| Failure::File { path: path.to_owned(), error })
+    fs::create_dir_all(path).map_err(|error| Failure::File {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| Failure::File { path: path.to_owned(), error })
+    fs::read_to_string(path).map_err(|error| Failure::File {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     path.parent().map_or(Ok(()), create)?;
-    fs::write(path, text).map_err(|error| Failure::File { path: path.to_owned(), error })
+    fs::write(path, text).map_err(|error| Failure::File {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     to.parent().map_or(Ok(()), create)?;
-    fs::copy(from, to).map(drop).map_err(|error| Failure::File { path: from.to_owned(), error })
+    fs::copy(from, to).map(drop).map_err(|error| Failure::File {
+        path: from.to_owned(),
+        error,
+    })
 }
 
 /// Copies a folder with everything below it.
 fn copy_folder(from: &Path, to: &Path) -> Result<(), Failure> {
-    let unreadable = |error| Failure::File { path: from.to_owned(), error };
+    let unreadable = |error| Failure::File {
+        path: from.to_owned(),
+        error,
+    };
     for entry in fs::read_dir(from).map_err(unreadable)? {
         let entry = entry.map_err(unreadable)?;
         let target = to.join(entry.file_name());

@@ -10,9 +10,15 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
     let scripts = shell::root().join("deploy/package");
     Run::new("rpmbuild")
         .args(["-bb", "--quiet"])
-        .args(define("_topdir", &release.work.join("rpmbuild").to_string_lossy()))
+        .args(define(
+            "_topdir",
+            &release.work.join("rpmbuild").to_string_lossy(),
+        ))
         .args(define("_rpmdir", &release.out.to_string_lossy()))
-        .args(define("_rpmfilename", "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm"))
+        .args(define(
+            "_rpmfilename",
+            "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
+        ))
         .args(define("release_version", &release.version))
         .args(define("home_page", &release.home_page))
         .args(define("tree", &root.to_string_lossy()))

@@ -8,7 +8,10 @@ use crate::shell::{self, Failure, Run};
 
 /// Makes them of the suite's own program and compares.
 pub fn check() -> Result<(), Failure> {
-    let here = std::env::current_exe().map_err(|error| Failure::File { path: "xtask".into(), error })?;
+    let here = std::env::current_exe().map_err(|error| Failure::File {
+        path: "xtask".into(),
+        error,
+    })?;
     let folders = HABITS.map(|(name, ..)| shell::target().join("twice").join(name));
     for ((_, mask, zone, language), folder) in HABITS.iter().zip(&folders) {
         let made = folder.join("package");
@@ -16,7 +19,12 @@ pub fn check() -> Result<(), Failure> {
             fs::remove_dir_all(&made).map_err(|error| Failure::File { path: made, error })?;
         }
         Run::new("sh")
-            .args(["-c", "umask \"$1\" && exec \"$2\" package --program \"$3\"", "sh", mask])
+            .args([
+                "-c",
+                "umask \"$1\" && exec \"$2\" package --program \"$3\"",
+                "sh",
+                mask,
+            ])
             .args([&here, &shell::banyan()])
             .env("TZ", zone)
             .env("LC_ALL", language)
@@ -24,9 +32,14 @@ pub fn check() -> Result<(), Failure> {
             .run()?;
     }
     let [one, other] = folders.map(|folder| -> PathBuf { folder.join("package") });
-    Run::new("diff").args(["--recursive", "--brief", "--exclude=work"]).args([one, other]).run()
+    Run::new("diff")
+        .args(["--recursive", "--brief", "--exclude=work"])
+        .args([one, other])
+        .run()
 }
 
 /// The folder, what others may do with new files, where the clock stands, and how names are sorted.
-const HABITS: [(&str, &str, &str, &str); 2] =
-    [("one", "022", "UTC", "C"), ("other", "077", "Asia/Tokyo", "C.UTF-8")];
+const HABITS: [(&str, &str, &str, &str); 2] = [
+    ("one", "022", "UTC", "C"),
+    ("other", "077", "Asia/Tokyo", "C.UTF-8"),
+];

@@ -18,11 +18,17 @@ pub struct History {
 impl History {
     /// The history of this working tree. It is outside `target/reports`, which other commands clear.
     pub fn open() -> Self {
-        Self::at(shell::target().join("prove.tsv"), || Source::read(&shell::root()))
+        Self::at(shell::target().join("prove.tsv"), || {
+            Source::read(&shell::root())
+        })
     }
 
     pub(super) fn at(path: PathBuf, read_source: fn() -> Source) -> Self {
-        Self { path, read_source, source: read_source() }
+        Self {
+            path,
+            read_source,
+            source: read_source(),
+        }
     }
 
     /// Appends the result of a stage that has just ended.
@@ -33,39 +39,75 @@ impl History {
             source.commit = format!("{}+dirty", source.commit.trim_end_matches("+dirty"));
             source.digest = None;
         }
-        let ended_at = Run::new("date").args(["-u", "+%Y-%m-%d %H:%M"]).read()?.trim().to_owned();
-        let entry = Entry { stage: stage.to_owned(), source, passed, ended_at, seconds: duration.as_secs() };
-        let file = OpenOptions::new().create(true).append(true).open(&self.path);
+        let ended_at = Run::new("date")
+            .args(["-u", "+%Y-%m-%d %H:%M"])
+            .read()?
+            .trim()
+            .to_owned();
+        let entry = Entry {
+            stage: stage.to_owned(),
+            source,
+            passed,
+            ended_at,
+            seconds: duration.as_secs(),
+        };
+        let file = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(&self.path);
         // A single write, so that lines of concurrent stages do not interleave.
         let written = file.and_then(|mut file| file.write_all(entry.line().as_bytes()));
-        written.map_err(|error| Failure::File { path: self.path.clone(), error })
+        written.map_err(|error| Failure::File {
+            path: self.path.clone(),
+            error,
+        })
     }
 
     /// Whether the last run of this stage on the current source passed.
     pub fn has_passed(&self, stage: &str) -> bool {
-        self.latest(stage).is_some_and(|entry| entry.passed && entry.source.has_same_files(&self.source))
+        self.latest(stage)
+            .is_some_and(|entry| entry.passed && entry.source.has_same_files(&self.source))
     }
 
     /// The latest result of each of these stages.
     pub fn table(&self, stages: &[&str]) -> String {
-        let mut text = "\n".to_owned() + &row(["stage", "commit", "result", "ended (UTC)", "took", ""]);
+        let mut text =
+            "\n".to_owned() + &row(["stage", "commit", "result", "ended (UTC)", "took", ""]);
         for stage in stages {
             let Some(entry) = self.latest(stage) else {
                 text += &row([stage, "-", "never run", "", "", ""]);
                 continue;
             };
-            let note = if entry.source.has_same_files(&self.source) { "" } else { "outdated" };
+            let note = if entry.source.has_same_files(&self.source) {
+                ""
+            } else {
+                "outdated"
+            };
             let took = format!("{} s", entry.seconds);
-            text += &row([stage, &entry.source.commit, entry.result(), &entry.ended_at, &took, note]);
+            text += &row([
+                stage,
+                &entry.source.commit,
+                entry.result(),
+                &entry.ended_at,
+                &took,
+                note,
+            ]);
         }
         let passed = stages.iter().filter(|stage| self.has_passed(stage)).count();
-        text + &format!("  {passed} of {} stages are ok on {}\n", stages.len(), self.source.commit)
+        text + &format!(
+            "  {passed} of {} stages are ok on {}\n",
+            stages.len(),
+            self.source.commit
+        )
     }
 
     /// The last result on the current source, or else on any other.
     fn latest(&self, stage: &str) -> Option<Entry> {
         let text = fs::read_to_string(&self.path).ok()?;
-        let entries = text.lines().filter_map(Entry::parse).filter(|entry| entry.stage == stage);
+        let entries = text
+            .lines()
+            .filter_map(Entry::parse)
+            .filter(|entry| entry.stage == stage);
         // Of equal elements, `max_by_key` returns the last.
         entries.max_by_key(|entry| entry.source.has_same_files(&self.source))
     }
@@ -83,10 +125,15 @@ struct Entry {
 impl Entry {
     fn parse(line: &str) -> Option<Self> {
         let fields: Vec<&str> = line.split('\t').collect();
-        let [stage, commit, result, ended_at, seconds, digest] = fields[..] else { return None };
+        let [stage, commit, result, ended_at, seconds, digest] = fields[..] else {
+            return None;
+        };
         Some(Self {
             stage: stage.to_owned(),
-            source: Source { commit: commit.to_owned(), digest: u64::from_str_radix(digest, 16).ok() },
+            source: Source {
+                commit: commit.to_owned(),
+                digest: u64::from_str_radix(digest, 16).ok(),
+            },
             passed: result == "ok",
             ended_at: ended_at.to_owned(),
             seconds: seconds.parse().ok()?,
@@ -94,9 +141,21 @@ impl Entry {
     }
 
     fn line(&self) -> String {
-        let Self { stage, source, ended_at, seconds, .. } = self;
-        let digest = source.digest.map_or_else(|| "-".to_owned(), |digest| format!("{digest:016x}"));
-        format!("{stage}\t{}\t{}\t{ended_at}\t{seconds}\t{digest}\n", source.commit, self.result())
+        let Self {
+            stage,
+            source,
+            ended_at,
+            seconds,
+            ..
+        } = self;
+        let digest = source
+            .digest
+            .map_or_else(|| "-".to_owned(), |digest| format!("{digest:016x}"));
+        format!(
+            "{stage}\t{}\t{}\t{ended_at}\t{seconds}\t{digest}\n",
+            source.commit,
+            self.result()
+        )
     }
 
     fn result(&self) -> &'static str {
@@ -116,7 +175,10 @@ mod tests {
     fn history(name: &str, content: &str) -> History {
         let path = std::env::temp_dir().join(format!("banyan-xtask-{name}-{}", std::process::id()));
         fs::write(&path, content).unwrap();
-        History::at(path, || Source { commit: "bbbbbbbb".to_owned(), digest: Some(2) })
+        History::at(path, || Source {
+            commit: "bbbbbbbb".to_owned(),
+            digest: Some(2),
+        })
     }
 
     #[test]
@@ -145,7 +207,10 @@ mod tests {
     fn a_result_after_an_edit_during_the_run_counts_for_neither_source() {
         let mut history = history("edit", "");
         history.record("before", true, Duration::ZERO).unwrap();
-        history.read_source = || Source { commit: "bbbbbbbb+dirty".to_owned(), digest: Some(3) };
+        history.read_source = || Source {
+            commit: "bbbbbbbb+dirty".to_owned(),
+            digest: Some(3),
+        };
         history.record("after", true, Duration::ZERO).unwrap();
         assert!(history.has_passed("before"));
         assert!(!history.has_passed("after"));

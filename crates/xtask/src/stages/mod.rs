@@ -29,7 +29,12 @@ impl<F: FnOnce() -> Result<(), Failure> + Send + 'static> Action for F {}
 impl Stages {
     /// An empty suite, which `cargo xtask COMMAND` runs.
     pub fn new(command: impl Into<String>) -> Self {
-        Self { command: command.into(), names: Vec::new(), stages: Vec::new(), phase: 0 }
+        Self {
+            command: command.into(),
+            names: Vec::new(),
+            stages: Vec::new(),
+            phase: 0,
+        }
     }
 
     /// Appends a stage.
@@ -54,19 +59,31 @@ impl Stages {
 
     /// The stage appended last waits for these stages, if they are selected, and is not run if one of them fails.
     pub fn needs(mut self, names: &'static [&'static str]) -> Self {
-        assert!(names.iter().all(|name| self.names.contains(name)), "{names:?} must be earlier stages");
+        assert!(
+            names.iter().all(|name| self.names.contains(name)),
+            "{names:?} must be earlier stages"
+        );
         self.stages.last_mut().expect("a stage was appended").needs = names;
         self
     }
 
     /// The following stages wait for those in the background.
     pub fn join(self) -> Self {
-        Self { phase: self.phase + 1, ..self }
+        Self {
+            phase: self.phase + 1,
+            ..self
+        }
     }
 
     fn push(mut self, name: &'static str, mode: Mode, action: impl Action) -> Self {
         self.names.push(name);
-        self.stages.push(Stage { name, mode, phase: self.phase, needs: &[], action: Box::new(action) });
+        self.stages.push(Stage {
+            name,
+            mode,
+            phase: self.phase,
+            needs: &[],
+            action: Box::new(action),
+        });
         self
     }
 
@@ -77,14 +94,24 @@ impl Stages {
     pub fn select(mut self, only: &[String], skip: &[String]) -> Result<Self, Failure> {
         for name in only.iter().chain(skip) {
             if !self.stages.iter().any(|stage| stage.name == name) {
-                let known = self.stages.iter().map(|stage| stage.name.to_owned()).collect();
-                return Err(Failure::Unknown { what: "stage", name: name.clone(), known });
+                let known = self
+                    .stages
+                    .iter()
+                    .map(|stage| stage.name.to_owned())
+                    .collect();
+                return Err(Failure::Unknown {
+                    what: "stage",
+                    name: name.clone(),
+                    known,
+                });
             }
         }
         let wanted = |name: &str| {
             (only.is_empty() || only.iter().any(|o| o == name)) && !skip.iter().any(|s| s == name)
         };
-        self.stages.retain(|stage| wanted(stage.name) && !(only.is_empty() && stage.mode == Mode::OnRequest));
+        self.stages.retain(|stage| {
+            wanted(stage.name) && !(only.is_empty() && stage.mode == Mode::OnRequest)
+        });
         if let [single] = &mut self.stages[..] {
             single.mode = Mode::Foreground;
         }
@@ -128,7 +155,10 @@ impl Stages {
                 remaining.extend(stage.needs);
             }
         }
-        for stage in self.stages.extract_if(.., |stage| !remaining.contains(&stage.name)) {
+        for stage in self
+            .stages
+            .extract_if(.., |stage| !remaining.contains(&stage.name))
+        {
             println!("== {}: skipped, it has passed on this source", stage.name);
         }
     }
@@ -137,13 +167,23 @@ impl Stages {
         let started = shell::now();
         let reports = self.perform(history);
         print!("{}", summary::slowest(&reports));
-        print!("{}", summary::table(&self.command, &reports, started.elapsed()));
-        print!("{}", summary::failures(&nextest::xtask_command(), &self.command, &reports));
+        print!(
+            "{}",
+            summary::table(&self.command, &reports, started.elapsed())
+        );
+        print!(
+            "{}",
+            summary::failures(&nextest::xtask_command(), &self.command, &reports)
+        );
         if let Some(history) = history {
             print!("{}", history.table(&self.names));
         }
         println!("\n{}", summary::totals(&reports));
-        if reports.iter().all(Report::passed) { Ok(()) } else { Err(Failure::Reported) }
+        if reports.iter().all(Report::passed) {
+            Ok(())
+        } else {
+            Err(Failure::Reported)
+        }
     }
 
     /// Returns a report for each selected stage, in the order of the suite.
@@ -152,13 +192,18 @@ impl Stages {
         thread::scope(|scope| {
             let mut running: Vec<Running<'_>> = Vec::new();
             for stage in self.stages.drain(..) {
-                let awaited = running
-                    .extract_if(.., |other| other.phase < stage.phase || stage.needs.contains(&other.name));
+                let awaited = running.extract_if(.., |other| {
+                    other.phase < stage.phase || stage.needs.contains(&other.name)
+                });
                 reports.extend(awaited.map(Running::wait));
-                let failed =
-                    reports.iter().find(|report| stage.needs.contains(&report.name) && !report.passed());
+                let failed = reports
+                    .iter()
+                    .find(|report| stage.needs.contains(&report.name) && !report.passed());
                 if let Some(failed) = failed {
-                    reports.push(Report::new(stage.name, Verdict::NotRun { needs: failed.name }));
+                    reports.push(Report::new(
+                        stage.name,
+                        Verdict::NotRun { needs: failed.name },
+                    ));
                 } else if stage.mode.is_background() {
                     running.push(Running {
                         name: stage.name,
@@ -178,8 +223,16 @@ impl Stages {
     /// Whether no background stage can be running while this stage runs.
     #[cfg(test)]
     pub fn runs_alone(&self, name: &str) -> bool {
-        let phase = self.stages.iter().find(|stage| stage.name == name).expect("the stage exists").phase;
-        !self.stages.iter().any(|stage| stage.phase == phase && stage.mode.is_background())
+        let phase = self
+            .stages
+            .iter()
+            .find(|stage| stage.name == name)
+            .expect("the stage exists")
+            .phase;
+        !self
+            .stages
+            .iter()
+            .any(|stage| stage.phase == phase && stage.mode.is_background())
     }
 }
 
@@ -192,7 +245,9 @@ struct Running<'scope> {
 
 impl Running<'_> {
     fn wait(self) -> Report {
-        self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        self.thread
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
@@ -207,7 +262,11 @@ mod tests {
 
     fn verdicts(mut stages: Stages) -> Vec<(&'static str, &'static str)> {
         reports::create().expect("a folder for logs");
-        stages.perform(None).iter().map(|report| (report.name, report.verdict.label())).collect()
+        stages
+            .perform(None)
+            .iter()
+            .map(|report| (report.name, report.verdict.label()))
+            .collect()
     }
 
     fn pass() -> Result<(), Failure> {
@@ -220,14 +279,22 @@ mod tests {
 
     #[test]
     fn a_failure_stops_only_the_stages_that_need_it() {
-        let stages = Stages::new("test").stage("a", fail).stage("b", pass).needs(&["a"]).stage("c", pass);
-        assert_eq!(verdicts(stages), [("a", "FAILED"), ("b", "not run"), ("c", "ok")]);
+        let stages = Stages::new("test")
+            .stage("a", fail)
+            .stage("b", pass)
+            .needs(&["a"])
+            .stage("c", pass);
+        assert_eq!(
+            verdicts(stages),
+            [("a", "FAILED"), ("b", "not run"), ("c", "ok")]
+        );
     }
 
     #[test]
     fn a_stage_is_not_run_if_the_build_failed_within_another_stage() {
-        let stages = Stages::new("test")
-            .stage("a", || Failure::combine([Err(Failure::EarlierBuild), Err(Failure::EarlierBuild)]));
+        let stages = Stages::new("test").stage("a", || {
+            Failure::combine([Err(Failure::EarlierBuild), Err(Failure::EarlierBuild)])
+        });
         assert_eq!(verdicts(stages), [("a", "not run")]);
     }
 
@@ -239,7 +306,10 @@ mod tests {
             .stage("sends", move || sender.send(()).or(Ok(())))
             .stage("later", pass)
             .needs(&["waits"]);
-        assert_eq!(verdicts(stages), [("waits", "FAILED"), ("sends", "ok"), ("later", "not run")]);
+        assert_eq!(
+            verdicts(stages),
+            [("waits", "FAILED"), ("sends", "ok"), ("later", "not run")]
+        );
         fs::remove_file(reports::folder().join("waits.log")).expect("it wrote a log");
     }
 
@@ -247,9 +317,13 @@ mod tests {
     fn a_stage_after_a_join_starts_when_the_background_has_ended() {
         let (sender, receiver) = channel();
         let stages = Stages::new("test")
-            .background("joined", move || sender.send(Run::new("true").run()).or(Ok(())))
+            .background("joined", move || {
+                sender.send(Run::new("true").run()).or(Ok(()))
+            })
             .join()
-            .stage("alone", move || receiver.try_recv().expect("the background stage has ended"));
+            .stage("alone", move || {
+                receiver.try_recv().expect("the background stage has ended")
+            });
         assert_eq!(verdicts(stages), [("joined", "ok"), ("alone", "ok")]);
         fs::remove_file(reports::folder().join("joined.log")).expect("it wrote a log");
     }
@@ -257,27 +331,46 @@ mod tests {
     #[test]
     fn a_resumed_run_has_the_stages_that_have_not_passed_and_what_they_need() {
         let path = std::env::temp_dir().join(format!("banyan-xtask-resume-{}", std::process::id()));
-        let history = History::at(path.clone(), || Source { commit: "a".to_owned(), digest: Some(1) });
-        let suite =
-            || Stages::new("prove").stage("build", pass).stage("a", pass).stage("b", fail).needs(&["build"]);
+        let history = History::at(path.clone(), || Source {
+            commit: "a".to_owned(),
+            digest: Some(1),
+        });
+        let suite = || {
+            Stages::new("prove")
+                .stage("build", pass)
+                .stage("a", pass)
+                .stage("b", fail)
+                .needs(&["build"])
+        };
         suite().perform(Some(&history));
         let mut resumed = suite().stage("c", pass);
         resumed.skip_passed(&history);
-        assert_eq!(verdicts(resumed), [("build", "ok"), ("b", "FAILED"), ("c", "ok")]);
+        assert_eq!(
+            verdicts(resumed),
+            [("build", "ok"), ("b", "FAILED"), ("c", "ok")]
+        );
         fs::remove_file(path).expect("the results were recorded");
     }
 
     #[test]
     fn an_unknown_stage_is_refused_with_the_known_ones() {
         let stages = Stages::new("test").stage("lint", || Ok(()));
-        let failure = stages.select(&["lnit".to_owned()], &[]).err().expect("no such stage");
-        assert_eq!(failure.to_string(), "there is no stage `lnit`; known are: lint");
+        let failure = stages
+            .select(&["lnit".to_owned()], &[])
+            .err()
+            .expect("no such stage");
+        assert_eq!(
+            failure.to_string(),
+            "there is no stage `lnit`; known are: lint"
+        );
     }
 
     #[test]
     fn a_stage_on_request_runs_only_if_it_is_named() {
         let chosen = |only: &[String]| {
-            let stages = Stages::new("test").stage("a", || Ok(())).on_request("b", || Ok(()));
+            let stages = Stages::new("test")
+                .stage("a", || Ok(()))
+                .on_request("b", || Ok(()));
             verdicts(stages.select(only, &[]).expect("it is known"))
         };
         assert_eq!(chosen(&[]), [("a", "ok")]);
@@ -286,8 +379,18 @@ mod tests {
 
     #[test]
     fn only_and_skip_choose_together() {
-        let stages = Stages::new("test").stage("a", || Ok(())).stage("b", || Ok(())).stage("c", || Ok(()));
+        let stages = Stages::new("test")
+            .stage("a", || Ok(()))
+            .stage("b", || Ok(()))
+            .stage("c", || Ok(()));
         let both = ["a".to_owned(), "b".to_owned()];
-        assert_eq!(verdicts(stages.select(&both, &["b".to_owned()]).expect("both are known")), [("a", "ok")]);
+        assert_eq!(
+            verdicts(
+                stages
+                    .select(&both, &["b".to_owned()])
+                    .expect("both are known")
+            ),
+            [("a", "ok")]
+        );
     }
 }

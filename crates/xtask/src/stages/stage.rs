@@ -27,7 +27,11 @@ impl Stage {
         let mut log = None;
         let mut result = if self.mode.is_background() {
             let path = log.insert(reports::folder().join(format!("{}.log", self.name)));
-            println!("\n== {}: in the background, see {}", self.name, path.display());
+            println!(
+                "\n== {}: in the background, see {}",
+                self.name,
+                path.display()
+            );
             redirect_output(path.clone(), self.mode).and_then(|()| (self.action)())
         } else {
             println!("\n== {}", self.name);
@@ -42,14 +46,28 @@ impl Stage {
             result = Failure::combine([result, recorded]);
         }
         if let (Err(_), Some(path)) = (&result, &log) {
-            print!("\n== {}\n{}", self.name, String::from_utf8_lossy(&fs::read(path).unwrap_or_default()));
+            print!(
+                "\n== {}\n{}",
+                self.name,
+                String::from_utf8_lossy(&fs::read(path).unwrap_or_default())
+            );
         }
         let verdict = match result {
             Ok(()) => Verdict::Passed,
             Err(cause) => Verdict::Failed { cause, log },
         };
-        println!("== {}: {}, {:.1} s", self.name, verdict.label(), duration.as_secs_f64());
-        Report { name: self.name, verdict, duration, tests: nextest::take_outcomes() }
+        println!(
+            "== {}: {}, {:.1} s",
+            self.name,
+            verdict.label(),
+            duration.as_secs_f64()
+        );
+        Report {
+            name: self.name,
+            verdict,
+            duration,
+            tests: nextest::take_outcomes(),
+        }
     }
 }
 
@@ -81,7 +99,12 @@ pub struct Report {
 impl Report {
     /// A report without a duration or tests.
     pub fn new(name: &'static str, verdict: Verdict) -> Self {
-        Self { name, verdict, duration: Duration::ZERO, tests: Vec::new() }
+        Self {
+            name,
+            verdict,
+            duration: Duration::ZERO,
+            tests: Vec::new(),
+        }
     }
 
     /// Whether the stage ran and passed.
@@ -93,8 +116,13 @@ impl Report {
 /// How a stage ended.
 pub enum Verdict {
     Passed,
-    Failed { cause: Failure, log: Option<PathBuf> },
-    NotRun { needs: &'static str },
+    Failed {
+        cause: Failure,
+        log: Option<PathBuf>,
+    },
+    NotRun {
+        needs: &'static str,
+    },
 }
 
 impl Verdict {
@@ -110,6 +138,10 @@ impl Verdict {
 
 fn redirect_output(path: PathBuf, mode: Mode) -> Result<(), Failure> {
     let log = File::create(&path).map_err(|error| Failure::File { path, error })?;
-    Background { log, is_idle: mode == Mode::Idle }.enter();
+    Background {
+        log,
+        is_idle: mode == Mode::Idle,
+    }
+    .enter();
     Ok(())
 }

@@ -23,7 +23,10 @@ pub fn slowest(reports: &[Report]) -> String {
 /// The result and duration of each stage.
 pub fn table(command: &str, reports: &[Report], total: Duration) -> String {
     let row = |name: &str, label: &str, duration: Duration| {
-        format!("  {name:<14} {label:<8} {:>7.1} s\n", duration.as_secs_f64())
+        format!(
+            "  {name:<14} {label:<8} {:>7.1} s\n",
+            duration.as_secs_f64()
+        )
     };
     let mut text = format!("\ncargo xtask {command}\n");
     for report in reports {
@@ -32,7 +35,11 @@ pub fn table(command: &str, reports: &[Report], total: Duration) -> String {
             verdict => row(report.name, verdict.label(), report.duration),
         };
     }
-    let label = if reports.iter().all(Report::passed) { "ok" } else { "FAILED" };
+    let label = if reports.iter().all(Report::passed) {
+        "ok"
+    } else {
+        "FAILED"
+    };
     text + &row("total", label, total)
 }
 
@@ -40,8 +47,14 @@ pub fn table(command: &str, reports: &[Report], total: Duration) -> String {
 pub fn failures(xtask: &str, command: &str, reports: &[Report]) -> String {
     let mut text = String::new();
     for report in reports {
-        let Verdict::Failed { cause, log } = &report.verdict else { continue };
-        text += &format!("\nFAILED stage {}\n{}", report.name, indent(&cause.to_string()));
+        let Verdict::Failed { cause, log } = &report.verdict else {
+            continue;
+        };
+        text += &format!(
+            "\nFAILED stage {}\n{}",
+            report.name,
+            indent(&cause.to_string())
+        );
         if let Some(log) = log {
             text += &format!("  log: {}\n", log.display());
         }
@@ -55,7 +68,9 @@ pub fn failures(xtask: &str, command: &str, reports: &[Report]) -> String {
 pub fn failed_tests(xtask: &str, tests: &[Outcome]) -> String {
     let mut text = String::new();
     for test in tests {
-        let Some(message) = &test.failure else { continue };
+        let Some(message) = &test.failure else {
+            continue;
+        };
         text += &format!("\nFAILED test {}\n{}  rerun: ", test.name, indent(message));
         for (key, value) in &test.variables {
             text += &format!("{key}={} ", shell::quoted(value));
@@ -70,7 +85,11 @@ pub fn totals(reports: &[Report]) -> String {
     let mut passed = 0;
     let mut failed = 0;
     for report in reports {
-        let failed_tests = report.tests.iter().filter(|test| test.failure.is_some()).count();
+        let failed_tests = report
+            .tests
+            .iter()
+            .filter(|test| test.failure.is_some())
+            .count();
         passed += report.tests.len() - failed_tests;
         failed += failed_tests;
         match report.verdict {
@@ -95,7 +114,10 @@ mod tests {
 
     fn reports() -> Vec<Report> {
         let tests = vec![
-            Outcome { name: "a::quick".to_owned(), ..Outcome::default() },
+            Outcome {
+                name: "a::quick".to_owned(),
+                ..Outcome::default()
+            },
             Outcome {
                 name: "b::slow".to_owned(),
                 seconds: 8.2,
@@ -105,14 +127,26 @@ mod tests {
         ];
         let cause = Run::new("false").run().unwrap_err();
         vec![
-            Report { duration: Duration::from_millis(1_500), ..Report::new("build", Verdict::Passed) },
-            Report::new("packages", Verdict::Failed { cause, log: Some("packages.log".into()) }),
+            Report {
+                duration: Duration::from_millis(1_500),
+                ..Report::new("build", Verdict::Passed)
+            },
+            Report::new(
+                "packages",
+                Verdict::Failed {
+                    cause,
+                    log: Some("packages.log".into()),
+                },
+            ),
             Report::new("unit", Verdict::NotRun { needs: "packages" }),
             Report {
                 tests,
                 ..Report::new(
                     "kernel",
-                    Verdict::Failed { cause: Failure::Tests { profile: "timed" }, log: None },
+                    Verdict::Failed {
+                        cause: Failure::Tests { profile: "timed" },
+                        log: None,
+                    },
                 )
             },
         ]
@@ -153,7 +187,10 @@ cargo xtask test
   kernel         FAILED       0.0 s
   total          FAILED       3.5 s
 ";
-        assert_eq!(table("test", &reports(), Duration::from_millis(3_500)), expected);
+        assert_eq!(
+            table("test", &reports(), Duration::from_millis(3_500)),
+            expected
+        );
     }
 
     #[test]

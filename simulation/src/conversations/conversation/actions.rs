@@ -28,7 +28,12 @@ impl Agenda {
             transfers += usize::from(step.action.is_transfer());
             steps.push((step.clone(), transfers));
         }
-        Agenda { steps, last: Instant::ZERO, has_probed: false, has_probed_bot: false }
+        Agenda {
+            steps,
+            last: Instant::ZERO,
+            has_probed: false,
+            has_probed_bot: false,
+        }
     }
 }
 
@@ -38,7 +43,8 @@ pub(in crate::conversations) const fn steps_not_taken(conversation: &Conversatio
 }
 
 pub(super) fn poll_agenda(conversation: &mut Conversation, cx: &mut Context<'_>) {
-    if let (Some((Endpoint::Bot(_), since)), Some(customer)) = (conversation.steady, conversation.customer())
+    if let (Some((Endpoint::Bot(_), since)), Some(customer)) =
+        (conversation.steady, conversation.customer())
         && cx.now >= since + SPACING * 8
         && !std::mem::replace(&mut conversation.agenda.has_probed_bot, true)
     {
@@ -58,7 +64,11 @@ pub(super) fn poll_agenda(conversation: &mut Conversation, cx: &mut Context<'_>)
         }
         let step = step.clone();
         if take(conversation, cx, &step, *route) {
-            tracing::debug!("#{} takes `{}`", conversation.call_number(), step.action.name());
+            tracing::debug!(
+                "#{} takes `{}`",
+                conversation.call_number(),
+                step.action.name()
+            );
             conversation.agenda.steps.remove(index);
             conversation.agenda.last = cx.now;
             return;
@@ -71,17 +81,20 @@ pub(super) fn poll_agenda(conversation: &mut Conversation, cx: &mut Context<'_>)
 fn take(conversation: &mut Conversation, cx: &mut Context<'_>, step: &Step, route: usize) -> bool {
     use Feature::{Block, Delete, Reprice, Suspend, SuspendHangUp};
     match step.action {
-        action if action.is_transfer() => return transfer::begin_transfer(conversation, cx, step, route),
+        action if action.is_transfer() => {
+            return transfer::begin_transfer(conversation, cx, step, route);
+        }
         Suspend | SuspendHangUp | Block | Reprice | Delete if cx.operator.is_idle() => {
             cx.operator.begin(cx.now, cx.hosts, step.action)
         }
         Suspend | SuspendHangUp | Block | Reprice | Delete => return false,
         Feature::HangUp => {
-            let first = conversation
-                .legs
-                .iter()
-                .position(|leg| leg.phone.is_live() && (leg.role == Role::Customer || leg.phone.is_caller));
-            let Some(leg) = actor(conversation, step).or(first) else { return false };
+            let first = conversation.legs.iter().position(|leg| {
+                leg.phone.is_live() && (leg.role == Role::Customer || leg.phone.is_caller)
+            });
+            let Some(leg) = actor(conversation, step).or(first) else {
+                return false;
+            };
             conversation.hang_up(cx, leg);
         }
         Feature::Hold | Feature::Reinvite | Feature::Refresh | Feature::Recode | Feature::Digit => {
@@ -98,7 +111,9 @@ fn take(conversation: &mut Conversation, cx: &mut Context<'_>, step: &Step, rout
 /// The leg that takes a step: the customer's, unless the step is the partner's and there is one.
 fn actor(conversation: &Conversation, step: &Step) -> Option<usize> {
     match conversation.partner {
-        Some(partner) if !step.is_for_customer() && conversation.legs[partner].phone.is_up() => Some(partner),
+        Some(partner) if !step.is_for_customer() && conversation.legs[partner].phone.is_up() => {
+            Some(partner)
+        }
         _ => conversation.customer(),
     }
 }
@@ -122,23 +137,32 @@ fn act(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize, step
 
 fn press(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) -> bool {
     let device = conversation.legs[index].phone.device;
-    let Some(mode) = conversation.legs[index].phone.digit_mode(&cx.devices[device]) else { return false };
+    let Some(mode) = conversation.legs[index]
+        .phone
+        .digit_mode(&cx.devices[device])
+    else {
+        return false;
+    };
     if let Some(key) = audio::expect_digit(
         conversation,
         cx,
         conversation.legs[index].role != Role::Customer,
         &format!("{mode:?}"),
     ) {
-        conversation.legs[index].phone.press(&mut cx.devices[device], key);
+        conversation.legs[index]
+            .phone
+            .press(&mut cx.devices[device], key);
     }
     true
 }
 
 /// Once all is well and nothing more can be done, both parties press a key. Then one hangs up.
 fn conclude(conversation: &mut Conversation, cx: &mut Context<'_>) {
-    let (Some(customer), Some(partner), Some((_, since))) =
-        (conversation.customer(), conversation.partner, conversation.steady)
-    else {
+    let (Some(customer), Some(partner), Some((_, since))) = (
+        conversation.customer(),
+        conversation.partner,
+        conversation.steady,
+    ) else {
         return;
     };
     let is_settled = cx.now >= since.max(conversation.agenda.last) + SPACING * 12
@@ -153,7 +177,14 @@ fn conclude(conversation: &mut Conversation, cx: &mut Context<'_>) {
         conversation.note(Feature::Long);
     }
     if std::mem::replace(&mut conversation.agenda.has_probed, true) {
-        conversation.hang_up(cx, if conversation.script.id.is_multiple_of(2) { customer } else { partner });
+        conversation.hang_up(
+            cx,
+            if conversation.script.id.is_multiple_of(2) {
+                customer
+            } else {
+                partner
+            },
+        );
     } else {
         press(conversation, cx, customer);
         press(conversation, cx, partner);

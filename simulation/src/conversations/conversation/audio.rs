@@ -14,8 +14,9 @@ use crate::services::Service;
 /// A node has connected to a bot or a listener.
 pub(in crate::conversations) fn add_stream(conversation: &mut Conversation, stream: Stream) {
     let now = conversation.verdict.now;
-    if let Some(route) =
-        conversation.routes_mut().find(|route| stream.is_bot() && route.index == stream.number.route)
+    if let Some(route) = conversation
+        .routes_mut()
+        .find(|route| stream.is_bot() && route.index == stream.number.route)
     {
         route.enter(now, Stage::Bot);
     }
@@ -23,10 +24,18 @@ pub(in crate::conversations) fn add_stream(conversation: &mut Conversation, stre
 }
 
 /// All parties send and receive 20 ms.
-pub(in crate::conversations) fn exchange_audio(conversation: &mut Conversation, cx: &mut Context<'_>) {
+pub(in crate::conversations) fn exchange_audio(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+) {
     for (index, leg) in conversation.legs.iter_mut().enumerate() {
-        let before = leg.phone.receiver.detector.current(cx.now - Duration::from_millis(20));
-        leg.phone.exchange_audio(cx.now, &mut cx.devices[leg.phone.device]);
+        let before = leg
+            .phone
+            .receiver
+            .detector
+            .current(cx.now - Duration::from_millis(20));
+        leg.phone
+            .exchange_audio(cx.now, &mut cx.devices[leg.phone.device]);
         let heard = leg.phone.receiver.detector.current(cx.now);
         if leg.phone.is_live() && (heard != before || !leg.phone.receiver.digits.is_empty()) {
             tracing::debug!(
@@ -37,14 +46,18 @@ pub(in crate::conversations) fn exchange_audio(conversation: &mut Conversation, 
             );
         }
         for digit in leg.phone.receiver.digits.drain(..) {
-            conversation.digits.receive(Endpoint::Leg(index), digit, &mut conversation.verdict);
+            conversation
+                .digits
+                .receive(Endpoint::Leg(index), digit, &mut conversation.verdict);
         }
     }
     for (index, stream) in conversation.streams.iter_mut().enumerate() {
         stream.exchange_audio(cx.now);
         if stream.is_bot() {
             for digit in stream.tracks[0].digits.drain(..) {
-                conversation.digits.receive(Endpoint::Bot(index), digit, &mut conversation.verdict);
+                conversation
+                    .digits
+                    .receive(Endpoint::Bot(index), digit, &mut conversation.verdict);
             }
         }
     }
@@ -57,10 +70,18 @@ pub(in crate::conversations) fn exchange_audio(conversation: &mut Conversation, 
         if let Some((far, _)) = conversation.steady
             && !conversation.orders.may_be_paused()
         {
-            exchanged.extend([heard, tone_at(conversation, cx, far)].into_iter().flatten());
+            exchanged.extend(
+                [heard, tone_at(conversation, cx, far)]
+                    .into_iter()
+                    .flatten(),
+            );
         }
     }
-    conversation.copies.advance(cx.now, conversation.verdict.disturbed_at != Some(cx.now), &exchanged);
+    conversation.copies.advance(
+        cx.now,
+        conversation.verdict.disturbed_at != Some(cx.now),
+        &exchanged,
+    );
     update_steady(conversation, cx);
     let number = conversation.call_number();
     conversation.digits.check(
@@ -72,23 +93,38 @@ pub(in crate::conversations) fn exchange_audio(conversation: &mut Conversation, 
 
 /// The parties that do not hear whom they should.
 pub(super) fn expected_audio(conversation: &Conversation, cx: &Context<'_>) -> Vec<Expectation> {
-    let Some(customer) = conversation.customer() else { return Vec::new() };
+    let Some(customer) = conversation.customer() else {
+        return Vec::new();
+    };
     let near = Endpoint::Leg(customer);
     let mut wanted = Vec::new();
     match (far_end(conversation, cx), &conversation.route) {
-        _ if conversation.transfer.as_ref().is_some_and(|transfer| transfer.is_under_way()) => {}
-        (Some(far), _) => {
-            wanted.extend([(near, tone_of(conversation, far)), (far, tone_of(conversation, near))])
-        }
-        (None, Some(route)) if route.features.has(Feature::Queue) && route.stage().0 == Stage::Hunt => {
+        _ if conversation
+            .transfer
+            .as_ref()
+            .is_some_and(|transfer| transfer.is_under_way()) => {}
+        (Some(far), _) => wanted.extend([
+            (near, tone_of(conversation, far)),
+            (far, tone_of(conversation, near)),
+        ]),
+        (None, Some(route))
+            if route.features.has(Feature::Queue) && route.stage().0 == Stage::Hunt =>
+        {
             wanted.push((near, Tone::Music))
         }
         (None, _) => {}
     }
     let mut unmet = Vec::new();
-    for leg in conversation.legs.iter().filter(|leg| leg.phone.is_up() && !leg.phone.is_holding) {
+    for leg in conversation
+        .legs
+        .iter()
+        .filter(|leg| leg.phone.is_up() && !leg.phone.is_holding)
+    {
         if leg.phone.receiver.unknown_format.is_some() {
-            unmet.push(format!("{} gets a format that it did not negotiate", leg.role));
+            unmet.push(format!(
+                "{} gets a format that it did not negotiate",
+                leg.role
+            ));
         }
     }
     for (listener, tone) in wanted {
@@ -101,13 +137,28 @@ pub(super) fn expected_audio(conversation: &Conversation, cx: &Context<'_>) -> V
             unmet.push(format!("{name} does not hear {tone}"));
         }
     }
-    unmet.into_iter().map(|text| Expectation { clause: AUDIO, text, within: AUDIO_WITHIN }).collect()
+    unmet
+        .into_iter()
+        .map(|text| Expectation {
+            clause: AUDIO,
+            text,
+            within: AUDIO_WITHIN,
+        })
+        .collect()
 }
 
 /// The parties that receive the customer or its partner, although they are not connected to it.
 pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) -> Vec<Expectation> {
-    let requested = conversation.transfer.as_ref().filter(|transfer| transfer.is_under_way());
-    let routes = || conversation.route.iter().chain(requested.and_then(|transfer| transfer.route.as_ref()));
+    let requested = conversation
+        .transfer
+        .as_ref()
+        .filter(|transfer| transfer.is_under_way());
+    let routes = || {
+        conversation
+            .route
+            .iter()
+            .chain(requested.and_then(|transfer| transfer.route.as_ref()))
+    };
     let mut outsiders = Vec::new();
     for (index, leg) in conversation.legs.iter().enumerate() {
         let is_target = routes().any(|route| leg.role == Role::Staff(route.index));
@@ -115,24 +166,39 @@ pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) ->
             outsiders.push((Endpoint::Leg(index), leg.role.to_string()));
         }
     }
-    for (index, stream) in conversation.streams.iter().enumerate().filter(|(_, stream)| stream.is_bot()) {
+    for (index, stream) in conversation
+        .streams
+        .iter()
+        .enumerate()
+        .filter(|(_, stream)| stream.is_bot())
+    {
         // A caller that was transferred to a flow stays there until the API's next target answers.
-        let may_stay = conversation.is_joined() && !conversation.reached.contains(&stream.number.route);
+        let may_stay =
+            conversation.is_joined() && !conversation.reached.contains(&stream.number.route);
         let is_next_step =
             |route: &Route| stream.opened > route.began && conversation.may_be_back_in_flow(cx);
-        let is_in_former_flow = |route: &Route| route.follows_flow && (may_stay || is_next_step(route));
+        let is_in_former_flow =
+            |route: &Route| route.follows_flow && (may_stay || is_next_step(route));
         if !routes().any(|route| route.index == stream.number.route || is_in_former_flow(route)) {
             outsiders.push((Endpoint::Bot(index), "the bot".to_owned()));
         }
     }
     let mut unmet = Vec::new();
-    for speaker in [conversation.customer(), conversation.partner].into_iter().flatten() {
+    for speaker in [conversation.customer(), conversation.partner]
+        .into_iter()
+        .flatten()
+    {
         let tone = conversation.legs[speaker].phone.tone;
-        for (_, name) in
-            outsiders.iter().filter(|(listener, _)| tone_at(conversation, cx, *listener) == Some(tone))
+        for (_, name) in outsiders
+            .iter()
+            .filter(|(listener, _)| tone_at(conversation, cx, *listener) == Some(tone))
         {
             let text = format!("{name} receives {tone} without being connected");
-            unmet.push(Expectation { clause: AUDIO, text, within: SILENCE_WITHIN });
+            unmet.push(Expectation {
+                clause: AUDIO,
+                text,
+                within: SILENCE_WITHIN,
+            });
         }
     }
     unmet
@@ -160,14 +226,27 @@ pub(super) fn expect_digit(
     conversation.digits.press(
         cx.now,
         receiver.zip(mode),
-        format!("a digit by {source} to {name}{}", conversation.circumstances(cx)),
+        format!(
+            "a digit by {source} to {name}{}",
+            conversation.circumstances(cx)
+        ),
     )
 }
 
-pub(super) fn tone_at(conversation: &Conversation, cx: &Context<'_>, endpoint: Endpoint) -> Option<Tone> {
+pub(super) fn tone_at(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+    endpoint: Endpoint,
+) -> Option<Tone> {
     match endpoint {
-        Endpoint::Leg(index) => conversation.legs[index].phone.receiver.detector.current(cx.now),
-        Endpoint::Bot(index) => conversation.streams[index].tracks[0].detector.current(cx.now),
+        Endpoint::Leg(index) => conversation.legs[index]
+            .phone
+            .receiver
+            .detector
+            .current(cx.now),
+        Endpoint::Bot(index) => conversation.streams[index].tracks[0]
+            .detector
+            .current(cx.now),
     }
 }
 
@@ -180,23 +259,35 @@ fn tone_of(conversation: &Conversation, endpoint: Endpoint) -> Tone {
 
 /// The person or the bot that the customer should be talking to.
 fn far_end(conversation: &Conversation, cx: &Context<'_>) -> Option<Endpoint> {
-    let Some(route) = &conversation.route else { return conversation.partner.map(Endpoint::Leg) };
-    let (Stage::Bot, since) = route.stage() else { return None };
-    if cx.conditions.had_outage(Some(Service::Streams), since, cx.now) {
+    let Some(route) = &conversation.route else {
+        return conversation.partner.map(Endpoint::Leg);
+    };
+    let (Stage::Bot, since) = route.stage() else {
+        return None;
+    };
+    if cx
+        .conditions
+        .had_outage(Some(Service::Streams), since, cx.now)
+    {
         return None;
     }
     let newest = conversation
         .streams
         .iter()
         .rposition(|stream| stream.is_bot() && stream.number.route == route.index)?;
-    conversation.streams[newest].peer.is_open().then_some(Endpoint::Bot(newest))
+    conversation.streams[newest]
+        .peer
+        .is_open()
+        .then_some(Endpoint::Bot(newest))
 }
 
 fn update_steady(conversation: &mut Conversation, cx: &Context<'_>) {
     let is_unchanged = |endpoint| match endpoint {
         Endpoint::Leg(index) => {
             let phone = &conversation.legs[index].phone;
-            phone.is_stable() && !phone.is_holding && cx.now.since(phone.changed) > Duration::from_millis(100)
+            phone.is_stable()
+                && !phone.is_holding
+                && cx.now.since(phone.changed) > Duration::from_millis(100)
         }
         Endpoint::Bot(_) => true,
     };
@@ -207,7 +298,10 @@ fn update_steady(conversation: &mut Conversation, cx: &Context<'_>) {
         (Some(customer), Some(far))
             if is_quiet && is_unchanged(Endpoint::Leg(customer)) && is_unchanged(far) =>
         {
-            conversation.steady.filter(|(known, _)| *known == far).or(Some((far, cx.now)))
+            conversation
+                .steady
+                .filter(|(known, _)| *known == far)
+                .or(Some((far, cx.now)))
         }
         _ => None,
     };
@@ -218,7 +312,10 @@ fn check_sources(conversation: &mut Conversation, cx: &Context<'_>) {
     let bots = (0..conversation.streams.len())
         .filter(|index| conversation.streams[*index].is_bot())
         .map(Endpoint::Bot);
-    let listeners: Vec<Endpoint> = (0..conversation.legs.len()).map(Endpoint::Leg).chain(bots).collect();
+    let listeners: Vec<Endpoint> = (0..conversation.legs.len())
+        .map(Endpoint::Leg)
+        .chain(bots)
+        .collect();
     for listener in listeners {
         let found = match tone_at(conversation, cx, listener) {
             Some(Tone::Voice(other, _)) if other != conversation.script.id => {
@@ -230,7 +327,11 @@ fn check_sources(conversation: &mut Conversation, cx: &Context<'_>) {
         };
         conversation.verdict.fail(
             AUDIO,
-            format!("{} hears {found}{}", tone_of(conversation, listener), conversation.circumstances(cx)),
+            format!(
+                "{} hears {found}{}",
+                tone_of(conversation, listener),
+                conversation.circumstances(cx)
+            ),
         );
     }
 }

@@ -36,7 +36,11 @@ impl Conversation {
             return;
         }
         self.phase = Phase::Ending(cx.now);
-        if let Some(consultation) = self.transfer.take().and_then(|transfer| transfer.consultation) {
+        if let Some(consultation) = self
+            .transfer
+            .take()
+            .and_then(|transfer| transfer.consultation)
+        {
             self.hang_up(cx, consultation);
         }
     }
@@ -60,7 +64,9 @@ impl Conversation {
         if is_unanswered
             && self.phase != Phase::Running
             && matches!(ending, Ending::TimedOut(_))
-            && cx.operator.may_have_applied(&[Feature::Delete], leg.phone.began)
+            && cx
+                .operator
+                .may_have_applied(&[Feature::Delete], leg.phone.began)
         {
             self.verdict.exceptions.insert(Exception::RefusedByRule);
             return;
@@ -68,7 +74,9 @@ impl Conversation {
         let description = format!("{} ends with {ending:?}", leg.role);
         let failure = match &ending {
             // A flow that is left without a target names no rule, so its record must.
-            Ending::Refused(480, warning) if warning.contains("\"flow ") => Failure::silent(&description),
+            Ending::Refused(480, warning) if warning.contains("\"flow ") => {
+                Failure::silent(&description)
+            }
             Ending::Refused(status, warning) => Failure::refused(*status, warning, description),
             _ => Failure::silent(&description),
         };
@@ -78,12 +86,16 @@ impl Conversation {
                 .and_then(|transfer| transfer.route.as_ref())
                 .is_some_and(|route| role == Role::Staff(route.index))
         };
-        let is_under_way = self.transfer.as_ref().is_some_and(|transfer| transfer.is_under_way());
+        let is_under_way = self
+            .transfer
+            .as_ref()
+            .is_some_and(|transfer| transfer.is_under_way());
         let is_essential = match leg.role {
             // An attempt that was given up has a successor, or the route fails.
             Role::Customer => {
                 leg.phone.is_caller
-                    || self.customer().is_none() && (leg.phone.is_confirmed || ending == Ending::Left)
+                    || self.customer().is_none()
+                        && (leg.phone.is_confirmed || ending == Ending::Left)
             }
             Role::Staff(0) if self.reached.is_empty() => leg.phone.is_caller,
             Role::Staff(_) => self.partner == Some(index) && !is_under_way,
@@ -99,16 +111,25 @@ impl Conversation {
             role => is_pending(role) && leg.phone.is_caller,
         };
         if let Ending::TimedOut(_) = ending {
-            let is_late = !leg.phone.is_confirmed && self.verdict.disturbed_at >= Some(leg.phone.began);
-            let exception = self.lost_message(cx).or(is_late.then_some(Exception::LateAnswer));
-            self.verdict.fail_unless(exception, SURVIVES, format!("{failure}{}", self.circumstances(cx)));
+            let is_late =
+                !leg.phone.is_confirmed && self.verdict.disturbed_at >= Some(leg.phone.began);
+            let exception = self
+                .lost_message(cx)
+                .or(is_late.then_some(Exception::LateAnswer));
+            self.verdict.fail_unless(
+                exception,
+                SURVIVES,
+                format!("{failure}{}", self.circumstances(cx)),
+            );
         }
         match ending {
             _ if self.phase != Phase::Running => {}
             _ if fails_transfer => transfer::fail_transfer(self, cx, &failure),
             _ if !is_essential => {}
             Ending::Left | Ending::TimedOut(_) => self.end(cx),
-            Ending::Released | Ending::Refused(..) | Ending::Unknown(_) => self.explain_end(cx, &failure),
+            Ending::Released | Ending::Refused(..) | Ending::Unknown(_) => {
+                self.explain_end(cx, &failure)
+            }
         }
     }
 
@@ -117,9 +138,12 @@ impl Conversation {
         let (since, features) = self
             .route
             .as_ref()
-            .map_or((self.began, String::new()), |route| (route.began, route.features.to_string()));
+            .map_or((self.began, String::new()), |route| {
+                (route.began, route.features.to_string())
+            });
         let needs_two_channels = cx.hosts.has(Feature::OneChannel)
-            && (self.has(Feature::Placed) || self.route.as_ref().is_some_and(|route| route.index > 0));
+            && (self.has(Feature::Placed)
+                || self.route.as_ref().is_some_and(|route| route.index > 0));
         let is_emergency = self.has(Feature::Emergency)
             && self.reached.is_empty()
             && !cx.operator.may_have_applied(&[Feature::Delete], since);
@@ -131,7 +155,9 @@ impl Conversation {
             && !cx.hosts.has(Feature::TollFree);
         let mut restrictions = cx.restrictions(since);
         if is_free {
-            restrictions.retain(|restriction| !matches!(restriction, Restriction::Block | Restriction::Cap));
+            restrictions.retain(|restriction| {
+                !matches!(restriction, Restriction::Block | Restriction::Cap)
+            });
         }
         if needs_two_channels {
             restrictions.insert(Restriction::Channel);
@@ -145,15 +171,28 @@ impl Conversation {
         if is_emergency {
             restrictions.clear();
         }
-        let found = format!("the route ({features}) fails: {failure}{}", self.circumstances(cx));
+        let found = format!(
+            "the route ({features}) fails: {failure}{}",
+            self.circumstances(cx)
+        );
         let index = self.route.as_ref().map_or(0, |route| route.index);
-        judge_failure(self, (index, failure), restrictions, self.unavailable(cx, since), (SURVIVES, found));
+        judge_failure(
+            self,
+            (index, failure),
+            restrictions,
+            self.unavailable(cx, since),
+            (SURVIVES, found),
+        );
         self.end(cx);
     }
 
     /// Handles an overdue route whose failure no party would be told. Returns whether it is one.
     pub(super) fn fail_silently(&mut self, cx: &mut Context<'_>) -> bool {
-        if let Some(transfer) = self.transfer.as_ref().filter(|transfer| transfer.route.is_some()) {
+        if let Some(transfer) = self
+            .transfer
+            .as_ref()
+            .filter(|transfer| transfer.route.is_some())
+        {
             let is_silent = transfer.is_unreported()
                 || self.lost_message(cx).is_some()
                 || cx.is_restricted(transfer.began);
@@ -177,7 +216,9 @@ impl Conversation {
             || self.waits_for_own_channel(cx)
             || self.may_be_back_in_flow(cx)
             || self.customer().is_none()
-                && (self.has(Feature::Placed) || self.is_unknown_source(cx) || may_have_missed_refusal);
+                && (self.has(Feature::Placed)
+                    || self.is_unknown_source(cx)
+                    || may_have_missed_refusal);
         if is_silent {
             self.fail_route(cx, &Failure::silent("nothing happens"));
             self.abandon(cx);
@@ -201,7 +242,9 @@ impl Conversation {
             self.script.is_outgoing()
                 && route.index == 0
                 && route.stage().0 == Stage::Start
-                && cx.operator.may_have_applied(&[Feature::Delete], route.began)
+                && cx
+                    .operator
+                    .may_have_applied(&[Feature::Delete], route.began)
         })
     }
 
@@ -209,7 +252,10 @@ impl Conversation {
     fn waits_for_own_channel(&self, cx: &Context<'_>) -> bool {
         self.has(Feature::Placed)
             && cx.hosts.has(Feature::OneChannel)
-            && self.route.as_ref().is_some_and(|route| route.stage().0 == Stage::Hunt)
+            && self
+                .route
+                .as_ref()
+                .is_some_and(|route| route.stage().0 == Stage::Hunt)
     }
 
     /// The legs that have no part in the conversation any more.
@@ -221,8 +267,11 @@ impl Conversation {
                 && cx.operator.may_have_applied(&[Feature::Delete], self.began)
         };
         let mut unmet = Vec::new();
-        for (index, leg) in
-            self.legs.iter().enumerate().filter(|(_, leg)| leg.phone.is_live() && !is_ignored(leg))
+        for (index, leg) in self
+            .legs
+            .iter()
+            .enumerate()
+            .filter(|(_, leg)| leg.phone.is_live() && !is_ignored(leg))
         {
             if !self.has_part(index) || self.phase != Phase::Running {
                 unmet.push(Expectation {
@@ -236,13 +285,20 @@ impl Conversation {
     }
 
     fn has_part(&self, leg: usize) -> bool {
-        let pending = self.transfer.as_ref().and_then(|transfer| transfer.route.as_ref());
+        let pending = self
+            .transfer
+            .as_ref()
+            .and_then(|transfer| transfer.route.as_ref());
         match self.legs[leg].role {
             Role::Customer => self.customer().is_none_or(|customer| customer == leg),
             Role::Consultation => pending.is_some(),
             Role::Staff(route) | Role::Absent(route) => {
                 self.partner == Some(leg)
-                    || self.route.iter().chain(pending).any(|known| known.index == route)
+                    || self
+                        .route
+                        .iter()
+                        .chain(pending)
+                        .any(|known| known.index == route)
             }
         }
     }
@@ -250,15 +306,25 @@ impl Conversation {
     /// The exception for a route that has failed. The takeover of a floating home is no reason for that.
     pub(super) fn unavailable(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
         let mut parties = vec![Device::Pbx, Device::Carrier];
-        if self.script.routes().any(|route| route.has_any(&[Feature::Forward, Feature::External])) {
+        if self
+            .script
+            .routes()
+            .any(|route| route.has_any(&[Feature::Forward, Feature::External]))
+        {
             parties.push(Device::SecondCarrier);
         }
         let must_survive = cx.conditions.had_only_deaths(since, cx.now)
             && !cx.effects.lacked_quorum(since, cx.now)
             && !self.legs.is_empty()
             && self.lost_message(cx).is_none()
-            && parties.iter().all(|device| cx.hosts.transport(*device) == Transport::Udp);
-        if must_survive { None } else { self.verdict.if_disturbed(since, Exception::Unavailable) }
+            && parties
+                .iter()
+                .all(|device| cx.hosts.transport(*device) == Transport::Udp);
+        if must_survive {
+            None
+        } else {
+            self.verdict.if_disturbed(since, Exception::Unavailable)
+        }
     }
 
     /// The exception for a message that never arrived, if a fault explains that.
@@ -266,7 +332,10 @@ impl Conversation {
         if let Some(harm) = cx.effects.harm_to(self.call_number()) {
             return Some(harm);
         }
-        let was_refused = |device| cx.effects.was_refused(cx.hosts.address(device).ip(), self.began, cx.now);
+        let was_refused = |device| {
+            cx.effects
+                .was_refused(cx.hosts.address(device).ip(), self.began, cx.now)
+        };
         let exception = if self.uses_fixed_home(cx) {
             Exception::FixedHomeLost
         } else if cx.effects.is_interrupted(self.call_number()) {
@@ -282,27 +351,31 @@ impl Conversation {
     /// The cluster has ended a leg without which the conversation can't go on.
     fn explain_end(&mut self, cx: &mut Context<'_>, failure: &Failure) {
         let is_ordered = self.orders.has_ended_call
-            || cx.operator.may_have_applied(&[Feature::SuspendHangUp], cx.now - RELEASED_WITHIN);
+            || cx
+                .operator
+                .may_have_applied(&[Feature::SuspendHangUp], cx.now - RELEASED_WITHIN);
         let has_left = |leg: usize| !self.legs[leg].phone.is_live();
         let had_recorder_outage = cx.conditions.had_outage(None, self.began, cx.now);
-        let lacks_recorder =
-            cx.hosts.has(Feature::Siprec) && (had_recorder_outage || self.verdict.disturbed_at.is_some());
+        let lacks_recorder = cx.hosts.has(Feature::Siprec)
+            && (had_recorder_outage || self.verdict.disturbed_at.is_some());
         if is_ordered {
             return self.end(cx);
         }
         if cx.hosts.has(Feature::Required) && lacks_recorder {
             self.verdict.exceptions.insert(Exception::ServiceOutage);
-        } else if self
-            .transfer
-            .as_ref()
-            .is_some_and(|transfer| transfer.is_under_way() && transfer.transferor.is_none_or(has_left))
-        {
+        } else if self.transfer.as_ref().is_some_and(|transfer| {
+            transfer.is_under_way() && transfer.transferor.is_none_or(has_left)
+        }) {
             transfer::fail_transfer(self, cx, failure);
         } else if self.route.is_some() {
             self.fail_route(cx, failure);
         } else {
             let exception = cx.effects.harm_to(self.call_number());
-            self.verdict.fail_unless(exception, SURVIVES, format!("{failure}{}", self.circumstances(cx)));
+            self.verdict.fail_unless(
+                exception,
+                SURVIVES,
+                format!("{failure}{}", self.circumstances(cx)),
+            );
         }
         self.end(cx);
     }

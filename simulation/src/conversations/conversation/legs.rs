@@ -56,7 +56,10 @@ impl Conversation {
         dialog: usize,
         message: &Message,
     ) -> bool {
-        let leg = self.legs.iter_mut().rfind(|leg| (leg.phone.device, leg.phone.dialog) == (device, dialog));
+        let leg = self
+            .legs
+            .iter_mut()
+            .rfind(|leg| (leg.phone.device, leg.phone.dialog) == (device, dialog));
         let Some(leg) = leg else { return false };
         leg.phone.receive(cx.now, &mut cx.devices[device], message);
         true
@@ -72,7 +75,9 @@ impl Conversation {
     ) {
         let now = cx.now;
         let party = called.map_or(Party::Staff, |number| number.party);
-        let index = called.map(|number| number.route).or_else(|| self.route_to_account(cx));
+        let index = called
+            .map(|number| number.route)
+            .or_else(|| self.route_to_account(cx));
         self.check_rules(cx, device, invite, party);
         if let Some(Number { route: index, .. }) = called
             && device != Device::Carrier
@@ -84,7 +89,8 @@ impl Conversation {
                 "route {index} is called again after its person was reached{}",
                 self.circumstances(cx)
             );
-            self.verdict.fail_unless(cx.effects.harm_to(number).or(late), TRANSFER, found);
+            self.verdict
+                .fail_unless(cx.effects.harm_to(number).or(late), TRANSFER, found);
         }
         let route = self.routes_mut().find(|route| Some(route.index) == index);
         let index = index.unwrap_or_default();
@@ -98,7 +104,8 @@ impl Conversation {
             let mut response = agent.response(dialog, status);
             response.set(&format!(
                 "Contact: <{}>",
-                cx.hosts.uri(device, &self.number(Party::Staff, index).to_string())
+                cx.hosts
+                    .uri(device, &self.number(Party::Staff, index).to_string())
             ));
             return agent.send(dialog, &response);
         }
@@ -119,12 +126,17 @@ impl Conversation {
             _ if invite.uri().contains(";rn=") => Some(Rate::Ported),
             _ => Some(Rate::Outgoing),
         };
-        leg.phone.ring(&mut cx.devices[device], invite, now + rings, status);
+        leg.phone
+            .ring(&mut cx.devices[device], invite, now + rings, status);
     }
 
     /// The set-up fees of the carriers' legs so far.
     pub fn fees(&self) -> u64 {
-        self.legs.iter().filter_map(|leg| leg.rate).map(Rate::setup).sum()
+        self.legs
+            .iter()
+            .filter_map(|leg| leg.rate)
+            .map(Rate::setup)
+            .sum()
     }
 
     /// Places a call from one number to another. Returns the index of its leg.
@@ -140,7 +152,9 @@ impl Conversation {
         let has_offer = !is_first || !self.has(Feature::LateOffer);
         let server = self.script.servers[usize::from(!is_first)];
         // A node that is down, drained or stopping takes no new call at its own address.
-        if node_at(server).is_some_and(|node| !cx.members.handle(node).is_some_and(|node| node.is_ready())) {
+        if node_at(server)
+            .is_some_and(|node| !cx.members.handle(node).is_some_and(|node| node.is_ready()))
+        {
             self.verdict.disturbed_at = Some(cx.now);
         }
         let agent = &mut cx.devices[device];
@@ -149,7 +163,8 @@ impl Conversation {
         let dialog = agent.begin(to);
         agent.user = user;
         let leg = self.add_leg(cx, role, device, dialog);
-        leg.rate = (device == Device::Carrier && cx.hosts.has(Feature::TollFree)).then_some(Rate::Incoming);
+        leg.rate = (device == Device::Carrier && cx.hosts.has(Feature::TollFree))
+            .then_some(Rate::Incoming);
         leg.phone.call(&mut cx.devices[device], &fields, has_offer);
         self.legs.len() - 1
     }
@@ -162,15 +177,20 @@ impl Conversation {
                 leg.phone.change(Change::Resume);
             }
             leg.phone.poll(cx.now, &mut cx.devices[leg.phone.device]);
-            let is_just_ended =
-                leg.phone.ended.as_ref().is_some_and(|(at, _)| cx.now.since(*at) < Duration::from_secs(1));
+            let is_just_ended = leg
+                .phone
+                .ended
+                .as_ref()
+                .is_some_and(|(at, _)| cx.now.since(*at) < Duration::from_secs(1));
             leg.is_timing_disturbed |= is_disturbed && leg.confirmed_at.is_none();
-            leg.is_timing_disturbed |= is_just_ended && (is_disturbed || !cx.conditions.is_calm(cx.now));
+            leg.is_timing_disturbed |=
+                is_just_ended && (is_disturbed || !cx.conditions.is_calm(cx.now));
             let is_answered = leg.phone.is_confirmed && leg.confirmed_at.is_none();
             if is_answered {
                 leg.confirmed_at = Some(cx.now);
             }
-            let has_ended = !leg.phone.is_live() && !std::mem::replace(&mut leg.is_end_handled, true);
+            let has_ended =
+                !leg.phone.is_live() && !std::mem::replace(&mut leg.is_end_handled, true);
             for event in std::mem::take(&mut leg.phone.events) {
                 match event {
                     Event::Refused(change, status) => self.check_refusal(cx, index, change, status),
@@ -188,7 +208,9 @@ impl Conversation {
 
     /// The customer's leg, while it is up.
     pub(super) fn customer(&self) -> Option<usize> {
-        self.legs.iter().rposition(|leg| leg.role == Role::Customer && leg.phone.is_up())
+        self.legs
+            .iter()
+            .rposition(|leg| leg.role == Role::Customer && leg.phone.is_up())
     }
 
     pub(super) fn hang_up(&mut self, cx: &mut Context<'_>, leg: usize) {
@@ -199,9 +221,12 @@ impl Conversation {
     /// The route under way that calls the trunk's account.
     fn route_to_account(&mut self, cx: &Context<'_>) -> Option<usize> {
         let id = self.script.id;
-        let calls_account =
-            |route: &&mut Route| Delivery::new(cx.hosts, id, route.index, &route.features).calls_account();
-        self.routes_mut().find(calls_account).map(|route| route.index)
+        let calls_account = |route: &&mut Route| {
+            Delivery::new(cx.hosts, id, route.index, &route.features).calls_account()
+        };
+        self.routes_mut()
+            .find(calls_account)
+            .map(|route| route.index)
     }
 
     fn add_leg(&mut self, cx: &Context<'_>, role: Role, device: Device, dialog: usize) -> &mut Leg {
@@ -212,12 +237,20 @@ impl Conversation {
                 .iter()
                 .filter(|leg| leg.speaker == *speaker && !matches!(leg.role, Role::Absent(_)));
             users
-                .map(|leg| leg.phone.ended.as_ref().map_or((true, leg.phone.began), |(at, _)| (false, *at)))
+                .map(|leg| {
+                    leg.phone
+                        .ended
+                        .as_ref()
+                        .map_or((true, leg.phone.began), |(at, _)| (false, *at))
+                })
                 .max()
         };
         let speaker = match role {
             Role::Customer => Speaker::Customer,
-            _ => (0..3).map(Speaker::Staff).min_by_key(last_use).expect("there are three"),
+            _ => (0..3)
+                .map(Speaker::Staff)
+                .min_by_key(last_use)
+                .expect("there are three"),
         };
         self.legs.push(Leg {
             role,
@@ -256,7 +289,12 @@ impl Conversation {
         if leg.role != Role::Customer {
             return;
         }
-        for feature in [Feature::Outgoing, Feature::Emergency, Feature::Placed, Feature::LateOffer] {
+        for feature in [
+            Feature::Outgoing,
+            Feature::Emergency,
+            Feature::Placed,
+            Feature::LateOffer,
+        ] {
             if self.has(feature) {
                 self.note(feature);
             }
@@ -276,26 +314,36 @@ impl Conversation {
     /// I-58, and the signature of a call to a carrier.
     fn check_rules(&mut self, cx: &Context<'_>, device: Device, invite: &Message, party: Party) {
         if party == Party::Forbidden {
-            self.verdict.fail(RULES, format!("the forbidden target {} is called", invite.uri()));
+            self.verdict.fail(
+                RULES,
+                format!("the forbidden target {} is called", invite.uri()),
+            );
         }
         if device == Device::Pbx || invite.user() == "112" {
             return;
         }
         if let Some((action, since)) = cx.operator.ban(cx.now) {
             let began = self.routes_mut().last().map_or(cx.now, |route| route.began);
-            let is_ordered_in_flow =
-                self.transfer.as_ref().is_some_and(|transfer| transfer.transferor.is_none())
-                    || self.route.as_ref().is_some_and(|route| route.follows_flow);
+            let is_ordered_in_flow = self
+                .transfer
+                .as_ref()
+                .is_some_and(|transfer| transfer.transferor.is_none())
+                || self.route.as_ref().is_some_and(|route| route.follows_flow);
             let call = match (began <= since, is_ordered_in_flow && self.began <= since) {
                 (true, _) => "an earlier call",
                 (false, true) => "the API's transfer out of an earlier call's flow",
                 (false, false) => "a new call",
             };
-            let found =
-                format!("{call} reaches a carrier after `{}`{}", action.name(), self.circumstances(cx));
+            let found = format!(
+                "{call} reaches a carrier after `{}`{}",
+                action.name(),
+                self.circumstances(cx)
+            );
             // An attempt that was admitted before the change may be sent much later during a fault.
-            let exception =
-                self.verdict.if_disturbed(cx.now - Duration::from_millis(100), Exception::DelayedByFault);
+            let exception = self.verdict.if_disturbed(
+                cx.now - Duration::from_millis(100),
+                Exception::DelayedByFault,
+            );
             self.verdict.fail_unless(exception, RULES, found);
         }
         if cx.has_stir
@@ -303,19 +351,25 @@ impl Conversation {
             && device == Device::Carrier
             && invite.header("Identity").is_empty()
         {
-            self.verdict.fail(REQUESTS, "a call to a carrier is not signed".to_owned());
+            self.verdict
+                .fail(REQUESTS, "a call to a carrier is not signed".to_owned());
         }
     }
 
     fn check_called_once(&mut self, cx: &Context<'_>, role: Role) {
-        let is_earlier =
-            |leg: &&Leg| leg.role == role && !matches!(role, Role::Absent(_)) && leg.phone.is_live();
+        let is_earlier = |leg: &&Leg| {
+            leg.role == role && !matches!(role, Role::Absent(_)) && leg.phone.is_live()
+        };
         if let Some(earlier) = self.legs.iter().find(is_earlier) {
             // An attempt that was given up may not have got its CANCEL or BYE yet.
-            let exception = self.verdict.if_disturbed(earlier.phone.began, Exception::LateAnswer);
-            let has_talked = !earlier.phone.receiver.detector.frames.is_empty() && earlier.phone.is_confirmed;
+            let exception = self
+                .verdict
+                .if_disturbed(earlier.phone.began, Exception::LateAnswer);
+            let has_talked =
+                !earlier.phone.receiver.detector.frames.is_empty() && earlier.phone.is_confirmed;
             let found = format!("{role} is called twice{}", self.circumstances(cx));
-            self.verdict.fail_unless(if has_talked { None } else { exception }, TRANSFER, found);
+            self.verdict
+                .fail_unless(if has_talked { None } else { exception }, TRANSFER, found);
         }
     }
 
@@ -328,9 +382,10 @@ impl Conversation {
             (Change::Refresh, _) => false,
             (_, 491 | 500) => true,
             // The manual promises no transcoding that begins in the middle of a call.
-            (Change::Recode, 488) => {
-                self.legs.iter().any(|leg| codecs(cx.hosts.features(leg.phone.device)).len() == 1)
-            }
+            (Change::Recode, 488) => self
+                .legs
+                .iter()
+                .any(|leg| codecs(cx.hosts.features(leg.phone.device)).len() == 1),
             _ => false,
         };
         if !is_allowed && self.phase == Phase::Running {
@@ -338,8 +393,11 @@ impl Conversation {
                 500.. => self.verdict.if_disturbed(cx.now, Exception::Unavailable),
                 _ => None,
             };
-            let found =
-                format!("{change:?} of {} gets {status}{}", self.legs[index].role, self.circumstances(cx));
+            let found = format!(
+                "{change:?} of {} gets {status}{}",
+                self.legs[index].role,
+                self.circumstances(cx)
+            );
             self.verdict.fail_unless(exception, REQUESTS, found);
         }
     }

@@ -194,13 +194,18 @@ impl Conversation {
             Phase::Ending(_) => self.phase = Phase::Over(cx.now),
         }
         unmet.extend(self.expected_ends(cx));
-        if cx.conditions.unhealthy(cx.now).any(|service| self.uses(service)) {
+        if cx
+            .conditions
+            .unhealthy(cx.now)
+            .any(|service| self.uses(service))
+        {
             self.note(Feature::Outage);
         }
         let is_calm = self.is_calm(cx);
         // At a floating home, the audio of an established call returns without any SIP message.
         if !is_calm
-            && (self.uses_fixed_home(cx) || unmet.iter().any(|expectation| expectation.clause != AUDIO))
+            && (self.uses_fixed_home(cx)
+                || unmet.iter().any(|expectation| expectation.clause != AUDIO))
         {
             self.deadlines.extend();
         }
@@ -221,7 +226,8 @@ impl Conversation {
         }
         self.probe_at = cx.now + PROBE_INTERVAL;
         for leg in self.legs.iter().filter(|leg| leg.phone.is_up()) {
-            leg.phone.send(&mut cx.devices[leg.phone.device], "OPTIONS", &[], "");
+            leg.phone
+                .send(&mut cx.devices[leg.phone.device], "OPTIONS", &[], "");
         }
     }
 
@@ -234,7 +240,10 @@ impl Conversation {
             Some(Service::Lookups) => &[Feature::Lookup, Feature::LookupFails],
         };
         self.verdict.features.has_any(features)
-            || self.route.as_ref().is_some_and(|route| route.features.has_any(features))
+            || self
+                .route
+                .as_ref()
+                .is_some_and(|route| route.features.has_any(features))
     }
 
     fn begin(&mut self, cx: &mut Context<'_>) {
@@ -246,13 +255,33 @@ impl Conversation {
         if self.has(Feature::Placed) {
             orders::place(self, cx);
         } else if self.script.is_outgoing() {
-            let dialled = if self.has(Feature::Emergency) { "112" } else { &customer };
-            self.call(cx, Role::Staff(0), Device::Pbx, [&staff, dialled], Vec::new());
+            let dialled = if self.has(Feature::Emergency) {
+                "112"
+            } else {
+                &customer
+            };
+            self.call(
+                cx,
+                Role::Staff(0),
+                Device::Pbx,
+                [&staff, dialled],
+                Vec::new(),
+            );
         } else {
-            let identity =
-                || format!("Identity: {}", crate::deployment::stir::identity(&customer, &staff, cx.wall));
+            let identity = || {
+                format!(
+                    "Identity: {}",
+                    crate::deployment::stir::identity(&customer, &staff, cx.wall)
+                )
+            };
             let fields = Vec::from_iter(cx.has_stir.then(identity));
-            self.call(cx, Role::Customer, Device::Carrier, [&customer, &staff], fields);
+            self.call(
+                cx,
+                Role::Customer,
+                Device::Carrier,
+                [&customer, &staff],
+                fields,
+            );
         }
     }
 
@@ -261,10 +290,15 @@ impl Conversation {
         if overdue.clause == SERVED && self.fail_silently(cx) {
             return;
         }
-        let is_timed_out = cx.effects.harm_to(self.call_number()) == Some(Exception::TimedOutInOutage);
+        let is_timed_out =
+            cx.effects.harm_to(self.call_number()) == Some(Exception::TimedOutInOutage);
         let exception = match overdue.clause {
             SERVED | AUDIO if is_timed_out => Some(Exception::TimedOutInOutage),
-            ENDS if cx.effects.must_find_hang_up(self.call_number()) && !self.uses_fixed_home(cx) => None,
+            ENDS if cx.effects.must_find_hang_up(self.call_number())
+                && !self.uses_fixed_home(cx) =>
+            {
+                None
+            }
             ENDS => self.lost_message(cx),
             REQUESTS if self.has_interrupted_request() => self.lost_message(cx),
             _ => None,
@@ -286,12 +320,23 @@ impl Conversation {
     }
 
     fn expected_changes(&self) -> impl Iterator<Item = Expectation> {
-        let waiting = self.legs.iter().filter(|leg| leg.phone.is_up() && !leg.phone.is_stable());
+        let waiting = self
+            .legs
+            .iter()
+            .filter(|leg| leg.phone.is_up() && !leg.phone.is_stable());
         // The manual lets a caller's offers be refused while a flow calls a target.
-        let within = if self.route.is_some() || self.transfer.is_some() { 40 } else { 10 };
+        let within = if self.route.is_some() || self.transfer.is_some() {
+            40
+        } else {
+            10
+        };
         waiting.map(move |leg| Expectation {
             clause: REQUESTS,
-            text: format!("{} can't complete its change {:?}", leg.role, leg.phone.wanted()),
+            text: format!(
+                "{} can't complete its change {:?}",
+                leg.role,
+                leg.phone.wanted()
+            ),
             within: Duration::from_secs(within),
         })
     }
@@ -300,21 +345,38 @@ impl Conversation {
     fn circumstances(&self, cx: &Context<'_>) -> String {
         let words = [
             (
-                self.legs.iter().any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
-                "tcp-or-tls",
-            ),
-            (self.script.routes().any(|route| route.has_any(&Feature::OF_FLOWS)), "has-flow"),
-            (
                 self.legs
                     .iter()
-                    .any(|leg| super::parties::codecs(cx.hosts.features(leg.phone.device)).len() == 1),
+                    .any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
+                "tcp-or-tls",
+            ),
+            (
+                self.script
+                    .routes()
+                    .any(|route| route.has_any(&Feature::OF_FLOWS)),
+                "has-flow",
+            ),
+            (
+                self.legs.iter().any(|leg| {
+                    super::parties::codecs(cx.hosts.features(leg.phone.device)).len() == 1
+                }),
                 "one-codec",
             ),
-            (cx.operator.may_have_applied(&BANS, self.began), "restricted"),
-            (cx.conditions.has_cluster_changed(self.began, self.ended(cx)), "cluster-changed"),
+            (
+                cx.operator.may_have_applied(&BANS, self.began),
+                "restricted",
+            ),
+            (
+                cx.conditions
+                    .has_cluster_changed(self.began, self.ended(cx)),
+                "cluster-changed",
+            ),
             (
                 cx.conditions.had_fault(
-                    &[crate::fault::Kind::ClockWrong, crate::fault::Kind::ClockJump],
+                    &[
+                        crate::fault::Kind::ClockWrong,
+                        crate::fault::Kind::ClockJump,
+                    ],
                     Instant::ZERO,
                     self.ended(cx),
                 ),
@@ -323,40 +385,82 @@ impl Conversation {
             (self.verdict.features.has(Feature::Play), "played"),
             (self.is_joined(), "joined"),
             (self.transfer.is_some(), "transferring"),
-            (self.transferred_at.is_some_and(|at| cx.now.since(at) < REPLICATION), "just-transferred"),
-            (self.legs.iter().any(|leg| leg.phone.is_up() && !leg.phone.is_stable()), "renegotiating"),
+            (
+                self.transferred_at
+                    .is_some_and(|at| cx.now.since(at) < REPLICATION),
+                "just-transferred",
+            ),
+            (
+                self.legs
+                    .iter()
+                    .any(|leg| leg.phone.is_up() && !leg.phone.is_stable()),
+                "renegotiating",
+            ),
             (self.orders.is_sending_digit(), "beside-api-digit"),
             (self.orders.has_lost_call(cx), "ended-in-cluster"),
             (self.was_transferred_in_pause, "transferred-in-pause"),
-            (self.orders.has_ended_ringing_call, "ended-by-order-while-ringing"),
+            (
+                self.orders.has_ended_ringing_call,
+                "ended-by-order-while-ringing",
+            ),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),
-            (self.legs.iter().any(|leg| leg.phone.device == Device::SecondCarrier), "second-carrier"),
-            (self.verdict.features.has_any(&[Feature::Ipv6, Feature::SecondInterface]), "other-network"),
-            (cx.operator.may_have_applied(&[Feature::Reprice], self.began), "repriced"),
+            (
+                self.legs
+                    .iter()
+                    .any(|leg| leg.phone.device == Device::SecondCarrier),
+                "second-carrier",
+            ),
+            (
+                self.verdict
+                    .features
+                    .has_any(&[Feature::Ipv6, Feature::SecondInterface]),
+                "other-network",
+            ),
+            (
+                cx.operator
+                    .may_have_applied(&[Feature::Reprice], self.began),
+                "repriced",
+            ),
             (self.verdict.features.has(Feature::Recode), "recoded"),
             (self.verdict.features.has(Feature::Hold), "held"),
             (cx.hosts.has(Feature::Direct), "direct"),
             (cx.hosts.has(Feature::OneChannel), "one-channel"),
-            (cx.operator.may_have_applied(&[Feature::Delete], self.began), "trunk-deleted"),
+            (
+                cx.operator.may_have_applied(&[Feature::Delete], self.began),
+                "trunk-deleted",
+            ),
             (self.was_deleted_while_ringing(cx), "deleted-while-ringing"),
             (self.verdict.disturbed_at.is_some(), "disturbed"),
             (self.uses_fixed_home(cx), "fixed-home"),
         ];
-        let words: Vec<&str> =
-            words.into_iter().filter(|(applies, _)| *applies).map(|(_, word)| word).collect();
+        let words: Vec<&str> = words
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, word)| word)
+            .collect();
         format!(" [{}]", words.join(" "))
     }
 
     /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.
     fn was_deleted_while_ringing(&self, cx: &Context<'_>) -> bool {
-        let deletions = || cx.operator.changes.iter().filter(|change| change.action == Feature::Delete);
-        self.legs.iter().filter(|leg| leg.rate.is_some()).any(|leg| {
-            deletions().any(|deletion| {
-                leg.confirmed_at > Some(deletion.requested)
-                    && deletion.finished.is_none_or(|finished| leg.phone.began < finished)
+        let deletions = || {
+            cx.operator
+                .changes
+                .iter()
+                .filter(|change| change.action == Feature::Delete)
+        };
+        self.legs
+            .iter()
+            .filter(|leg| leg.rate.is_some())
+            .any(|leg| {
+                deletions().any(|deletion| {
+                    leg.confirmed_at > Some(deletion.requested)
+                        && deletion
+                            .finished
+                            .is_none_or(|finished| leg.phone.began < finished)
+                })
             })
-        })
     }
 
     /// Whether the cluster carries it as several calls.
@@ -366,25 +470,37 @@ impl Conversation {
 
     fn is_calm(&self, cx: &Context<'_>) -> bool {
         let half_open_until = cx.effects.half_open_until(self.call_number());
-        cx.conditions.is_calm(cx.now) && half_open_until.is_none_or(|until| cx.now > until + RECONNECTION)
+        cx.conditions.is_calm(cx.now)
+            && half_open_until.is_none_or(|until| cx.now > until + RECONNECTION)
     }
 
     fn uses_fixed_home(&self, cx: &Context<'_>) -> bool {
-        let next_hops = self
-            .legs
-            .iter()
-            .map(|leg| cx.devices[leg.phone.device].dialogs[leg.phone.dialog].next_hop().ip());
+        let next_hops = self.legs.iter().map(|leg| {
+            cx.devices[leg.phone.device].dialogs[leg.phone.dialog]
+                .next_hop()
+                .ip()
+        });
         self.verdict.features.has(Feature::FixedHome)
-            || next_hops.map(crate::deployment::primary).any(|address| node_at(address).is_some())
+            || next_hops
+                .map(crate::deployment::primary)
+                .any(|address| node_at(address).is_some())
     }
 
     /// The route of the call, and that of its transfer.
     fn routes_mut(&mut self) -> impl Iterator<Item = &mut Route> {
-        self.route.iter_mut().chain(self.transfer.iter_mut().filter_map(|transfer| transfer.route.as_mut()))
+        self.route.iter_mut().chain(
+            self.transfer
+                .iter_mut()
+                .filter_map(|transfer| transfer.route.as_mut()),
+        )
     }
 
     fn ended(&self, cx: &Context<'_>) -> Instant {
-        if let Phase::Over(at) = self.phase { at } else { cx.now }
+        if let Phase::Over(at) = self.phase {
+            at
+        } else {
+            cx.now
+        }
     }
 
     fn has(&self, feature: Feature) -> bool {
@@ -402,7 +518,12 @@ impl Conversation {
 }
 
 /// The changes by which the operator forbids new legs.
-const BANS: [Feature; 4] = [Feature::Suspend, Feature::SuspendHangUp, Feature::Block, Feature::Delete];
+const BANS: [Feature; 4] = [
+    Feature::Suspend,
+    Feature::SuspendHangUp,
+    Feature::Block,
+    Feature::Delete,
+];
 /// The time by which a node's replica may lag behind a call's own node.
 const REPLICATION: Duration = Duration::from_millis(200);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);

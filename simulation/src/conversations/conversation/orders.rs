@@ -69,7 +69,9 @@ impl Orders {
     }
 
     pub const fn is_idle(&self) -> bool {
-        self.is_ready() && matches!(self.pause, Pause::Off | Pause::Unknown) && self.prompt.is_none()
+        self.is_ready()
+            && matches!(self.pause, Pause::Off | Pause::Unknown)
+            && self.prompt.is_none()
     }
 
     pub fn may_be_paused(&self) -> bool {
@@ -83,10 +85,17 @@ impl Orders {
 
     /// Whether the call was found, and has ended on every node since.
     pub fn has_lost_call(&self, cx: &Context<'_>) -> bool {
-        let Some(id) = self.id.as_ref().and_then(|id| call::CallId::from_hex(id.as_bytes())) else {
+        let Some(id) = self
+            .id
+            .as_ref()
+            .and_then(|id| call::CallId::from_hex(id.as_bytes()))
+        else {
             return false;
         };
-        cx.members.alive().iter().all(|node| node.cluster().read(cluster::State::live).get(id).is_none())
+        cx.members
+            .alive()
+            .iter()
+            .all(|node| node.cluster().read(cluster::State::live).get(id).is_none())
     }
 
     /// Whether a prompt may replace a party's audio.
@@ -97,11 +106,22 @@ impl Orders {
 }
 
 pub(super) fn place(conversation: &mut Conversation, cx: &Context<'_>) {
-    let to = Delivery::new(cx.hosts, conversation.script.id, 0, &conversation.script.features).target();
+    let to = Delivery::new(
+        cx.hosts,
+        conversation.script.id,
+        0,
+        &conversation.script.features,
+    )
+    .target();
     let [from, caller_id] =
         [Party::Customer, Party::Staff].map(|party| conversation.number(party, 0).to_string());
     let body = json!({ "trunk": cx.hosts.name(), "from": from, "to": to, "caller_id": caller_id });
-    send(conversation, cx, Order::Place, request("POST", "/v1/calls", body));
+    send(
+        conversation,
+        cx,
+        Order::Place,
+        request("POST", "/v1/calls", body),
+    );
 }
 
 /// Returns whether the order could be given.
@@ -112,8 +132,13 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
         return false;
     }
     let is_for_customer = step.is_for_customer() || conversation.partner.is_none();
-    let is_customer_caller = !conversation.script.is_outgoing() && !conversation.has(Feature::Placed);
-    let leg = if is_for_customer == is_customer_caller { "caller" } else { "callee" };
+    let is_customer_caller =
+        !conversation.script.is_outgoing() && !conversation.has(Feature::Placed);
+    let leg = if is_for_customer == is_customer_caller {
+        "caller"
+    } else {
+        "callee"
+    };
     match step.action {
         Feature::Play => {
             let listener = conversation.steady.and(if is_for_customer {
@@ -130,29 +155,60 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
             );
         }
         Feature::ApiDigit => {
-            let Some(key) = audio::expect_digit(conversation, cx, is_for_customer, "the API") else {
+            let Some(key) = audio::expect_digit(conversation, cx, is_for_customer, "the API")
+            else {
                 return true;
             };
-            post_order(conversation, cx, Order::Digit(key), "digits", &json!({ "digits": key, "leg": leg }));
+            post_order(
+                conversation,
+                cx,
+                Order::Digit(key),
+                "digits",
+                &json!({ "digits": key, "leg": leg }),
+            );
         }
-        Feature::Record => {
-            post_order(conversation, cx, Order::Record, "recording", &json!({ "action": "start" }))
-        }
+        Feature::Record => post_order(
+            conversation,
+            cx,
+            Order::Record,
+            "recording",
+            &json!({ "action": "start" }),
+        ),
         Feature::Listen => {
-            let url = format!("wss://listener.example.com/{}", conversation.number(Party::Staff, 0));
-            post_order(conversation, cx, Order::Listen, "stream", &json!({ "action": "start", "url": url }));
+            let url = format!(
+                "wss://listener.example.com/{}",
+                conversation.number(Party::Staff, 0)
+            );
+            post_order(
+                conversation,
+                cx,
+                Order::Listen,
+                "stream",
+                &json!({ "action": "start", "url": url }),
+            );
         }
         Feature::Pause if conversation.copies.is_empty() || conversation.orders.may_be_paused() => {
             return false;
         }
         Feature::Pause => {
             conversation.orders.pause = Pause::Unknown;
-            post_order(conversation, cx, Order::Pause, "recording", &json!({ "action": "pause" }));
+            post_order(
+                conversation,
+                cx,
+                Order::Pause,
+                "recording",
+                &json!({ "action": "pause" }),
+            );
         }
         Feature::ApiHangUp => {
             conversation.orders.has_ended_call = true;
             conversation.orders.has_ended_ringing_call = conversation.customer().is_none();
-            send(conversation, cx, Order::HangUp, request("DELETE", path(conversation), ""));
+            send(
+                conversation,
+                cx,
+                Order::HangUp,
+                request("DELETE", path(conversation), ""),
+            );
         }
         _ => return false,
     }
@@ -166,19 +222,31 @@ pub(super) fn post_order(
     name: &str,
     body: &Value,
 ) {
-    send(conversation, cx, order, request("POST", format!("{}/{name}", path(conversation)), body));
+    send(
+        conversation,
+        cx,
+        order,
+        request("POST", format!("{}/{name}", path(conversation)), body),
+    );
 }
 
 pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>) {
     if let Some((order, since, mut call)) = conversation.orders.pending.take() {
         let response = call.poll(cx.now, cx.members);
         if let Some(Response { status, body, .. }) = &response {
-            tracing::debug!("#{} {order:?} gets {status} {body}", conversation.call_number());
+            tracing::debug!(
+                "#{} {order:?} gets {status} {body}",
+                conversation.call_number()
+            );
         }
         match response {
-            Some(response) if response.status < 300 => handle_success(conversation, cx, order, &response),
+            Some(response) if response.status < 300 => {
+                handle_success(conversation, cx, order, &response)
+            }
             Some(response) => handle_refusal(conversation, cx, order, since, &response),
-            None if cx.now.since(since.max(conversation.verdict.disturbed_at.unwrap_or(since)))
+            None if cx
+                .now
+                .since(since.max(conversation.verdict.disturbed_at.unwrap_or(since)))
                 > RESPONSE_MAX =>
             {
                 handle_refusal(
@@ -186,7 +254,11 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
                     cx,
                     order,
                     cx.now,
-                    &Response { status: 503, body: String::new(), bytes: Default::default() },
+                    &Response {
+                        status: 503,
+                        body: String::new(),
+                        bytes: Default::default(),
+                    },
                 );
             }
             None => conversation.orders.pending = Some((order, since, call)),
@@ -200,12 +272,22 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
         && cx.now >= conversation.orders.search_at
     {
         conversation.orders.search_at = cx.now + Duration::from_millis(400);
-        let number = conversation.number(Party::Staff, 0).to_string().replace('+', "%2B");
-        send(conversation, cx, Order::Search, request("GET", format!("/v1/calls?number={number}"), ""));
+        let number = conversation
+            .number(Party::Staff, 0)
+            .to_string()
+            .replace('+', "%2B");
+        send(
+            conversation,
+            cx,
+            Order::Search,
+            request("GET", format!("/v1/calls?number={number}"), ""),
+        );
     }
     poll_pause(conversation, cx);
-    if let Some((since, Some(listener))) =
-        conversation.orders.prompt.take_if(|(at, _)| cx.now >= *at + PROMPT)
+    if let Some((since, Some(listener))) = conversation
+        .orders
+        .prompt
+        .take_if(|(at, _)| cx.now >= *at + PROMPT)
     {
         let phone = &conversation.legs[listener].phone;
         let is_owed = phone.is_stable()
@@ -220,7 +302,9 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
                 conversation.circumstances(cx)
             );
             conversation.verdict.fail_unless(
-                conversation.verdict.if_disturbed(since, Exception::AudioGap),
+                conversation
+                    .verdict
+                    .if_disturbed(since, Exception::AudioGap),
                 REQUESTS,
                 found,
             );
@@ -242,17 +326,30 @@ fn poll_pause(conversation: &mut Conversation, cx: &Context<'_>) {
                 || cx.conditions.had_fault(&[Kind::Delay], cx.now, cx.now);
             if !is_delayed {
                 conversation.orders.pause = Pause::Unknown;
-                post_order(conversation, cx, Order::Resume, "recording", &json!({ "action": "resume" }));
+                post_order(
+                    conversation,
+                    cx,
+                    Order::Resume,
+                    "recording",
+                    &json!({ "action": "resume" }),
+                );
             }
         }
         _ => {}
     }
 }
 
-fn handle_success(conversation: &mut Conversation, cx: &mut Context<'_>, order: Order, response: &Response) {
+fn handle_success(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    order: Order,
+    response: &Response,
+) {
     let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
     match order {
-        Order::Search => return conversation.orders.id = body["items"][0]["id"].as_str().map(str::to_owned),
+        Order::Search => {
+            return conversation.orders.id = body["items"][0]["id"].as_str().map(str::to_owned);
+        }
         Order::Place => conversation.orders.id = body["id"].as_str().map(str::to_owned),
         Order::Transfer => transfer::accept_transfer(conversation, cx),
         Order::Play(listener) => {
@@ -284,7 +381,10 @@ fn send_pause_markers(conversation: &mut Conversation, cx: &mut Context<'_>) {
     conversation.note(Feature::Pause);
     conversation.events.push("recording-paused");
     conversation.orders.pause = Pause::Secret(cx.now + SECRET);
-    for index in [conversation.customer(), conversation.partner].into_iter().flatten() {
+    for index in [conversation.customer(), conversation.partner]
+        .into_iter()
+        .flatten()
+    {
         let phone = &mut conversation.legs[index].phone;
         if phone.is_up() {
             phone.tone = Tone::Voice(conversation.script.id, Speaker::Secret);
@@ -304,11 +404,20 @@ fn handle_refusal(
     let detail = problem["detail"].to_string();
     let found = format!("{order:?} gets {} {detail}", response.status);
     if matches!(response.status, 400 | 500) {
-        conversation.verdict.fail(REQUESTS, format!("{found}{}", conversation.circumstances(cx)));
+        conversation.verdict.fail(
+            REQUESTS,
+            format!("{found}{}", conversation.circumstances(cx)),
+        );
     }
     // A placed call that a rule refuses has the status of its record.
-    let sip_status = problem["sip_status"].as_u64().and_then(|status| u16::try_from(status).ok());
-    let failure = Failure::refused(sip_status.unwrap_or(response.status), &detail, found.clone());
+    let sip_status = problem["sip_status"]
+        .as_u64()
+        .and_then(|status| u16::try_from(status).ok());
+    let failure = Failure::refused(
+        sip_status.unwrap_or(response.status),
+        &detail,
+        found.clone(),
+    );
     let is_connected = match order {
         Order::Search => return,
         Order::Place => return conversation.fail_route(cx, &failure),
@@ -326,14 +435,18 @@ fn handle_refusal(
         (Order::Pause, _) => conversation.orders.pause = Pause::Off,
         _ => {}
     }
-    let may_have_ended =
-        conversation.orders.has_ended_call || cx.operator.may_have_applied(&[Feature::SuspendHangUp], since);
+    let may_have_ended = conversation.orders.has_ended_call
+        || cx
+            .operator
+            .may_have_applied(&[Feature::SuspendHangUp], since);
     let is_allowed = response.status == 409
         && (cx.hosts.has(Feature::Direct) || may_have_ended && detail.contains("has ended"));
     if is_connected && !is_allowed && conversation.phase == Phase::Running {
         let found = format!("{found}{}", conversation.circumstances(cx));
         conversation.verdict.fail_unless(
-            conversation.verdict.if_disturbed(since, Exception::Unavailable),
+            conversation
+                .verdict
+                .if_disturbed(since, Exception::Unavailable),
             REQUESTS,
             found,
         );
@@ -344,17 +457,34 @@ fn send(conversation: &mut Conversation, cx: &Context<'_>, order: Order, request
     assert!(conversation.orders.pending.is_none(), "one order at a time");
     tracing::debug!("#{} {order:?} {}", conversation.call_number(), request.body);
     conversation.orders.count += 1;
-    let idempotency_key = Some(format!("{}-{}", conversation.script.id, conversation.orders.count));
-    let request = Request { token: cx.operator.token.clone(), idempotency_key, ..request };
+    let idempotency_key = Some(format!(
+        "{}-{}",
+        conversation.script.id, conversation.orders.count
+    ));
+    let request = Request {
+        token: cx.operator.token.clone(),
+        idempotency_key,
+        ..request
+    };
     conversation.orders.pending = Some((
         order,
         cx.now,
-        ApiCall::new(request, conversation.orders.count + usize::from(conversation.script.id)),
+        ApiCall::new(
+            request,
+            conversation.orders.count + usize::from(conversation.script.id),
+        ),
     ));
 }
 
 fn path(conversation: &Conversation) -> String {
-    format!("/v1/calls/{}", conversation.orders.id.as_ref().expect("orders wait for the id"))
+    format!(
+        "/v1/calls/{}",
+        conversation
+            .orders
+            .id
+            .as_ref()
+            .expect("orders wait for the id")
+    )
 }
 
 const PROMPT: Duration = Duration::from_secs(1);

@@ -9,8 +9,8 @@ use super::legs::Leg;
 use super::{Context, Conversation, restrictions};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
-    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PAUSED, PRICED, RECORDER, Recording, judge_prices,
-    millionths,
+    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PAUSED, PRICED, RECORDER, Recording,
+    judge_prices, millionths,
 };
 use crate::conversations::parties::{Receiver, Recorder};
 use crate::conversations::script::Feature;
@@ -34,28 +34,54 @@ pub(in crate::conversations) fn judge_records(
     };
     let is_named = |record: &Value| names_it(&record["from"]) || names_it(&record["to"]);
     // An emergency call that is transferred to a flow has the trunk's main number at both ends.
-    let is_linked =
-        |record: &Value| records.iter().any(|first| first["id"] == record["linked_id"] && is_named(first));
-    let records: Vec<&Value> =
-        records.iter().filter(|record| is_named(record) || is_linked(record)).collect();
+    let is_linked = |record: &Value| {
+        records
+            .iter()
+            .any(|first| first["id"] == record["linked_id"] && is_named(first))
+    };
+    let records: Vec<&Value> = records
+        .iter()
+        .filter(|record| is_named(record) || is_linked(record))
+        .collect();
     for record in &records {
         tracing::debug!(call = conversation.call_number(), %record);
     }
     if records.is_empty() && was_admitted_without_majority(conversation, cx) {
-        conversation.verdict.violations.retain(|(_, clause, _)| *clause == PAUSED);
-        conversation.verdict.exceptions.insert(Exception::EmergencyWithoutMajority);
+        conversation
+            .verdict
+            .violations
+            .retain(|(_, clause, _)| *clause == PAUSED);
+        conversation
+            .verdict
+            .exceptions
+            .insert(Exception::EmergencyWithoutMajority);
         return;
     }
     let context = conversation.circumstances(cx);
-    let legs: Vec<CarrierLeg> =
-        conversation.legs.iter().filter_map(|leg| carrier_leg(conversation, cx, leg)).collect();
+    let legs: Vec<CarrierLeg> = conversation
+        .legs
+        .iter()
+        .filter_map(|leg| carrier_leg(conversation, cx, leg))
+        .collect();
     let is_mistimed = cx.conditions.is_timed_by_wrong_clock(conversation.began);
-    judge_prices(&legs, &records, is_mistimed, &context, &mut conversation.verdict);
+    judge_prices(
+        &legs,
+        &records,
+        is_mistimed,
+        &context,
+        &mut conversation.verdict,
+    );
     judge_links(conversation, &records, &context);
     restrictions::judge_silent_failures(conversation, &records);
-    for record in records.iter().filter(|record| millionths(&record["amount"]) != 0) {
+    for record in records
+        .iter()
+        .filter(|record| millionths(&record["amount"]) != 0)
+    {
         if record["tenant"] != cx.hosts.name().as_str() {
-            conversation.verdict.fail(PRICED, format!("the tenant {} is charged{context}", record["tenant"]));
+            conversation.verdict.fail(
+                PRICED,
+                format!("the tenant {} is charged{context}", record["tenant"]),
+            );
         }
     }
 
@@ -67,23 +93,41 @@ pub(in crate::conversations) fn judge_records(
         .collect();
     let has_event = |name: &&str| events.iter().any(|event| event.starts_with(*name));
     for missing in conversation.events.iter().filter(|name| !has_event(name)) {
-        conversation.verdict.fail(EVENTS, format!("`{missing}` is missing{context}: {events:?}"));
+        conversation.verdict.fail(
+            EVENTS,
+            format!("`{missing}` is missing{context}: {events:?}"),
+        );
     }
 
     let mut copies = live_copies(conversation, cx, recorder);
-    let is_its =
-        |name: &str| records.iter().filter_map(|record| record["id"].as_str()).any(|id| name.contains(id));
-    copies.extend(files.iter().filter(|(name, _)| is_its(name)).map(|(_, frames)| read_file(frames)));
+    let is_its = |name: &str| {
+        records
+            .iter()
+            .filter_map(|record| record["id"].as_str())
+            .any(|id| name.contains(id))
+    };
+    copies.extend(
+        files
+            .iter()
+            .filter(|(name, _)| is_its(name))
+            .map(|(_, frames)| read_file(frames)),
+    );
     let is_disturbed = conversation.verdict.disturbed_at.is_some();
     let ended = conversation.ended(cx);
     let explain = |kind: CopyKind| {
         // The spools outlast an outage of the storage, and the loss of a node during it.
-        let had_outage =
-            kind != CopyKind::File && cx.conditions.had_outage(kind.service(), conversation.began, ended);
+        let had_outage = kind != CopyKind::File
+            && cx
+                .conditions
+                .had_outage(kind.service(), conversation.began, ended);
         let is_reported = kind.failure_events().iter().any(has_event);
         let is_siprec = kind == CopyKind::Siprec;
         match (had_outage || is_siprec && is_disturbed, is_reported) {
-            _ if is_siprec && cx.conditions.had_fault(&[Kind::Corruption], conversation.began, ended) => {
+            _ if is_siprec
+                && cx
+                    .conditions
+                    .had_fault(&[Kind::Corruption], conversation.began, ended) =>
+            {
                 Ok(Exception::CorruptedMessage)
             }
             (true, true) => Ok(Exception::ServiceOutage),
@@ -91,7 +135,13 @@ pub(in crate::conversations) fn judge_records(
             _ => Err(format!("with the events {events:?}")),
         }
     };
-    conversation.copies.judge(conversation.script.id, &copies, &context, explain, &mut conversation.verdict);
+    conversation.copies.judge(
+        conversation.script.id,
+        &copies,
+        &context,
+        explain,
+        &mut conversation.verdict,
+    );
 }
 
 /// Whether a node may have carried an emergency call without a commit. Such a call ends with its node, and has no record.
@@ -110,9 +160,17 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     let answered = phone.answered.unwrap_or(cx.now);
     let ended = phone.ended.as_ref().map_or(cx.now, |(at, _)| *at);
     // The record of a leg that has left by a transfer lasts until the joined call ends.
-    let last = if conversation.transferred_at.is_some() { conversation.ended(cx) } else { ended };
+    let last = if conversation.transferred_at.is_some() {
+        conversation.ended(cx)
+    } else {
+        ended
+    };
     let is_exact = !leg.is_timing_disturbed && conversation.verdict.disturbed_at < Some(last);
-    let change = cx.operator.changes.iter().find(|change| change.action == Feature::Reprice);
+    let change = cx
+        .operator
+        .changes
+        .iter()
+        .find(|change| change.action == Feature::Reprice);
     Some(CarrierLeg {
         rate: leg.rate?,
         is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
@@ -121,7 +179,9 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
         is_repriced: match change {
             _ if leg.is_timing_disturbed && change.is_some() => None,
             Some(change)
-                if change.confirmed.is_some_and(|at| at + Duration::from_secs(1) < conversation.began) =>
+                if change
+                    .confirmed
+                    .is_some_and(|at| at + Duration::from_secs(1) < conversation.began) =>
             {
                 Some(true)
             }
@@ -133,26 +193,43 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
 
 /// I-62: the answered records of a conversation are linked to its first, unless a consultation was not joined.
 fn judge_links(conversation: &mut Conversation, records: &[&Value], context: &str) {
-    let is_root = |record: &&&Value| !record["answered_at"].is_null() && record["linked_id"].is_null();
-    let steps = conversation.script.steps.iter().filter(|step| step.action.is_transfer());
-    let consultations = (1..)
-        .zip(steps)
-        .filter(|(route, step)| step.action == Feature::Attended && !conversation.reached.contains(route));
-    for link in records.iter().map(|record| &record["linked_id"]).filter(|link| !link.is_null()) {
+    let is_root =
+        |record: &&&Value| !record["answered_at"].is_null() && record["linked_id"].is_null();
+    let steps = conversation
+        .script
+        .steps
+        .iter()
+        .filter(|step| step.action.is_transfer());
+    let consultations = (1..).zip(steps).filter(|(route, step)| {
+        step.action == Feature::Attended && !conversation.reached.contains(route)
+    });
+    for link in records
+        .iter()
+        .map(|record| &record["linked_id"])
+        .filter(|link| !link.is_null())
+    {
         if records.iter().all(|record| record["id"] != *link) {
-            conversation
-                .verdict
-                .fail(CHANNELS, format!("a record is linked to {link}, which is not of this call{context}"));
+            conversation.verdict.fail(
+                CHANNELS,
+                format!("a record is linked to {link}, which is not of this call{context}"),
+            );
         }
     }
     let roots = records.iter().filter(is_root).count();
     if roots > 1 + consultations.count() {
-        conversation.verdict.fail(CHANNELS, format!("{roots} answered records have no link{context}"));
+        conversation.verdict.fail(
+            CHANNELS,
+            format!("{roots} answered records have no link{context}"),
+        );
     }
 }
 
 /// The copies at recorders and listeners, which must have been closed. I-64.
-fn live_copies(conversation: &mut Conversation, cx: &Context<'_>, recorder: &Recorder) -> Vec<Recording> {
+fn live_copies(
+    conversation: &mut Conversation,
+    cx: &Context<'_>,
+    recorder: &Recorder,
+) -> Vec<Recording> {
     let mut copies = Vec::new();
     let mut calls = BTreeSet::new();
     let context = conversation.circumstances(cx);
@@ -166,8 +243,10 @@ fn live_copies(conversation: &mut Conversation, cx: &Context<'_>, recorder: &Rec
         .conditions
         .had_fault(&[Kind::Corruption], conversation.began, closed)
         .then_some(Exception::CorruptedMessage);
-    for session in
-        recorder.sessions.iter().filter(|session| session.conversation == Some(conversation.script.id))
+    for session in recorder
+        .sessions
+        .iter()
+        .filter(|session| session.conversation == Some(conversation.script.id))
     {
         if session.is_acknowledged && !calls.insert(&session.call) {
             conversation.verdict.fail_unless(
@@ -177,8 +256,9 @@ fn live_copies(conversation: &mut Conversation, cx: &Context<'_>, recorder: &Rec
             );
         }
         if session.is_acknowledged && !session.is_ended {
-            let exception = outage(CopyKind::Siprec)
-                .or(conversation.verdict.if_disturbed(conversation.began, Exception::DelayedByFault));
+            let exception = outage(CopyKind::Siprec).or(conversation
+                .verdict
+                .if_disturbed(conversation.began, Exception::DelayedByFault));
             conversation.verdict.fail_unless(
                 exception,
                 ENDS,
@@ -203,8 +283,13 @@ fn live_copies(conversation: &mut Conversation, cx: &Context<'_>, recorder: &Rec
 }
 
 fn copy_of(kind: CopyKind, tracks: &[Receiver; 2]) -> Recording {
-    let keys =
-        tracks.iter().flat_map(|track| track.digits.iter().map(|(key, _)| key).chain(&track.detector.keys));
+    let keys = tracks.iter().flat_map(|track| {
+        track
+            .digits
+            .iter()
+            .map(|(key, _)| key)
+            .chain(&track.detector.keys)
+    });
     Recording {
         kind,
         keys: keys.copied().collect(),
@@ -215,7 +300,10 @@ fn copy_of(kind: CopyKind, tracks: &[Receiver; 2]) -> Recording {
 fn read_file(frames: &[[i16; 2]]) -> Recording {
     let [left, right] = [0, 1].map(|channel| {
         let mut detector = Detector::default();
-        detector.push(machine::Instant::ZERO, frames.iter().map(|frame| frame[channel]));
+        detector.push(
+            machine::Instant::ZERO,
+            frames.iter().map(|frame| frame[channel]),
+        );
         detector
     });
     Recording {

@@ -63,9 +63,10 @@ impl Restriction {
     fn explains(self, status: u16, reason: Option<&str>) -> bool {
         // 409 is the API's status for each rule.
         let refusals: &[(&[u16], &str)] = match self {
-            Restriction::Suspension => {
-                &[(&[403, 409, 480], "suspended:"), (&[409], "may not call this target")]
-            }
+            Restriction::Suspension => &[
+                (&[403, 409, 480], "suspended:"),
+                (&[409], "may not call this target"),
+            ],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),
@@ -80,7 +81,10 @@ impl Restriction {
                 (&[403, 409], "has been deleted"),
             ],
             Restriction::Unregistered => &[(&[409, 480], "delivery: no target")],
-            Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
+            Restriction::Cap => &[
+                (&[402], "tenant.cap_per_day:"),
+                (&[480], "can't be forwarded"),
+            ],
             Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
             Restriction::PaidLegs => &[(&[503], "limits.paid_legs:")],
             Restriction::Pause => &[(&[403, 409], "pause or resume")],
@@ -96,17 +100,26 @@ impl Restriction {
 impl Failure {
     /// A SIP or HTTP response has reported it.
     pub fn refused(status: u16, reason: &str, description: String) -> Failure {
-        Failure { report: Some((status, Some(reason.to_owned()))), description }
+        Failure {
+            report: Some((status, Some(reason.to_owned()))),
+            description,
+        }
     }
 
     /// A NOTIFY has reported it.
     pub fn notified(status: u16) -> Failure {
-        Failure { report: Some((status, None)), description: format!("NOTIFY reports {status}") }
+        Failure {
+            report: Some((status, None)),
+            description: format!("NOTIFY reports {status}"),
+        }
     }
 
     /// No party has got a status.
     pub fn silent(description: &str) -> Failure {
-        Failure { report: None, description: description.to_owned() }
+        Failure {
+            report: None,
+            description: description.to_owned(),
+        }
     }
 
     pub fn status(&self) -> Option<u16> {
@@ -132,12 +145,18 @@ impl Context<'_> {
             ),
             (Restriction::Block, has_applied(&[Feature::Block])),
             (Restriction::Deletion, has_applied(&[Feature::Delete])),
-            (Restriction::Unregistered, self.hosts.is_registered() && has_applied(&[Feature::Delete])),
+            (
+                Restriction::Unregistered,
+                self.hosts.is_registered() && has_applied(&[Feature::Delete]),
+            ),
             (Restriction::Cap, self.is_near_cap),
             (Restriction::PaidLegs, self.paid_legs_full >= Some(since)),
             (Restriction::Channel, self.channel_taken >= Some(since)),
         ];
-        all.into_iter().filter(|(_, applies)| *applies).map(|(restriction, _)| restriction).collect()
+        all.into_iter()
+            .filter(|(_, applies)| *applies)
+            .map(|(restriction, _)| restriction)
+            .collect()
     }
 }
 
@@ -150,7 +169,9 @@ pub(super) fn judge_failure(
     (clause, found): (&'static str, String),
 ) {
     let is_explained = match &failure.report {
-        Some((status, reason)) => restrictions.iter().any(|rule| rule.explains(*status, reason.as_deref())),
+        Some((status, reason)) => restrictions
+            .iter()
+            .any(|rule| rule.explains(*status, reason.as_deref())),
         None if restrictions.is_empty() => false,
         None if restrictions.contains(&Restriction::UnknownSource) => true,
         None if restrictions.contains(&Restriction::OwnChannel) => true,
@@ -164,24 +185,46 @@ pub(super) fn judge_failure(
             });
         }
     };
-    let exception = if is_explained { Some(Exception::RefusedByRule) } else { fault };
+    let exception = if is_explained {
+        Some(Exception::RefusedByRule)
+    } else {
+        fault
+    };
     conversation.verdict.fail_unless(exception, clause, found);
 }
 
 /// Each silent failure needs a record of its route that its rule has refused, or an event of its own.
 pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[&Value]) {
-    let events = records.iter().filter_map(|record| record["events"].as_array()).flatten();
+    let events = records
+        .iter()
+        .filter_map(|record| record["events"].as_array())
+        .flatten();
     let mut events = events
         .filter_map(Value::as_str)
         .filter(|event| FAILURE_EVENTS.contains(&event.split(':').next().unwrap_or(event)))
         .skip(conversation.transfers_seen_to_fail);
-    for SilentFailure { route, restrictions, clause, found, fault } in
-        std::mem::take(&mut conversation.silent_failures)
+    for SilentFailure {
+        route,
+        restrictions,
+        clause,
+        found,
+        fault,
+    } in std::mem::take(&mut conversation.silent_failures)
     {
         let has_event = events.next().is_some();
-        let is_reported = has_event || records.iter().any(|record| is_refusal(record, route, &restrictions));
-        let exception = if is_reported { Some(Exception::RefusedByRule) } else { fault };
-        let reasons: Vec<&str> = records.iter().filter_map(|record| record["reason"].as_str()).collect();
+        let is_reported = has_event
+            || records
+                .iter()
+                .any(|record| is_refusal(record, route, &restrictions));
+        let exception = if is_reported {
+            Some(Exception::RefusedByRule)
+        } else {
+            fault
+        };
+        let reasons: Vec<&str> = records
+            .iter()
+            .filter_map(|record| record["reason"].as_str())
+            .collect();
         let found = format!(
             "{found}; no status or event reports {restrictions:?}, and the records end with {reasons:?}"
         );
@@ -193,10 +236,14 @@ pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[
 fn is_refusal(record: &Value, route: usize, restrictions: &BTreeSet<Restriction>) -> bool {
     // A call to a flow by its name has no route's number.
     let called = record["to"].as_str().and_then(Number::find);
-    let status =
-        record["sip_status"].as_u64().and_then(|status| u16::try_from(status).ok()).unwrap_or_default();
+    let status = record["sip_status"]
+        .as_u64()
+        .and_then(|status| u16::try_from(status).ok())
+        .unwrap_or_default();
     called.is_none_or(|number| number.route == route)
-        && restrictions.iter().any(|rule| rule.explains(status, record["reason"].as_str().or(Some(""))))
+        && restrictions
+            .iter()
+            .any(|rule| rule.explains(status, record["reason"].as_str().or(Some(""))))
 }
 
 /// The events by which a record reports that a target was not called.

@@ -81,7 +81,8 @@ impl Route {
         self.offered = Some(now);
         self.enter(now, Stage::Hunt);
         let (stage, since) = self.stage();
-        let is_engaged = self.features.has(Feature::Queue) && stage == Stage::Hunt && now < since + ENGAGED;
+        let is_engaged =
+            self.features.has(Feature::Queue) && stage == Stage::Hunt && now < since + ENGAGED;
         match party {
             Party::Absent => 180,
             Party::Moved => 302,
@@ -131,7 +132,10 @@ impl Route {
             (Feature::BotFails, "stream-failed"),
             (Feature::Overflow, "queue-overflow"),
         ];
-        events.into_iter().filter(|(feature, _)| self.features.has(*feature)).map(|(_, event)| event)
+        events
+            .into_iter()
+            .filter(|(feature, _)| self.features.has(*feature))
+            .map(|(_, event)| event)
     }
 }
 
@@ -143,12 +147,18 @@ pub(in crate::conversations) fn may_use_channel(conversation: &Conversation, now
         route.has_queue()
             && route.index == 0
             && !has_just_joined
-            && route.offered.is_none_or(|at| now.since(at) > RING + ENGAGED)
+            && route
+                .offered
+                .is_none_or(|at| now.since(at) > RING + ENGAGED)
     });
     match conversation.phase {
         Phase::Waiting => false,
         Phase::Running => {
-            !is_waiting || conversation.legs.iter().any(|leg| !leg.phone.is_caller && leg.phone.is_live())
+            !is_waiting
+                || conversation
+                    .legs
+                    .iter()
+                    .any(|leg| !leg.phone.is_caller && leg.phone.is_live())
         }
         Phase::Ending(_) => true,
         // The cluster may learn of the end only when a transaction times out.
@@ -165,19 +175,33 @@ pub(in crate::conversations) fn channels(
     conversation: &Conversation,
     now: Instant,
 ) -> Option<(usize, usize)> {
-    match (conversation.phase, conversation.steady, conversation.partner) {
-        (Phase::Waiting | Phase::Over(_), ..) if !may_use_channel(conversation, now) => Some((0, 0)),
+    match (
+        conversation.phase,
+        conversation.steady,
+        conversation.partner,
+    ) {
+        (Phase::Waiting | Phase::Over(_), ..) if !may_use_channel(conversation, now) => {
+            Some((0, 0))
+        }
         (Phase::Running, Some(_), Some(partner)) if conversation.deadlines.are_met() => {
             let at_pbx = usize::from(conversation.legs[partner].phone.device == Device::Pbx);
             // A forwarded leg takes a channel, and so does the first half of a placed call.
             let routes: Vec<&Features> = conversation.script.routes().collect();
-            let count =
-                |feature| conversation.reached.iter().filter(|index| routes[**index].has(feature)).count();
+            let count = |feature| {
+                conversation
+                    .reached
+                    .iter()
+                    .filter(|index| routes[**index].has(feature))
+                    .count()
+            };
             let others = count(Feature::Forward)
                 + usize::from(conversation.has(Feature::Placed))
                 + usize::from(conversation.is_redirected_by_order);
             // An overflow target takes none.
-            Some((at_pbx.saturating_sub(count(Feature::Overflow)), at_pbx + others))
+            Some((
+                at_pbx.saturating_sub(count(Feature::Overflow)),
+                at_pbx + others,
+            ))
         }
         _ => None,
     }
@@ -191,8 +215,13 @@ pub(super) fn follow_route(
     heard: Option<Tone>,
 ) {
     // The next menu may be heard before the API has responded.
-    let is_leaving = conversation.transfer.as_ref().is_some_and(|transfer| transfer.is_under_way());
-    let Some(route) = &mut conversation.route else { return };
+    let is_leaving = conversation
+        .transfer
+        .as_ref()
+        .is_some_and(|transfer| transfer.is_under_way());
+    let Some(route) = &mut conversation.route else {
+        return;
+    };
     let now = cx.now;
     match heard {
         _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
@@ -205,7 +234,10 @@ pub(super) fn follow_route(
                 && cx.conditions.has_cluster_changed(since, since)
             {
                 route.stages.retain(|(stage, _)| *stage < Stage::Menu);
-                conversation.verdict.exceptions.insert(Exception::DigitInFault);
+                conversation
+                    .verdict
+                    .exceptions
+                    .insert(Exception::DigitInFault);
             }
             let repeated = route.follow_menu(now, part);
             if repeated > REPEATED_MAX && !route.follows_flow && !is_leaving {
@@ -218,7 +250,9 @@ pub(super) fn follow_route(
             }
         }
         // Until its own bot has spoken, a route that follows a flow may still have the music of that flow.
-        Some(Tone::Music) if route.has_queue() && (!route.follows_flow || route.stage().0 == Stage::Bot) => {
+        Some(Tone::Music)
+            if route.has_queue() && (!route.follows_flow || route.stage().0 == Stage::Bot) =>
+        {
             route.enter(now, Stage::Hunt);
         }
         _ => {}
@@ -229,8 +263,10 @@ pub(super) fn follow_route(
         let phone = &mut conversation.legs[customer].phone;
         phone.press(&mut cx.devices[phone.device], MENU_KEY);
     }
-    for bot in
-        conversation.streams.iter().filter(|stream| stream.is_bot() && stream.number.route == route.index)
+    for bot in conversation
+        .streams
+        .iter()
+        .filter(|stream| stream.is_bot() && stream.number.route == route.index)
     {
         match bot.peer.is_open() && (stage > Stage::Bot || now >= since + BOT_TALKS) {
             true if route.features.has(Feature::BotFails) => bot.peer.fail(),
@@ -247,50 +283,87 @@ pub(super) fn follow_route(
 }
 
 /// The leg of a route's person, if it is up and sends this tone.
-pub(super) fn speaker_of(conversation: &Conversation, tone: Option<Tone>, route: usize) -> Option<usize> {
-    conversation
-        .legs
-        .iter()
-        .rposition(|leg| leg.role == Role::Staff(route) && leg.phone.is_up() && Some(leg.phone.tone) == tone)
+pub(super) fn speaker_of(
+    conversation: &Conversation,
+    tone: Option<Tone>,
+    route: usize,
+) -> Option<usize> {
+    conversation.legs.iter().rposition(|leg| {
+        leg.role == Role::Staff(route) && leg.phone.is_up() && Some(leg.phone.tone) == tone
+    })
 }
 
 /// The next stage of the newest route.
-pub(super) fn expected_progress(conversation: &Conversation, cx: &Context<'_>) -> Option<Expectation> {
+pub(super) fn expected_progress(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+) -> Option<Expectation> {
     let route = conversation
         .transfer
         .as_ref()
         .and_then(|transfer| transfer.route.as_ref())
         .or(conversation.route.as_ref())?;
     let (stage, since) = route.stage();
-    let is_channel_taken =
-        cx.channel_taken.max(cx.paid_legs_full).is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
+    let is_channel_taken = cx
+        .channel_taken
+        .max(cx.paid_legs_full)
+        .is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
     // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
-    let is_suspended =
-        conversation.customer().is_some_and(|customer| conversation.legs[customer].phone.is_holding)
-            || route.features.has(Feature::Queue)
-                && conversation.route.is_some()
-                && (is_channel_taken || cx.is_restricted(since))
-            || stage == Stage::Bot && cx.conditions.had_outage(Some(Service::Streams), since, cx.now);
-    let within = if is_suspended { SUSPENDED_MAX } else { route.stage_max() };
-    let text = format!("route {} ({}) stays at {stage:?}", route.index, route.features);
-    Some(Expectation { clause: SERVED, text, within })
+    let is_suspended = conversation
+        .customer()
+        .is_some_and(|customer| conversation.legs[customer].phone.is_holding)
+        || route.features.has(Feature::Queue)
+            && conversation.route.is_some()
+            && (is_channel_taken || cx.is_restricted(since))
+        || stage == Stage::Bot
+            && cx
+                .conditions
+                .had_outage(Some(Service::Streams), since, cx.now);
+    let within = if is_suspended {
+        SUSPENDED_MAX
+    } else {
+        route.stage_max()
+    };
+    let text = format!(
+        "route {} ({}) stays at {stage:?}",
+        route.index, route.features
+    );
+    Some(Expectation {
+        clause: SERVED,
+        text,
+        within,
+    })
 }
 
 fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
     let route = conversation.route.take().expect("a route has led here");
     conversation.partner = Some(person);
     conversation.reached.push(route.index);
-    let features = route.features.0.iter().filter(|feature| **feature != Feature::Long);
+    let features = route
+        .features
+        .0
+        .iter()
+        .filter(|feature| **feature != Feature::Long);
     conversation.verdict.features.0.extend(features);
     let has_passed = |stage| route.stages.iter().any(|(passed, _)| *passed == stage);
     let has_skipped_bot =
         route.features.has_any(&[Feature::Bot, Feature::BotFails]) && !has_passed(Stage::Bot);
-    if has_skipped_bot && cx.operator.may_have_applied(&[Feature::Delete], route.began) {
+    if has_skipped_bot
+        && cx
+            .operator
+            .may_have_applied(&[Feature::Delete], route.began)
+    {
         // The flow of a deleted trunk calls no target, and its record must say so.
-        if !cx.conditions.had_outage(Some(Service::Streams), route.began, cx.now) {
+        if !cx
+            .conditions
+            .had_outage(Some(Service::Streams), route.began, cx.now)
+        {
             conversation.events.extend(["flow-without-target"]);
         }
-        conversation.verdict.exceptions.insert(Exception::RefusedByRule);
+        conversation
+            .verdict
+            .exceptions
+            .insert(Exception::RefusedByRule);
         return;
     }
     conversation.events.extend(route.events());
@@ -305,14 +378,22 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
         && !has_passed(Stage::Menu)
         && !conversation.verdict.features.has(Feature::Hold)
     {
-        ("menu", conversation.verdict.if_disturbed(route.began, Exception::AudioGap))
+        (
+            "menu",
+            conversation
+                .verdict
+                .if_disturbed(route.began, Exception::AudioGap),
+        )
     } else {
         return;
     };
     conversation.verdict.fail_unless(
         exception,
         SERVED,
-        format!("the caller has not heard the {skipped}{}", conversation.circumstances(cx)),
+        format!(
+            "the caller has not heard the {skipped}{}",
+            conversation.circumstances(cx)
+        ),
     );
 }
 

@@ -61,11 +61,15 @@ pub(super) fn begin_transfer(
         (Feature::ApiTransfer, Some(_)) => true,
         (Feature::ApiTransfer, None) => {
             let is_in_flow = |route: &Route| {
-                route.has_flow() && route.stage().0 < Stage::Ringing && route.stage().0 > Stage::Start
+                route.has_flow()
+                    && route.stage().0 < Stage::Ringing
+                    && route.stage().0 > Stage::Start
             };
             conversation.route.as_ref().is_some_and(is_in_flow) && !step.route.has(Feature::Busy)
         }
-        (_, partner) => partner.is_some_and(|partner| conversation.legs[partner].phone.device == Device::Pbx),
+        (_, partner) => {
+            partner.is_some_and(|partner| conversation.legs[partner].phone.device == Device::Pbx)
+        }
     };
     if !is_able
         || conversation.transfer.is_some()
@@ -77,12 +81,21 @@ pub(super) fn begin_transfer(
     let mut consultation = None;
     if step.action == Feature::Attended {
         let from = conversation.number(Party::Staff, 0).to_string();
-        let to = Delivery::new(cx.hosts, conversation.script.id, index, &step.route).dialled().to_string();
-        consultation = Some(conversation.call(cx, Role::Consultation, Device::Pbx, [&from, &to], Vec::new()));
+        let to = Delivery::new(cx.hosts, conversation.script.id, index, &step.route)
+            .dialled()
+            .to_string();
+        consultation = Some(conversation.call(
+            cx,
+            Role::Consultation,
+            Device::Pbx,
+            [&from, &to],
+            Vec::new(),
+        ));
     }
-    if let (Some(partner), true) =
-        (conversation.partner, step.action != Feature::ApiTransfer && step.variant < 6)
-    {
+    if let (Some(partner), true) = (
+        conversation.partner,
+        step.action != Feature::ApiTransfer && step.variant < 6,
+    ) {
         conversation.legs[partner].phone.change(Change::Hold);
     }
     conversation.transfer = Some(Transfer {
@@ -103,8 +116,12 @@ pub(super) fn begin_transfer(
 }
 
 pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
-    let Some(transfer) = &conversation.transfer else { return };
-    let Some(route) = &transfer.route else { return conclude_transfer(conversation, cx) };
+    let Some(transfer) = &conversation.transfer else {
+        return;
+    };
+    let Some(route) = &transfer.route else {
+        return conclude_transfer(conversation, cx);
+    };
     if !transfer.is_requested {
         let has_consulted = transfer.consultation.is_none_or(|leg| {
             conversation.legs[leg].phone.is_stable()
@@ -117,12 +134,16 @@ pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_
         });
         if transfer.is_unreported()
             || has_consulted
-                && transfer.transferor.is_some_and(|leg| conversation.legs[leg].phone.is_stable())
+                && transfer
+                    .transferor
+                    .is_some_and(|leg| conversation.legs[leg].phone.is_stable())
         {
             request_transfer(conversation, cx, route.index);
         }
     } else if transfer.is_unreported() && route.features.has(Feature::Busy) {
-        let is_over = route.offered.is_some_and(|at| cx.now.since(at) > Duration::from_secs(1));
+        let is_over = route
+            .offered
+            .is_some_and(|at| cx.now.since(at) > Duration::from_secs(1));
         if is_over && transfer.is_accepted && cx.conditions.is_calm(cx.now) {
             fail_transfer(conversation, cx, &Failure::silent("the target is busy"));
         }
@@ -130,12 +151,25 @@ pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_
 }
 
 /// A transfer is done when the customer hears its target, or its target's flow.
-pub(super) fn follow_transfer(conversation: &mut Conversation, cx: &Context<'_>, heard: Option<Tone>) {
-    let Some(transfer) = conversation.transfer.as_ref().filter(|transfer| transfer.is_requested) else {
+pub(super) fn follow_transfer(
+    conversation: &mut Conversation,
+    cx: &Context<'_>,
+    heard: Option<Tone>,
+) {
+    let Some(transfer) = conversation
+        .transfer
+        .as_ref()
+        .filter(|transfer| transfer.is_requested)
+    else {
         return;
     };
     let Some(route) = &transfer.route else { return };
-    let is_released = |leg: usize| matches!(conversation.legs[leg].phone.ended, Some((_, Ending::Released)));
+    let is_released = |leg: usize| {
+        matches!(
+            conversation.legs[leg].phone.ended,
+            Some((_, Ending::Released))
+        )
+    };
     let is_in_flow = transfer.transferor.is_some()
         && (route.stage().0 == Stage::Bot
             || matches!(heard, Some(Tone::Menu(_) | Tone::Music))
@@ -147,7 +181,9 @@ pub(super) fn follow_transfer(conversation: &mut Conversation, cx: &Context<'_>,
 
 /// The REFER or the order was accepted.
 pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
-    let Some(transfer) = &mut conversation.transfer else { return };
+    let Some(transfer) = &mut conversation.transfer else {
+        return;
+    };
     transfer.is_accepted = true;
     match transfer.transferor {
         None if conversation.partner.is_some() && transfer.route.is_some() => {
@@ -176,10 +212,14 @@ pub(super) fn handle_transfer_event(
         return;
     }
     let Some(transfer) = &mut conversation.transfer else {
-        if matches!(event, Event::Notified { status: 200, .. }) && conversation.partner == Some(leg) {
+        if matches!(event, Event::Notified { status: 200, .. }) && conversation.partner == Some(leg)
+        {
             conversation.verdict.fail(
                 TRANSFER,
-                format!("success is reported after a failure{}", conversation.circumstances(cx)),
+                format!(
+                    "success is reported after a failure{}",
+                    conversation.circumstances(cx)
+                ),
             );
         }
         return;
@@ -189,7 +229,8 @@ pub(super) fn handle_transfer_event(
         _ if transfer.transferor != Some(leg) => {}
         Event::ReferResponse(..300, _) => accept_transfer(conversation, cx),
         Event::ReferResponse(status, warning) => {
-            let failure = Failure::refused(status, &warning, format!("REFER gets {status} {warning}"));
+            let failure =
+                Failure::refused(status, &warning, format!("REFER gets {status} {warning}"));
             fail_transfer(conversation, cx, &failure);
         }
         Event::Notified { id, .. } if id.is_some() && id != transfer.refer => {
@@ -197,7 +238,9 @@ pub(super) fn handle_transfer_event(
             if id < Some(crate::conversations::parties::FIRST_CSEQ)
                 || id > transfer.refer && transfer.refer.is_some()
             {
-                conversation.verdict.fail(TRANSFER, "a NOTIFY names another REFER".to_owned());
+                conversation
+                    .verdict
+                    .fail(TRANSFER, "a NOTIFY names another REFER".to_owned());
             }
         }
         Event::Notified { status: 200, .. } if transfer.is_passed_on => {
@@ -221,9 +264,15 @@ pub(super) fn handle_transfer_event(
 }
 
 /// The transferor returns to the customer. The failure needs a reason.
-pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, failure: &Failure) {
+pub(super) fn fail_transfer(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    failure: &Failure,
+) {
     let circumstances = conversation.circumstances(cx);
-    let Some(transfer) = conversation.transfer.take() else { return };
+    let Some(transfer) = conversation.transfer.take() else {
+        return;
+    };
     let found = format!(
         "`{}` ({}) fails: {failure}{circumstances}",
         transfer.step.action.name(),
@@ -232,7 +281,9 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     let Some(route) = &transfer.route else {
         // An order that is repeated after its transfer can be refused.
         let exception = if transfer.is_unreported() {
-            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
+            conversation
+                .verdict
+                .if_disturbed(transfer.began, Exception::Unavailable)
         } else {
             None
         };
@@ -245,7 +296,9 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     if transfer.is_unreported() && !transfer.is_accepted && route.offered.is_some() {
         // Only a 503 leaves the outcome of an order open.
         let exception = if failure.status() == Some(503) {
-            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
+            conversation
+                .verdict
+                .if_disturbed(transfer.began, Exception::Unavailable)
         } else {
             None
         };
@@ -265,24 +318,39 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
         conversation.note(Feature::Busy);
         conversation.note(transfer.step.action);
         if !transfer.is_passed_on
-            && (transfer.is_failure_reported || conversation.verdict.disturbed_at < Some(transfer.began))
+            && (transfer.is_failure_reported
+                || conversation.verdict.disturbed_at < Some(transfer.began))
         {
             conversation.events.push("transfer-failed");
         }
     } else if transfer.transferor.is_none()
         && failure.status() == Some(409)
-        && conversation.route.as_ref().is_none_or(|route| route.offered.is_some())
+        && conversation
+            .route
+            .as_ref()
+            .is_none_or(|route| route.offered.is_some())
     {
-        conversation.verdict.exceptions.insert(Exception::FlowDialling);
+        conversation
+            .verdict
+            .exceptions
+            .insert(Exception::FlowDialling);
     } else {
         // The node that has received an order may die before it responds.
         let exception = if transfer.is_unreported() && !transfer.is_accepted {
-            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
+            conversation
+                .verdict
+                .if_disturbed(transfer.began, Exception::Unavailable)
         } else {
             conversation.unavailable(cx, transfer.began)
         };
         let restrictions = transfer_restrictions(conversation, cx, &transfer, route);
-        judge_failure(conversation, (route.index, failure), restrictions, exception, (TRANSFER, found));
+        judge_failure(
+            conversation,
+            (route.index, failure),
+            restrictions,
+            exception,
+            (TRANSFER, found),
+        );
     }
     if let Some(leg) = transfer.consultation {
         conversation.hang_up(cx, leg);
@@ -304,8 +372,8 @@ fn transfer_restrictions(
     route: &Route,
 ) -> BTreeSet<Restriction> {
     let action = transfer.step.action;
-    let needs_channel =
-        action == Feature::Attended || action != Feature::Replaces && !route.features.has(Feature::External);
+    let needs_channel = action == Feature::Attended
+        || action != Feature::Replaces && !route.features.has(Feature::External);
     let is_joined = conversation.is_joined();
     let mut restrictions = cx.restrictions(transfer.began);
     if restrictions.contains(&Restriction::Block)
@@ -335,22 +403,39 @@ fn transfer_restrictions(
 fn request_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) {
     let transfer = conversation.transfer.as_mut().expect("it has begun");
     transfer.is_requested = true;
-    let delivery = Delivery::new(cx.hosts, conversation.script.id, index, &transfer.step.route);
-    let replaces =
-        |leg: usize| cx.devices[Device::Pbx].dialogs[conversation.legs[leg].phone.dialog].replaces();
+    let delivery = Delivery::new(
+        cx.hosts,
+        conversation.script.id,
+        index,
+        &transfer.step.route,
+    );
+    let replaces = |leg: usize| {
+        cx.devices[Device::Pbx].dialogs[conversation.legs[leg].phone.dialog].replaces()
+    };
     match (transfer.step.action, transfer.transferor) {
         (Feature::Replaces, Some(transferor)) => {
             let fields = vec![format!("Replaces: {}", replaces(transferor))];
-            let [from, to] =
-                [conversation.number(Party::Staff, index), conversation.number(Party::Customer, 0)]
-                    .map(|number| number.to_string());
+            let [from, to] = [
+                conversation.number(Party::Staff, index),
+                conversation.number(Party::Customer, 0),
+            ]
+            .map(|number| number.to_string());
             conversation.call(cx, Role::Staff(index), Device::Pbx, [&from, &to], fields);
         }
         (Feature::Blind | Feature::Attended, Some(transferor)) => {
-            let escape = |text: String| text.replace('@', "%40").replace(';', "%3B").replace('=', "%3D");
-            let header = transfer.consultation.map(|leg| format!("?Replaces={}", escape(replaces(leg))));
-            let field =
-                format!("Refer-To: <sip:{}@{DOMAIN}{}>", delivery.dialled(), header.unwrap_or_default());
+            let escape = |text: String| {
+                text.replace('@', "%40")
+                    .replace(';', "%3B")
+                    .replace('=', "%3D")
+            };
+            let header = transfer
+                .consultation
+                .map(|leg| format!("?Replaces={}", escape(replaces(leg))));
+            let field = format!(
+                "Refer-To: <sip:{}@{DOMAIN}{}>",
+                delivery.dialled(),
+                header.unwrap_or_default()
+            );
             transfer.refer = Some(conversation.legs[transferor].phone.send(
                 &mut cx.devices[Device::Pbx],
                 "REFER",
@@ -368,10 +453,17 @@ fn request_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, index
 }
 
 /// The customer reports the result of a call that it makes elsewhere (RFC 3515 §2.4.4).
-fn perform_passed_refer(conversation: &mut Conversation, cx: &mut Context<'_>, leg: usize, cseq: u32) {
+fn perform_passed_refer(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    leg: usize,
+    cseq: u32,
+) {
     let transfer = conversation.transfer.as_mut().expect("it has begun");
     if std::mem::replace(&mut transfer.is_passed_on, true) {
-        conversation.verdict.fail(TRANSFER, "the customer gets two REFERs".to_owned());
+        conversation
+            .verdict
+            .fail(TRANSFER, "the customer gets two REFERs".to_owned());
     }
     let result = if transfer.step.route.has(Feature::Busy) {
         "SIP/2.0 486 Busy Here\r\n"
@@ -379,17 +471,26 @@ fn perform_passed_refer(conversation: &mut Conversation, cx: &mut Context<'_>, l
         "SIP/2.0 200 OK\r\n"
     };
     let event = format!("Event: refer;id={cseq}");
-    let fields =
-        [&event, "Subscription-State: terminated;reason=noresource", "Content-Type: message/sipfrag"];
+    let fields = [
+        &event,
+        "Subscription-State: terminated;reason=noresource",
+        "Content-Type: message/sipfrag",
+    ];
     let phone = &conversation.legs[leg].phone;
     phone.send(&mut cx.devices[phone.device], "NOTIFY", &fields, result);
-    conversation.verdict.features.0.extend([Feature::PassRefer, transfer.step.action]);
+    conversation
+        .verdict
+        .features
+        .0
+        .extend([Feature::PassRefer, transfer.step.action]);
 }
 
 /// The transfer's route becomes the call's.
 fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
     let transfer = conversation.transfer.as_mut().expect("it has begun");
-    let Some(mut route) = transfer.route.take() else { return };
+    let Some(mut route) = transfer.route.take() else {
+        return;
+    };
     if transfer.transferor.is_some() {
         conversation.transferred_at = Some(cx.now);
         conversation.was_transferred_in_pause |= conversation.orders.may_be_paused();
@@ -406,14 +507,26 @@ fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
 /// A transfer that is done is over once its transferor's leg has ended.
 fn conclude_transfer(conversation: &mut Conversation, cx: &Context<'_>) {
     let has_left = |transfer: &mut Transfer| {
-        transfer.transferor.is_none_or(|leg| !conversation.legs[leg].phone.is_live())
+        transfer
+            .transferor
+            .is_none_or(|leg| !conversation.legs[leg].phone.is_live())
     };
-    let Some(transfer) = conversation.transfer.take_if(has_left) else { return };
-    let has_waited = transfer
-        .transferor
-        .is_some_and(|leg| matches!(conversation.legs[leg].phone.ended, Some((_, Ending::Released))));
+    let Some(transfer) = conversation.transfer.take_if(has_left) else {
+        return;
+    };
+    let has_waited = transfer.transferor.is_some_and(|leg| {
+        matches!(
+            conversation.legs[leg].phone.ended,
+            Some((_, Ending::Released))
+        )
+    });
     if transfer.refer.is_some() && has_waited && !transfer.is_success_reported {
-        let found = format!("it is done, and no result was reported{}", conversation.circumstances(cx));
-        conversation.verdict.fail_unless(conversation.lost_message(cx), TRANSFER, found);
+        let found = format!(
+            "it is done, and no result was reported{}",
+            conversation.circumstances(cx)
+        );
+        conversation
+            .verdict
+            .fail_unless(conversation.lost_message(cx), TRANSFER, found);
     }
 }

@@ -43,10 +43,17 @@ impl Closing {
         if self.call.is_none() && (self.due..CALM).contains(&tick.now) {
             let month = format!("2001-{:02}", 1 + self.sent / 2 % 12);
             let order = json!({ "month": month, "provider": format!("provider {}", self.sent) });
-            self.call = Some(ApiCall::new(request("POST", "/v1/statements".to_owned(), order), self.sent));
+            self.call = Some(ApiCall::new(
+                request("POST", "/v1/statements".to_owned(), order),
+                self.sent,
+            ));
             self.sent += 1;
         }
-        let Some(response) = self.call.as_mut().and_then(|call| call.poll(tick.now, tick.members)) else {
+        let Some(response) = self
+            .call
+            .as_mut()
+            .and_then(|call| call.poll(tick.now, tick.members))
+        else {
             return;
         };
         self.call = None;
@@ -55,8 +62,15 @@ impl Closing {
         for item in body["items"].as_array().into_iter().flatten() {
             let text = |key: &str| item[key].as_str().unwrap_or_default().to_owned();
             let number = item["number"].as_u64().unwrap_or(0);
-            if self.confirmed.insert(number, (text("tenant_id"), text("month"))).is_some() {
-                self.violations.push((tick.now, format!("two responses have the new statement {number}")));
+            if self
+                .confirmed
+                .insert(number, (text("tenant_id"), text("month")))
+                .is_some()
+            {
+                self.violations.push((
+                    tick.now,
+                    format!("two responses have the new statement {number}"),
+                ));
             }
         }
         self.check(tick, false);
@@ -71,21 +85,34 @@ impl Closing {
             let mut months = BTreeSet::new();
             for (expected, statement) in (1..).zip(statements.iter()) {
                 let is_first = months.insert((&statement.tenant, &statement.month));
-                let is_unchanged =
-                    *self.seen.entry(statement.number).or_insert_with(|| statement.clone()) == *statement;
+                let is_unchanged = *self
+                    .seen
+                    .entry(statement.number)
+                    .or_insert_with(|| statement.clone())
+                    == *statement;
                 if statement.number != expected || !is_first || !is_unchanged {
-                    let ClosedStatement { number, tenant, month, .. } = &**statement;
+                    let ClosedStatement {
+                        number,
+                        tenant,
+                        month,
+                        ..
+                    } = &**statement;
                     let found = format!(
                         "node {id} has a wrong statement {number} in place {expected}: {month} of {tenant}"
                     );
                     self.violations.push((tick.now, found));
                     return;
                 }
-                found_by_number.insert(expected, (statement.tenant.to_string(), statement.month.clone()));
+                found_by_number.insert(
+                    expected,
+                    (statement.tenant.to_string(), statement.month.clone()),
+                );
             }
         }
-        let lost =
-            self.confirmed.iter().find(|(number, subject)| found_by_number.get(*number) != Some(*subject));
+        let lost = self
+            .confirmed
+            .iter()
+            .find(|(number, subject)| found_by_number.get(*number) != Some(*subject));
         if let Some((number, (tenant, month))) = lost
             && is_calm
         {

@@ -76,10 +76,19 @@ pub(super) struct Customer {
 }
 
 impl Customer {
-    pub fn new(serial: usize, place: Place, server: IpAddr, network: Arc<dyn env::Network>) -> Customer {
+    pub fn new(
+        serial: usize,
+        place: Place,
+        server: IpAddr,
+        network: Arc<dyn env::Network>,
+    ) -> Customer {
         let address = SocketAddr::new(Network::Local.peer(FIRST_HOST + serial as u16), 5060);
-        let mut pbx =
-            Agent::new(0, network, (Transport::Udp, address), (DOMAIN, SocketAddr::new(server, 5060)));
+        let mut pbx = Agent::new(
+            0,
+            network,
+            (Transport::Udp, address),
+            (DOMAIN, SocketAddr::new(server, 5060)),
+        );
         pbx.user = place.numbers()[0].to_string();
         pbx.automatic = vec!["OPTIONS"];
         Customer {
@@ -121,11 +130,18 @@ impl Customer {
     }
 
     pub fn private_to_a_neighbour(&self) -> Vec<String> {
-        vec![self.address.ip().to_string(), self.mark(), self.place.name().to_owned()]
+        vec![
+            self.address.ip().to_string(),
+            self.mark(),
+            self.place.name().to_owned(),
+        ]
     }
 
     pub fn private_to_a_successor(&self) -> Vec<String> {
-        [self.address.ip().to_string(), self.mark()].into_iter().chain(self.calls.iter().cloned()).collect()
+        [self.address.ip().to_string(), self.mark()]
+            .into_iter()
+            .chain(self.calls.iter().cloned())
+            .collect()
     }
 
     /// Places a call, which it ends at `until`.
@@ -140,12 +156,17 @@ impl Customer {
 
     /// Reads every route once more, and then no more.
     pub fn read_all(&mut self) {
-        let traces = self.calls.iter().take(TRACES_MAX).map(|id| get(format!("/v1/trace/{id}")));
+        let traces = self
+            .calls
+            .iter()
+            .take(TRACES_MAX)
+            .map(|id| get(format!("/v1/trace/{id}")));
         self.last_reads = Some(self.lists().into_iter().chain(traces).collect());
     }
 
     pub fn is_done(&self) -> bool {
-        let has_read_all = self.reading.is_none() && self.last_reads.as_ref().is_some_and(VecDeque::is_empty);
+        let has_read_all =
+            self.reading.is_none() && self.last_reads.as_ref().is_some_and(VecDeque::is_empty);
         has_read_all || self.is_replaced
     }
 
@@ -158,10 +179,16 @@ impl Customer {
         for dialog in 0..self.pbx.dialogs.len() {
             while let Some(message) = self.pbx.dialogs[dialog].take() {
                 self.receive(dialog, &message);
-                received.push((format!("the SIP message {}", message.name()), message.text().to_owned()));
+                received.push((
+                    format!("the SIP message {}", message.name()),
+                    message.text().to_owned(),
+                ));
             }
         }
-        let due = self.ends.iter().find(|(_, end)| end.is_some_and(|end| tick.now >= end));
+        let due = self
+            .ends
+            .iter()
+            .find(|(_, end)| end.is_some_and(|end| tick.now >= end));
         if let Some((&dialog, _)) = due {
             self.ends.remove(&dialog);
             self.send(dialog, "BYE");
@@ -212,7 +239,13 @@ impl Customer {
                 None => self.draw_request(rng),
             };
             let source = format!("{} {}", next.method, next.path);
-            let call = ApiCall::new(Request { token: Some(token), ..next }, rng.below(7) as usize);
+            let call = ApiCall::new(
+                Request {
+                    token: Some(token),
+                    ..next
+                },
+                rng.below(7) as usize,
+            );
             self.reading = Some((source, call, tick.now + PATIENCE));
         }
         let (_, call, until) = self.reading.as_mut()?;
@@ -227,18 +260,26 @@ impl Customer {
         if source.ends_with("/v1/calls") || source.ends_with("/v1/cdrs") {
             let list: Value = serde_json::from_str(&body).unwrap_or_default();
             let items = list["items"].as_array().into_iter().flatten();
-            self.calls.extend(items.filter_map(|item| Some(item["id"].as_str()?.to_owned())));
+            self.calls
+                .extend(items.filter_map(|item| Some(item["id"].as_str()?.to_owned())));
         }
         Some((source, body))
     }
 
     fn draw_request(&self, rng: &mut Rng) -> Request {
-        let known = self.calls.iter().nth(rng.below(self.calls.len().max(1) as u64) as usize);
+        let known = self
+            .calls
+            .iter()
+            .nth(rng.below(self.calls.len().max(1) as u64) as usize);
         match (rng.below(6), known, self.calls.last()) {
             (0, Some(id), _) => get(format!("/v1/trace/{id}")),
             (1, _, Some(id)) => {
                 let action = if rng.below(2) == 0 { "pause" } else { "resume" };
-                request("POST", format!("/v1/calls/{id}/recording"), json!({ "action": action }))
+                request(
+                    "POST",
+                    format!("/v1/calls/{id}/recording"),
+                    json!({ "action": action }),
+                )
             }
             (2 | 3, ..) => get("/v1/calls".to_owned()),
             _ => {
@@ -250,10 +291,20 @@ impl Customer {
 
     fn lists(&self) -> Vec<Request> {
         let name = self.place.name();
-        let shared =
-            ["cdrs", "overview", "usage?by=tenant,trunk", "audit", "recordings", "balances", "statements"];
+        let shared = [
+            "cdrs",
+            "overview",
+            "usage?by=tenant,trunk",
+            "audit",
+            "recordings",
+            "balances",
+            "statements",
+        ];
         let paths = shared.into_iter().map(str::to_owned);
-        let paths = paths.chain([format!("statements/{name}"), format!("trunks/{name}?describe=true")]);
+        let paths = paths.chain([
+            format!("statements/{name}"),
+            format!("trunks/{name}?describe=true"),
+        ]);
         paths.map(|path| get(format!("/v1/{path}"))).collect()
     }
 }

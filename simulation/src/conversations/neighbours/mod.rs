@@ -43,8 +43,9 @@ impl Neighbours {
     pub fn new(plan: &Plan, server: IpAddr, network: Arc<dyn env::Network>) -> Neighbours {
         let mut rng = Rng::from_u64(plan.seed ^ SALT);
         let span_ms = CALM.since(FIRST).as_millis() as u64;
-        let mut replace_at: Vec<Instant> =
-            (0..2).map(|_| FIRST + Duration::from_millis(span_ms / 4 + rng.below(span_ms / 2))).collect();
+        let mut replace_at: Vec<Instant> = (0..2)
+            .map(|_| FIRST + Duration::from_millis(span_ms / 4 + rng.below(span_ms / 2)))
+            .collect();
         replace_at.sort();
         Neighbours {
             customers: Vec::new(),
@@ -77,7 +78,9 @@ impl Neighbours {
                 self.check(tick.now, index, &source, &text);
             }
         }
-        if tick.now >= CALM + LONGEST_CALL && tick.conditions.is_calm(tick.now) && self.replacement.is_none()
+        if tick.now >= CALM + LONGEST_CALL
+            && tick.conditions.is_calm(tick.now)
+            && self.replacement.is_none()
         {
             self.close(tick);
         }
@@ -86,7 +89,10 @@ impl Neighbours {
     /// Creates both customers, and then replaces one at each of the drawn times.
     fn operate(&mut self, tick: &Tick<'_>) {
         if let Some(replacement) = &mut self.replacement {
-            let new = self.customers.last_mut().expect("it is for the last customer");
+            let new = self
+                .customers
+                .last_mut()
+                .expect("it is for the last customer");
             if replacement.poll(tick, new) {
                 self.replacement = None;
             }
@@ -95,23 +101,38 @@ impl Neighbours {
         let place = match self.customers.len() {
             0 => Place::East,
             1 => Place::West,
-            _ if self.is_closing || self.replace_at.first().is_none_or(|at| tick.now < *at) => return,
+            _ if self.is_closing || self.replace_at.first().is_none_or(|at| tick.now < *at) => {
+                return;
+            }
             _ => {
                 self.replace_at.remove(0);
                 Place::BOTH[self.rng.below(2) as usize]
             }
         };
-        let new = Customer::new(self.customers.len(), place, self.server, self.network.clone());
-        let former = self.customers.iter_mut().rfind(|customer| customer.place == place);
+        let new = Customer::new(
+            self.customers.len(),
+            place,
+            self.server,
+            self.network.clone(),
+        );
+        let former = self
+            .customers
+            .iter_mut()
+            .rfind(|customer| customer.place == place);
         self.replacement = Some(Replacement::new(&new, former));
         self.customers.push(new);
     }
 
     fn place_call(&mut self, now: Instant) {
         let place = Place::BOTH[self.rng.below(2) as usize];
-        let lasts = Duration::from_millis(500 + self.rng.below(LONGEST_CALL.as_millis() as u64 - 500));
+        let lasts =
+            Duration::from_millis(500 + self.rng.below(LONGEST_CALL.as_millis() as u64 - 500));
         let number = place.other().numbers()[self.rng.below(2) as usize];
-        if let Some(caller) = self.customers.iter_mut().rfind(|customer| customer.place == place) {
+        if let Some(caller) = self
+            .customers
+            .iter_mut()
+            .rfind(|customer| customer.place == place)
+        {
             caller.call(number, now + lasts);
         }
     }
@@ -129,10 +150,18 @@ impl Neighbours {
                 continue;
             };
             if let Some(value) = private.iter().find(|value| text.contains(value.as_str())) {
-                let whose =
-                    if is_predecessor { "the deleted tenant of its name" } else { other.place.name() };
-                self.violations
-                    .push((now, format!("{} reads {value} of {whose} in {source}", reader.place.name())));
+                let whose = if is_predecessor {
+                    "the deleted tenant of its name"
+                } else {
+                    other.place.name()
+                };
+                self.violations.push((
+                    now,
+                    format!(
+                        "{} reads {value} of {whose} in {source}",
+                        reader.place.name()
+                    ),
+                ));
             }
         }
     }
@@ -140,9 +169,11 @@ impl Neighbours {
     /// Whether the operator knows that a deletion lies between two customers of one name.
     fn is_distinct_from(&self, later: usize, earlier: usize) -> bool {
         let place = self.customers[later].place;
-        let mut between =
-            self.customers[earlier + 1..=later].iter().filter(|customer| customer.place == place);
-        !self.customers[earlier].may_be_applied_late && between.any(|customer| customer.follows_deletion)
+        let mut between = self.customers[earlier + 1..=later]
+            .iter()
+            .filter(|customer| customer.place == place);
+        !self.customers[earlier].may_be_applied_late
+            && between.any(|customer| customer.follows_deletion)
     }
 
     /// Ends the calls whose BYE was lost, and then lets the customers read everything once more.
@@ -150,7 +181,10 @@ impl Neighbours {
         let mut is_any_left = false;
         for node in tick.members.alive() {
             let live = node.cluster().read(cluster::State::live);
-            for call in live.iter().filter(|call| live_number(*call) == Some(NEIGHBOURS_CALL)) {
+            for call in live
+                .iter()
+                .filter(|call| live_number(*call) == Some(NEIGHBOURS_CALL))
+            {
                 is_any_left = true;
                 if tick.now >= self.call_at {
                     node.hang_up(call.id());

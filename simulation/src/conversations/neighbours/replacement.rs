@@ -42,18 +42,30 @@ impl Replacement {
             ]);
         }
         steps.extend([Step::Apply, Step::Pay, Step::CreateToken]);
-        Replacement { steps, next: 0, call: None, sent: new.serial, retry_at: Instant::ZERO }
+        Replacement {
+            steps,
+            next: 0,
+            call: None,
+            sent: new.serial,
+            retry_at: Instant::ZERO,
+        }
     }
 
     /// Sends what is due. Returns whether all is done.
     pub fn poll(&mut self, tick: &Tick<'_>, new: &mut Customer) -> bool {
-        let Some(&step) = self.steps.get(self.next) else { return true };
+        let Some(&step) = self.steps.get(self.next) else {
+            return true;
+        };
         if tick.now < self.retry_at {
             return false;
         }
         let sent = self.sent;
-        let call = self.call.get_or_insert_with(|| ApiCall::new(step.request(new, sent), sent));
-        let Some(response) = call.poll(tick.now, tick.members) else { return false };
+        let call = self
+            .call
+            .get_or_insert_with(|| ApiCall::new(step.request(new, sent), sent));
+        let Some(response) = call.poll(tick.now, tick.members) else {
+            return false;
+        };
         new.may_be_applied_late |= step == Step::Apply && call.attempts() > 1;
         self.call = None;
         self.sent += 1;
@@ -63,11 +75,20 @@ impl Replacement {
                 let token: Value = serde_json::from_str(&response.body).unwrap_or_default();
                 new.token = token["secret"].as_str().map(str::to_owned);
             }
-            (_, 200..300) | (Step::DeleteNumber(_) | Step::DeleteTrunk | Step::DeleteTenant, 404) => {}
+            (_, 200..300)
+            | (Step::DeleteNumber(_) | Step::DeleteTrunk | Step::DeleteTenant, 404) => {}
             // A node lagged behind, or an earlier attempt has taken effect late.
             _ => {
-                tracing::debug!("a replacement is repeated after {} {}", response.status, response.body);
-                let apply = self.steps.iter().position(|step| *step == Step::Apply).expect("each has it");
+                tracing::debug!(
+                    "a replacement is repeated after {} {}",
+                    response.status,
+                    response.body
+                );
+                let apply = self
+                    .steps
+                    .iter()
+                    .position(|step| *step == Step::Apply)
+                    .expect("each has it");
                 self.next = if self.next < apply { 0 } else { apply };
                 self.retry_at = tick.now + Duration::from_millis(500);
                 return false;
@@ -83,9 +104,11 @@ impl Step {
     fn request(self, customer: &Customer, attempt: usize) -> Request {
         let (name, mark) = (customer.place.name(), customer.mark());
         match self {
-            Step::DeleteNumber(index) => {
-                request("DELETE", format!("/v1/numbers/{}", customer.place.numbers()[index]), "")
-            }
+            Step::DeleteNumber(index) => request(
+                "DELETE",
+                format!("/v1/numbers/{}", customer.place.numbers()[index]),
+                "",
+            ),
             Step::DeleteTrunk => request("DELETE", format!("/v1/trunks/{name}"), ""),
             Step::DeleteTenant => request("DELETE", format!("/v1/tenants/{name}"), ""),
             Step::Apply => request("POST", "/v1/apply", customer.resources()),

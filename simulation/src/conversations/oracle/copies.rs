@@ -71,8 +71,13 @@ impl Copies {
         if !is_calm {
             return self.recent.clear();
         }
-        for (kind, _) in self.started.iter().filter(|(_, since)| now >= **since + SETTLES) {
-            self.recent.extend(tones.iter().map(|tone| (now, *kind, *tone)));
+        for (kind, _) in self
+            .started
+            .iter()
+            .filter(|(_, since)| now >= **since + SETTLES)
+        {
+            self.recent
+                .extend(tones.iter().map(|tone| (now, *kind, *tone)));
         }
         for (_, kind, tone) in self.recent.extract_if(.., |(at, ..)| now >= *at + SETTLES) {
             *self.due.entry((kind, tone)).or_default() += 1;
@@ -90,25 +95,38 @@ impl Copies {
     ) {
         for Recording { kind, tracks, keys } in copies {
             if keys.contains(&SECRET_KEY) {
-                verdict.fail(PAUSED, format!("{kind:?} has the digit of a pause{context}"));
+                verdict.fail(
+                    PAUSED,
+                    format!("{kind:?} has the digit of a pause{context}"),
+                );
             }
             for tone in tracks.iter().flat_map(BTreeMap::keys) {
                 match *tone {
-                    Tone::Voice(other, _) if other != conversation => {
-                        verdict.fail(RECORDED, format!("{kind:?} has {tone} of another call{context}"))
-                    }
+                    Tone::Voice(other, _) if other != conversation => verdict.fail(
+                        RECORDED,
+                        format!("{kind:?} has {tone} of another call{context}"),
+                    ),
                     Tone::Voice(_, Speaker::Secret) => {
                         verdict.fail(PAUSED, format!("{kind:?} has {tone}{context}"))
                     }
                     _ => {}
                 }
             }
-            if tracks.iter().all(|track| track.contains_key(&Tone::Voice(conversation, Speaker::Customer))) {
-                verdict.fail(RECORDED, format!("{kind:?} has the customer on both tracks{context}"));
+            if tracks
+                .iter()
+                .all(|track| track.contains_key(&Tone::Voice(conversation, Speaker::Customer)))
+            {
+                verdict.fail(
+                    RECORDED,
+                    format!("{kind:?} has the customer on both tracks{context}"),
+                );
             }
         }
         for (&(kind, tone), &due) in &self.due {
-            let tracks = copies.iter().filter(|copy| copy.kind == kind).flat_map(|copy| &copy.tracks);
+            let tracks = copies
+                .iter()
+                .filter(|copy| copy.kind == kind)
+                .flat_map(|copy| &copy.tracks);
             let frames: u32 = tracks.filter_map(|track| track.get(&tone)).sum();
             if frames + EDGE_FRAMES >= due * 9 / 10 {
                 continue;

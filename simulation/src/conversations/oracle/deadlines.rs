@@ -25,18 +25,30 @@ pub(crate) struct Deadlines {
 
 impl Deadlines {
     /// Takes all that does not hold now. Returns what is overdue.
-    pub fn update(&mut self, now: Instant, is_calm: bool, unmet: Vec<Expectation>) -> Option<&Expectation> {
+    pub fn update(
+        &mut self,
+        now: Instant,
+        is_calm: bool,
+        unmet: Vec<Expectation>,
+    ) -> Option<&Expectation> {
         let start = |new: &Expectation| match self.open.iter().find(|(known, _)| known == new) {
             Some((_, since)) if is_calm => *since,
             _ => now,
         };
-        self.open = unmet.into_iter().map(|new| (new.clone(), start(&new))).collect();
+        self.open = unmet
+            .into_iter()
+            .map(|new| (new.clone(), start(&new)))
+            .collect();
         if is_calm {
             self.is_recovering &= self.open.iter().any(|(_, since)| *since <= self.fault_at);
         } else {
             self.fault_at = now;
         }
-        let extension = if self.is_recovering { TRANSACTION } else { Duration::ZERO };
+        let extension = if self.is_recovering {
+            TRANSACTION
+        } else {
+            Duration::ZERO
+        };
         self.open
             .iter()
             .find(|(open, since)| now.since(*since) > open.within + extension)
@@ -50,7 +62,11 @@ impl Deadlines {
 
     /// Whether anything would be overdue without the extension.
     pub fn needs_extension(&self, now: Instant) -> bool {
-        self.is_recovering && self.open.iter().any(|(open, since)| now.since(*since) > open.within)
+        self.is_recovering
+            && self
+                .open
+                .iter()
+                .any(|(open, since)| now.since(*since) > open.within)
     }
 
     pub const fn is_recovering(&self) -> bool {
@@ -71,10 +87,16 @@ mod tests {
 
     /// The second at which an expectation of 2 s is overdue.
     fn overdue_at(deadlines: &mut Deadlines, calm_from: u64) -> Option<u64> {
-        let unmet = vec![Expectation { clause: "", text: String::new(), within: Duration::from_secs(2) }];
+        let unmet = vec![Expectation {
+            clause: "",
+            text: String::new(),
+            within: Duration::from_secs(2),
+        }];
         (0..100).find(|second| {
             let now = Instant::ZERO + Duration::from_secs(*second);
-            deadlines.update(now, *second >= calm_from, unmet.clone()).is_some()
+            deadlines
+                .update(now, *second >= calm_from, unmet.clone())
+                .is_some()
         })
     }
 

@@ -39,7 +39,13 @@ impl Digits {
         description: String,
     ) -> Option<char> {
         let key = KEYS.chars().nth(self.0.len())?;
-        self.0.push(Press { key, at: now, receiver, description, arrivals: Vec::new() });
+        self.0.push(Press {
+            key,
+            at: now,
+            receiver,
+            description,
+            arrivals: Vec::new(),
+        });
         Some(key)
     }
 
@@ -50,12 +56,23 @@ impl Digits {
         }
     }
 
-    pub fn receive(&mut self, endpoint: Endpoint, (key, mode): (char, DigitMode), verdict: &mut Verdict) {
+    pub fn receive(
+        &mut self,
+        endpoint: Endpoint,
+        (key, mode): (char, DigitMode),
+        verdict: &mut Verdict,
+    ) {
         let (since, found) = match self.0.iter_mut().find(|press| press.key == key) {
             None if [MENU_KEY, SECRET_KEY].contains(&key) => return,
-            None => (verdict.now, format!("{key} arrives, which nobody has pressed")),
+            None => (
+                verdict.now,
+                format!("{key} arrives, which nobody has pressed"),
+            ),
             Some(press) => {
-                let is_repeated = press.arrivals.iter().any(|(earlier, _)| *earlier == endpoint);
+                let is_repeated = press
+                    .arrivals
+                    .iter()
+                    .any(|(earlier, _)| *earlier == endpoint);
                 press.arrivals.push((endpoint, mode));
                 if !is_repeated {
                     return;
@@ -63,7 +80,11 @@ impl Digits {
                 (press.at, format!("{} arrives twice", press.description))
             }
         };
-        verdict.fail_unless(verdict.if_disturbed(since, Exception::DigitInFault), DIGITS, found);
+        verdict.fail_unless(
+            verdict.if_disturbed(since, Exception::DigitInFault),
+            DIGITS,
+            found,
+        );
     }
 
     /// Checks the presses whose time is over. A digit is owed only while its two parties stay connected.
@@ -77,9 +98,14 @@ impl Digits {
     ) {
         let now = verdict.now;
         for press in self.0.iter_mut().filter(|press| now >= press.at + TRAVELS) {
-            let Some(receiver) = press.receiver.take() else { continue };
+            let Some(receiver) = press.receiver.take() else {
+                continue;
+            };
             if connected_since.is_none_or(|since| since > press.at)
-                || press.arrivals.iter().all(|(endpoint, _)| *endpoint == receiver.0)
+                || press
+                    .arrivals
+                    .iter()
+                    .all(|(endpoint, _)| *endpoint == receiver.0)
                     && press.arrivals.contains(&receiver)
             {
                 continue;
@@ -96,7 +122,9 @@ impl Digits {
                 None
             };
             verdict.fail_unless(
-                verdict.if_disturbed(press.at, Exception::DigitInFault).or(blocked),
+                verdict
+                    .if_disturbed(press.at, Exception::DigitInFault)
+                    .or(blocked),
                 DIGITS,
                 found,
             );

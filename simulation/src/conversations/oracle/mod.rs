@@ -39,7 +39,12 @@ impl Verdict {
     }
 
     /// Counts the exception if there is one, and otherwise a violation.
-    pub fn fail_unless(&mut self, exception: Option<Exception>, clause: &'static str, found: String) {
+    pub fn fail_unless(
+        &mut self,
+        exception: Option<Exception>,
+        clause: &'static str,
+        found: String,
+    ) {
         match exception {
             Some(exception) => _ = self.exceptions.insert(exception),
             None => self.fail(clause, found),

@@ -55,13 +55,18 @@ impl CarrierLeg {
     fn describe(&self) -> String {
         let (min, max) = self.duration;
         let per_second = Rate::per_second(self.is_repriced == Some(true));
-        format!("{} + {per_second} a second for {min:?} to {max:?}", self.rate.setup())
+        format!(
+            "{} + {per_second} a second for {min:?} to {max:?}",
+            self.rate.setup()
+        )
     }
 
     /// Whether a record with this amount and duration can be for this leg.
     fn explains(&self, (amount, duration): (u64, Duration), durations: Durations) -> bool {
         let seconds = (duration.as_millis() as u64).div_ceil(1_000).max(1);
-        let tariffs = self.is_repriced.map_or([false, true], |is_repriced| [is_repriced; 2]);
+        let tariffs = self
+            .is_repriced
+            .map_or([false, true], |is_repriced| [is_repriced; 2]);
         let (min, max) = self.duration;
         let is_in_bounds = min <= duration + TOLERANCE && duration <= max + TOLERANCE;
         let is_checked = match durations {
@@ -69,10 +74,9 @@ impl CarrierLeg {
             Durations::Undisturbed => self.is_exact,
             Durations::None => false,
         };
-        tariffs
-            .iter()
-            .any(|is_repriced| amount == self.rate.setup() + seconds * Rate::per_second(*is_repriced))
-            && (is_in_bounds || !is_checked)
+        tariffs.iter().any(|is_repriced| {
+            amount == self.rate.setup() + seconds * Rate::per_second(*is_repriced)
+        }) && (is_in_bounds || !is_checked)
     }
 }
 
@@ -90,7 +94,11 @@ pub(crate) fn judge_prices(
             Duration::from_millis(record["duration_ms"].as_u64().unwrap_or(0)),
         )
     };
-    let charges: Vec<(u64, Duration)> = records.iter().map(read).filter(|(amount, _)| *amount > 0).collect();
+    let charges: Vec<(u64, Duration)> = records
+        .iter()
+        .map(read)
+        .filter(|(amount, _)| *amount > 0)
+        .collect();
     if pair_up(legs, &charges, Durations::All) {
         return;
     }
@@ -112,31 +120,47 @@ pub(crate) fn judge_prices(
             .find_map(|rate| wrong_count(legs, &charges, rate))
             .unwrap_or_else(|| "an amount is wrong".to_owned())
     };
-    let is_lost =
-        records.iter().any(|record| record["reason"].to_string().contains("lost with most of its nodes"));
+    let is_lost = records.iter().any(|record| {
+        record["reason"]
+            .to_string()
+            .contains("lost with most of its nodes")
+    });
     let expected: Vec<String> = legs.iter().map(CarrierLeg::describe).collect();
     verdict.fail_unless(
         is_lost.then_some(Exception::ShardLost),
         PRICED,
-        format!("{problem}{context}: charged {charges:?}, expected {}", expected.join(" and ")),
+        format!(
+            "{problem}{context}: charged {charges:?}, expected {}",
+            expected.join(" and ")
+        ),
     );
 }
 
 fn wrong_count(legs: &[CarrierLeg], charges: &[(u64, Duration)], rate: Rate) -> Option<String> {
-    let charged = charges.iter().filter(|(amount, _)| amount / 100_000 == rate.setup() / 100_000).count();
+    let charged = charges
+        .iter()
+        .filter(|(amount, _)| amount / 100_000 == rate.setup() / 100_000)
+        .count();
     let legs = legs.iter().filter(|leg| leg.rate == rate);
     if charged > legs.clone().count() {
         return Some(format!("the rate {rate:?} is charged too often"));
     }
-    (charged < legs.filter(|leg| leg.is_certain).count()).then(|| format!("the rate {rate:?} is not charged"))
+    (charged < legs.filter(|leg| leg.is_certain).count())
+        .then(|| format!("the rate {rate:?} is not charged"))
 }
 
 /// Whether each charge has a leg of its own, and each certain leg a charge.
 fn pair_up(legs: &[CarrierLeg], charges: &[(u64, Duration)], durations: Durations) -> bool {
-    let Some((leg, others)) = legs.split_first() else { return charges.is_empty() };
+    let Some((leg, others)) = legs.split_first() else {
+        return charges.is_empty();
+    };
     let takes = |index: usize| {
         leg.explains(charges[index], durations)
-            && pair_up(others, &[&charges[..index], &charges[index + 1..]].concat(), durations)
+            && pair_up(
+                others,
+                &[&charges[..index], &charges[index + 1..]].concat(),
+                durations,
+            )
     };
     (0..charges.len()).any(takes) || !leg.is_certain && pair_up(others, charges, durations)
 }
@@ -145,7 +169,9 @@ fn pair_up(legs: &[CarrierLeg], charges: &[(u64, Duration)], durations: Duration
 pub(crate) fn millionths(amount: &Value) -> i64 {
     let text = amount.as_str().unwrap_or("0");
     let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-    format!("{whole}{decimals:0<6}").parse().expect("amounts are decimal numbers")
+    format!("{whole}{decimals:0<6}")
+        .parse()
+        .expect("amounts are decimal numbers")
 }
 
 /// Transit times and commits, and a clock that runs 1 % wrong for a long call.
@@ -167,18 +193,36 @@ mod tests {
             is_exact: true,
             is_repriced: Some(false),
         };
-        let records: Vec<Value> =
-            records.iter().map(|(amount, ms)| json!({ "amount": amount, "duration_ms": ms })).collect();
-        let mut verdict = Verdict { now: machine::Instant::ZERO + time * 10, ..Verdict::default() };
-        judge_prices(&[leg], &records.iter().collect::<Vec<_>>(), false, "", &mut verdict);
-        verdict.violations.iter().filter_map(|(_, _, found)| found.split(':').next()).collect()
+        let records: Vec<Value> = records
+            .iter()
+            .map(|(amount, ms)| json!({ "amount": amount, "duration_ms": ms }))
+            .collect();
+        let mut verdict = Verdict {
+            now: machine::Instant::ZERO + time * 10,
+            ..Verdict::default()
+        };
+        judge_prices(
+            &[leg],
+            &records.iter().collect::<Vec<_>>(),
+            false,
+            "",
+            &mut verdict,
+        );
+        verdict
+            .violations
+            .iter()
+            .filter_map(|(_, _, found)| found.split(':').next())
+            .collect()
     }
 
     #[test]
     fn a_leg_needs_one_record_with_its_amount_and_duration() {
         assert_eq!(problem(&[("1.0002", 9_500), ("0", 9_500)]), "");
         assert_eq!(problem(&[]), "the rate Outgoing is not charged");
-        assert_eq!(problem(&[("1.0002", 9_500); 2]), "the rate Outgoing is charged too often");
+        assert_eq!(
+            problem(&[("1.0002", 9_500); 2]),
+            "the rate Outgoing is charged too often"
+        );
         assert_eq!(problem(&[("1.00018", 9_500)]), "an amount is wrong");
         assert_eq!(problem(&[("1.0004", 20_000)]), "a wrong duration is billed");
     }

@@ -21,7 +21,13 @@ pub(crate) struct ApiCall {
 impl ApiCall {
     /// `turn` selects the first node.
     pub const fn new(request: Request, turn: usize) -> ApiCall {
-        ApiCall { request, attempt: None, turn, attempts: 0, next: Instant::ZERO }
+        ApiCall {
+            request,
+            attempt: None,
+            turn,
+            attempts: 0,
+            next: Instant::ZERO,
+        }
     }
 
     /// How often the request has been sent.
@@ -33,7 +39,11 @@ impl ApiCall {
         if self.attempt.is_none() && now >= self.next {
             // A load balancer would ask /readyz.
             let mut nodes = members.up();
-            nodes.retain(|node| members.handle(*node).is_some_and(node::NodeHandle::is_ready));
+            nodes.retain(|node| {
+                members
+                    .handle(*node)
+                    .is_some_and(node::NodeHandle::is_ready)
+            });
             let api = members.api(nodes[self.turn.checked_rem(nodes.len())?])?;
             self.attempt = Some(api.send(self.request.clone()));
             self.attempts += 1;
@@ -47,8 +57,18 @@ impl ApiCall {
 }
 
 /// A request with the operator's token.
-pub(crate) fn request(method: &'static str, path: impl Into<String>, body: impl ToString) -> Request {
-    Request { method, path: path.into(), token: None, idempotency_key: None, body: body.to_string() }
+pub(crate) fn request(
+    method: &'static str,
+    path: impl Into<String>,
+    body: impl ToString,
+) -> Request {
+    Request {
+        method,
+        path: path.into(),
+        token: None,
+        idempotency_key: None,
+        body: body.to_string(),
+    }
 }
 
 const RETRY: Duration = Duration::from_millis(300);

@@ -94,7 +94,11 @@ impl Hosts {
     /// Its SIP URI, for a user if that is not empty.
     pub fn uri(&self, device: Device, user: &str) -> String {
         let separator = if user.is_empty() { "" } else { "@" };
-        format!("sip:{user}{separator}{};transport={}", self.address(device), self.transport(device).word())
+        format!(
+            "sip:{user}{separator}{};transport={}",
+            self.address(device),
+            self.transport(device).word()
+        )
     }
 
     /// Where it reaches a node or a home.
@@ -103,7 +107,11 @@ impl Hosts {
     }
 
     fn port(&self, device: Device) -> u16 {
-        if self.transport(device) == Transport::Tls { TLS_PORT } else { 5060 }
+        if self.transport(device) == Transport::Tls {
+            TLS_PORT
+        } else {
+            5060
+        }
     }
 
     fn network(&self, device: Device) -> Network {
@@ -159,7 +167,10 @@ pub(crate) fn codecs(features: &Features) -> Vec<AudioCodec> {
         (Feature::G722, AudioCodec::G722),
         (Feature::Opus, AudioCodec::Opus),
     ];
-    match single.into_iter().find(|(feature, _)| features.has(*feature)) {
+    match single
+        .into_iter()
+        .find(|(feature, _)| features.has(*feature))
+    {
         Some((_, codec)) => vec![codec],
         None => vec![AudioCodec::Pcma, AudioCodec::Pcmu],
     }

@@ -93,7 +93,13 @@ pub(crate) enum Event {
 
 impl Phone {
     /// A telephone that has yet to call or ring.
-    pub fn new(now: Instant, device: Device, dialog: usize, features: &Features, tone: Tone) -> Phone {
+    pub fn new(
+        now: Instant,
+        device: Device,
+        dialog: usize,
+        features: &Features,
+        tone: Tone,
+    ) -> Phone {
         Phone {
             device,
             dialog,
@@ -190,7 +196,12 @@ impl Phone {
     pub fn press(&mut self, agent: &mut Agent, key: char) {
         if self.uses_info {
             let body = format!("Signal={key}\r\nDuration=100\r\n");
-            self.send(agent, "INFO", &["Content-Type: application/dtmf-relay"], &body);
+            self.send(
+                agent,
+                "INFO",
+                &["Content-Type: application/dtmf-relay"],
+                &body,
+            );
         } else {
             self.transmitter.press(key);
         }
@@ -245,7 +256,10 @@ impl Phone {
                 self.ended = Some((now, Ending::Left));
             }
         }
-        if self.requested.is_some_and(|since| now.since(since) > FINAL_RESPONSE_MAX) {
+        if self
+            .requested
+            .is_some_and(|since| now.since(since) > FINAL_RESPONSE_MAX)
+        {
             self.end(now, agent, Ending::TimedOut("final response"));
         }
         if self.refresh_at.take_if(|at| now >= *at).is_some() {
@@ -265,7 +279,10 @@ impl Phone {
             Some(status @ 200..) => self.receive_response(now, agent, message, status),
             Some(_) => {}
             None if message.name() == "ACK" => {
-                self.is_confirmed |= self.unacknowledged.take_if(|cseq| *cseq == message.cseq().0).is_some();
+                self.is_confirmed |= self
+                    .unacknowledged
+                    .take_if(|cseq| *cseq == message.cseq().0)
+                    .is_some();
             }
             None => self.receive_request(now, agent, message),
         }
@@ -279,8 +296,8 @@ impl Phone {
         }
         self.remote_cseq = self.remote_cseq.max(Some(cseq));
         let has_offer = !request.body().is_empty();
-        let is_inviting =
-            self.answered.is_none() || self.requested.is_some() && self.wanted() != Some(Change::Refresh);
+        let is_inviting = self.answered.is_none()
+            || self.requested.is_some() && self.wanted() != Some(Change::Refresh);
         let status = match request.name() {
             "CANCEL" if self.response.is_none() => 200,
             "CANCEL" | "BYE" => {
@@ -289,9 +306,15 @@ impl Phone {
             }
             // A subscription outlasts the session (RFC 5057 §3).
             "NOTIFY" => {
-                let id = request.header("Event").split_once(";id=").and_then(|(_, id)| id.parse().ok());
-                if let Some(status @ 200..) =
-                    request.body().split(' ').nth(1).and_then(|word| word.parse().ok())
+                let id = request
+                    .header("Event")
+                    .split_once(";id=")
+                    .and_then(|(_, id)| id.parse().ok());
+                if let Some(status @ 200..) = request
+                    .body()
+                    .split(' ')
+                    .nth(1)
+                    .and_then(|word| word.parse().ok())
                 {
                     self.events.push(Event::Notified { id, status });
                 }
@@ -300,7 +323,11 @@ impl Phone {
             _ if !self.is_live() => 481,
             "INVITE" if is_inviting => 491,
             "UPDATE" if is_inviting && has_offer => 491,
-            "INVITE" | "UPDATE" if has_offer && !agent.dialogs[self.dialog].audio.accepts(request) => 488,
+            "INVITE" | "UPDATE"
+                if has_offer && !agent.dialogs[self.dialog].audio.accepts(request) =>
+            {
+                488
+            }
             "INVITE" => {
                 self.unacknowledged = Some(cseq);
                 return self.accept(now, agent);
@@ -312,7 +339,9 @@ impl Phone {
             }
             "INFO" => {
                 let key = request.sdp_line("Signal=").trim().chars().next();
-                self.receiver.digits.extend(key.map(|key| (key, DigitMode::Info)));
+                self.receiver
+                    .digits
+                    .extend(key.map(|key| (key, DigitMode::Info)));
                 200
             }
             _ => 200,
@@ -320,7 +349,13 @@ impl Phone {
         agent.respond(self.dialog, status);
     }
 
-    fn receive_response(&mut self, now: Instant, agent: &mut Agent, response: &Message, status: u16) {
+    fn receive_response(
+        &mut self,
+        now: Instant,
+        agent: &mut Agent,
+        response: &Message,
+        status: u16,
+    ) {
         if !agent.dialogs[self.dialog].is_current(response) {
             return;
         }
@@ -343,8 +378,12 @@ impl Phone {
                 self.calling = None;
                 self.end(now, agent, Ending::Refused(status, warning));
             }
-            ("INVITE" | "UPDATE" | "OPTIONS", 408 | 481) => self.end(now, agent, Ending::Unknown(status)),
-            ("INVITE" | "UPDATE", _) if (method == "UPDATE") == (self.wanted() == Some(Change::Refresh)) => {
+            ("INVITE" | "UPDATE" | "OPTIONS", 408 | 481) => {
+                self.end(now, agent, Ending::Unknown(status))
+            }
+            ("INVITE" | "UPDATE", _)
+                if (method == "UPDATE") == (self.wanted() == Some(Change::Refresh)) =>
+            {
                 self.complete_change(now, agent, status);
             }
             ("REFER", _) => self.events.push(Event::ReferResponse(status, warning)),
@@ -372,14 +411,24 @@ impl Phone {
             (_, Some((_, codec))) => vec![codec],
             (_, None) => codecs.clone(),
         };
-        audio.profile.is_holding = change == Change::Hold || self.is_holding && change != Change::Resume;
-        let request = agent.request(self.dialog, if change == Change::Refresh { "UPDATE" } else { "INVITE" });
+        audio.profile.is_holding =
+            change == Change::Hold || self.is_holding && change != Change::Resume;
+        let request = agent.request(
+            self.dialog,
+            if change == Change::Refresh {
+                "UPDATE"
+            } else {
+                "INVITE"
+            },
+        );
         agent.dialogs[self.dialog].audio.profile.codecs = codecs;
         self.send_session_message(agent, request, if self.is_caller { "uac" } else { "uas" });
     }
 
     fn complete_change(&mut self, now: Instant, agent: &mut Agent, status: u16) {
-        let (Some(_), Some(change)) = (self.requested.take(), self.wanted()) else { return };
+        let (Some(_), Some(change)) = (self.requested.take(), self.wanted()) else {
+            return;
+        };
         let profile = &mut agent.dialogs[self.dialog].audio.profile;
         if status == 200 {
             self.is_holding = profile.is_holding;
@@ -392,7 +441,8 @@ impl Phone {
         if matches!(status, 491 | 500..) {
             // RFC 3261 §14.1: the owner of the Call-ID waits longer. The clock stands in for a random number.
             let spread = Duration::from_millis(now.as_nanos() / 1_000_000 * 7_919 % 1_900);
-            self.retry_at = now + spread + Duration::from_millis(if self.is_caller { 2_100 } else { 100 });
+            self.retry_at =
+                now + spread + Duration::from_millis(if self.is_caller { 2_100 } else { 100 });
         } else {
             self.wanted.pop_front();
         }
@@ -416,7 +466,8 @@ impl Phone {
     }
 
     fn schedule_refresh(&mut self, now: Instant) {
-        self.refresh_at = (self.has_session_timer && self.is_caller).then(|| now + Duration::from_secs(45));
+        self.refresh_at =
+            (self.has_session_timer && self.is_caller).then(|| now + Duration::from_secs(45));
     }
 
     fn end(&mut self, now: Instant, agent: &mut Agent, ending: Ending) {
@@ -424,7 +475,10 @@ impl Phone {
             return;
         }
         if self.response.take().is_some() {
-            agent.respond(self.dialog, if ending == Ending::Released { 487 } else { 480 });
+            agent.respond(
+                self.dialog,
+                if ending == Ending::Released { 487 } else { 480 },
+            );
         } else if self.answered.is_some() && ending != Ending::Released {
             self.send(agent, "BYE", &[], "");
         }

@@ -34,7 +34,12 @@ impl Recorder {
                 if is_new && request.name() == "INVITE" && !request.has_to_tag() && !is_failing {
                     self.sessions.push(Session::new(agent, dialog, &request));
                 }
-                match (request.name(), self.sessions.iter_mut().find(|session| session.dialog == dialog)) {
+                match (
+                    request.name(),
+                    self.sessions
+                        .iter_mut()
+                        .find(|session| session.dialog == dialog),
+                ) {
                     _ if request.status().is_some() => {}
                     ("ACK", Some(session)) => session.is_acknowledged = true,
                     ("ACK", None) => {}
@@ -61,7 +66,11 @@ impl Recorder {
 
 impl Session {
     fn new(agent: &mut Agent, dialog: usize, invite: &Message) -> Session {
-        let tag = invite.header("From").split_once(";tag=").unwrap_or_default().1;
+        let tag = invite
+            .header("From")
+            .split_once(";tag=")
+            .unwrap_or_default()
+            .1;
         let number = Number::find(invite.text());
         if let Some(number) = number {
             // Only the metadata has a number, and the invariants need one in each message.
@@ -87,7 +96,8 @@ impl Session {
         let mut response = agent.response(self.dialog, 200);
         response.set_body("");
         if !request.sdp_line("m=").is_empty() {
-            let stream = |port: &Audio| format!("m=audio {} RTP/AVP 8 0\na=recvonly\n", port.local().port());
+            let stream =
+                |port: &Audio| format!("m=audio {} RTP/AVP 8 0\na=recvonly\n", port.local().port());
             let streams: String = self.ports.iter().map(stream).collect();
             response.set_body(&agent.dialogs[self.dialog].audio.session(&streams));
         }

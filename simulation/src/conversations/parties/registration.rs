@@ -39,7 +39,11 @@ impl Registration {
                 self.next = now + REFRESH;
             }
         }
-        if self.accepted.as_ref().is_some_and(|response| !agent.is_connected(response)) {
+        if self
+            .accepted
+            .as_ref()
+            .is_some_and(|response| !agent.is_connected(response))
+        {
             self.restart();
         }
         if now >= self.next {

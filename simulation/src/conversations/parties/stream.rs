@@ -21,11 +21,20 @@ pub(crate) struct Stream {
 
 impl Stream {
     pub fn new(now: Instant, peer: StreamPeer) -> Stream {
-        let number =
-            Number::find(&peer.stream().url).expect("nodes connect only to the URLs that they were given");
+        let number = Number::find(&peer.stream().url)
+            .expect("nodes connect only to the URLs that they were given");
         let samples = Tone::Voice(number.conversation, Speaker::Bot).frame(FRAME);
-        let frame = samples.into_iter().map(|sample| codec::encode(Law::Mu, sample)).collect();
-        Stream { number, peer, opened: now, tracks: Default::default(), frame }
+        let frame = samples
+            .into_iter()
+            .map(|sample| codec::encode(Law::Mu, sample))
+            .collect();
+        Stream {
+            number,
+            peer,
+            opened: now,
+            tracks: Default::default(),
+            frame,
+        }
     }
 
     pub fn is_bot(&self) -> bool {
@@ -38,7 +47,9 @@ impl Stream {
             match output {
                 AttachmentOutput::Frame { from, audio, .. } => {
                     let samples = audio.into_iter().map(|octet| codec::decode(Law::Mu, octet));
-                    self.tracks[usize::from(from == RelaySide::Egress)].detector.push(now, samples);
+                    self.tracks[usize::from(from == RelaySide::Egress)]
+                        .detector
+                        .push(now, samples);
                 }
                 AttachmentOutput::Digit(key) => self.tracks[0].digits.push((key, DigitMode::Event)),
                 AttachmentOutput::Mark(_) | AttachmentOutput::Part { .. } => {}

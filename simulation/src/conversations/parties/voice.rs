@@ -52,7 +52,9 @@ impl Transmitter {
 
     /// Sends the next 20 ms.
     pub fn send(&mut self, audio: &mut Audio, tone: Tone) {
-        let Some((payload_type, codec)) = codec_of(audio) else { return };
+        let Some((payload_type, codec)) = codec_of(audio) else {
+            return;
+        };
         let ticks = codec.clock_rate() / 50;
         self.timestamp = self.timestamp.wrapping_add(ticks);
         let key = self.keys.front().map(|key| (*key, self.key_step));
@@ -70,7 +72,12 @@ impl Transmitter {
         {
             let event = EVENTS.find(key).expect("a DTMF key") as u8;
             let [high, low] = (((step + 1).min(KEY_PACKETS) * ticks) as u16).to_be_bytes();
-            let payload = [event, u8::from(step + 1 >= KEY_PACKETS) << 7 | 10, high, low];
+            let payload = [
+                event,
+                u8::from(step + 1 >= KEY_PACKETS) << 7 | 10,
+                high,
+                low,
+            ];
             let start = self.timestamp.wrapping_sub(step * ticks);
             return audio.send_packet(u8::from(step == 0) << 7 | events, start, &payload);
         }
@@ -78,9 +85,12 @@ impl Transmitter {
             self.frame = None;
         }
         self.frame.take_if(|(known, _)| *known != tone);
-        let (_, encoder) =
-            self.encoder.get_or_insert_with(|| (codec, Encoder::new(codec, Rate::of(codec, None))));
-        let (_, frame) = self.frame.get_or_insert_with(|| (tone, tone.frame(encoder.rate().per_ms() * 20)));
+        let (_, encoder) = self
+            .encoder
+            .get_or_insert_with(|| (codec, Encoder::new(codec, Rate::of(codec, None))));
+        let (_, frame) = self
+            .frame
+            .get_or_insert_with(|| (tone, tone.frame(encoder.rate().per_ms() * 20)));
         let mut payload = Vec::new();
         match key {
             Some((key, step @ ..KEY_PACKETS)) if codec.law().is_some() => {
@@ -105,8 +115,10 @@ impl Receiver {
             match audio.received_format(packet.format) {
                 Some(Format::Codec(codec)) => self.decode(now, codec, &packet),
                 Some(Format::Events(_)) => {
-                    if let Some(key) =
-                        packet.payload.first().and_then(|event| EVENTS.chars().nth(usize::from(*event)))
+                    if let Some(key) = packet
+                        .payload
+                        .first()
+                        .and_then(|event| EVENTS.chars().nth(usize::from(*event)))
                         && self.events.insert((packet.ssrc, packet.timestamp))
                     {
                         self.digits.push((key, DigitMode::Event));
@@ -121,28 +133,42 @@ impl Receiver {
         // With the state of another source, an Opus decoder distorts a pure tone for seconds.
         let stream = (packet.ssrc, codec);
         self.decoder.take_if(|(known, _)| *known != stream);
-        let (_, decoder) =
-            self.decoder.get_or_insert_with(|| (stream, Decoder::new(codec, Rate::of(codec, None))));
+        let (_, decoder) = self
+            .decoder
+            .get_or_insert_with(|| (stream, Decoder::new(codec, Rate::of(codec, None))));
         let mut samples = Vec::new();
         decoder.decode(&packet.payload, &mut samples);
         // All tones are below 4 kHz, so no filter is needed.
-        self.detector.push(now, samples.into_iter().step_by(decoder.rate().per_ms() / 8));
-        self.digits.extend(self.detector.keys.drain(..).map(|key| (key, DigitMode::Inband)));
+        self.detector.push(
+            now,
+            samples.into_iter().step_by(decoder.rate().per_ms() / 8),
+        );
+        self.digits.extend(
+            self.detector
+                .keys
+                .drain(..)
+                .map(|key| (key, DigitMode::Inband)),
+        );
     }
 }
 
 /// The codec that a stream sends, with its payload type.
 pub(crate) fn codec_of(audio: &Audio) -> Option<(u8, AudioCodec)> {
-    audio.common_formats().find_map(|(payload_type, format)| match format {
-        Format::Codec(codec) => Some((payload_type, codec)),
-        Format::Events(_) | Format::Other => None,
-    })
+    audio
+        .common_formats()
+        .find_map(|(payload_type, format)| match format {
+            Format::Codec(codec) => Some((payload_type, codec)),
+            Format::Events(_) | Format::Other => None,
+        })
 }
 
 /// The payload type of the telephone events that it sends.
 pub(crate) fn events_type(audio: &Audio) -> Option<u8> {
     let events = Format::Events(codec_of(audio)?.1.clock_rate());
-    audio.common_formats().find(|(_, format)| *format == events).map(|(payload_type, _)| payload_type)
+    audio
+        .common_formats()
+        .find(|(_, format)| *format == events)
+        .map(|(payload_type, _)| payload_type)
 }
 
 /// A key is down for 100 ms.

@@ -14,14 +14,19 @@ use crate::variety::Homes;
 
 /// Adds them to the plan.
 pub(crate) fn draw(plan: &mut Plan) {
-    let mut generator = Generator { rng: Rng::from_u64(plan.seed ^ SALT), plan };
+    let mut generator = Generator {
+        rng: Rng::from_u64(plan.seed ^ SALT),
+        plan,
+    };
     let enabled = generator.enabled();
     let mut tenants = Vec::new();
     let mut next_id = 0;
     while next_id < CONVERSATIONS {
         let end = CONVERSATIONS.min(next_id + 1 + generator.rng.below(3) as u8);
         let mut tenant = generator.tenant(&enabled);
-        tenant.conversations = (next_id..end).map(|id| generator.conversation(id, &enabled)).collect();
+        tenant.conversations = (next_id..end)
+            .map(|id| generator.conversation(id, &enabled))
+            .collect();
         if tenant.trunk.has(Feature::OneChannel) && enabled.has(Feature::Queue) {
             generator.share_queue(&mut tenant.conversations);
         }
@@ -29,7 +34,10 @@ pub(crate) fn draw(plan: &mut Plan) {
         next_id = end;
     }
     let outages = generator.outages(&enabled);
-    for script in tenants.iter_mut().flat_map(|tenant| &mut tenant.conversations) {
+    for script in tenants
+        .iter_mut()
+        .flat_map(|tenant| &mut tenant.conversations)
+    {
         generator.interrupt_action(script);
     }
     plan.tenants = tenants;
@@ -70,7 +78,13 @@ impl Generator<'_> {
             }
         }
         let [trunk, carrier, second_carrier] = parties;
-        TenantScript { trunk, carrier, second_carrier, paid_legs: None, conversations: Vec::new() }
+        TenantScript {
+            trunk,
+            carrier,
+            second_carrier,
+            paid_legs: None,
+            conversations: Vec::new(),
+        }
     }
 
     fn conversation(&mut self, id: u8, enabled: &Features) -> Script {
@@ -89,12 +103,17 @@ impl Generator<'_> {
         };
         if !script.is_outgoing() {
             let mut route = enabled.draw(&mut self.rng, &[Scope::Route]);
-            route.0.retain(|feature| !matches!(feature, Feature::External | Feature::Busy));
+            route
+                .0
+                .retain(|feature| !matches!(feature, Feature::External | Feature::Busy));
             script.features.0.extend(route.0);
         }
         for action in enabled.draw(&mut self.rng, &[Scope::Action]).0 {
             let is_repeatable = action.is_transfer()
-                || matches!(action, Feature::Hold | Feature::Reinvite | Feature::Recode | Feature::Pause);
+                || matches!(
+                    action,
+                    Feature::Hold | Feature::Reinvite | Feature::Recode | Feature::Pause
+                );
             let count = if action == Feature::Digit {
                 4
             } else {
@@ -103,7 +122,12 @@ impl Generator<'_> {
             for _ in 0..count {
                 let after = self.time_of_action(&mut script, action);
                 let route = self.route(action, enabled);
-                script.steps.push(Step { after, action, variant: self.rng.below(12) as u8, route });
+                script.steps.push(Step {
+                    after,
+                    action,
+                    variant: self.rng.below(12) as u8,
+                    route,
+                });
             }
         }
         script.steps.sort_by_key(|step| step.after);
@@ -120,7 +144,10 @@ impl Generator<'_> {
             }
             Feature::Blind | Feature::ApiTransfer => true,
             Feature::Attended if is_plain => *feature == Feature::External,
-            Feature::Attended => matches!(feature, Feature::Failover | Feature::Redirect | Feature::Forward),
+            Feature::Attended => matches!(
+                feature,
+                Feature::Failover | Feature::Redirect | Feature::Forward
+            ),
             _ => false,
         });
         route
@@ -164,14 +191,18 @@ impl Generator<'_> {
     /// A caller in a flow is left alone: the time at which it can act is not known.
     fn interrupt_action(&mut self, script: &mut Script) {
         let deaths = self.plan.faults.iter().filter(|fault| fault.kind.kills());
-        let deaths: Vec<_> =
-            deaths.filter_map(|death| Some((death.from, self.address_of_victim(death)?))).collect();
+        let deaths: Vec<_> = deaths
+            .filter_map(|death| Some((death.from, self.address_of_victim(death)?)))
+            .collect();
         let mut steps: Vec<&mut Step> = script
             .steps
             .iter_mut()
             .filter(|step| {
                 step.action.is_transfer()
-                    || matches!(step.action, Feature::Hold | Feature::Recode | Feature::Pause)
+                    || matches!(
+                        step.action,
+                        Feature::Hold | Feature::Recode | Feature::Pause
+                    )
             })
             .collect();
         if deaths.is_empty()
@@ -205,7 +236,12 @@ impl Generator<'_> {
 
     fn outages(&mut self, enabled: &Features) -> Vec<Outage> {
         let mut outages = Vec::new();
-        for service in [Some(Service::Storage), Some(Service::Streams), Some(Service::Lookups), None] {
+        for service in [
+            Some(Service::Storage),
+            Some(Service::Streams),
+            Some(Service::Lookups),
+            None,
+        ] {
             if !enabled.has(Feature::Outage) || self.rng.below(4) > 0 {
                 continue;
             }
@@ -215,14 +251,21 @@ impl Generator<'_> {
                 _ => Health::Hanging,
             };
             let from = FIRST + self.millis(25_000);
-            outages.push(Outage { service, health, from, until: from + self.millis(20_000) });
+            outages.push(Outage {
+                service,
+                health,
+                from,
+                until: from + self.millis(20_000),
+            });
         }
         outages
     }
 
     fn server(&mut self) -> IpAddr {
         let home = self.rng.below(u64::from(self.plan.homes.max(1))) as u8;
-        self.plan.variety.called(&mut self.rng, home, self.plan.nodes)
+        self.plan
+            .variety
+            .called(&mut self.rng, home, self.plan.nodes)
     }
 
     fn millis(&mut self, below: u64) -> Duration {

@@ -226,7 +226,10 @@ impl Feature {
 
     /// Whether it is a kind of transfer.
     pub const fn is_transfer(self) -> bool {
-        matches!(self, Feature::Blind | Feature::Attended | Feature::Replaces | Feature::ApiTransfer)
+        matches!(
+            self,
+            Feature::Blind | Feature::Attended | Feature::Replaces | Feature::ApiTransfer
+        )
     }
 
     /// Whether one conversation can have both features.
@@ -239,12 +242,17 @@ impl Feature {
             Feature::ApiHangUp => other == Feature::Long,
             _ => false,
         };
-        !(is_single && self.is_alternative_to(other) || excludes(self, other) || excludes(other, self))
+        !(is_single && self.is_alternative_to(other)
+            || excludes(self, other)
+            || excludes(other, self))
     }
 
     pub(super) const fn needs_relay(self) -> bool {
         use Feature::{G722, Inband, Info, Ipv6, Nat, Opus, Pcmu, SecondInterface, Srtp};
-        matches!(self, Srtp | Ipv6 | SecondInterface | Nat | Pcmu | G722 | Opus | Info | Inband)
+        matches!(
+            self,
+            Srtp | Ipv6 | SecondInterface | Nat | Pcmu | G722 | Opus | Info | Inband
+        )
     }
 
     pub(super) const fn scope(self) -> Scope {
@@ -252,7 +260,9 @@ impl Feature {
     }
 
     pub(super) fn is_alternative_to(self, other: Feature) -> bool {
-        ALTERNATIVES.iter().any(|group| group.contains(&self) && group.contains(&other))
+        ALTERNATIVES
+            .iter()
+            .any(|group| group.contains(&self) && group.contains(&other))
     }
 }
 
@@ -274,9 +284,14 @@ impl Features {
     /// Draws each of its features of these scopes independently. Of alternatives, a random one stays.
     pub(super) fn draw(&self, rng: &mut Rng, scopes: &[Scope]) -> Features {
         let mut drawn = BTreeSet::new();
-        for &feature in self.0.iter().filter(|feature| scopes.contains(&feature.scope())) {
+        for &feature in self
+            .0
+            .iter()
+            .filter(|feature| scopes.contains(&feature.scope()))
+        {
             let has_alternative = drawn.iter().any(|other| feature.is_alternative_to(*other));
-            if rng.below(100) < TABLE[feature as usize].3 && (!has_alternative || rng.below(2) == 0) {
+            if rng.below(100) < TABLE[feature as usize].3 && (!has_alternative || rng.below(2) == 0)
+            {
                 drawn.retain(|other| !feature.is_alternative_to(*other));
                 drawn.insert(feature);
             }
@@ -287,7 +302,14 @@ impl Features {
 
 impl fmt::Display for Features {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.iter().map(|feature| feature.name()).collect::<Vec<_>>().join(" "))
+        f.write_str(
+            &self
+                .0
+                .iter()
+                .map(|feature| feature.name())
+                .collect::<Vec<_>>()
+                .join(" "),
+        )
     }
 }
 
@@ -299,15 +321,24 @@ impl Line for Features {
     }
 
     fn explain(text: &str) -> Option<String> {
-        let unknown = text.split_whitespace().find(|name| Feature::named(name).is_none())?;
-        let valid = Features(Feature::all().filter(|feature| feature.scope() != Scope::World).collect());
+        let unknown = text
+            .split_whitespace()
+            .find(|name| Feature::named(name).is_none())?;
+        let valid = Features(
+            Feature::all()
+                .filter(|feature| feature.scope() != Scope::World)
+                .collect(),
+        );
         Some(format!(
             "unknown feature `{unknown}`; valid: {valid} (`banyan-sim features` lists their places)"
         ))
     }
 
     fn read(text: &str) -> Option<Features> {
-        text.split_whitespace().map(Feature::named).collect::<Option<_>>().map(Features)
+        text.split_whitespace()
+            .map(Feature::named)
+            .collect::<Option<_>>()
+            .map(Features)
     }
 }
 

@@ -94,18 +94,23 @@ impl Script {
     /// The features of each route by its index: the first one's, then those of the transfers.
     pub(super) fn routes(&self) -> impl Iterator<Item = &Features> {
         let transfers = self.steps.iter().filter(|step| step.action.is_transfer());
-        [&self.features].into_iter().chain(transfers.map(|step| &step.route))
+        [&self.features]
+            .into_iter()
+            .chain(transfers.map(|step| &step.route))
     }
 
     /// Whether a transfer by the API follows a route.
     pub(super) fn has_api_transfer_after(&self, route: usize) -> bool {
         let transfers = self.steps.iter().filter(|step| step.action.is_transfer());
-        transfers.skip(route).any(|step| step.action == Feature::ApiTransfer)
+        transfers
+            .skip(route)
+            .any(|step| step.action == Feature::ApiTransfer)
     }
 
     /// Whether the PBX places the call.
     pub(super) fn is_outgoing(&self) -> bool {
-        self.features.has_any(&[Feature::Outgoing, Feature::Emergency])
+        self.features
+            .has_any(&[Feature::Outgoing, Feature::Emergency])
     }
 }
 
@@ -118,7 +123,11 @@ impl Step {
 
 impl fmt::Display for TenantScript {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "trunk [{}], carriers [{}] and [{}]", self.trunk, self.carrier, self.second_carrier)?;
+        write!(
+            f,
+            "trunk [{}], carriers [{}] and [{}]",
+            self.trunk, self.carrier, self.second_carrier
+        )?;
         for script in &self.conversations {
             let number = super::numbers::call_number(script.id);
             write!(
@@ -138,8 +147,16 @@ impl fmt::Display for TenantScript {
 
 impl fmt::Display for Outage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let service = self.service.map_or("Recorders".to_owned(), |service| format!("{service:?}"));
-        write!(f, "{service} {:?} from {} until {}", self.health, self.from.write(), self.until.write())
+        let service = self
+            .service
+            .map_or("Recorders".to_owned(), |service| format!("{service:?}"));
+        write!(
+            f,
+            "{service} {:?} from {} until {}",
+            self.health,
+            self.from.write(),
+            self.until.write()
+        )
     }
 }
 
@@ -147,7 +164,13 @@ impl Line for Step {
     const EXAMPLE: &str = "2500 ms: blind 3 menu queue";
 
     fn write(&self) -> String {
-        let line = format!("{}: {} {} {}", self.after.write(), self.action.name(), self.variant, self.route);
+        let line = format!(
+            "{}: {} {} {}",
+            self.after.write(),
+            self.action.name(),
+            self.variant,
+            self.route
+        );
         line.trim_end().to_owned()
     }
 

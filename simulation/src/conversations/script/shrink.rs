@@ -17,7 +17,11 @@ pub(crate) fn retain_parts(plan: &mut Plan, mut is_kept: impl FnMut(usize) -> bo
     let mut indexes = 0..;
     let mut keep_next = || indexes.next().is_some_and(&mut is_kept);
     for tenant in &mut plan.tenants {
-        for features in [&mut tenant.trunk, &mut tenant.carrier, &mut tenant.second_carrier] {
+        for features in [
+            &mut tenant.trunk,
+            &mut tenant.carrier,
+            &mut tenant.second_carrier,
+        ] {
             features.0.retain(|_| keep_next());
         }
         tenant.conversations.retain_mut(|script| {
@@ -29,7 +33,8 @@ pub(crate) fn retain_parts(plan: &mut Plan, mut is_kept: impl FnMut(usize) -> bo
             keep_next()
         });
     }
-    plan.tenants.retain(|tenant| !tenant.conversations.is_empty());
+    plan.tenants
+        .retain(|tenant| !tenant.conversations.is_empty());
     plan.outages.retain(|_| keep_next());
     if plan.neighbours.is_some() && !keep_next() {
         plan.neighbours = None;

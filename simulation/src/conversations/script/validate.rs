@@ -38,11 +38,14 @@ fn check_tenant(plan: &Plan, tenant: &TenantScript) -> Result<(), String> {
         ("carrier", &tenant.carrier, Scope::Gateway),
         ("second_carrier", &tenant.second_carrier, Scope::Gateway),
     ] {
-        check_features(features, &[Scope::Party, scope]).map_err(|cause| format!("`{key}`: {cause}"))?;
+        check_features(features, &[Scope::Party, scope])
+            .map_err(|cause| format!("`{key}`: {cause}"))?;
         for &feature in &features.0 {
             let name = feature.name();
             if let Some(setting) = missing_setting(plan, feature) {
-                return Err(format!("`{key}`: `{name}` needs `{setting} = true` in [plan.deployment]"));
+                return Err(format!(
+                    "`{key}`: `{name}` needs `{setting} = true` in [plan.deployment]"
+                ));
             }
             if tenant.trunk.has(Feature::Direct) && feature.needs_relay() {
                 return Err(format!(
@@ -73,7 +76,11 @@ fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
     }
     // A flow gives up on a target after this time, and the oracle a second later.
     if script.rings >= RING {
-        return Err(format!("`rings` is {}; allowed: less than {}", script.rings.write(), RING.write()));
+        return Err(format!(
+            "`rings` is {}; allowed: less than {}",
+            script.rings.write(),
+            RING.write()
+        ));
     }
     check_servers(plan, script)?;
     check_features(&script.features, &[Scope::Call, Scope::Route])
@@ -85,9 +92,15 @@ fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
     if !script.steps.is_sorted_by_key(|step| step.after) {
         return Err("`steps` are not in the order of their times; sort them".to_owned());
     }
-    let transfers = script.steps.iter().filter(|step| step.action.is_transfer()).count();
+    let transfers = script
+        .steps
+        .iter()
+        .filter(|step| step.action.is_transfer())
+        .count();
     if transfers > TRANSFERS_MAX {
-        return Err(format!("it has {transfers} transfers; allowed: at most {TRANSFERS_MAX}"));
+        return Err(format!(
+            "it has {transfers} transfers; allowed: at most {TRANSFERS_MAX}"
+        ));
     }
     for step in &script.steps {
         check_step(step).map_err(|cause| format!("step `{}`: {cause}", step.write()))?;
@@ -96,8 +109,10 @@ fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
 }
 
 fn check_servers(plan: &Plan, script: &Script) -> Result<(), String> {
-    let addresses: Vec<IpAddr> =
-        (0..plan.homes).map(plan::home).chain((1..=plan.nodes).map(plan::node)).collect();
+    let addresses: Vec<IpAddr> = (0..plan.homes)
+        .map(plan::home)
+        .chain((1..=plan.nodes).map(plan::node))
+        .collect();
     for server in &script.servers {
         if !addresses.contains(server) {
             return Err(format!(
@@ -112,11 +127,19 @@ fn check_servers(plan: &Plan, script: &Script) -> Result<(), String> {
 fn check_step(step: &Step) -> Result<(), String> {
     check_place(step.action, &[Scope::Action])?;
     if step.variant > VARIANT_MAX {
-        return Err(format!("the variant is out of range; allowed: 0 to {VARIANT_MAX}"));
+        return Err(format!(
+            "the variant is out of range; allowed: 0 to {VARIANT_MAX}"
+        ));
     }
     if !step.action.is_transfer() && !step.route.0.is_empty() {
-        let transfers = Features(Feature::all().filter(|action| action.is_transfer()).collect());
-        return Err(format!("only a transfer has features after its variant: {transfers}"));
+        let transfers = Features(
+            Feature::all()
+                .filter(|action| action.is_transfer())
+                .collect(),
+        );
+        return Err(format!(
+            "only a transfer has features after its variant: {transfers}"
+        ));
     }
     check_features(&step.route, &[Scope::Route])
 }
@@ -124,8 +147,16 @@ fn check_step(step: &Step) -> Result<(), String> {
 fn check_features(features: &Features, scopes: &[Scope]) -> Result<(), String> {
     for &feature in &features.0 {
         check_place(feature, scopes)?;
-        if let Some(other) = features.0.range(..feature).find(|other| feature.is_alternative_to(**other)) {
-            return Err(format!("`{}` and `{}` exclude each other; keep one", other.name(), feature.name()));
+        if let Some(other) = features
+            .0
+            .range(..feature)
+            .find(|other| feature.is_alternative_to(**other))
+        {
+            return Err(format!(
+                "`{}` and `{}` exclude each other; keep one",
+                other.name(),
+                feature.name()
+            ));
         }
     }
     Ok(())
@@ -135,8 +166,16 @@ fn check_place(feature: Feature, scopes: &[Scope]) -> Result<(), String> {
     if scopes.contains(&feature.scope()) {
         return Ok(());
     }
-    let allowed = Features(Feature::all().filter(|other| scopes.contains(&other.scope())).collect());
-    Err(format!("`{}` belongs to a {}; allowed here: {allowed}", feature.name(), feature.place()))
+    let allowed = Features(
+        Feature::all()
+            .filter(|other| scopes.contains(&other.scope()))
+            .collect(),
+    );
+    Err(format!(
+        "`{}` belongs to a {}; allowed here: {allowed}",
+        feature.name(),
+        feature.place()
+    ))
 }
 
 /// There are tones for eight conversations.
@@ -158,8 +197,10 @@ mod tests {
     /// Reads `PLAN` with one line replaced.
     fn edited(new: &str) -> Result<Plan, toml::de::Error> {
         let (key, _) = new.split_once('=').expect("a key and a value");
-        let lines: Vec<&str> =
-            PLAN.lines().map(|line| if line.starts_with(key) { new } else { line }).collect();
+        let lines: Vec<&str> = PLAN
+            .lines()
+            .map(|line| if line.starts_with(key) { new } else { line })
+            .collect();
         toml::from_str(&lines.join("\n"))
     }
 
@@ -177,12 +218,21 @@ mod tests {
     fn a_mistake_is_refused_with_its_cause() {
         let many = format!("steps = {:?}", ["1 ms: blind 1"; 10]);
         for (line, cause) in [
-            ("trunk = 'queue'", "tenant 0: `trunk`: `queue` belongs to a route"),
+            (
+                "trunk = 'queue'",
+                "tenant 0: `trunk`: `queue` belongs to a route",
+            ),
             ("carrier = 'file'", "`file` belongs to a trunk"),
-            ("trunk = 'info inband'", "`info` and `inband` exclude each other"),
+            (
+                "trunk = 'info inband'",
+                "`info` and `inband` exclude each other",
+            ),
             ("trunk = 'direct opus'", "`direct` exclude each other"),
             ("trunk = 'srtp'", "needs `tls = true`"),
-            ("features = 'hold'", "conversation 0: `features`: `hold` belongs to a step"),
+            (
+                "features = 'hold'",
+                "conversation 0: `features`: `hold` belongs to a step",
+            ),
             ("features = 'outgoing placed'", "exclude each other"),
             ("features = 'outgoing menu'", "has no route"),
             ("id = 8", "allowed: 0 to 7"),
@@ -194,7 +244,10 @@ mod tests {
             ("steps = ['2 ms: hold 1', '1 ms: digit 1']", "sort them"),
             (many.as_str(), "10 transfers"),
         ] {
-            let error = edited(line).expect("a plan").validate_conversations().expect_err(line);
+            let error = edited(line)
+                .expect("a plan")
+                .validate_conversations()
+                .expect_err(line);
             assert!(error.contains(cause), "{line}: {error}");
         }
     }
@@ -205,14 +258,24 @@ mod tests {
         assert_eq!(plan.validate_conversations(), Ok(()));
         plan.tenants.extend_from_within(..);
         let error = plan.validate_conversations().expect_err("a duplicate id");
-        assert!(error.starts_with("tenant 1, conversation 7: the id is used twice"), "{error}");
+        assert!(
+            error.starts_with("tenant 1, conversation 7: the id is used twice"),
+            "{error}"
+        );
     }
 
     #[test]
     fn an_unknown_feature_is_refused_with_the_valid_names() {
-        for line in ["features = 'menu qeue'", "steps = ['1 ms: qeue 1']", "steps = ['1 ms: blind 1 qeue']"] {
+        for line in [
+            "features = 'menu qeue'",
+            "steps = ['1 ms: qeue 1']",
+            "steps = ['1 ms: blind 1 qeue']",
+        ] {
             let error = edited(line).expect_err(line).to_string();
-            assert!(error.contains("unknown feature `qeue`") && error.contains(" queue "), "{error}");
+            assert!(
+                error.contains("unknown feature `qeue`") && error.contains(" queue "),
+                "{error}"
+            );
         }
     }
 }

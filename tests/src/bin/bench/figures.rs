@@ -5,7 +5,11 @@ pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
     let at = |index: usize| values.get(index).copied().unwrap_or_default();
-    if values.len() % 2 == 1 { at(middle) } else { (at(middle.wrapping_sub(1)) + at(middle)) / 2.0 }
+    if values.len() % 2 == 1 {
+        at(middle)
+    } else {
+        (at(middle.wrapping_sub(1)) + at(middle)) / 2.0
+    }
 }
 
 /// Histogram of the durations of log syncs, or of commits.
@@ -20,23 +24,37 @@ pub struct Syncs {
 impl Syncs {
     /// Reads `banyan_log_syncs_total` and `banyan_log_sync_seconds_bucket` from a page of metrics.
     pub fn read(metrics: &str) -> Self {
-        Self::read_series(metrics, "banyan_log_syncs_total", "banyan_log_sync_seconds_bucket")
+        Self::read_series(
+            metrics,
+            "banyan_log_syncs_total",
+            "banyan_log_sync_seconds_bucket",
+        )
     }
 
     /// The same for the time of commits.
     pub fn read_commits(metrics: &str) -> Self {
-        Self::read_series(metrics, "banyan_commit_seconds_count", "banyan_commit_seconds_bucket")
+        Self::read_series(
+            metrics,
+            "banyan_commit_seconds_count",
+            "banyan_commit_seconds_bucket",
+        )
     }
 
     fn read_series(metrics: &str, count: &str, buckets: &str) -> Self {
         let mut syncs = Self::default();
         for line in metrics.lines() {
-            let Some((name, value)) = line.rsplit_once(' ') else { continue };
-            let Ok(value) = value.parse::<f64>() else { continue };
+            let Some((name, value)) = line.rsplit_once(' ') else {
+                continue;
+            };
+            let Ok(value) = value.parse::<f64>() else {
+                continue;
+            };
             if name.starts_with(count) {
                 syncs.count += value;
             } else if let Some(labels) = name.strip_prefix(buckets) {
-                let bound = labels.split_once("le=\"").and_then(|(_, rest)| rest.split_once('"'));
+                let bound = labels
+                    .split_once("le=\"")
+                    .and_then(|(_, rest)| rest.split_once('"'));
                 let bound = bound.and_then(|(bound, _)| bound.parse::<f64>().ok());
                 syncs.buckets.extend(bound.map(|bound| (bound, value)));
             }
@@ -50,16 +68,32 @@ impl Syncs {
         all.reduce(|sum, one| {
             let both = sum.buckets.iter().zip(&one.buckets);
             let buckets = both.map(|((bound, a), (_, b))| (*bound, a + b)).collect();
-            Self { count: sum.count + one.count, buckets }
+            Self {
+                count: sum.count + one.count,
+                buckets,
+            }
         })
         .unwrap_or_default()
     }
 
     /// The syncs since `before`.
     pub fn since(&self, before: &Self) -> Self {
-        let earlier = |bound: f64| before.buckets.iter().find(|(b, _)| *b == bound).map_or(0.0, |(_, n)| *n);
-        let buckets = self.buckets.iter().map(|(bound, n)| (*bound, n - earlier(*bound))).collect();
-        Self { count: self.count - before.count, buckets }
+        let earlier = |bound: f64| {
+            before
+                .buckets
+                .iter()
+                .find(|(b, _)| *b == bound)
+                .map_or(0.0, |(_, n)| *n)
+        };
+        let buckets = self
+            .buckets
+            .iter()
+            .map(|(bound, n)| (*bound, n - earlier(*bound)))
+            .collect();
+        Self {
+            count: self.count - before.count,
+            buckets,
+        }
     }
 
     /// The time that a share of them took at most, in milliseconds, interpolated within its bucket.
@@ -70,7 +104,11 @@ impl Syncs {
         for (bound, n) in &self.buckets {
             if *n >= wanted && *n > below {
                 let within = (wanted - below) / (n - below);
-                let upper = if bound.is_finite() { *bound } else { bound_below };
+                let upper = if bound.is_finite() {
+                    *bound
+                } else {
+                    bound_below
+                };
                 return 1_000.0 * (bound_below + within * (upper - bound_below));
             }
             (below, bound_below) = (*n, *bound);
@@ -100,7 +138,15 @@ mod tests {
         };
         let run = Syncs::read(&page(30, 20, 30)).since(&Syncs::read(&page(10, 10, 10)));
         assert_eq!(run.count, 20.0);
-        assert!((run.quantile_ms(0.5) - 1.0).abs() < 1e-9, "{}", run.quantile_ms(0.5));
-        assert!((run.quantile_ms(0.75) - 1.5).abs() < 1e-9, "{}", run.quantile_ms(0.75));
+        assert!(
+            (run.quantile_ms(0.5) - 1.0).abs() < 1e-9,
+            "{}",
+            run.quantile_ms(0.5)
+        );
+        assert!(
+            (run.quantile_ms(0.75) - 1.5).abs() < 1e-9,
+            "{}",
+            run.quantile_ms(0.75)
+        );
     }
 }

@@ -13,18 +13,25 @@ use crate::BenchError;
 /// When the arguments are invalid or the sockets can't be bound.
 pub fn main(words: &[&str]) -> Result<(), BenchError> {
     let usage = || BenchError::Usage(format!("generate: {words:?}"));
-    let [target, caller, callee, to, rate, calls, hold_ms] = words else { return Err(usage()) };
+    let [target, caller, callee, to, rate, calls, hold_ms] = words else {
+        return Err(usage());
+    };
     let address = |word: &str| word.parse::<SocketAddr>().map_err(|_| usage());
     let number = |word: &str| word.parse::<f64>().map_err(|_| usage());
     let (rate, calls) = (number(rate)?, number(calls)?);
     let arguments = StrictArgs {
         to: (*to).to_owned(),
-        phases: vec![Phase { rate, seconds: calls / rate }],
+        phases: vec![Phase {
+            rate,
+            seconds: calls / rate,
+        }],
         hold: Duration::from_secs_f64(number(hold_ms)? / 1_000.0),
         ..StrictArgs::new(address(target)?, address(caller)?, address(callee)?)
     };
-    let report =
-        run(&arguments).map_err(|error| BenchError::System { what: "the generator's sockets", error })?;
+    let report = run(&arguments).map_err(|error| BenchError::System {
+        what: "the generator's sockets",
+        error,
+    })?;
     let ms = |us: u64| us as f64 / 1_000.0;
     let line = serde_json::json!({
         "placed": report.placed,

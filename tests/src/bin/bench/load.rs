@@ -24,7 +24,11 @@ pub struct Load {
 impl Load {
     /// `rate` calls a second for `seconds`, each held for 200 ms.
     pub fn of(rate: f64, seconds: f64) -> Self {
-        Self { rate, calls: (rate * seconds) as u64, hold: Duration::from_millis(200) }
+        Self {
+            rate,
+            calls: (rate * seconds) as u64,
+            hold: Duration::from_millis(200),
+        }
     }
 }
 
@@ -54,7 +58,11 @@ pub struct Outcome {
 impl Outcome {
     /// CPU seconds of the subject per thousand completed calls.
     pub fn cpu_s_per_thousand(&self) -> f64 {
-        if self.completed == 0 { f64::NAN } else { 1_000.0 * self.cpu_s / self.completed as f64 }
+        if self.completed == 0 {
+            f64::NAN
+        } else {
+            1_000.0 * self.cpu_s / self.completed as f64
+        }
     }
 
     /// Whether nothing was lost.
@@ -81,22 +89,34 @@ pub fn start(subject: &Subject, load: Load, real_time: bool) -> Result<Running, 
 /// # Errors
 /// As [`start`].
 pub fn start_by(subject: &Subject, load: Load, launcher: &[String]) -> Result<Running, BenchError> {
-    let this = std::env::current_exe()
-        .map_err(|error| BenchError::System { what: "the bench's own path", error })?;
+    let this = std::env::current_exe().map_err(|error| BenchError::System {
+        what: "the bench's own path",
+        error,
+    })?;
     let lanes = subject.lanes();
     let count = lanes.len().max(1);
     let (rate, calls) = (load.rate / count as f64, load.calls / count as u64);
-    let mut running = Running { children: Vec::new() };
+    let mut running = Running {
+        children: Vec::new(),
+    };
     for lane in lanes {
         let mut command = system::launched(launcher, &this.to_string_lossy());
         command.arg("generate");
         command.args([lane.target, lane.caller, lane.callee].map(|address| address.to_string()));
-        command.args([lane.number, rate.to_string(), calls.to_string(), load.hold.as_millis().to_string()]);
+        command.args([
+            lane.number,
+            rate.to_string(),
+            calls.to_string(),
+            load.hold.as_millis().to_string(),
+        ]);
         let child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
-            .map_err(|error| BenchError::System { what: "starting the generator", error })?;
+            .map_err(|error| BenchError::System {
+                what: "starting the generator",
+                error,
+            })?;
         running.children.push(child);
     }
     Ok(running)
@@ -117,7 +137,10 @@ impl Running {
                 refused: sum.refused + one.refused,
                 up_max: sum.up_max + one.up_max,
                 late_ms_max: sum.late_ms_max.max(one.late_ms_max),
-                pdd_ms: (sum.pdd_ms.0.max(one.pdd_ms.0), sum.pdd_ms.1.max(one.pdd_ms.1)),
+                pdd_ms: (
+                    sum.pdd_ms.0.max(one.pdd_ms.0),
+                    sum.pdd_ms.1.max(one.pdd_ms.1),
+                ),
                 generator_cpu_s: sum.generator_cpu_s + one.generator_cpu_s,
                 ..sum
             };
@@ -129,11 +152,14 @@ impl Running {
 fn read(child: std::process::Child) -> Result<Outcome, BenchError> {
     let output = child
         .wait_with_output()
-        .map_err(|error| BenchError::System { what: "waiting for the generator", error })?;
+        .map_err(|error| BenchError::System {
+            what: "waiting for the generator",
+            error,
+        })?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let line = text.lines().next_back().unwrap_or_default();
-    let report: Value =
-        serde_json::from_str(line).map_err(|error| BenchError::Generator(format!("{error}: {text}")))?;
+    let report: Value = serde_json::from_str(line)
+        .map_err(|error| BenchError::Generator(format!("{error}: {text}")))?;
     let number = |name: &str| report.get(name).and_then(Value::as_f64).unwrap_or_default();
     Ok(Outcome {
         placed: number("placed") as u64,
@@ -159,7 +185,11 @@ pub fn measure(subject: &Subject, load: Load, real_time: bool) -> Result<Outcome
 ///
 /// # Errors
 /// As [`measure`].
-pub fn measure_by(subject: &Subject, load: Load, launcher: &[String]) -> Result<Outcome, BenchError> {
+pub fn measure_by(
+    subject: &Subject,
+    load: Load,
+    launcher: &[String],
+) -> Result<Outcome, BenchError> {
     let processes = subject.processes();
     let (cpu_before, syncs_before) = (system::cpu_s(&processes), subject.syncs());
     let outcome = start_by(subject, load, launcher)?.finish()?;

@@ -53,7 +53,9 @@ pub enum BenchError {
     #[error("the generator failed: {0}")]
     Generator(String),
     /// Calls have failed, or lack their recording.
-    #[error("{0} calls have failed or lack one file of the right length; the first are named above")]
+    #[error(
+        "{0} calls have failed or lack one file of the right length; the first are named above"
+    )]
     WrongCalls(usize),
     /// A command line that makes no sense.
     #[error("{0}\n{USAGE}")]
@@ -67,20 +69,34 @@ fn main() -> ExitCode {
         ["generate", rest @ ..] => generator::main(rest),
         ["flood", rest @ ..] => overload::main(rest),
         ["rtp", rest @ ..] => rtp::Options::parse(rest).and_then(|options| rtp::run(&options)),
-        ["kernel", rest @ ..] => rtp::Options::parse(rest).and_then(|options| rtp::kernel::run(&options)),
+        ["kernel", rest @ ..] => {
+            rtp::Options::parse(rest).and_then(|options| rtp::kernel::run(&options))
+        }
         ["rtp-generate", rest @ ..] => rtp::role(rtp::generator::main(rest)),
         ["rtp-relay", rest @ ..] => rtp::role(rtp::relay::main(rest)),
         ["--help" | "-h"] => {
             println!("{USAGE}");
             Ok(())
         }
-        ["records", rest @ ..] => records::Options::parse(rest).and_then(|options| records::run(&options)),
-        ["recorded", rest @ ..] => recorded::Options::parse(rest).and_then(|options| recorded::run(&options)),
-        ["scale", rest @ ..] => scale::Options::parse(rest).and_then(|options| scale::run(&options)),
-        ["centre", rest @ ..] => centre::Options::parse(rest).and_then(|options| centre::run(&options)),
+        ["records", rest @ ..] => {
+            records::Options::parse(rest).and_then(|options| records::run(&options))
+        }
+        ["recorded", rest @ ..] => {
+            recorded::Options::parse(rest).and_then(|options| recorded::run(&options))
+        }
+        ["scale", rest @ ..] => {
+            scale::Options::parse(rest).and_then(|options| scale::run(&options))
+        }
+        ["centre", rest @ ..] => {
+            centre::Options::parse(rest).and_then(|options| centre::run(&options))
+        }
         ["tables", rest @ ..] => tables::run(rest),
-        ["anchored", rest @ ..] => signalling::Settings::anchored(rest).and_then(|s| signalling::run(&s)),
-        ["cluster", rest @ ..] => signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s)),
+        ["anchored", rest @ ..] => {
+            signalling::Settings::anchored(rest).and_then(|s| signalling::run(&s))
+        }
+        ["cluster", rest @ ..] => {
+            signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s))
+        }
         ["signalling", rest @ ..] | rest => {
             signalling::Settings::parse(rest).and_then(|s| signalling::run(&s))
         }

@@ -25,16 +25,24 @@ const SECONDS: f64 = 30.0;
 pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
     let subject = Subject::start(kind, real_time)?;
     load::measure(&subject, Load::of(ORDINARY, 2.0), real_time)?;
-    let this = std::env::current_exe()
-        .map_err(|error| BenchError::System { what: "the bench's own path", error })?;
+    let this = std::env::current_exe().map_err(|error| BenchError::System {
+        what: "the bench's own path",
+        error,
+    })?;
     let mut command = system::pinned(GENERATOR_CORE, real_time, &this.to_string_lossy());
     for lane in subject.lanes().iter().take(1) {
-        command.arg("flood").args([lane.target, lane.caller].map(|address| address.to_string()));
+        command
+            .arg("flood")
+            .args([lane.target, lane.caller].map(|address| address.to_string()));
     }
-    command.args([FLOOD.to_string(), SECONDS.to_string()]).stdin(Stdio::null());
+    command
+        .args([FLOOD.to_string(), SECONDS.to_string()])
+        .stdin(Stdio::null());
     let log = std::env::temp_dir().join(format!("banyan-bench-flood-{}", std::process::id()));
-    let mut flood = Process::start(&mut command, &log)
-        .map_err(|error| BenchError::System { what: "starting the flood", error })?;
+    let mut flood = Process::start(&mut command, &log).map_err(|error| BenchError::System {
+        what: "starting the flood",
+        error,
+    })?;
     let ended = flood.wait_within(Duration::from_secs_f64(SECONDS + 20.0));
     println!("{:>8} flood: {}", kind.name(), flood.output().trim());
     // The log is a file of the bench's own making.
@@ -44,7 +52,11 @@ pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
     }
     wait::pass(Duration::from_secs(2));
     let outcome = load::measure(&subject, Load::of(ORDINARY, 5.0), real_time)?;
-    println!("{:>8} 2 s after the flood, {ORDINARY}/s: {}", kind.name(), report::line(&outcome));
+    println!(
+        "{:>8} 2 s after the flood, {ORDINARY}/s: {}",
+        kind.name(),
+        report::line(&outcome)
+    );
     Ok(outcome.completed as f64 / outcome.placed.max(1) as f64)
 }
 
@@ -54,12 +66,17 @@ pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
 /// When the arguments are invalid or the socket can't be bound.
 pub fn main(words: &[&str]) -> Result<(), BenchError> {
     let usage = || BenchError::Usage(format!("flood: {words:?}"));
-    let [target, from, rate, seconds] = words else { return Err(usage()) };
+    let [target, from, rate, seconds] = words else {
+        return Err(usage());
+    };
     let target: SocketAddr = target.parse().map_err(|_| usage())?;
     let from: SocketAddr = from.parse().map_err(|_| usage())?;
     let rate: f64 = rate.parse().map_err(|_| usage())?;
     let seconds: f64 = seconds.parse().map_err(|_| usage())?;
-    let socket = |error| BenchError::System { what: "the flood's socket", error };
+    let socket = |error| BenchError::System {
+        what: "the flood's socket",
+        error,
+    };
     let udp = UdpSocket::bind(from).map_err(socket)?;
     udp.set_nonblocking(true).map_err(socket)?;
     let begun = wait::now();

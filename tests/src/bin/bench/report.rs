@@ -56,7 +56,9 @@ pub fn conditions(real_time: bool, kamailio: &str, is_cluster: bool) {
     if real_time {
         println!("all under `chrt -f 10`");
     } else {
-        println!("warning: `chrt -f` is not permitted here, so neighbours show in the 99th percentiles");
+        println!(
+            "warning: `chrt -f` is not permitted here, so neighbours show in the 99th percentiles"
+        );
     }
 }
 
@@ -75,7 +77,10 @@ pub fn line(outcome: &Outcome) -> String {
         text.push_str(&format!(", {} refused", outcome.refused));
     }
     if outcome.late_ms_max > 5.0 {
-        text.push_str(&format!(", generator late by {:.0} ms", outcome.late_ms_max));
+        text.push_str(&format!(
+            ", generator late by {:.0} ms",
+            outcome.late_ms_max
+        ));
     }
     if outcome.syncs.count > 0.0 {
         text.push_str(&format!(
@@ -92,45 +97,75 @@ pub fn line(outcome: &Outcome) -> String {
 pub fn print(columns: &BTreeMap<Kind, Column>) {
     let kinds: Vec<_> = columns.keys().copied().collect();
     let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
-    println!("\n| | {} |\n| --- |{}", names.join(" | "), " --- |".repeat(kinds.len()));
+    println!(
+        "\n| | {} |\n| --- |{}",
+        names.join(" | "),
+        " --- |".repeat(kinds.len())
+    );
     let row = |label: &str, cell: &dyn Fn(&Column) -> Option<String>| {
-        let cells: Vec<_> = columns.values().map(|column| cell(column).unwrap_or_default()).collect();
+        let cells: Vec<_> = columns
+            .values()
+            .map(|column| cell(column).unwrap_or_default())
+            .collect();
         if cells.iter().any(|cell| !cell.is_empty()) {
             println!("| {label} | {} |", cells.join(" | "));
         }
     };
-    let rates = columns.values().next().map(|column| column.rates.clone()).unwrap_or_default();
+    let rates = columns
+        .values()
+        .next()
+        .map(|column| column.rates.clone())
+        .unwrap_or_default();
     for rate in rates.iter().map(|at| at.rate) {
         let at = |column: &Column| column.rates.iter().find(|at| at.rate == rate).cloned();
         row(&format!("CPU s per 1,000 calls at {rate}/s"), &|column| {
             at(column).map(|at| format!("{:.3}", at.cpu_s_per_thousand))
         });
-        row(&format!("post-dial delay at {rate}/s, p50 / p99, ms"), &|column| {
-            at(column).map(|at| format!("{:.2} / {:.2}", at.pdd_p50_ms, at.pdd_p99_ms))
-        });
+        row(
+            &format!("post-dial delay at {rate}/s, p50 / p99, ms"),
+            &|column| at(column).map(|at| format!("{:.2} / {:.2}", at.pdd_p50_ms, at.pdd_p99_ms)),
+        );
         row(&format!("calls lost at {rate}/s, all rounds"), &|column| {
             at(column).map(|at| at.lost.to_string())
         });
-        row(&format!("fdatasync at {rate}/s: a call, p50 / p99 in ms"), &|column| {
-            let at = at(column).filter(|at| at.syncs > 0.0);
-            at.map(|at| format!("{:.2}, {:.2} / {:.2}", at.syncs_per_call, at.sync_p50_ms, at.sync_p99_ms))
+        row(
+            &format!("fdatasync at {rate}/s: a call, p50 / p99 in ms"),
+            &|column| {
+                let at = at(column).filter(|at| at.syncs > 0.0);
+                at.map(|at| {
+                    format!(
+                        "{:.2}, {:.2} / {:.2}",
+                        at.syncs_per_call, at.sync_p50_ms, at.sync_p99_ms
+                    )
+                })
                 .or(Some("none".to_owned()))
-        });
+            },
+        );
     }
-    row("calls/s without loss, one core", &|column| column.maximum.map(|rate| format!("{rate}")));
-    row("KiB per held call, 5,000 held", &|column| column.memory.map(|(held, _)| format!("{held:.1}")));
+    row("calls/s without loss, one core", &|column| {
+        column.maximum.map(|rate| format!("{rate}"))
+    });
+    row("KiB per held call, 5,000 held", &|column| {
+        column.memory.map(|(held, _)| format!("{held:.1}"))
+    });
     row("KiB per call, 40 s after they ended", &|column| {
         column.memory.map(|(_, after)| format!("{after:.1}"))
     });
     row("calls that complete 2 s after a flood", &|column| {
-        column.overload.map(|share| format!("{:.1} %", 100.0 * share))
+        column
+            .overload
+            .map(|share| format!("{:.1} %", 100.0 * share))
     });
     warn(columns);
 }
 
 /// Kamailio well set up costs 0.12 to 0.25 CPU seconds per 1,000 calls on such machines; else it is no fair peer.
 fn warn(columns: &BTreeMap<Kind, Column>) {
-    for at in columns.get(&Kind::Kamailio).into_iter().flat_map(|column| &column.rates) {
+    for at in columns
+        .get(&Kind::Kamailio)
+        .into_iter()
+        .flat_map(|column| &column.rates)
+    {
         if !(0.12..=0.25).contains(&at.cpu_s_per_thousand) {
             println!(
                 "warning: kamailio took {:.3} CPU s per 1,000 calls at {}/s, outside 0.12 to 0.25: \

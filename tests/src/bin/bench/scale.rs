@@ -47,19 +47,27 @@ impl Options {
             beside: None,
         };
         for pair in words.chunks(2) {
-            options
-                .take(pair)
-                .ok_or_else(|| BenchError::Usage(format!("what does `{}` mean?", pair.join(" "))))?;
+            options.take(pair).ok_or_else(|| {
+                BenchError::Usage(format!("what does `{}` mean?", pair.join(" ")))
+            })?;
         }
         Ok(options)
     }
 
     fn take(&mut self, pair: &[&str]) -> Option<()> {
-        let part = |word| PARTS.iter().find(|(name, _)| *name == word).map(|(_, part)| *part);
+        let part = |word| {
+            PARTS
+                .iter()
+                .find(|(name, _)| *name == word)
+                .map(|(_, part)| *part)
+        };
         match pair {
             ["--parts", words] => self.parts = words.split(',').map(part).collect::<Option<_>>()?,
             ["--rates", rates] => {
-                self.rates = rates.split(',').map(|it| it.parse().ok()).collect::<Option<_>>()?
+                self.rates = rates
+                    .split(',')
+                    .map(|it| it.parse().ok())
+                    .collect::<Option<_>>()?
             }
             ["--seconds", seconds] => self.seconds = seconds.parse().ok()?,
             ["--rounds", rounds] => self.rounds = rounds.parse().ok()?,
@@ -79,7 +87,11 @@ impl Options {
 /// # Errors
 /// When the data directory is in memory, or a generator fails.
 pub fn run(options: &Options) -> Result<(), BenchError> {
-    let tables: Vec<String> = options.parts.iter().map(|part| part(options)).collect::<Result<_, _>>()?;
+    let tables: Vec<String> = options
+        .parts
+        .iter()
+        .map(|part| part(options))
+        .collect::<Result<_, _>>()?;
     println!("\n{}", tables.join("\n"));
     Ok(())
 }
@@ -95,32 +107,63 @@ struct Cluster {
 /// The CPU of three nodes, of nine, and of nine in shards, in turns: without calls, and for a call at each rate.
 fn nodes(options: &Options) -> Result<String, BenchError> {
     let own = [("three", 3, 0), ("nine", 9, 0), ("shards", 9, 3)];
-    let own = own.map(|(name, nodes, shard_size)| Cluster { name, nodes, shard_size, launcher: Vec::new() });
+    let own = own.map(|(name, nodes, shard_size)| Cluster {
+        name,
+        nodes,
+        shard_size,
+        launcher: Vec::new(),
+    });
     let other = options.beside.iter().map(|it| Cluster {
         name: "beside",
         nodes: 3,
         shard_size: 0,
         launcher: instead(it),
     });
-    let mut clusters: Vec<_> = own.into_iter().chain(other).map(|it| (it, Vec::new())).collect();
+    let mut clusters: Vec<_> = own
+        .into_iter()
+        .chain(other)
+        .map(|it| (it, Vec::new()))
+        .collect();
     for _ in 0..options.rounds {
         for (cluster, rounds) in &mut clusters {
             rounds.push(costs(options, cluster)?);
         }
     }
     let rates = options.rates.iter().flat_map(|rate| {
-        let below = ["  of the busiest node", "  post-dial delay p50, ms", "  p99"].map(str::to_owned);
+        let below = [
+            "  of the busiest node",
+            "  post-dial delay p50, ms",
+            "  p99",
+        ]
+        .map(str::to_owned);
         std::iter::once(format!("CPU s per 1,000 calls at {rate}/s")).chain(below)
     });
     let mut table = format!("{:36}", "all nodes together");
-    table.extend(clusters.iter().map(|(it, _)| format!(" {:>8} {:>6}", it.name, "ratio")));
-    for (row, name) in std::iter::once("CPU s a second, idle".to_owned()).chain(rates).enumerate() {
-        let of =
-            |rounds: &Vec<Vec<f64>>| median(rounds.iter().filter_map(|it| it.get(row).copied()).collect());
+    table.extend(
+        clusters
+            .iter()
+            .map(|(it, _)| format!(" {:>8} {:>6}", it.name, "ratio")),
+    );
+    for (row, name) in std::iter::once("CPU s a second, idle".to_owned())
+        .chain(rates)
+        .enumerate()
+    {
+        let of = |rounds: &Vec<Vec<f64>>| {
+            median(
+                rounds
+                    .iter()
+                    .filter_map(|it| it.get(row).copied())
+                    .collect(),
+            )
+        };
         let figures: Vec<f64> = clusters.iter().map(|(_, rounds)| of(rounds)).collect();
         let three = figures.first().copied().unwrap_or(f64::NAN);
         table += &format!("\n{name:36}");
-        table.extend(figures.iter().map(|figure| format!(" {figure:8.3} {:6.2}", figure / three)));
+        table.extend(
+            figures
+                .iter()
+                .map(|figure| format!(" {figure:8.3} {:6.2}", figure / three)),
+        );
     }
     Ok(table + "\n")
 }
@@ -139,7 +182,11 @@ fn costs(options: &Options, cluster: &Cluster) -> Result<Vec<f64>, BenchError> {
     for rate in &options.rates {
         let before = each();
         let outcome = load::measure_by(&subject, Load::of(*rate, options.seconds), &[])?;
-        let spent: Vec<f64> = each().iter().zip(before).map(|(after, before)| after - before).collect();
+        let spent: Vec<f64> = each()
+            .iter()
+            .zip(before)
+            .map(|(after, before)| after - before)
+            .collect();
         let share = spent.iter().copied().fold(0.0, f64::max) / spent.iter().sum::<f64>();
         println!("{} {rate}/s: {}", cluster.name, report::line(&outcome));
         let cost = outcome.cpu_s_per_thousand();
@@ -151,8 +198,11 @@ fn costs(options: &Options, cluster: &Cluster) -> Result<Vec<f64>, BenchError> {
 /// The most calls a second of a lone node, on one core and on two. A second core relieves a node of its generator even if it
 /// has one thread, so that this is measured as well.
 fn cores(options: &Options) -> Result<String, BenchError> {
-    const WAYS: [(&str, u32, u32); 3] =
-        [("one core", 1, 0), ("two cores, node.threads = 1", 2, 1), ("two cores", 2, 0)];
+    const WAYS: [(&str, u32, u32); 3] = [
+        ("one core", 1, 0),
+        ("two cores, node.threads = 1", 2, 1),
+        ("two cores", 2, 0),
+    ];
     let mut rounds = WAYS.map(|_| Vec::new());
     for _ in 0..options.rounds {
         for ((name, cores, threads), rounds) in WAYS.iter().zip(&mut rounds) {
@@ -160,7 +210,10 @@ fn cores(options: &Options) -> Result<String, BenchError> {
         }
     }
     let rates @ [one, ..] = rounds.map(median);
-    let mut table = format!("{:36} {:>8} {:>6}\n", "a node and its generator, none lost", "calls/s", "ratio");
+    let mut table = format!(
+        "{:36} {:>8} {:>6}\n",
+        "a node and its generator, none lost", "calls/s", "ratio"
+    );
     for ((name, ..), rate) in WAYS.iter().zip(rates) {
         table += &format!("{name:36} {rate:8.0} {:6.2}\n", rate / one);
     }
@@ -194,20 +247,34 @@ fn held(options: &Options) -> Result<String, BenchError> {
     let (processes, calls) = (subject.processes(), options.held.next_multiple_of(9));
     let idle = system::memory_kib(&processes);
     let placing = Duration::from_secs_f64(calls as f64 / RATE);
-    let running =
-        load::start_by(&subject, Load { rate: RATE, calls, hold: placing + Duration::from_secs(20) }, &[])?;
-    let Subject::Cluster(cluster) = &mut subject else { return Ok(String::new()) };
+    let running = load::start_by(
+        &subject,
+        Load {
+            rate: RATE,
+            calls,
+            hold: placing + Duration::from_secs(20),
+        },
+        &[],
+    )?;
+    let Subject::Cluster(cluster) = &mut subject else {
+        return Ok(String::new());
+    };
     let (began, mut slowest) = (wait::now(), Duration::ZERO);
     while began.elapsed() < placing + Duration::from_secs(2) {
         wait::pass(Duration::from_secs(1));
         let asked = wait::now();
-        http::get(cluster.node(1).http(), "/v1/overview")
-            .map_err(|error| BenchError::System { what: "the overview", error })?;
+        http::get(cluster.node(1).http(), "/v1/overview").map_err(|error| BenchError::System {
+            what: "the overview",
+            error,
+        })?;
         slowest = slowest.max(asked.elapsed());
         eprint!("\r{} calls are up", sum(cluster, "banyan_calls"));
     }
     let (up, memory) = (sum(cluster, "banyan_calls"), system::memory_kib(&processes));
-    let evicted = cluster.node(1).metric("banyan_evictions_total").unwrap_or(f64::NAN);
+    let evicted = cluster
+        .node(1)
+        .metric("banyan_evictions_total")
+        .unwrap_or(f64::NAN);
     let (leader, killed) = (cluster.await_leader(), wait::now());
     cluster.node_mut(leader).kill();
     let back = wait::within(Duration::from_secs(15), || {
@@ -219,15 +286,30 @@ fn held(options: &Options) -> Result<String, BenchError> {
     let rows = [
         ("calls held by nine nodes", up),
         ("MiB of a node", memory as f64 / 9.0 / 1_024.0),
-        ("KiB for a call, all nodes together", memory.saturating_sub(idle) as f64 / up),
+        (
+            "KiB for a call, all nodes together",
+            memory.saturating_sub(idle) as f64 / up,
+        ),
         ("slowest overview, ms", slowest.as_secs_f64() * 1_000.0),
         ("living nodes held dead", evicted),
-        ("leader killed: all calls back, ms", back.map_or(f64::NAN, |back| back.as_secs_f64() * 1_000.0)),
-        ("calls lost or refused", (outcome.placed - outcome.completed) as f64),
+        (
+            "leader killed: all calls back, ms",
+            back.map_or(f64::NAN, |back| back.as_secs_f64() * 1_000.0),
+        ),
+        (
+            "calls lost or refused",
+            (outcome.placed - outcome.completed) as f64,
+        ),
     ];
-    Ok(rows.iter().map(|(name, figure)| format!("{name:36} {figure:8.0}\n")).collect())
+    Ok(rows
+        .iter()
+        .map(|(name, figure)| format!("{name:36} {figure:8.0}\n"))
+        .collect())
 }
 
 fn sum(cluster: &Trio, metric: &str) -> f64 {
-    cluster.running().filter_map(|node| node.metric(metric)).sum()
+    cluster
+        .running()
+        .filter_map(|node| node.metric(metric))
+        .sum()
 }

@@ -29,7 +29,11 @@ impl Settings {
     /// # Errors
     /// With the usage when it makes no sense.
     pub fn parse(words: &[&str]) -> Result<Self, BenchError> {
-        Self::of(words, [Kind::Kamailio, Kind::Banyan], &["cost", "maximum", "memory", "overload"])
+        Self::of(
+            words,
+            [Kind::Kamailio, Kind::Banyan],
+            &["cost", "maximum", "memory", "overload"],
+        )
     }
 
     /// Reads the command line of `bench cluster`: three nodes beside the same peer.
@@ -62,7 +66,9 @@ impl Settings {
             let value = words.next().ok_or_else(wrong)?;
             match *option {
                 "--rates" => {
-                    let rates = value.split(',').map(|rate| rate.parse::<f64>().map_err(|_| wrong()));
+                    let rates = value
+                        .split(',')
+                        .map(|rate| rate.parse::<f64>().map_err(|_| wrong()));
                     settings.rates = rates.collect::<Result<_, _>>()?;
                 }
                 "--seconds" => settings.seconds = value.parse().map_err(|_| wrong())?,
@@ -120,8 +126,13 @@ fn cost(
                 let subject = Subject::start(*kind, real_time)?;
                 // The first calls fill allocators and caches.
                 load::measure(&subject, Load::of(*rate / 2.0, 1.0), real_time)?;
-                let outcome = load::measure(&subject, Load::of(*rate, settings.seconds), real_time)?;
-                println!("{:>8} {rate}/s round {round}: {}", kind.name(), report::line(&outcome));
+                let outcome =
+                    load::measure(&subject, Load::of(*rate, settings.seconds), real_time)?;
+                println!(
+                    "{:>8} {rate}/s round {round}: {}",
+                    kind.name(),
+                    report::line(&outcome)
+                );
                 rounds.entry(*kind).or_default().push(outcome);
             }
         }
@@ -132,7 +143,10 @@ fn cost(
                 cpu_s_per_thousand: of(Outcome::cpu_s_per_thousand),
                 pdd_p50_ms: of(|outcome| outcome.pdd_ms.0),
                 pdd_p99_ms: of(|outcome| outcome.pdd_ms.1),
-                lost: outcomes.iter().map(|outcome| outcome.placed - outcome.completed).sum(),
+                lost: outcomes
+                    .iter()
+                    .map(|outcome| outcome.placed - outcome.completed)
+                    .sum(),
                 syncs_per_call: of(|outcome| outcome.syncs.count / (outcome.placed.max(1) as f64)),
                 syncs: of(|outcome| outcome.syncs.count),
                 sync_p50_ms: of(|outcome| outcome.syncs.quantile_ms(0.5)),
@@ -179,7 +193,15 @@ fn memory(kind: Kind, real_time: bool) -> Result<(f64, f64), BenchError> {
     let processes = subject.processes();
     let idle = system::memory_kib(&processes);
     let hold = Duration::from_secs(9);
-    let running = load::start(&subject, Load { rate: 1_000.0, calls: HELD, hold }, real_time)?;
+    let running = load::start(
+        &subject,
+        Load {
+            rate: 1_000.0,
+            calls: HELD,
+            hold,
+        },
+        real_time,
+    )?;
     // All are up after five seconds, the first ends after nine.
     wait::pass(Duration::from_secs(7));
     let held = system::memory_kib(&processes);

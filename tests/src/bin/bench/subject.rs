@@ -96,10 +96,14 @@ impl Subject {
     pub fn processes(&self) -> Vec<u32> {
         let roots: Vec<u32> = match self {
             Self::Banyan(node) => node.process().map(Process::id).into_iter().collect(),
-            Self::Cluster(trio) => trio.running().filter_map(Node::process).map(Process::id).collect(),
-            Self::Kamailio { process, rtpengine, .. } => {
-                rtpengine.iter().chain([process]).map(Process::id).collect()
-            }
+            Self::Cluster(trio) => trio
+                .running()
+                .filter_map(Node::process)
+                .map(Process::id)
+                .collect(),
+            Self::Kamailio {
+                process, rtpengine, ..
+            } => rtpengine.iter().chain([process]).map(Process::id).collect(),
         };
         roots.into_iter().flat_map(system::tree).collect()
     }
@@ -133,7 +137,10 @@ pub struct Lane {
 
 /// One lane a home, and each node holds one.
 fn lanes(trio: &Trio) -> Vec<Lane> {
-    trio.nodes.iter().map(|node| lane(trio, node.id())).collect()
+    trio.nodes
+        .iter()
+        .map(|node| lane(trio, node.id()))
+        .collect()
 }
 
 fn lane(trio: &Trio, home: u8) -> Lane {
@@ -160,7 +167,10 @@ impl Drop for Subject {
                 let all = system::tree(process.id());
                 process.signal(Signal::TERM);
                 if process.wait_within(Duration::from_secs(10)).is_none() {
-                    for id in all.into_iter().filter_map(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
+                    for id in all
+                        .into_iter()
+                        .filter_map(|id| Pid::from_raw(i32::try_from(id).ok()?))
+                    {
                         // It may be gone meanwhile.
                         let _ = kill_process(id, Signal::KILL);
                     }
@@ -187,8 +197,14 @@ fn start_node(threads: u32, launcher: &[String], media: &str) -> Result<Subject,
     system::refuse_memory(node.dir())?;
     let quiet = format!("{}\n[log]\nfilter = \"warn\"\n", node.default_node_file());
     // Ports rest after their call, so a high rate needs many.
-    let ports = quiet.lines().find(|it| it.starts_with("ports = ")).unwrap_or("ports = ");
-    node.write_node_file(&with_threads(&quiet.replace(ports, "ports = \"10000-59999\""), threads));
+    let ports = quiet
+        .lines()
+        .find(|it| it.starts_with("ports = "))
+        .unwrap_or("ports = ");
+    node.write_node_file(&with_threads(
+        &quiet.replace(ports, "ports = \"10000-59999\""),
+        threads,
+    ));
     node.spawn_by(launcher);
     node.wait_ready();
     let media = format!("\n[trunk.media]\nmode = \"{media}\"\n");
@@ -208,7 +224,11 @@ pub fn run_banyan(node: &mut Node, real_time: bool) {
 ///
 /// # Errors
 /// When its data would be in memory.
-pub fn start_cluster(nodes: u8, shard_size: u8, launcher: Vec<String>) -> Result<Subject, BenchError> {
+pub fn start_cluster(
+    nodes: u8,
+    shard_size: u8,
+    launcher: Vec<String>,
+) -> Result<Subject, BenchError> {
     let setup = Setup {
         founders: nodes,
         homes: nodes,
@@ -220,14 +240,19 @@ pub fn start_cluster(nodes: u8, shard_size: u8, launcher: Vec<String>) -> Result
         ..Setup::default()
     };
     let trio = Trio::start(&setup, cluster_resources);
-    trio.nodes.iter().try_for_each(|node| system::refuse_memory(node.dir()))?;
+    trio.nodes
+        .iter()
+        .try_for_each(|node| system::refuse_memory(node.dir()))?;
     Ok(Subject::Cluster(Box::new(trio)))
 }
 
 /// One trunk that calls at every home, and a gateway for each.
 fn cluster_resources(trio: &Trio) -> String {
     let lanes: Vec<Lane> = lanes(trio);
-    let networks: Vec<String> = lanes.iter().map(|lane| format!("\"{}/32\"", lane.caller.ip())).collect();
+    let networks: Vec<String> = lanes
+        .iter()
+        .map(|lane| format!("\"{}/32\"", lane.caller.ip()))
+        .collect();
     let mut toml = format!(
         "[[trunk]]\nname = \"office\"\ncaller_ids = [\"+31201234567\"]\ndefault_caller_id = \"+31201234567\"\n\n\
          [trunk.access]\nnetworks = [{}]\nauth = [\"address\"]\n\n[trunk.media]\nmode = \"direct\"\n\n\
@@ -248,7 +273,10 @@ fn cluster_resources(trio: &Trio) -> String {
 
 fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Result<Process> {
     syscall::raise_open_files(20_000)?;
-    let (mut command, ip) = (system::pinned(SUBJECT_CORE, real_time, "rtpengine"), place.address(1));
+    let (mut command, ip) = (
+        system::pinned(SUBJECT_CORE, real_time, "rtpengine"),
+        place.address(1),
+    );
     command.args([
         "--foreground",
         "--config-file=none",
@@ -258,9 +286,14 @@ fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Re
         "--log-stderr",
     ]);
     command.args(["--delete-delay=0", "--port-min=10000", "--port-max=59999"]);
-    command.args([format!("--interface={ip}"), format!("--listen-ng={ip}:2223")]);
+    command.args([
+        format!("--interface={ip}"),
+        format!("--listen-ng={ip}:2223"),
+    ]);
     let process = Process::start(&mut command, &dir.path().join("rtpengine.log"))?;
-    wait::until("rtpengine has its port", || wait::is_bound((ip, 2223).into()));
+    wait::until("rtpengine has its port", || {
+        wait::is_bound((ip, 2223).into())
+    });
     Ok(process)
 }
 
@@ -282,10 +315,18 @@ fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchEr
     let mut words = KAMAILIO.split(' ');
     let program = words.next().unwrap_or_default();
     let mut command = system::pinned(SUBJECT_CORE, real_time, program);
-    command.args(if is_anchored { &["-A", "ANCHORED"][..] } else { &[] });
-    command.args(words).arg("-Y").arg(dir.path()).current_dir(dir.path());
-    let mut process =
-        Process::start(&mut command, &dir.path().join("log")).map_err(system("starting kamailio"))?;
+    command.args(if is_anchored {
+        &["-A", "ANCHORED"][..]
+    } else {
+        &[]
+    });
+    command
+        .args(words)
+        .arg("-Y")
+        .arg(dir.path())
+        .current_dir(dir.path());
+    let mut process = Process::start(&mut command, &dir.path().join("log"))
+        .map_err(system("starting kamailio"))?;
     let target = SocketAddr::from((place.address(1), 5060));
     // It is ready once its port is bound.
     let up = wait::within(Duration::from_secs(15), || {
@@ -295,8 +336,16 @@ fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchEr
         UdpSocket::bind(target).is_err().then_some(true)
     });
     if up != Some(true) {
-        return Err(BenchError::NotStarted { name: "kamailio", words: process.tail(20) });
+        return Err(BenchError::NotStarted {
+            name: "kamailio",
+            words: process.tail(20),
+        });
     }
     wait::pass(Duration::from_millis(500));
-    Ok(Subject::Kamailio { place, _dir: dir, process, rtpengine })
+    Ok(Subject::Kamailio {
+        place,
+        _dir: dir,
+        process,
+        rtpengine,
+    })
 }

@@ -23,7 +23,11 @@ pub fn pin(core: u32, real_time: bool) -> Vec<String> {
 
 /// The command prefix that restricts a process to the first `count` cores.
 pub fn on_cores(count: u32) -> Vec<String> {
-    vec!["taskset".to_owned(), "-c".to_owned(), format!("0-{}", count.saturating_sub(1))]
+    vec![
+        "taskset".to_owned(),
+        "-c".to_owned(),
+        format!("0-{}", count.saturating_sub(1)),
+    ]
 }
 
 /// A command line that runs `program` on one core, in real time where that is permitted.
@@ -41,14 +45,23 @@ pub fn launched(launcher: &[String], program: &str) -> Command {
 
 /// Whether `chrt -f` is permitted here.
 pub fn real_time_permitted() -> bool {
-    Command::new("chrt").args(["-f", "10", "true"]).output().is_ok_and(|output| output.status.success())
+    Command::new("chrt")
+        .args(["-f", "10", "true"])
+        .output()
+        .is_ok_and(|output| output.status.success())
 }
 
 /// The process and all its descendants.
 pub fn tree(root: u32) -> Vec<u32> {
     let mut children: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
+        let Some(id) = entry
+            .file_name()
+            .to_str()
+            .and_then(|name| name.parse::<u32>().ok())
+        else {
+            continue;
+        };
         if let Some(parent) = stat(id).and_then(|fields| fields.get(1)?.parse().ok()) {
             children.entry(parent).or_default().push(id);
         }
@@ -89,8 +102,10 @@ pub fn memory_kib(processes: &[u32]) -> u64 {
 /// # Errors
 /// When the directory is in memory.
 pub fn refuse_memory(dir: &Path) -> Result<(), BenchError> {
-    let system = rustix::fs::statfs(dir)
-        .map_err(|error| BenchError::System { what: "statfs of the data directory", error: error.into() })?;
+    let system = rustix::fs::statfs(dir).map_err(|error| BenchError::System {
+        what: "statfs of the data directory",
+        error: error.into(),
+    })?;
     // linux/magic.h: TMPFS_MAGIC, RAMFS_MAGIC.
     if [0x0102_1994_u64, 0x8584_58f6].contains(&(system.f_type as u64)) {
         return Err(BenchError::Memory(dir.display().to_string()));

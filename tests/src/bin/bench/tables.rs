@@ -21,13 +21,14 @@ use crate::{BenchError, system};
 pub fn run(words: &[&str]) -> Result<(), BenchError> {
     let divisors: Option<Vec<usize>> = match words {
         [] => Some(vec![10, 1]),
-        ["--divisors", all] => {
-            all.split(',').map(|it| it.parse().ok().filter(|it| (1..=1_000).contains(it))).collect()
-        }
+        ["--divisors", all] => all
+            .split(',')
+            .map(|it| it.parse().ok().filter(|it| (1..=1_000).contains(it)))
+            .collect(),
         _ => None,
     };
-    let divisors =
-        divisors.ok_or_else(|| BenchError::Usage("--divisors takes numbers from 1 to 1000".to_owned()))?;
+    let divisors = divisors
+        .ok_or_else(|| BenchError::Usage("--divisors takes numbers from 1 to 1000".to_owned()))?;
     divisors.into_iter().try_for_each(measure)
 }
 
@@ -35,11 +36,21 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     let (trunks, numbers, rates) = (50_000 / divisor, 1_000_000 / divisor, 300_000 / divisor);
     println!("\n{trunks} trunks, {numbers} numbers, five decks of {rates} rates");
     let mut trio = Trio::start(&setup(), office);
-    trio.nodes.iter().try_for_each(|node| system::refuse_memory(node.dir()))?;
-    let before = (highest(&trio, "banyan_raft_term"), highest(&trio, "banyan_evictions_total"));
-    let (is_loaded, calls) = (AtomicBool::new(false), [1, 2, 3].map(|home| call_args(&trio, home)));
+    trio.nodes
+        .iter()
+        .try_for_each(|node| system::refuse_memory(node.dir()))?;
+    let before = (
+        highest(&trio, "banyan_raft_term"),
+        highest(&trio, "banyan_evictions_total"),
+    );
+    let (is_loaded, calls) = (
+        AtomicBool::new(false),
+        [1, 2, 3].map(|home| call_args(&trio, home)),
+    );
     let audio = thread::scope(|scope| {
-        let callers = calls.each_ref().map(|args| scope.spawn(|| call_until(args, &is_loaded)));
+        let callers = calls
+            .each_ref()
+            .map(|args| scope.spawn(|| call_until(args, &is_loaded)));
         let _stop = Stop(&is_loaded);
         timed("load", || {
             trio.node(1).apply(&tables::trunks(trunks));
@@ -55,13 +66,30 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         is_loaded.store(true, Ordering::Relaxed);
         callers.map(|caller| caller.join().unwrap_or((0, u64::MAX, f64::INFINITY)))
     });
-    let (placed, lost) = audio.iter().fold((0, 0), |sum, it| (sum.0 + it.0, it.1.saturating_add(sum.1)));
+    let (placed, lost) = audio
+        .iter()
+        .fold((0, 0), |sum, it| (sum.0 + it.0, it.1.saturating_add(sum.1)));
     println!("  calls beside it     {placed}, {lost} failed");
-    println!("  longest audio gap   {:.0} ms", audio.iter().map(|it| it.2).fold(0.0, f64::max));
-    println!("  elections           {}", highest(&trio, "banyan_raft_term") - before.0);
-    println!("  evictions           {}", highest(&trio, "banyan_evictions_total") - before.1);
-    println!("  peak memory, MiB    {:?}", trio.running().map(peak_mib).collect::<Vec<_>>());
-    let last = format!("/v1/numbers/%2B{}", tables::number(numbers / 5 * 5 - 1).trim_start_matches('+'));
+    println!(
+        "  longest audio gap   {:.0} ms",
+        audio.iter().map(|it| it.2).fold(0.0, f64::max)
+    );
+    println!(
+        "  elections           {}",
+        highest(&trio, "banyan_raft_term") - before.0
+    );
+    println!(
+        "  evictions           {}",
+        highest(&trio, "banyan_evictions_total") - before.1
+    );
+    println!(
+        "  peak memory, MiB    {:?}",
+        trio.running().map(peak_mib).collect::<Vec<_>>()
+    );
+    let last = format!(
+        "/v1/numbers/%2B{}",
+        tables::number(numbers / 5 * 5 - 1).trim_start_matches('+')
+    );
     let has_all = |node: &Node| {
         let has = || node.ready() && http::get(node.http(), &last).is_ok_and(|it| it.status == 200);
         wait::until("the node has the last number", has);
@@ -76,8 +104,10 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         trio.ordered(1, &["join", &format!("4@{}", trio.link(4))]);
         has_all(trio.node(4));
     });
-    let kept =
-        tempfile::tempdir().map_err(|error| BenchError::System { what: "a temporary directory", error })?;
+    let kept = tempfile::tempdir().map_err(|error| BenchError::System {
+        what: "a temporary directory",
+        error,
+    })?;
     let backup = kept.path().join("backup").to_string_lossy().into_owned();
     timed("backup", || succeeds(trio.node(1), &["backup", &backup]));
     trio.nodes.iter_mut().for_each(Node::kill);
@@ -86,7 +116,10 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         succeeds(trio.node(1), &["restore", &backup]);
         trio.running().for_each(has_all);
     });
-    println!("  peak memory, MiB    {:?}", trio.running().map(peak_mib).collect::<Vec<_>>());
+    println!(
+        "  peak memory, MiB    {:?}",
+        trio.running().map(peak_mib).collect::<Vec<_>>()
+    );
     trio.nodes.iter_mut().for_each(Node::kill);
     Ok(())
 }
@@ -102,7 +135,13 @@ impl Drop for Stop<'_> {
 
 /// With the default of `cluster.detect`.
 fn setup() -> Setup {
-    Setup { founders: 3, homes: 3, threads: 0, detect: Duration::from_millis(500), ..Setup::default() }
+    Setup {
+        founders: 3,
+        homes: 3,
+        threads: 0,
+        detect: Duration::from_millis(500),
+        ..Setup::default()
+    }
 }
 
 fn office(trio: &Trio) -> String {
@@ -126,7 +165,10 @@ fn call_args(trio: &Trio, home: u8) -> LoadArgs {
         calls: 5,
         rate: 5.0,
         media: true,
-        mix: Mix { hold: Duration::from_secs(10), ..Mix::default() },
+        mix: Mix {
+            hold: Duration::from_secs(10),
+            ..Mix::default()
+        },
         ..LoadArgs::new(trio.home(home), trio.peer(20 + home))
     }
 }
@@ -135,7 +177,10 @@ fn call_args(trio: &Trio, home: u8) -> LoadArgs {
 fn call_until(args: &LoadArgs, is_loaded: &AtomicBool) -> (u64, u64, f64) {
     let (mut placed, mut failed, mut gap) = (0, 0, 0.0_f64);
     while !is_loaded.load(Ordering::Relaxed) {
-        let Ok(report) = load::run(&LoadArgs { seed: placed + 1, ..args.clone() }) else {
+        let Ok(report) = load::run(&LoadArgs {
+            seed: placed + 1,
+            ..args.clone()
+        }) else {
             return (placed + args.calls, failed + args.calls, gap);
         };
         (placed, failed) = (placed + args.calls, failed + args.calls - report.completed);
@@ -152,17 +197,30 @@ fn timed(what: &str, work: impl FnOnce()) {
 
 fn succeeds(node: &Node, words: &[&str]) {
     let output = node.banyan(words);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 fn highest(trio: &Trio, metric: &str) -> f64 {
-    trio.running().filter_map(|node| node.metric(metric)).fold(0.0, f64::max)
+    trio.running()
+        .filter_map(|node| node.metric(metric))
+        .fold(0.0, f64::max)
 }
 
 fn peak_mib(node: &Node) -> u64 {
-    let status = node.process().and_then(|it| fs::read_to_string(format!("/proc/{}/status", it.id())).ok());
+    let status = node
+        .process()
+        .and_then(|it| fs::read_to_string(format!("/proc/{}/status", it.id())).ok());
     let status = status.unwrap_or_default();
-    let kib =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
+    let kib = status.lines().find_map(|line| {
+        line.strip_prefix("VmHWM:")?
+            .split_whitespace()
+            .next()?
+            .parse()
+            .ok()
+    });
     kib.unwrap_or(0_u64) >> 10
 }

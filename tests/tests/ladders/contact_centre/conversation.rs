@@ -9,7 +9,12 @@ const AGENT: usize = 1;
 const COLLEAGUE: usize = 2;
 /// Its trunk is another tenant's.
 const PARTNER: usize = 3;
-const NUMBERS: [&str; 4] = ["+31612345678", "+31201110001", "+31201110002", "+31201110003"];
+const NUMBERS: [&str; 4] = [
+    "+31612345678",
+    "+31201110001",
+    "+31201110002",
+    "+31201110003",
+];
 const ADDRESSES: [&str; 4] = ["198.51.100.1", "192.0.2.1", "192.0.2.2", "192.0.2.3"];
 const HERTZ: [f64; 4] = [440.0, 700.0, 1_100.0, 1_500.0];
 
@@ -42,12 +47,17 @@ struct Centre<'a> {
 impl<'a> Centre<'a> {
     fn new(ladder: &'a Ladder) -> Centre<'a> {
         let peers = std::array::from_fn(|party| ladder.udp(ADDRESSES[party]).named(NUMBERS[party]));
-        Centre { ladder, peers, shop: ladder.api().for_tenant("shop") }
+        Centre {
+            ladder,
+            peers,
+            shop: ladder.api().for_tenant("shop"),
+        }
     }
 
     /// Returns the target's leg.
     fn transfer(&self, id: &str, customer: Leg<'_>, leaving: Leg<'_>, target: usize) -> Leg<'a> {
-        self.shop.order(id, "transfer", &json!({ "to": NUMBERS[target] }));
+        self.shop
+            .order(id, "transfer", &json!({ "to": NUMBERS[target] }));
         let leg = self.answer(target);
         leaving.receives("BYE").responds(200);
         self.talk(customer, leg, target);
@@ -67,16 +77,27 @@ impl<'a> Centre<'a> {
 
     /// Pauses or resumes. With the response, every recording has this state.
     fn set_recording(&self, id: &str, action: &str, expected: &str) {
-        self.shop.order(id, "recording", &json!({ "action": action }));
+        self.shop
+            .order(id, "recording", &json!({ "action": action }));
         let states = self.ladder.api().of_calls("recording");
-        assert!(!states.is_empty() && states.iter().all(|state| state == expected), "{action}: {states:?}");
+        assert!(
+            !states.is_empty() && states.iter().all(|state| state == expected),
+            "{action}: {states:?}"
+        );
     }
 
     /// The parties whose audio is in a tenant's files, of which there are at least `count`.
     fn recorded(&self, tenant: &str, count: usize) -> Vec<usize> {
         let files = self.ladder.recordings(tenant);
         assert!(files.len() >= count, "{} files", files.len());
-        (0..4).filter(|party| files.iter().flatten().any(|track| track.tone_ms(HERTZ[*party]) > 0)).collect()
+        (0..4)
+            .filter(|party| {
+                files
+                    .iter()
+                    .flatten()
+                    .any(|track| track.tone_ms(HERTZ[*party]) > 0)
+            })
+            .collect()
     }
 }
 
@@ -91,8 +112,15 @@ fn a_pause_lasts_through_transfers_and_spares_another_tenant() {
     centre.set_recording(&id, "pause", "paused");
     let colleague = centre.transfer(&id, customer, agent, COLLEAGUE);
     let partner = centre.transfer(&id, customer, colleague, PARTNER);
-    centre.shop.order(&id, "recording", &json!({ "action": "pause" }));
-    assert!(ladder.api().of_calls("recording").contains(&"on".to_owned()));
+    centre
+        .shop
+        .order(&id, "recording", &json!({ "action": "pause" }));
+    assert!(
+        ladder
+            .api()
+            .of_calls("recording")
+            .contains(&"on".to_owned())
+    );
     customer.hangs_up_on(partner);
     assert_eq!(centre.recorded("shop", 2), [CUSTOMER, AGENT]);
     assert_eq!(centre.recorded("partner", 1), [CUSTOMER, PARTNER]);
@@ -105,16 +133,29 @@ fn outgoing_and_placed_calls_keep_the_customer_and_pause_by_any_id() {
         let ladder = Ladder::new(1, RESOURCES);
         let centre = Centre::new(&ladder);
         let (customer, agent, id) = if is_placed {
-            let wanted = json!({ "trunk": "shop", "from": NUMBERS[CUSTOMER], "to": NUMBERS[AGENT] });
+            let wanted =
+                json!({ "trunk": "shop", "from": NUMBERS[CUSTOMER], "to": NUMBERS[AGENT] });
             let placed = centre.shop.with_key("one").post("/v1/calls", &wanted);
-            (centre.answer(CUSTOMER), centre.answer(AGENT), placed["id"].as_str().expect("an id").to_owned())
+            (
+                centre.answer(CUSTOMER),
+                centre.answer(AGENT),
+                placed["id"].as_str().expect("an id").to_owned(),
+            )
         } else {
             let agent = centre.peers[AGENT].calls(NUMBERS[CUSTOMER]);
-            (centre.peers[CUSTOMER].answers(agent), agent, centre.shop.only_call())
+            (
+                centre.peers[CUSTOMER].answers(agent),
+                agent,
+                centre.shop.only_call(),
+            )
         };
         centre.talk(customer, agent, AGENT);
         let colleague = centre.transfer(&id, customer, agent, COLLEAGUE);
-        assert_eq!(ladder.api().of_calls("recording").len(), 2, "the first recording continues");
+        assert_eq!(
+            ladder.api().of_calls("recording").len(),
+            2,
+            "the first recording continues"
+        );
         for any in ladder.api().of_calls("id") {
             centre.set_recording(&any, "pause", "paused");
             centre.set_recording(&any, "resume", "on");

@@ -25,10 +25,17 @@ fn joins(caller: Peer<'_>) -> Leg<'_> {
 
 /// The outcome of each visit in the records, with its wait in whole seconds.
 fn visits(records: &[Value]) -> Vec<(String, u64)> {
-    let visits = records.iter().flat_map(|record| record["queues"].as_array().cloned().unwrap_or_default());
+    let visits = records
+        .iter()
+        .flat_map(|record| record["queues"].as_array().cloned().unwrap_or_default());
     let seconds = |visit: &Value| (visit["wait_ms"].as_u64().unwrap_or(u64::MAX) + 500) / 1_000;
     let mut all: Vec<_> = visits
-        .map(|visit| (visit["outcome"].as_str().unwrap_or_default().to_owned(), seconds(&visit)))
+        .map(|visit| {
+            (
+                visit["outcome"].as_str().unwrap_or_default().to_owned(),
+                seconds(&visit),
+            )
+        })
         .collect();
     all.sort();
     all
@@ -51,34 +58,63 @@ fn each_way_of_leaving_a_queue_is_counted_with_its_wait() {
     last.receives("BYE").responds(200);
     second.hangs_up_on(agent);
 
-    let expected =
-        [("abandoned", 8), ("answered", 0), ("answered", 22), ("overflowed", 0), ("overflowed", 30)];
-    assert_eq!(visits(&ladder.records()), expected.map(|(outcome, wait)| (outcome.to_owned(), wait)));
+    let expected = [
+        ("abandoned", 8),
+        ("answered", 0),
+        ("answered", 22),
+        ("overflowed", 0),
+        ("overflowed", 30),
+    ];
+    assert_eq!(
+        visits(&ladder.records()),
+        expected.map(|(outcome, wait)| (outcome.to_owned(), wait))
+    );
     for (within, level) in [(20, 20.0), (30, 40.0)] {
-        let report = ladder.api().get(&format!("/v1/queues/figures?within_s={within}&by=hour"));
+        let report = ladder
+            .api()
+            .get(&format!("/v1/queues/figures?within_s={within}&by=hour"));
         let queue = &report["items"][0];
-        let counts =
-            ["offered", "answered", "abandoned", "overflowed", "ended"].map(|key| queue[key].as_u64());
+        let counts = ["offered", "answered", "abandoned", "overflowed", "ended"]
+            .map(|key| queue[key].as_u64());
         assert_eq!(counts, [5, 2, 1, 2, 0].map(Some), "{report}");
         assert_eq!(
             (&queue["flow"], &queue["step"], &queue["service_level"]),
             (&json!("line"), &json!(1), &json!(level))
         );
         let intervals = queue["intervals"].as_array().unwrap();
-        assert_eq!(intervals.iter().filter_map(|interval| interval["offered"].as_u64()).sum::<u64>(), 5);
+        assert_eq!(
+            intervals
+                .iter()
+                .filter_map(|interval| interval["offered"].as_u64())
+                .sum::<u64>(),
+            5
+        );
     }
     let metrics = ladder.at(ladder.holder(), |node| node.metrics());
     let labels = r#"trunk="desk",flow="line",step="1""#;
     for (series, value) in [
-        (format!(r#"banyan_queue_calls_total{{{labels},outcome="abandoned"}}"#), 1.0),
-        (format!(r#"banyan_queue_wait_seconds_bucket{{{labels},le="20"}}"#), 1.0),
+        (
+            format!(r#"banyan_queue_calls_total{{{labels},outcome="abandoned"}}"#),
+            1.0,
+        ),
+        (
+            format!(r#"banyan_queue_wait_seconds_bucket{{{labels},le="20"}}"#),
+            1.0,
+        ),
         (format!("banyan_queue_wait_seconds_count{{{labels}}}"), 2.0),
     ] {
-        assert_eq!(tests::metrics::sum(&metrics, &series), Some(value), "{series}");
+        assert_eq!(
+            tests::metrics::sum(&metrics, &series),
+            Some(value),
+            "{series}"
+        );
     }
     for wrong in ["within_s=7", "by=week", "since=soon", "since=1h&until=2h"] {
         assert_eq!(
-            ladder.api().request("GET", &format!("/v1/queues/figures?{wrong}"), "").status,
+            ladder
+                .api()
+                .request("GET", &format!("/v1/queues/figures?{wrong}"), "")
+                .status,
             400,
             "{wrong}"
         );
@@ -100,7 +136,13 @@ fn a_wait_across_a_takeover_is_one_visit_that_only_the_queues_tenant_sees() {
     assert_eq!(visits(&ladder.records()), [("answered".to_owned(), 3)]);
     for (tenant, count) in [("centre", 1), ("shop", 0)] {
         let api = ladder.api().for_tenant(tenant);
-        assert_eq!(api.get("/v1/queues/figures")["items"].as_array().unwrap().len(), count);
+        assert_eq!(
+            api.get("/v1/queues/figures")["items"]
+                .as_array()
+                .unwrap()
+                .len(),
+            count
+        );
         let records = api.get("/v1/cdrs")["items"].as_array().unwrap().clone();
         assert_eq!((records.len(), visits(&records).len()), (1, count));
     }

@@ -4,7 +4,9 @@ use super::*;
 
 fn menu(second_s: u32) -> Ladder {
     let ladder = cluster("delivery.targets = ['sip:192.0.2.21:5060']");
-    ladder.services().put_prompt("menu.wav", prompt(5, second_s));
+    ladder
+        .services()
+        .put_prompt("menu.wav", prompt(5, second_s));
     ladder.add(&format!(
         "[[flow]]
         name = 'menu'
@@ -22,11 +24,17 @@ fn fl21_a_caller_that_presses_nothing_is_handed_back() {
     let pbx = ladder.udp("192.0.2.21");
     let caller = carrier.calls(NUMBER).receives(200).sends("ACK");
     let queue = pbx.within(9).is_called().responds(200).receives("ACK");
-    caller.received_audio().has(FIRST_HERTZ, 4_900).has(SECOND_HERTZ, 900);
+    caller
+        .received_audio()
+        .has(FIRST_HERTZ, 4_900)
+        .has(SECOND_HERTZ, 900);
     assert_two_way_audio(caller, queue);
     caller.hangs_up_on(queue);
     let record = ladder.record();
-    let last = record["attempts"].as_array().and_then(|attempts| attempts.last()).expect("an attempt");
+    let last = record["attempts"]
+        .as_array()
+        .and_then(|attempts| attempts.last())
+        .expect("an attempt");
     assert_eq!(last["target"], "sip:MainQueue@192.0.2.21:5060");
 }
 
@@ -38,8 +46,14 @@ fn a_prompt_continues_when_its_node_dies() {
     ladder.wait(seconds(3));
     ladder.take_over();
     ladder.wait(seconds(5));
-    let first_ms = caller.received_audio().has(SECOND_HERTZ, 1_000).tone_ms(FIRST_HERTZ);
-    assert!((4_000..=6_000).contains(&first_ms), "{first_ms} ms of the first 5 s");
+    let first_ms = caller
+        .received_audio()
+        .has(SECOND_HERTZ, 1_000)
+        .tone_ms(FIRST_HERTZ);
+    assert!(
+        (4_000..=6_000).contains(&first_ms),
+        "{first_ms} ms of the first 5 s"
+    );
 
     caller.sends_event(1);
     let agent = desk.is_called().responds(200).receives("ACK");
@@ -79,7 +93,10 @@ fn a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
 
     let agent = desk.is_called().responds(200).receives("ACK");
     let other = overflow.within(4).is_called().responds(200).receives("ACK");
-    third.received_audio().has(FIRST_HERTZ, 1_500).has(SECOND_HERTZ, 900);
+    third
+        .received_audio()
+        .has(FIRST_HERTZ, 1_500)
+        .has(SECOND_HERTZ, 900);
     assert_two_way_audio(second, agent);
     assert_two_way_audio(third, other);
 }

@@ -13,17 +13,28 @@ fn a_lookup_routes_the_call_only_if_it_answers_within_its_timeout() {
     ] {
         let ladder = cluster("");
         deliver_to(&ladder, &["lookup:https://crm.example/route", AGENT]);
-        ladder.services().put_page("https://crm.example/route", r#"{"targets":["sip:vip@192.0.2.20"]}"#);
+        ladder.services().put_page(
+            "https://crm.example/route",
+            r#"{"targets":["sip:vip@192.0.2.20"]}"#,
+        );
         ladder.services().set_health(Service::Lookups, health);
         let [carrier, desk] = peers(&ladder);
         let began = ladder.elapsed();
         let caller = carrier.calls(NUMBER);
         let agent = desk.within(3).answers(caller);
         assert_eq!((ladder.elapsed() - began).as_secs(), waited_s, "{health:?}");
-        assert_eq!(agent.first().user(), if is_routed { "vip" } else { "agent" }, "{health:?}");
+        assert_eq!(
+            agent.first().user(),
+            if is_routed { "vip" } else { "agent" },
+            "{health:?}"
+        );
         caller.receives_nothing(2).hangs_up_on(agent);
         desk.is_not_called();
         assert_eq!(ladder.services().take_posted().len(), 1);
-        assert_eq!(events(&ladder, "lookup-failed").is_empty(), is_routed, "{health:?}");
+        assert_eq!(
+            events(&ladder, "lookup-failed").is_empty(),
+            is_routed,
+            "{health:?}"
+        );
     }
 }

@@ -52,7 +52,10 @@ fn cluster(settings: &str) -> Ladder {
 }
 
 fn deliver_to(ladder: &Ladder, targets: &[&str]) {
-    ladder.set(&format!("number {NUMBER}"), &format!("delivery = {targets:?}"));
+    ladder.set(
+        &format!("number {NUMBER}"),
+        &format!("delivery = {targets:?}"),
+    );
 }
 
 /// The carrier, and the agent's telephone.
@@ -74,18 +77,30 @@ pub(super) fn assert_two_way_audio(caller: Leg<'_>, agent: Leg<'_>) {
     agent.packets();
     caller.sends_tone(CALLER_HERTZ, 1_000);
     agent.sends_tone(AGENT_HERTZ, 1_000);
-    agent.received_audio().has(CALLER_HERTZ, 900).lacks(AGENT_HERTZ);
-    caller.received_audio().has(AGENT_HERTZ, 900).lacks(CALLER_HERTZ).lacks(FIRST_HERTZ).lacks(SECOND_HERTZ);
+    agent
+        .received_audio()
+        .has(CALLER_HERTZ, 900)
+        .lacks(AGENT_HERTZ);
+    caller
+        .received_audio()
+        .has(AGENT_HERTZ, 900)
+        .lacks(CALLER_HERTZ)
+        .lacks(FIRST_HERTZ)
+        .lacks(SECOND_HERTZ);
 }
 
 /// So many seconds of the first tone, and then of the second.
 fn prompt(first_s: u32, second_s: u32) -> Vec<i16> {
-    tone::sine(FIRST_HERTZ, first_s * 8_000).chain(tone::sine(SECOND_HERTZ, second_s * 8_000)).collect()
+    tone::sine(FIRST_HERTZ, first_s * 8_000)
+        .chain(tone::sine(SECOND_HERTZ, second_s * 8_000))
+        .collect()
 }
 
 fn play(hertz: f64, seconds: u32) -> BotCommand {
     BotCommand::Play(
-        tone::sine(hertz, seconds * 8_000).map(|sample| media::encode(Law::Mu, sample)).collect(),
+        tone::sine(hertz, seconds * 8_000)
+            .map(|sample| media::encode(Law::Mu, sample))
+            .collect(),
     )
 }
 

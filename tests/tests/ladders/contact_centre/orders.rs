@@ -28,7 +28,11 @@ fn a_call_is_placed_once_and_its_recording_has_nothing_of_a_pause() {
     assert_two_way_audio(caller, agent);
     caller.hangs_up_on(agent);
 
-    let record = ladder.records().into_iter().find(|record| record["id"] == id).expect("the call's record");
+    let record = ladder
+        .records()
+        .into_iter()
+        .find(|record| record["id"] == id)
+        .expect("the call's record");
     assert!(Record(record).events().contains(&"recording-paused"));
     let mut tracks = ladder.recording(id);
     tracks.sort_by_key(|track| track.tone_ms(AGENT_HERTZ));
@@ -36,7 +40,11 @@ fn a_call_is_placed_once_and_its_recording_has_nothing_of_a_pause() {
         // Each party is silent for 4 s outside the pause of 3 s.
         assert!(track.has(hertz, 1_800).lacks(SECRET_HERTZ).silence_ms() >= 6_800);
     }
-    assert_eq!(api.request("GET", &format!("/v1/recordings/{id}"), "").status, 200);
+    assert_eq!(
+        api.request("GET", &format!("/v1/recordings/{id}"), "")
+            .status,
+        200
+    );
 }
 
 #[test]
@@ -46,18 +54,29 @@ fn orders_attach_a_listener_play_an_uploaded_prompt_and_send_digits() {
     api.upload_prompt("notice.wav", &prompt(1, 1));
     let [caller, agent] = connect(&ladder);
     let id = api.only_call();
-    api.order(&id, "stream", &json!({ "action": "start", "url": "ws://listener.example/" }));
+    api.order(
+        &id,
+        "stream",
+        &json!({ "action": "start", "url": "ws://listener.example/" }),
+    );
     let listener = ladder.accept_stream();
     assert_eq!(listener.stream().tracks, [true, true]);
     assert_two_way_audio(caller, agent);
     ladder.wait(seconds(1));
     let messages = listener.receive();
-    Track::of_stream(&messages, RelaySide::Ingress).has(CALLER_HERTZ, 900).lacks(AGENT_HERTZ);
-    Track::of_stream(&messages, RelaySide::Egress).has(AGENT_HERTZ, 900).lacks(CALLER_HERTZ);
+    Track::of_stream(&messages, RelaySide::Ingress)
+        .has(CALLER_HERTZ, 900)
+        .lacks(AGENT_HERTZ);
+    Track::of_stream(&messages, RelaySide::Egress)
+        .has(AGENT_HERTZ, 900)
+        .lacks(CALLER_HERTZ);
 
     api.order(&id, "play", &json!({ "prompt": "notice.wav" }));
     ladder.wait(seconds(3));
-    caller.received_audio().has(FIRST_HERTZ, 900).has(SECOND_HERTZ, 900);
+    caller
+        .received_audio()
+        .has(FIRST_HERTZ, 900)
+        .has(SECOND_HERTZ, 900);
     agent.received_audio().lacks(FIRST_HERTZ);
 
     api.order(&id, "digits", &json!({ "digits": "47" }));
@@ -80,7 +99,13 @@ fn orders_attach_a_listener_play_an_uploaded_prompt_and_send_digits() {
 #[test]
 fn a_tenant_gives_no_order_to_a_call_that_is_not_its_own() {
     let ladder = cluster("");
-    assert_eq!(ladder.api().request("POST", "/v1/apply", "[[tenant]]\nname = 'other'").status, 200);
+    assert_eq!(
+        ladder
+            .api()
+            .request("POST", "/v1/apply", "[[tenant]]\nname = 'other'")
+            .status,
+        200
+    );
     let other = ladder.api().for_tenant("other");
     let [caller, agent] = connect(&ladder);
     let path = format!("/v1/calls/{}", ladder.api().only_call());

@@ -33,7 +33,10 @@ fn recorders_that_are_silent_refuse_or_send_nonsense_end_a_call_only_if_it_requi
         assert!(!events(&ladder, "siprec-failed:").is_empty());
         for why in ["no-answer", "refused", "unusable-answer"] {
             assert_eq!(
-                metric(&ladder, &format!("banyan_siprec_failures_total{{reason=\"{why}\"}}")),
+                metric(
+                    &ladder,
+                    &format!("banyan_siprec_failures_total{{reason=\"{why}\"}}")
+                ),
                 Some(1.0)
             );
         }
@@ -70,7 +73,10 @@ fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
     accept(session);
     assert_two_way_audio(caller, agent);
     assert_eq!(metric(&ladder, "banyan_siprec_sessions"), Some(1.0));
-    session.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900);
+    session
+        .received_audio()
+        .has(CALLER_HERTZ, 900)
+        .has(AGENT_HERTZ, 900);
 
     let api = ladder.api();
     api.order(&api.only_call(), "recording", &json!({ "action": "pause" }));
@@ -79,10 +85,18 @@ fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
     ladder.take_over();
     accept_changes(session);
     caller.sends_tone(SECRET_HERTZ, 200);
-    api.order(&api.only_call(), "recording", &json!({ "action": "resume" }));
+    api.order(
+        &api.only_call(),
+        "recording",
+        &json!({ "action": "resume" }),
+    );
     accept_changes(session);
     assert_two_way_audio(caller, agent);
-    session.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900).lacks(SECRET_HERTZ);
+    session
+        .received_audio()
+        .has(CALLER_HERTZ, 900)
+        .has(AGENT_HERTZ, 900)
+        .lacks(SECRET_HERTZ);
 
     recorder.is_not_called();
     assert_eq!(metric(&ladder, "banyan_siprec_sessions"), Some(1.0));
@@ -103,14 +117,24 @@ fn a_recorder_gets_the_ids_of_the_call_and_an_aware_caller_is_told_of_it() {
         .with("Session-ID: ab30317f1a784dc48ff824d0d3715d86")
         .send();
     let agent = desk.answers(caller);
-    caller.receives("INVITE").with("a=record:on").responds(200).receives("ACK");
-    let session = recorder.is_called().with("<sipSessionID>ab30317f1a784dc48ff824d0d3715d86<");
+    caller
+        .receives("INVITE")
+        .with("a=record:on")
+        .responds(200)
+        .receives("ACK");
+    let session = recorder
+        .is_called()
+        .with("<sipSessionID>ab30317f1a784dc48ff824d0d3715d86<");
     session.with(&format!(">{}</callId>", agent.first().header("Call-ID")));
     accept(session);
 
     let api = ladder.api();
     api.order(&api.only_call(), "recording", &json!({ "action": "pause" }));
-    caller.receives("INVITE").with("a=record:paused").responds(200).receives("ACK");
+    caller
+        .receives("INVITE")
+        .with("a=record:paused")
+        .responds(200)
+        .receives("ACK");
     agent.receives_nothing(1);
 }
 
@@ -125,7 +149,10 @@ fn the_only_recorder_may_answer_slowly_and_is_called_again_after_its_bye() {
     let second = recorder.within(4).is_called();
     accept(second);
     assert_two_way_audio(caller, agent);
-    second.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900);
+    second
+        .received_audio()
+        .has(CALLER_HERTZ, 900)
+        .has(AGENT_HERTZ, 900);
 }
 
 #[test]
@@ -134,13 +161,33 @@ fn probes_of_a_recorder_commit_nothing_and_a_successor_continues_above_them() {
     let recorder = ladder.udp("192.0.2.40").answers_by_itself(&[]);
     let [caller, agent] = connect(&ladder);
     let session = recorder.within(25).is_called();
-    session.response(200).media(&"m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2)).send().receives("ACK");
-    let cseq = |leg: Leg<'_>| leg.last().header("CSeq").split(' ').next().unwrap().parse::<u32>().unwrap();
-    let record = || ladder.node(1).cluster().read(|state| state.calls().next().unwrap().services.clone());
+    session
+        .response(200)
+        .media(&"m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2))
+        .send()
+        .receives("ACK");
+    let cseq = |leg: Leg<'_>| {
+        leg.last()
+            .header("CSeq")
+            .split(' ')
+            .next()
+            .unwrap()
+            .parse::<u32>()
+            .unwrap()
+    };
+    let record = || {
+        ladder
+            .node(1)
+            .cluster()
+            .read(|state| state.calls().next().unwrap().services.clone())
+    };
     ladder.wait(seconds(1));
     let committed = record();
     for expected in [2, 3] {
-        assert_eq!(cseq(session.within(25).receives("OPTIONS").responds(200)), expected);
+        assert_eq!(
+            cseq(session.within(25).receives("OPTIONS").responds(200)),
+            expected
+        );
     }
     assert_eq!(record(), committed);
 

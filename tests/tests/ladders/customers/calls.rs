@@ -11,14 +11,22 @@ fn each_sees_its_own_leg_while_the_call_is_up_and_afterwards() {
     let live = &bank.get("/v1/calls")["items"][0];
     assert_eq!(
         ["id", "tenant", "trunk", "direction", "from"].map(|key| &live[key]),
-        [id.as_str(), "bank", "bank-pbx", "in", SHOP].map(Value::from).each_ref()
+        [id.as_str(), "bank", "bank-pbx", "in", SHOP]
+            .map(Value::from)
+            .each_ref()
     );
     assert_eq!(bank.get("/v1/overview")["calls"]["answered"], 1);
     for is_up in [true, false] {
         assert_hidden(&shop, "shop", &id, OF_THE_BANK);
         assert_hidden(&bank, "bank", &id, OF_THE_SHOP);
         for (client, own) in [(&shop, SHOP_PBX), (&bank, BANK_PBX)] {
-            assert!(client.get(&format!("/v1/trace/{id}")).to_string().contains(own), "{own}");
+            assert!(
+                client
+                    .get(&format!("/v1/trace/{id}"))
+                    .to_string()
+                    .contains(own),
+                "{own}"
+            );
         }
         if is_up {
             caller.hangs_up_on(callee);
@@ -28,10 +36,21 @@ fn each_sees_its_own_leg_while_the_call_is_up_and_afterwards() {
     assert_eq!(only_record(&ladder, &bank)["attempts"][0]["status"], 200);
     let usage = |client: &Client<'_>| {
         let items = client.get("/v1/usage?by=direction")["items"].clone();
-        json!([items.as_array().map(Vec::len), items[0]["direction"], items[0]["answered"]])
+        json!([
+            items.as_array().map(Vec::len),
+            items[0]["direction"],
+            items[0]["answered"]
+        ])
     };
-    assert_eq!([usage(&shop), usage(&bank)], [json!([1, "out", 1]), json!([1, "in", 1])]);
-    assert_eq!(usage(&ladder.api()), json!([1, "out", 1]), "the provider counts it once");
+    assert_eq!(
+        [usage(&shop), usage(&bank)],
+        [json!([1, "out", 1]), json!([1, "in", 1])]
+    );
+    assert_eq!(
+        usage(&ladder.api()),
+        json!([1, "out", 1]),
+        "the provider counts it once"
+    );
 }
 
 #[test]
@@ -41,17 +60,27 @@ fn the_callee_ends_the_call_and_each_transfers_its_own_leg() {
     let all @ [_, _, carrier] = peers(&ladder);
     let [caller, callee] = connect(all);
     let id = bank.only_call();
-    assert_eq!(bank.request("DELETE", &format!("/v1/calls/{id}"), "").status, 200);
+    assert_eq!(
+        bank.request("DELETE", &format!("/v1/calls/{id}"), "")
+            .status,
+        200
+    );
     caller.receives("BYE").responds(200);
     callee.receives("BYE").responds(200);
     assert!(
-        bank.get("/v1/audit").to_string().contains(&id) && !shop.get("/v1/audit").to_string().contains(&id)
+        bank.get("/v1/audit").to_string().contains(&id)
+            && !shop.get("/v1/audit").to_string().contains(&id)
     );
     for (client, own, other) in [(&shop, 0, "callee"), (&bank, 1, "caller")] {
         let legs = connect(all);
         let id = client.only_call();
         let foreign = json!({ "to": MOBILE, "leg": other }).to_string();
-        assert_eq!(client.request("POST", &format!("/v1/calls/{id}/transfer"), &foreign).status, 403);
+        assert_eq!(
+            client
+                .request("POST", &format!("/v1/calls/{id}/transfer"), &foreign)
+                .status,
+            403
+        );
         client.order(&id, "transfer", &json!({ "to": MOBILE }));
         let target = carrier.is_called().responds(200).receives("ACK");
         legs[own].receives("BYE").responds(200);
@@ -67,13 +96,23 @@ fn a_forward_and_a_redirect_of_the_callee_stay_its_own() {
         let [shop, bank] = clients(&ladder);
         let [shop_pbx, bank_pbx, carrier] = peers(&ladder);
         if is_redirect {
-            ladder.set("trunk bank-pbx", "redirect = { follow = true, untrusted = 'reauthorize' }");
+            ladder.set(
+                "trunk bank-pbx",
+                "redirect = { follow = true, untrusted = 'reauthorize' }",
+            );
         } else {
-            ladder.set(&format!("number {BANK}"), &format!("delivery = ['number:{MOBILE}']"));
+            ladder.set(
+                &format!("number {BANK}"),
+                &format!("delivery = ['number:{MOBILE}']"),
+            );
         }
         let caller = shop_pbx.calls(BANK);
         if is_redirect {
-            bank_pbx.is_called().response(302).with(&format!("Contact: <sip:{MOBILE}@sim.example>")).send();
+            bank_pbx
+                .is_called()
+                .response(302)
+                .with(&format!("Contact: <sip:{MOBILE}@sim.example>"))
+                .send();
         }
         let mobile = carrier.answers(caller);
         let id = shop.only_call();
@@ -87,7 +126,10 @@ fn a_forward_and_a_redirect_of_the_callee_stay_its_own() {
         );
         assert_hidden(&shop, "shop", &id, OF_THE_BANK);
         assert_hidden(&bank, "bank", &id, OF_THE_SHOP);
-        assert!(bank.get("/v1/cdrs").to_string().contains(MOBILE), "the bank pays for that leg");
+        assert!(
+            bank.get("/v1/cdrs").to_string().contains(MOBILE),
+            "the bank pays for that leg"
+        );
     }
 }
 
@@ -96,15 +138,24 @@ fn a_number_that_is_forwarded_to_another_customer_shows_each_its_part() {
     let ladder = traced_cluster(LATEST);
     let [shop, bank] = clients(&ladder);
     let [_, bank_pbx, _] = peers(&ladder);
-    ladder.set(&format!("number {SHOP}"), &format!("delivery = ['number:{BANK}']"));
-    let caller = ladder.udp(&format!("{CARRIER}:5070")).named("+31687654321").calls(SHOP);
+    ladder.set(
+        &format!("number {SHOP}"),
+        &format!("delivery = ['number:{BANK}']"),
+    );
+    let caller = ladder
+        .udp(&format!("{CARRIER}:5070"))
+        .named("+31687654321")
+        .calls(SHOP);
     let callee = bank_pbx.answers(caller);
     let id = shop.only_call();
     assert_eq!(bank.only_call(), id);
     assert_hidden(&shop, "shop", &id, OF_THE_BANK);
     caller.hangs_up_on(callee);
     let record = only_record(&ladder, &bank);
-    assert_eq!([&record["trunk"], &record["from"]], ["bank-pbx", "+31687654321"]);
+    assert_eq!(
+        [&record["trunk"], &record["from"]],
+        ["bank-pbx", "+31687654321"]
+    );
     assert_hidden(&shop, "shop", &id, OF_THE_BANK);
     assert_hidden(&bank, "bank", &id, OF_THE_SHOP);
 }
@@ -127,7 +178,10 @@ fn a_refusal_names_only_the_callers_own_limits() {
         assert_eq!(only_record(&ladder, &shop)["reason"], shown);
         assert_hidden(&shop, "shop", &last_id(&ladder), &["bank", "wholesale"]);
         let (_, name) = full.split_once(' ').expect("a kind and a name");
-        assert_eq!(ladder.record()["reason"], format!("limits.concurrent: {name} carries 1 calls already"));
+        assert_eq!(
+            ladder.record()["reason"],
+            format!("limits.concurrent: {name} carries 1 calls already")
+        );
     }
 }
 
@@ -138,9 +192,17 @@ fn the_callees_menu_and_unfollowed_redirect_are_not_the_callers_reason() {
     let [shop_pbx, bank_pbx, _] = peers(&ladder);
     ladder.set("trunk bank-pbx", "redirect.follow = true");
     let caller = shop_pbx.calls(BANK);
-    bank_pbx.is_called().response(302).with(&format!("Contact: <sip:{MOBILE}@203.0.113.9>")).send();
+    bank_pbx
+        .is_called()
+        .response(302)
+        .with(&format!("Contact: <sip:{MOBILE}@203.0.113.9>"))
+        .send();
     caller.receives(480);
-    assert!(only_record(&ladder, &bank)["reason"].to_string().contains(MOBILE));
+    assert!(
+        only_record(&ladder, &bank)["reason"]
+            .to_string()
+            .contains(MOBILE)
+    );
     assert_hidden(&shop, "shop", &last_id(&ladder), OF_THE_BANK);
 
     ladder.add("[[flow]]\nname = 'bank-closed'\nsteps = [{ hangup = 486 }]");
@@ -155,7 +217,8 @@ fn no_route_shows_a_withheld_number() {
     let [shop, bank] = clients(&ladder);
     let [shop_pbx, bank_pbx, carrier] = peers(&ladder);
     let hiding = |peer: Peer<'_>, number| {
-        peer.always("Privacy: id").always(&format!("P-Asserted-Identity: <sip:{number}@example.com>"));
+        peer.always("Privacy: id")
+            .always(&format!("P-Asserted-Identity: <sip:{number}@example.com>"));
     };
     hiding(carrier, MOBILE);
     hiding(shop_pbx, SHOP);
@@ -186,8 +249,16 @@ fn a_tenant_that_another_only_tries_to_reach_has_a_missed_call_and_no_control() 
     let ringing = bank_pbx.is_called().responds(180);
     let id = bank.only_call();
     let start = json!({ "action": "start" }).to_string();
-    assert_eq!(bank.request("POST", &format!("/v1/calls/{id}/recording"), &start).status, 409);
-    assert_eq!(bank.request("DELETE", &format!("/v1/calls/{id}"), "").status, 409);
+    assert_eq!(
+        bank.request("POST", &format!("/v1/calls/{id}/recording"), &start)
+            .status,
+        409
+    );
+    assert_eq!(
+        bank.request("DELETE", &format!("/v1/calls/{id}"), "")
+            .status,
+        409
+    );
     ringing.responds(486);
     let agent = shop_pbx.is_called().responds(200).receives("ACK");
     ladder.wait(Duration::from_secs(2));
@@ -201,7 +272,10 @@ fn a_tenant_that_another_only_tries_to_reach_has_a_missed_call_and_no_control() 
             client.get("/v1/usage")["items"][0]["answered"]
         ])
     };
-    assert_eq!([outcome(&shop), outcome(&bank)], [json!([200, true, 1]), json!([486, false, 0])]);
+    assert_eq!(
+        [outcome(&shop), outcome(&bank)],
+        [json!([200, true, 1]), json!([486, false, 0])]
+    );
     assert_hidden(&bank, "bank", &id, OF_THE_SHOP);
 }
 
@@ -210,8 +284,11 @@ fn a_tenants_queue_keeps_no_channel_of_another_tenant_free() {
     let ladder = traced_cluster(LATEST);
     let [_, bank_pbx, carrier] = peers(&ladder);
     ladder.set("trunk bank-pbx", "limits.concurrent = 1");
-    let queue = format!("{{ queue = {{ targets = ['number:{BANK}'], retry = '1h', max_wait = '2h' }} }}");
-    ladder.add(&format!("[[flow]]\nname = 'line'\ntenant = 'shop'\nsteps = [{queue}]"));
+    let queue =
+        format!("{{ queue = {{ targets = ['number:{BANK}'], retry = '1h', max_wait = '2h' }} }}");
+    ladder.add(&format!(
+        "[[flow]]\nname = 'line'\ntenant = 'shop'\nsteps = [{queue}]"
+    ));
     ladder.set(&format!("number {SHOP}"), "delivery = ['flow:line']");
     carrier.calls(SHOP).receives(200).sends("ACK");
     bank_pbx.is_called().responds(486);

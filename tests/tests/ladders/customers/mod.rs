@@ -52,7 +52,8 @@ fn traced_cluster(versions: [u32; 3]) -> Ladder {
 
 /// The PBXs of the shop and of the bank, and the carrier.
 fn peers(ladder: &Ladder) -> [Peer<'_>; 3] {
-    [(SHOP_PBX, SHOP), (BANK_PBX, BANK), (CARRIER, MOBILE)].map(|(at, number)| ladder.udp(at).named(number))
+    [(SHOP_PBX, SHOP), (BANK_PBX, BANK), (CARRIER, MOBILE)]
+        .map(|(at, number)| ladder.udp(at).named(number))
 }
 
 /// The clients of the shop and of the bank.
@@ -68,7 +69,14 @@ fn connect([shop, bank, _]: [Peer<'_>; 3]) -> [Leg<'_>; 2] {
 
 /// All that a tenant can read about calls, by route.
 fn everything(client: &Client<'_>, tenant: &str, call: &str) -> Vec<(String, String)> {
-    let lists = ["calls", "cdrs", "overview", "usage?by=tenant,trunk,destination", "audit", "queues"];
+    let lists = [
+        "calls",
+        "cdrs",
+        "overview",
+        "usage?by=tenant,trunk,destination",
+        "audit",
+        "queues",
+    ];
     let paths = lists.into_iter().map(str::to_owned).chain([
         format!("calls/{call}"),
         format!("cdrs/{call}"),
@@ -79,7 +87,14 @@ fn everything(client: &Client<'_>, tenant: &str, call: &str) -> Vec<(String, Str
     ]);
     let read = |path: String| {
         let response = client.request("GET", &format!("/v1/{path}"), "");
-        (path, if response.status == 404 { String::new() } else { response.body })
+        (
+            path,
+            if response.status == 404 {
+                String::new()
+            } else {
+                response.body
+            },
+        )
     };
     paths.map(read).collect()
 }
@@ -88,7 +103,10 @@ fn everything(client: &Client<'_>, tenant: &str, call: &str) -> Vec<(String, Str
 fn assert_hidden(client: &Client<'_>, tenant: &str, call: &str, private: &[&str]) {
     for (path, body) in everything(client, tenant, call) {
         for value in private {
-            assert!(!body.contains(value), "{tenant} reads {value} in {path}: {body}");
+            assert!(
+                !body.contains(value),
+                "{tenant} reads {value} in {path}: {body}"
+            );
         }
     }
 }
@@ -103,5 +121,8 @@ fn only_record(ladder: &Ladder, client: &Client<'_>) -> Value {
 }
 
 fn last_id(ladder: &Ladder) -> String {
-    ladder.record()["id"].as_str().expect("a record has an id").to_owned()
+    ladder.record()["id"]
+        .as_str()
+        .expect("a record has an id")
+        .to_owned()
 }

@@ -18,7 +18,10 @@ fn order(client: &Client<'_>, id: &str, action: &str) {
 /// Which of these tones are in a tenant's only file.
 fn recorded(ladder: &Ladder, tenant: &str, tones: &[f64]) -> Vec<bool> {
     let tracks = ladder.recording(&format!("/{tenant}/"));
-    tones.iter().map(|hertz| tracks.iter().any(|track| track.tone_ms(*hertz) > 0)).collect()
+    tones
+        .iter()
+        .map(|hertz| tracks.iter().any(|track| track.tone_ms(*hertz) > 0))
+        .collect()
 }
 
 #[test]
@@ -45,8 +48,14 @@ fn a_pause_spares_the_other_tenant_also_after_a_takeover() {
     caller.sends_tone(tones[4], 1_000);
     caller.hangs_up_on(callee);
     ladder.wait(Duration::from_secs(15));
-    assert_eq!(recorded(&ladder, "shop", &tones), [true, true, false, false, true]);
-    assert_eq!(recorded(&ladder, "bank", &tones), [false, false, false, true, true]);
+    assert_eq!(
+        recorded(&ladder, "shop", &tones),
+        [true, true, false, false, true]
+    );
+    assert_eq!(
+        recorded(&ladder, "bank", &tones),
+        [false, false, false, true, true]
+    );
 }
 
 #[test]
@@ -56,9 +65,11 @@ fn the_operator_pauses_all_and_a_tenant_resumes_only_its_own() {
     let [caller, callee] = connect(peers(&ladder));
     let id = shop.only_call();
     let tones = [440.0, 700.0, 900.0];
-    for (client, action, hertz) in
-        [(&ladder.api(), "pause", 440.0), (&shop, "resume", 700.0), (&ladder.api(), "resume", 900.0)]
-    {
+    for (client, action, hertz) in [
+        (&ladder.api(), "pause", 440.0),
+        (&shop, "resume", 700.0),
+        (&ladder.api(), "resume", 900.0),
+    ] {
         order(client, &id, action);
         caller.sends_tone(hertz, 1_000);
     }
@@ -79,9 +90,18 @@ fn a_recording_that_begins_during_the_others_pause_runs_and_each_has_its_own_eve
     order(&shop, &id, "start");
     caller.sends_tone(440.0, 1_000);
     caller.hangs_up_on(callee);
-    assert_eq!([recorded(&ladder, "shop", &[440.0]), recorded(&ladder, "bank", &[440.0])], [[true], [false]]);
+    assert_eq!(
+        [
+            recorded(&ladder, "shop", &[440.0]),
+            recorded(&ladder, "bank", &[440.0])
+        ],
+        [[true], [false]]
+    );
     assert_eq!(only_record(&ladder, &shop)["events"], json!(["recorded"]));
-    assert_eq!(only_record(&ladder, &bank)["events"], json!(["recorded", "recording-paused"]));
+    assert_eq!(
+        only_record(&ladder, &bank)["events"],
+        json!(["recorded", "recording-paused"])
+    );
 }
 
 #[test]
@@ -91,12 +111,19 @@ fn beside_an_older_node_only_the_operator_pauses_a_call_that_two_tenants_record(
     let [caller, callee] = connect(peers(&ladder));
     let id = bank.only_call();
     let pause = json!({ "action": "pause" }).to_string();
-    assert_eq!(bank.request("POST", &format!("/v1/calls/{id}/recording"), &pause).status, 409);
+    assert_eq!(
+        bank.request("POST", &format!("/v1/calls/{id}/recording"), &pause)
+            .status,
+        409
+    );
     order(&ladder.api(), &id, "pause");
     caller.sends_tone(440.0, 1_000);
     caller.hangs_up_on(callee);
     assert_eq!(
-        [recorded(&ladder, "shop", &[440.0]), recorded(&ladder, "bank", &[440.0])],
+        [
+            recorded(&ladder, "shop", &[440.0]),
+            recorded(&ladder, "bank", &[440.0])
+        ],
         [[false], [false]]
     );
     assert!(ladder.record()["owners"].is_null());

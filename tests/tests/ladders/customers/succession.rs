@@ -5,7 +5,9 @@ use super::*;
 /// The shop is prepaid, and records its calls. A call costs 1 EUR.
 fn cluster(versions: [u32; 3]) -> Ladder {
     let ladder = traced_cluster(versions);
-    ladder.add(&format!("[[tariff]]\nname = 'flat'\ncurrency = 'EUR'\nrates = [{RATE}]"));
+    ladder.add(&format!(
+        "[[tariff]]\nname = 'flat'\ncurrency = 'EUR'\nrates = [{RATE}]"
+    ));
     ladder.set("tenant shop", "credit = '0'");
     ladder.set("trunk shop-pbx", "tariff = 'flat'\nrecording.file = 'wav'");
     pay(&ladder, "INV-OLD");
@@ -13,12 +15,26 @@ fn cluster(versions: [u32; 3]) -> Ladder {
 }
 
 fn pay(ladder: &Ladder, id: &str) {
-    ladder.api().post("/v1/balances/shop", &json!({ "id": id, "amount": "10", "currency": "EUR" }));
+    ladder.api().post(
+        "/v1/balances/shop",
+        &json!({ "id": id, "amount": "10", "currency": "EUR" }),
+    );
 }
 
 fn delete_shop(ladder: &Ladder) {
-    for path in [&format!("numbers/{SHOP}"), "trunks/shop-pbx", "tenants/shop"] {
-        assert_eq!(ladder.api().request("DELETE", &format!("/v1/{path}"), "").status, 200, "{path}");
+    for path in [
+        &format!("numbers/{SHOP}"),
+        "trunks/shop-pbx",
+        "tenants/shop",
+    ] {
+        assert_eq!(
+            ladder
+                .api()
+                .request("DELETE", &format!("/v1/{path}"), "")
+                .status,
+            200,
+            "{path}"
+        );
     }
 }
 
@@ -39,7 +55,10 @@ fn call_mobile<'a>(ladder: &'a Ladder, pbx: Peer<'a>, carrier: Peer<'a>) -> (Str
     let caller = pbx.calls(MOBILE);
     let callee = carrier.answers(caller);
     caller.sends_tone(440.0, 1_000);
-    (ladder.api().of_calls("id").pop().expect("the call is up"), [caller, callee])
+    (
+        ladder.api().of_calls("id").pop().expect("the call is up"),
+        [caller, callee],
+    )
 }
 
 fn keys(ladder: &Ladder, trunk: &str) -> [Value; 2] {
@@ -50,8 +69,16 @@ fn keys(ladder: &Ladder, trunk: &str) -> [Value; 2] {
 /// The amounts of a statement's calls, and the ids of its payments.
 fn statement(client: &Client<'_>, tenant: &str) -> Value {
     let statement = client.get(&format!("/v1/statements/{tenant}"));
-    let payments = statement["payments"].as_array().into_iter().flatten().map(|payment| &payment["id"]);
-    json!([statement["tenant_id"], statement["totals"][0]["calls"], payments.collect::<Vec<_>>()])
+    let payments = statement["payments"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|payment| &payment["id"]);
+    json!([
+        statement["tenant_id"],
+        statement["totals"][0]["calls"],
+        payments.collect::<Vec<_>>()
+    ])
 }
 
 const RATE: &str = "{ prefix = '+316', setup = '1', per_minute = '0' }";
@@ -67,18 +94,35 @@ fn a_new_tenant_has_none_of_the_records_money_recordings_and_keys_of_the_deleted
     // This call outlasts its tenant, and a node.
     let (lasting, [caller, callee]) = call_mobile(&ladder, old_pbx, carrier);
     delete_shop(&ladder);
-    assert_eq!(statement(&ladder.api(), "shop"), json!(["shop@1", "1", ["INV-OLD"]]));
+    assert_eq!(
+        statement(&ladder.api(), "shop"),
+        json!(["shop@1", "1", ["INV-OLD"]])
+    );
     assert!(create_shop(&ladder).contains("This is a new one, shop@2"));
     pay(&ladder, "INV-NEW");
     ladder.take_over();
     let new = ladder.api().for_tenant("shop");
-    assert_eq!(new.request("DELETE", &format!("/v1/calls/{lasting}"), "").status, 404);
+    assert_eq!(
+        new.request("DELETE", &format!("/v1/calls/{lasting}"), "")
+            .status,
+        404
+    );
     assert_eq!(new.get("/v1/overview")["calls"]["answered"], 0);
-    assert_hidden(&new, "shop", &lasting, &[&lasting, &ended, MOBILE, SHOP_PBX, "INV-OLD"]);
+    assert_hidden(
+        &new,
+        "shop",
+        &lasting,
+        &[&lasting, &ended, MOBILE, SHOP_PBX, "INV-OLD"],
+    );
     caller.hangs_up_on(callee);
     ladder.wait(Duration::from_secs(15));
     for id in [&ended, &lasting] {
-        assert_hidden(&new, "shop", id, &[&lasting, &ended, MOBILE, SHOP_PBX, "INV-OLD"]);
+        assert_hidden(
+            &new,
+            "shop",
+            id,
+            &[&lasting, &ended, MOBILE, SHOP_PBX, "INV-OLD"],
+        );
     }
     assert_eq!(ladder.balance("shop"), ("10".to_owned(), "0".to_owned()));
     let new_keys = keys(&ladder, "shop-pbx");
@@ -88,12 +132,20 @@ fn a_new_tenant_has_none_of_the_records_money_recordings_and_keys_of_the_deleted
     caller.hangs_up_on(callee);
     assert_eq!(only_record(&ladder, &new)["id"], own);
     assert_eq!(statement(&new, "shop"), json!(["shop@2", "1", ["INV-NEW"]]));
-    assert_eq!(statement(&ladder.api(), "shop@1"), json!(["shop@1", "2", ["INV-OLD"]]));
+    assert_eq!(
+        statement(&ladder.api(), "shop@1"),
+        json!(["shop@1", "2", ["INV-OLD"]])
+    );
     assert_eq!(new.request("GET", "/v1/statements/shop@1", "").status, 404);
     assert_eq!(new.request("GET", "/v1/cdrs?tenant=shop@1", "").status, 403);
-    assert_eq!(["/shop/", "/shop@2/"].map(|folder| ladder.recordings(folder).len()), [2, 1]);
+    assert_eq!(
+        ["/shop/", "/shop@2/"].map(|folder| ladder.recordings(folder).len()),
+        [2, 1]
+    );
     let count = |tenant: &str| {
-        ladder.api().get(&format!("/v1/cdrs?tenant={tenant}"))["items"].as_array().map(Vec::len)
+        ladder.api().get(&format!("/v1/cdrs?tenant={tenant}"))["items"]
+            .as_array()
+            .map(Vec::len)
     };
     assert_eq!(["shop", "shop@1", "shop@2"].map(count), [1, 2, 1].map(Some));
 }
@@ -112,9 +164,18 @@ fn a_tenant_that_an_earlier_release_has_deleted_keeps_its_id_after_the_upgrade()
     ladder.wait(Duration::from_secs(10));
     assert_eq!(ladder.apply_version(), 16);
     create_shop(&ladder);
-    assert_hidden(&ladder.api().for_tenant("shop"), "shop", &id, &[&id, MOBILE, "INV-OLD"]);
+    assert_hidden(
+        &ladder.api().for_tenant("shop"),
+        "shop",
+        &id,
+        &[&id, MOBILE, "INV-OLD"],
+    );
     assert_eq!(keys(&ladder, "bank-pbx"), bank_keys);
-    assert!(keys(&ladder, "shop-pbx").iter().all(|key| !old_keys.contains(key)));
+    assert!(
+        keys(&ladder, "shop-pbx")
+            .iter()
+            .all(|key| !old_keys.contains(key))
+    );
 }
 
 #[test]
@@ -128,7 +189,10 @@ fn a_trunk_that_changes_hands_leaves_its_calls_records_and_keys_behind() {
     let id = bank.only_call();
     ladder.set("trunk bank-pbx", "tenant = 'buyer'\nrecording.file = 'wav'");
     ladder.take_over();
-    assert_eq!([bank.of_calls("id").len(), buyer.of_calls("id").len()], [1, 0]);
+    assert_eq!(
+        [bank.of_calls("id").len(), buyer.of_calls("id").len()],
+        [1, 0]
+    );
     caller.sends_tone(440.0, 1_000);
     caller.hangs_up_on(callee);
     assert_eq!(only_record(&ladder, &bank)["id"], id);
@@ -143,8 +207,7 @@ fn a_trunk_that_changes_hands_leaves_its_calls_records_and_keys_behind() {
 #[test]
 fn the_registration_of_a_trunk_ends_when_it_changes_hands() {
     let ladder = traced_cluster(LATEST);
-    let account =
-        "account = [{ username = 'desk', password = 'wharf-83-quince' }]\ndelivery.targets = ['account:1']";
+    let account = "account = [{ username = 'desk', password = 'wharf-83-quince' }]\ndelivery.targets = ['account:1']";
     ladder.set("trunk bank-pbx", account);
     let [_, bank_pbx, carrier] = peers(&ladder);
     bank_pbx.account("desk", "wharf-83-quince").registered();
@@ -168,7 +231,11 @@ fn a_call_of_the_former_tenant_is_not_transferred_at_the_cost_of_the_new_one() {
         if is_taken_over {
             ladder.take_over();
         }
-        callee.request("REFER").with(&format!("Refer-To: <sip:{MOBILE}@sim.example>")).send().receives(403);
+        callee
+            .request("REFER")
+            .with(&format!("Refer-To: <sip:{MOBILE}@sim.example>"))
+            .send()
+            .receives(403);
         carrier.is_not_called();
     }
 }
@@ -192,9 +259,14 @@ fn a_change_of_hands_warns_of_the_targets_that_still_join_both_tenants() {
         owned_by("shop")
     ));
     let report = apply(&owned_by("bank"));
-    assert!(report.contains(&format!("flow night keeps number:{MOBILE}")), "{report}");
     assert!(
-        report.contains(&format!("number {SHOP} of tenant `shop` still sends calls to trunk branch")),
+        report.contains(&format!("flow night keeps number:{MOBILE}")),
+        "{report}"
+    );
+    assert!(
+        report.contains(&format!(
+            "number {SHOP} of tenant `shop` still sends calls to trunk branch"
+        )),
         "{report}"
     );
 }
@@ -210,5 +282,8 @@ fn a_tenants_flow_has_at_most_a_hundred_steps() {
         )
     };
     ladder.add(&flow(1));
-    assert_eq!([101, 100].map(|steps| shop.request("POST", "/v1/apply", &flow(steps)).status), [403, 200]);
+    assert_eq!(
+        [101, 100].map(|steps| shop.request("POST", "/v1/apply", &flow(steps)).status),
+        [403, 200]
+    );
 }

@@ -11,7 +11,12 @@ const DRIVER: &str = "+12066418000";
 
 /// Flip's SIP domain, one of its signalling addresses, the customer's PBX and the carrier.
 pub(super) fn peers(ladder: &Ladder) -> [Peer<'_>; 4] {
-    [ladder.udp("192.0.2.10"), ladder.udp("52.22.131.211"), ladder.udp("192.0.2.20"), carrier(ladder)]
+    [
+        ladder.udp("192.0.2.10"),
+        ladder.udp("52.22.131.211"),
+        ladder.udp("192.0.2.20"),
+        carrier(ladder),
+    ]
 }
 
 #[test]
@@ -19,9 +24,16 @@ fn fl1_fl19_flip_gets_the_dialled_number_and_the_caller() {
     let ladder = Ladder::example("flip");
     let [flip, _, pbx, carrier] = peers(&ladder);
     for from in [carrier, pbx] {
-        let invite = call(from.invite(SERVICE).with("To: <sip:other@example.com>"), flip);
+        let invite = call(
+            from.invite(SERVICE).with("To: <sip:other@example.com>"),
+            flip,
+        );
         assert_eq!(
-            [invite.user(), invite.user_in("From"), invite.user_in("P-Asserted-Identity")],
+            [
+                invite.user(),
+                invite.user_in("From"),
+                invite.user_in("P-Asserted-Identity")
+            ],
             [SERVICE, CALLER, CALLER]
         );
     }
@@ -33,7 +45,10 @@ fn fl2_the_queue_gets_the_call_when_flip_is_unavailable() {
     let [flip, _, pbx, carrier] = peers(&ladder);
     let to_the_queue = |a, within| {
         let b = pbx.within(within).answers(a);
-        assert_eq!([b.first().user(), b.first().user_in("From")], [QUEUE, CALLER]);
+        assert_eq!(
+            [b.first().user(), b.first().user_in("From")],
+            [QUEUE, CALLER]
+        );
         a.hangs_up_on(b);
     };
     let a = carrier.calls(SERVICE);
@@ -77,7 +92,11 @@ fn fl3_fl7_fl8_fl21_fallout_numbers_reach_the_queue_and_others_the_carrier() {
 fn a_foreign_caller_reaches_a_carrier_only_while_that_caller_is_connected() {
     let ladder = Ladder::example("flip");
     let [domain, flip, _, carrier] = peers(&ladder);
-    let shown = || call(flip.invite(DRIVER), carrier).user_in("From").to_owned();
+    let shown = || {
+        call(flip.invite(DRIVER), carrier)
+            .user_in("From")
+            .to_owned()
+    };
     assert_eq!(shown(), SERVICE);
     let (a, b) = connect(carrier.invite(SERVICE), domain);
     assert_eq!(shown(), CALLER);
@@ -91,7 +110,8 @@ fn a_foreign_caller_reaches_a_carrier_only_while_that_caller_is_connected() {
 #[test]
 fn fl9_the_pstn_is_called_through_the_customers_carrier_or_refused() {
     let ladder = Ladder::example("flip");
-    ladder.add("[[gateway]]\nname = 'own'\ntenant = 'shuttle'\ntargets = ['sip:198.51.100.20:5060']");
+    ladder
+        .add("[[gateway]]\nname = 'own'\ntenant = 'shuttle'\ntargets = ['sip:198.51.100.20:5060']");
     let ([_, flip, ..], own) = (peers(&ladder), ladder.udp("198.51.100.20"));
     call(flip.invite(DRIVER), own);
     ladder.set("trunk flip", "destinations.pstn = false");
@@ -105,8 +125,16 @@ fn fl10_a_customer_is_served_at_its_own_domain_only() {
     ladder.set("tenant shuttle", "domain = 'shuttle.example.net'");
     ladder.add("[[tenant]]\nname = 'other'\ndomain = 'other.example.net'");
     let [_, flip, pbx, _] = peers(&ladder);
-    call(flip.invite(QUEUE).uri(&format!("sip:{QUEUE}@shuttle.example.net")), pbx);
-    refused(flip.invite(QUEUE).uri(&format!("sip:{QUEUE}@other.example.net")), 403);
+    call(
+        flip.invite(QUEUE)
+            .uri(&format!("sip:{QUEUE}@shuttle.example.net")),
+        pbx,
+    );
+    refused(
+        flip.invite(QUEUE)
+            .uri(&format!("sip:{QUEUE}@other.example.net")),
+        403,
+    );
 }
 
 #[test]
@@ -133,10 +161,17 @@ fn fl12_fl13_fl14_fl15_ports_codecs_and_events_are_those_of_the_document() {
     let ladder = Ladder::example("flip");
     let [domain, flip, pbx, carrier] = peers(&ladder);
     let offer = call(carrier.invite(SERVICE).audio("9 8 18 0"), domain);
-    assert_eq!(offer.has("telephone-event/8000").formats(), "RTP/AVP 0 8 18 101");
+    assert_eq!(
+        offer.has("telephone-event/8000").formats(),
+        "RTP/AVP 0 8 18 101"
+    );
     let (a, _) = connect(flip.invite(QUEUE).audio("9 3 18"), pbx);
     assert_eq!(a.last().formats(), "RTP/AVP 18");
-    assert!([offer, a.last()].iter().all(|it| (10_000..=20_000).contains(&it.media().port())));
+    assert!(
+        [offer, a.last()]
+            .iter()
+            .all(|it| (10_000..=20_000).contains(&it.media().port()))
+    );
     refused(flip.invite(QUEUE).audio("9 3"), 488);
 }
 
@@ -148,12 +183,17 @@ fn fl16_an_inband_trunk_gets_digits_as_tones() {
     let (a, b) = connect(carrier.invite(SERVICE), flip);
     b.first().lacks("telephone-event");
     let silence = || vec![vec![0xff; 160]; 10];
-    a.sends_audio(silence()).sends_event(7).sends_audio(silence());
+    a.sends_audio(silence())
+        .sends_event(7)
+        .sends_audio(silence());
     let packets = b.packets();
     assert!(packets.iter().all(|packet| packet.format == 0));
     // ITU-T Q.23: 7 is 852 Hz and 1209 Hz.
-    let samples: Vec<f64> =
-        packets.iter().flat_map(|it| &it.payload).map(|it| f64::from(media::decode(Law::Mu, *it))).collect();
+    let samples: Vec<f64> = packets
+        .iter()
+        .flat_map(|it| &it.payload)
+        .map(|it| f64::from(media::decode(Law::Mu, *it)))
+        .collect();
     let level = |hertz: f64| {
         let part = |wave: fn(f64) -> f64| {
             (0..)
@@ -171,19 +211,29 @@ fn fl17_fl18_signalling_and_media_stay_within_the_regions_addresses() {
     let ladder = Ladder::example("flip");
     let (sip, media) = ([1, 2, 3].map(node_sip), [1, 2, 3].map(node_media));
     let list = |all: [std::net::IpAddr; 3]| format!("{:?}", all.map(|it| it.to_string()));
-    ladder.add(&format!("[[region]]\nname = 'na'\nsignalling = {}\nmedia = {}", list(sip), list(media)));
+    ladder.add(&format!(
+        "[[region]]\nname = 'na'\nsignalling = {}\nmedia = {}",
+        list(sip),
+        list(media)
+    ));
     ladder.set("trunk flip", "region = 'na'");
     let [flip, _, _, carrier] = peers(&ladder);
     let node = ladder.idle_node();
     let (a, b) = connect(carrier.to((node_sip(node), 5060)).invite(SERVICE), flip);
-    assert_eq!((b.first().source().ip(), b.first().media().ip()), (node_sip(node), node_media(node)));
+    assert_eq!(
+        (b.first().source().ip(), b.first().media().ip()),
+        (node_sip(node), node_media(node))
+    );
 
     ladder.wait(seconds(1));
     ladder.kill(node);
     let moved = b.within(5).receives("INVITE").last();
     b.responds(200).receives("ACK");
     a.receives("INVITE").responds(200).receives("ACK");
-    assert!(sip.contains(&moved.source().ip()) && media.contains(&moved.media().ip()), "{moved:?}");
+    assert!(
+        sip.contains(&moved.source().ip()) && media.contains(&moved.media().ip()),
+        "{moved:?}"
+    );
     assert_ne!(moved.source().ip(), node_sip(node));
     a.talks_with(b);
 }
@@ -197,7 +247,10 @@ fn fl20_the_hand_back_has_the_configured_text_in_to() {
     for text in ["MainQueue7", "0041", "+12025550199"] {
         ladder.set("flow bot", &format!("fallout = '{text}'"));
         let invite = call(carrier.invite(QUEUE), pbx);
-        assert_eq!([invite.user_in("To"), invite.user(), invite.user_in("From")], [text, text, CALLER]);
+        assert_eq!(
+            [invite.user_in("To"), invite.user(), invite.user_in("From")],
+            [text, text, CALLER]
+        );
     }
 }
 
@@ -213,13 +266,19 @@ fn fl22_a_declined_call_goes_back_through_the_carrier() {
     let a = carrier.calls(SERVICE);
     flip.is_called().responds(480);
     let invite = carrier.answers(a).first();
-    assert_eq!([invite.user(), invite.user_in("From")], ["+12065550199", CALLER]);
+    assert_eq!(
+        [invite.user(), invite.user_in("From")],
+        ["+12065550199", CALLER]
+    );
 }
 
 #[test]
 fn fl23_a_hairpinned_call_takes_the_slots_that_the_trunk_defines() {
     let ladder = Ladder::example("flip");
-    ladder.set("trunk flip", "limits = { concurrent = 2, expected_peak = 1 }");
+    ladder.set(
+        "trunk flip",
+        "limits = { concurrent = 2, expected_peak = 1 }",
+    );
     let [domain, flip, pbx, _] = peers(&ladder);
     let (a, b) = connect(flip.invite(SERVICE), domain);
     refused(flip.invite(QUEUE), 503);
@@ -271,5 +330,8 @@ fn fl28_one_way_audio_is_recorded() {
     let record = ladder.record();
     assert_has(&record["events"], "one-way-audio");
     assert_has(&record["events"], "no-audio-from-callee");
-    assert_eq!([record["packets_a"].as_u64(), record["packets_b"].as_u64()], [Some(600), None]);
+    assert_eq!(
+        [record["packets_a"].as_u64(), record["packets_b"].as_u64()],
+        [Some(600), None]
+    );
 }

@@ -20,7 +20,13 @@ pub(super) fn peers(ladder: &Ladder) -> [Peer<'_>; 2] {
 fn fr1_a_number_that_is_not_e164_is_refused() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    for number in ["011442079460000", "4155551234", "6418000", "1206641800", "+120664180001"] {
+    for number in [
+        "011442079460000",
+        "4155551234",
+        "6418000",
+        "1206641800",
+        "+120664180001",
+    ] {
         refused(pbx.invite(&format!("12345678*{number}")), 484);
         assert_has(&ladder.record()["reason"], "identity.number_format");
     }
@@ -31,8 +37,16 @@ fn fr1_a_number_that_is_not_e164_is_refused() {
 fn fr2_fr3_fr6_fr7_the_prefix_admits_and_the_rest_of_the_request_uri_is_routed() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    for user in [PREFIXED, "12345678*12066418000", "12345678#+12066418000", "12345678%2312066418000"] {
-        let invite = call(pbx.invite(user).with("To: <sip:+13125550100@example.com>"), carrier);
+    for user in [
+        PREFIXED,
+        "12345678*12066418000",
+        "12345678#+12066418000",
+        "12345678%2312066418000",
+    ] {
+        let invite = call(
+            pbx.invite(user).with("To: <sip:+13125550100@example.com>"),
+            carrier,
+        );
         assert_eq!(invite.uri(), "sip:+12066418000@198.51.100.10:5060");
         assert_eq!(ladder.record()["trunk"], "acme");
     }
@@ -44,21 +58,36 @@ fn fr4_digest_challenges_admits_and_refuses() {
     ladder.set("trunk acme", ACCOUNT);
     let [pbx, carrier] = peers(&ladder);
     let [first, second] = [(); 2].map(|()| refused(pbx.invite(FAR), 407));
-    assert_ne!(first.header("Proxy-Authenticate"), second.header("Proxy-Authenticate"));
+    assert_ne!(
+        first.header("Proxy-Authenticate"),
+        second.header("Proxy-Authenticate")
+    );
     refused(pbx.named("acme").register(60), 401).has("WWW-Authenticate: Digest");
     carrier.is_not_called();
 
     let uri = format!("sip:{FAR}@{DOMAIN}");
-    call(pbx.invite(FAR).with(&first.credentials(("acme", "secret"), "INVITE", &uri)), carrier);
+    call(
+        pbx.invite(FAR)
+            .with(&first.credentials(("acme", "secret"), "INVITE", &uri)),
+        carrier,
+    );
     ladder.wait(auth::NONCE_LIFETIME);
-    refused(pbx.invite(FAR).with(&second.credentials(("acme", "secret"), "INVITE", &uri)), 407)
-        .has("stale=true");
+    refused(
+        pbx.invite(FAR)
+            .with(&second.credentials(("acme", "secret"), "INVITE", &uri)),
+        407,
+    )
+    .has("stale=true");
 
     // The second wrong password in a row is final.
     let wrong = |challenge: tests::ladder::Message| {
-        pbx.invite(FAR).with(&challenge.credentials(("acme", "wrong"), "INVITE", &uri))
+        pbx.invite(FAR)
+            .with(&challenge.credentials(("acme", "wrong"), "INVITE", &uri))
     };
-    refused(wrong(refused(wrong(refused(pbx.invite(FAR), 407)), 407)), 403);
+    refused(
+        wrong(refused(wrong(refused(pbx.invite(FAR), 407)), 407)),
+        403,
+    );
     carrier.is_not_called();
 }
 
@@ -68,8 +97,11 @@ fn fr5_a_nonce_is_accepted_once_on_any_node() {
     ladder.set("trunk acme", ACCOUNT);
     let [pbx, carrier] = peers(&ladder);
     let at = |node| pbx.to((node_sip(node), 5060)).invite(FAR);
-    let credentials =
-        refused(at(1), 407).credentials(("acme", "secret"), "INVITE", &format!("sip:{FAR}@{DOMAIN}"));
+    let credentials = refused(at(1), 407).credentials(
+        ("acme", "secret"),
+        "INVITE",
+        &format!("sip:{FAR}@{DOMAIN}"),
+    );
     call(at(2).with(&credentials), carrier);
     for node in 1..=3 {
         refused(at(node).with(&credentials), 407);
@@ -109,11 +141,14 @@ fn fr9_two_trunks_at_one_address_are_told_apart_by_prefix() {
 fn fr11_fr13_an_incoming_call_has_the_number_and_the_looked_up_name() {
     let ladder = Ladder::example("flowroute");
     ladder.add("[cnam]\nurl = 'https://cnam.example.net/{number}'");
-    ladder.outside().page("https://cnam.example.net/%2B14155551234", "JANE DOE");
+    ladder
+        .outside()
+        .page("https://cnam.example.net/%2B14155551234", "JANE DOE");
     let [pbx, carrier] = peers(&ladder);
     let shown = || {
         let invite = call(carrier.invite(OWN), pbx);
-        ["From", "P-Asserted-Identity"].map(|name| invite.header(name).split('@').next().unwrap().to_owned())
+        ["From", "P-Asserted-Identity"]
+            .map(|name| invite.header(name).split('@').next().unwrap().to_owned())
     };
     assert_eq!(shown(), ["<sip:+14155551234"; 2]);
     ladder.set(&format!("number {OWN}"), "cnam_lookup = true");
@@ -123,11 +158,21 @@ fn fr11_fr13_an_incoming_call_has_the_number_and_the_looked_up_name() {
 #[test]
 fn fr12_the_caller_id_is_that_of_pai_then_rpid_then_from() {
     let ladder = Ladder::example("flowroute");
-    ladder.set("trunk acme", "caller_ids = ['+12025550110', '+12025550111', '+12025550112']");
+    ladder.set(
+        "trunk acme",
+        "caller_ids = ['+12025550110', '+12025550111', '+12025550112']",
+    );
     let [pbx, carrier] = peers(&ladder);
-    let rpid = || pbx.invite(PREFIXED).with("Remote-Party-ID: <sip:+12025550111@example.com>;party=calling");
+    let rpid = || {
+        pbx.invite(PREFIXED)
+            .with("Remote-Party-ID: <sip:+12025550111@example.com>;party=calling")
+    };
     let pai = rpid().with("P-Asserted-Identity: <sip:+12025550112@example.com>");
-    for (invite, shown) in [(pai, "+12025550112"), (rpid(), "+12025550111"), (pbx.invite(PREFIXED), OWN)] {
+    for (invite, shown) in [
+        (pai, "+12025550112"),
+        (rpid(), "+12025550111"),
+        (pbx.invite(PREFIXED), OWN),
+    ] {
         assert_eq!(call(invite, carrier).user_in("From"), shown);
     }
 }
@@ -136,7 +181,12 @@ fn fr12_the_caller_id_is_that_of_pai_then_rpid_then_from() {
 fn fr14_the_outgoing_name_is_the_stored_one() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    let named = || call(pbx.invite(PREFIXED).replace("From: ", "From: \"Mallory\" "), carrier);
+    let named = || {
+        call(
+            pbx.invite(PREFIXED).replace("From: ", "From: \"Mallory\" "),
+            carrier,
+        )
+    };
     named().lacks("Mallory");
     ladder.set(&format!("number {OWN}"), "cnam = 'ACME INC'");
     named().lacks("Mallory").has("From: \"ACME INC\"");
@@ -147,11 +197,19 @@ fn fr16_fr17_p_charge_info_names_the_billing_number() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
     let charged = |number: &str| {
-        pbx.named(TOLL_FREE).invite(PREFIXED).with(&format!("P-Charge-Info: <sip:{number}@example.com>"))
+        pbx.named(TOLL_FREE)
+            .invite(PREFIXED)
+            .with(&format!("P-Charge-Info: <sip:{number}@example.com>"))
     };
-    assert_eq!(call(charged("12025550110"), carrier).user_in("From"), TOLL_FREE);
+    assert_eq!(
+        call(charged("12025550110"), carrier).user_in("From"),
+        TOLL_FREE
+    );
     let record = ladder.record();
-    assert_eq!((&record["billing_number"], &record["warnings"]), (&json!(OWN), &json!([])));
+    assert_eq!(
+        (&record["billing_number"], &record["warnings"]),
+        (&json!(OWN), &json!([]))
+    );
 
     call(pbx.invite(PREFIXED), carrier);
     assert_has(&ladder.record()["warnings"], "P-Charge-Info");
@@ -169,11 +227,13 @@ fn fr18_diversions_are_passed_and_recorded_in_order() {
         "<sip:+13125550102@example.com>;reason=user-busy",
     ];
     for (from, user, to) in [(carrier, OWN, pbx), (pbx, PREFIXED, carrier)] {
-        let invite =
-            diversions.iter().fold(from.invite(user), |invite, it| invite.and(&format!("Diversion: {it}")));
+        let invite = diversions.iter().fold(from.invite(user), |invite, it| {
+            invite.and(&format!("Diversion: {it}"))
+        });
         assert_eq!(call(invite, to).headers("Diversion"), diversions);
         let recorded = ladder.record()["diversion"].to_string();
-        let places = ["+13125550101", "no-answer", "+13125550102", "user-busy"].map(|it| recorded.find(it));
+        let places =
+            ["+13125550101", "no-answer", "+13125550102", "user-busy"].map(|it| recorded.find(it));
         assert!(places[0].is_some() && places.is_sorted(), "{recorded}");
     }
 }
@@ -184,8 +244,14 @@ fn fr19_a_session_that_is_not_refreshed_ends_on_both_legs() {
     let [pbx, carrier] = peers(&ladder);
     let (plain, _) = connect(pbx.invite(PREFIXED), carrier);
     plain.last().lacks("Session-Expires");
-    let (a, b) = connect(pbx.invite(PREFIXED).with("Supported: timer").with("Session-Expires: 90"), carrier);
-    a.with("Session-Expires: 90;refresher=uac").receives_nothing(55);
+    let (a, b) = connect(
+        pbx.invite(PREFIXED)
+            .with("Supported: timer")
+            .with("Session-Expires: 90"),
+        carrier,
+    );
+    a.with("Session-Expires: 90;refresher=uac")
+        .receives_nothing(55);
     a.within(35).receives("BYE").responds(200);
     b.receives("BYE").responds(200);
     plain.receives_nothing(1);
@@ -195,23 +261,41 @@ fn fr19_a_session_that_is_not_refreshed_ends_on_both_legs() {
 fn fr20_a_short_session_gets_422_and_a_peers_422_is_retried() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    refused(pbx.invite(PREFIXED).with("Supported: timer").with("Session-Expires: 60"), 422).has("Min-SE: 90");
+    refused(
+        pbx.invite(PREFIXED)
+            .with("Supported: timer")
+            .with("Session-Expires: 60"),
+        422,
+    )
+    .has("Min-SE: 90");
 
     let a = carrier.calls(OWN);
     let b = pbx.is_called().response(422).with("Min-SE: 3600").send();
-    b.receives("INVITE").with("Session-Expires: 3600").with("Min-SE: 3600").answers(a);
+    b.receives("INVITE")
+        .with("Session-Expires: 3600")
+        .with("Min-SE: 3600")
+        .answers(a);
 }
 
 #[test]
 fn fr21_fr35_the_successor_refreshes_once_on_time_by_re_invite() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    let invite = pbx.invite(PREFIXED).with("Supported: timer").with("Allow: INVITE, ACK, BYE, UPDATE");
+    let invite = pbx
+        .invite(PREFIXED)
+        .with("Supported: timer")
+        .with("Allow: INVITE, ACK, BYE, UPDATE");
     let (a, _) = connect(invite.with("Session-Expires: 90;refresher=uas"), carrier);
     ladder.take_over();
     // RFC 4028 §10: after half of the interval.
-    a.receives_nothing(40).within(3).receives("INVITE").with("Session-Expires: 90");
-    a.response(200).with("Session-Expires: 90;refresher=uac").with("Require: timer").send();
+    a.receives_nothing(40)
+        .within(3)
+        .receives("INVITE")
+        .with("Session-Expires: 90");
+    a.response(200)
+        .with("Session-Expires: 90;refresher=uac")
+        .with("Require: timer")
+        .send();
     a.receives("ACK").receives_nothing(40);
 }
 
@@ -225,12 +309,20 @@ fn fr22_line_information_is_passed_and_recorded_where_it_is_given() {
     };
     call(carrier.invite(OWN), pbx).lacks("oli").lacks("JIP");
     assert_eq!(recorded(), json!([null, null]));
-    call(carrier.invite(OWN).with("ISUP-OLI: 27").with("JIP: 206641"), pbx)
-        .has("ISUP-OLI: 27")
-        .has("JIP: 206641");
+    call(
+        carrier.invite(OWN).with("ISUP-OLI: 27").with("JIP: 206641"),
+        pbx,
+    )
+    .has("ISUP-OLI: 27")
+    .has("JIP: 206641");
     assert_eq!(recorded(), json!(["27", "206641"]));
-    call(carrier.invite(OWN).with(&format!("From: <sip:{CALLER}@example.com>;isup-oli=70;tag=1")), pbx)
-        .has("isup-oli=70");
+    call(
+        carrier.invite(OWN).with(&format!(
+            "From: <sip:{CALLER}@example.com>;isup-oli=70;tag=1"
+        )),
+        pbx,
+    )
+    .has("isup-oli=70");
     assert_eq!(recorded(), json!(["70", null]));
 }
 
@@ -243,13 +335,24 @@ fn fr23_fr24_fr25_tags_are_recorded_and_long_ones_cut_and_flagged() {
         let field = format!("X-Tag: {sent}");
         call(pbx.invite(PREFIXED).with(&field), carrier);
         let record = ladder.record();
-        assert_eq!((&record["tag"], record["warnings"].as_array().unwrap().len()), (&json!(kept), warnings));
+        assert_eq!(
+            (&record["tag"], record["warnings"].as_array().unwrap().len()),
+            (&json!(kept), warnings)
+        );
 
         let a = carrier.calls(OWN);
-        pbx.is_called().response(200).with(&field).send().is_acknowledged_by(a).hangs_up_on(a);
+        pbx.is_called()
+            .response(200)
+            .with(&field)
+            .send()
+            .is_acknowledged_by(a)
+            .hangs_up_on(a);
         let record = ladder.record();
         assert_eq!(
-            (&record["tag_answer"], record["warnings"].as_array().unwrap().len()),
+            (
+                &record["tag_answer"],
+                record["warnings"].as_array().unwrap().len()
+            ),
             (&json!(kept), warnings)
         );
     }
@@ -259,8 +362,18 @@ fn fr23_fr24_fr25_tags_are_recorded_and_long_ones_cut_and_flagged() {
 fn fr30_hosts_are_tried_by_naptr_and_srv_within_one_call() {
     let ladder = Ladder::example("flowroute");
     let dns = ladder.outside();
-    dns.naptr("acme.example.com", (10, 10), "SIP+D2T", "_sip._tcp.acme.example.com");
-    dns.naptr("acme.example.com", (10, 20), "SIP+D2U", "_sip._udp.acme.example.com");
+    dns.naptr(
+        "acme.example.com",
+        (10, 10),
+        "SIP+D2T",
+        "_sip._tcp.acme.example.com",
+    );
+    dns.naptr(
+        "acme.example.com",
+        (10, 20),
+        "SIP+D2U",
+        "_sip._udp.acme.example.com",
+    );
     for (service, priority, host) in [("_tcp", 1, 31), ("_udp", 2, 33), ("_udp", 1, 32)] {
         dns.srv(
             &format!("_sip.{service}.acme.example.com"),
@@ -271,8 +384,10 @@ fn fr30_hosts_are_tried_by_naptr_and_srv_within_one_call() {
         dns.host(&format!("h{host}.example.com"), &format!("192.0.2.{host}"));
     }
     ladder.set("trunk acme", "delivery.targets = ['sip:acme.example.com']");
-    let (tcp, [busy, last]) =
-        (ladder.tcp("192.0.2.31:5080"), ["192.0.2.32:5080", "192.0.2.33:5080"].map(|at| ladder.udp(at)));
+    let (tcp, [busy, last]) = (
+        ladder.tcp("192.0.2.31:5080"),
+        ["192.0.2.32:5080", "192.0.2.33:5080"].map(|at| ladder.udp(at)),
+    );
     let a = carrier(&ladder).calls(OWN);
     tcp.is_called();
     busy.within(5).is_called().responds(503);
@@ -282,10 +397,21 @@ fn fr30_hosts_are_tried_by_naptr_and_srv_within_one_call() {
 #[test]
 fn fr31_fr32_fr40_the_six_methods_are_served_over_udp_and_tcp_on_ipv4() {
     let ladder = Ladder::example("flowroute");
-    ladder.set("trunk acme", &format!("{ACCOUNT}\naccess.networks = ['192.0.2.30/32', '2001:db8::30/128']"));
+    ladder.set(
+        "trunk acme",
+        &format!("{ACCOUNT}\naccess.networks = ['192.0.2.30/32', '2001:db8::30/128']"),
+    );
     let [udp, carrier] = peers(&ladder);
-    for pbx in [udp, ladder.udp("192.0.2.30:5160").to((HOME, 5160)), ladder.tcp("192.0.2.30")] {
-        pbx.account("acme", "secret").registered().request("OPTIONS", "ping").send().receives(200);
+    for pbx in [
+        udp,
+        ladder.udp("192.0.2.30:5160").to((HOME, 5160)),
+        ladder.tcp("192.0.2.30"),
+    ] {
+        pbx.account("acme", "secret")
+            .registered()
+            .request("OPTIONS", "ping")
+            .send()
+            .receives(200);
         call(pbx.invite(PREFIXED), carrier);
         let a = pbx.calls(PREFIXED);
         let b = carrier.is_called().responds(180);
@@ -293,8 +419,14 @@ fn fr31_fr32_fr40_the_six_methods_are_served_over_udp_and_tcp_on_ipv4() {
         b.receives("CANCEL").responds(200).responds(487);
         a.receives(487);
     }
-    ladder.udp("[2001:db8::30]:5060").calls(PREFIXED).receives_nothing(2);
-    ladder.tls("192.0.2.30:5061").calls(PREFIXED).receives_nothing(2);
+    ladder
+        .udp("[2001:db8::30]:5060")
+        .calls(PREFIXED)
+        .receives_nothing(2);
+    ladder
+        .tls("192.0.2.30:5061")
+        .calls(PREFIXED)
+        .receives_nothing(2);
 }
 
 #[test]
@@ -302,7 +434,16 @@ fn fr33_fr34_other_methods_get_405_and_other_extensions_420() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
     let (a, b) = connect(pbx.invite(PREFIXED).with("Supported: 100rel"), carrier);
-    for method in ["PRACK", "SUBSCRIBE", "NOTIFY", "PUBLISH", "INFO", "REFER", "MESSAGE", "UPDATE"] {
+    for method in [
+        "PRACK",
+        "SUBSCRIBE",
+        "NOTIFY",
+        "PUBLISH",
+        "INFO",
+        "REFER",
+        "MESSAGE",
+        "UPDATE",
+    ] {
         for request in [a.request(method), pbx.request(method, PREFIXED)] {
             assert_eq!(
                 refused(request, 405).header("Allow"),
@@ -326,7 +467,11 @@ fn fr36_a_6xx_ends_the_search_and_retry_after_is_honoured() {
     second.is_not_called();
 
     let a = pbx.calls(PREFIXED);
-    first.is_called().response(503).with("Retry-After: 5").send();
+    first
+        .is_called()
+        .response(503)
+        .with("Retry-After: 5")
+        .send();
     second.answers(a);
     call(pbx.invite(PREFIXED), second);
     ladder.wait(seconds(5));
@@ -343,7 +488,10 @@ fn fr41_a_failover_host_uri_or_number_follows_the_configured_tries() {
         ("number:+12066418000", carrier, FAR),
     ];
     for (route, peer, user) in routes {
-        ladder.set("trunk acme", &format!("delivery = {{ tries = 2, failover = ['{route}'] }}"));
+        ladder.set(
+            "trunk acme",
+            &format!("delivery = {{ tries = 2, failover = ['{route}'] }}"),
+        );
         let a = carrier.calls(OWN);
         for _ in 0..2 {
             pbx.is_called().responds(500);
@@ -356,10 +504,20 @@ fn fr41_a_failover_host_uri_or_number_follows_the_configured_tries() {
 fn fr42_a_host_without_a_port_is_found_by_srv_and_sips_means_tls() {
     let ladder = Ladder::example("flowroute");
     ladder.outside().host("pbx.example.com", "192.0.2.31");
-    ladder.outside().srv("_sip._udp.pbx.example.com", (1, 0), "pbx.example.com", 5080);
-    ladder.outside().srv("_sips._tcp.pbx.example.com", (1, 0), "pbx.example.com", 5081);
-    let (carrier, udp, tls) =
-        (carrier(&ladder), ladder.udp("192.0.2.31:5080"), ladder.tls("192.0.2.31:5081"));
+    ladder
+        .outside()
+        .srv("_sip._udp.pbx.example.com", (1, 0), "pbx.example.com", 5080);
+    ladder.outside().srv(
+        "_sips._tcp.pbx.example.com",
+        (1, 0),
+        "pbx.example.com",
+        5081,
+    );
+    let (carrier, udp, tls) = (
+        carrier(&ladder),
+        ladder.udp("192.0.2.31:5080"),
+        ladder.tls("192.0.2.31:5081"),
+    );
     ladder.set("trunk acme", "delivery.targets = ['sip:pbx.example.com']");
     call(carrier.invite(OWN), udp);
     ladder.set("trunk acme", "delivery.targets = ['sips:pbx.example.com']");

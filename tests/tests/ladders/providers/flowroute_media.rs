@@ -10,16 +10,28 @@ fn fr10_fr26_the_codecs_are_g711_and_g729_and_digits_are_events() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
     let offer = call(carrier.invite(OWN).audio("9 18 3 8 0 101"), pbx);
-    assert_eq!(offer.has("a=rtpmap:101 telephone-event/8000").formats(), "RTP/AVP 0 8 18 101");
+    assert_eq!(
+        offer.has("a=rtpmap:101 telephone-event/8000").formats(),
+        "RTP/AVP 0 8 18 101"
+    );
     refused(pbx.invite(PREFIXED).audio("9 3 101"), 488);
 
     let (a, b) = connect(pbx.invite(PREFIXED), carrier);
     for (from, to) in [(a, b), (b, a)] {
         from.sends_event(5);
-        let events: Vec<(u8, u8)> = to.packets().iter().map(|it| (it.format, it.payload[0])).collect();
+        let events: Vec<(u8, u8)> = to
+            .packets()
+            .iter()
+            .map(|it| (it.format, it.payload[0]))
+            .collect();
         assert_eq!(events, [(101, 5); 7]);
     }
-    refused(a.request("INFO").body("Signal=5\r\n").with("Content-Type: application/dtmf-relay"), 405);
+    refused(
+        a.request("INFO")
+            .body("Signal=5\r\n")
+            .with("Content-Type: application/dtmf-relay"),
+        405,
+    );
 }
 
 #[test]
@@ -33,7 +45,10 @@ fn fr27_fr29_a_peer_changes_to_t38_at_9600_with_redundancy() {
     let offer = b.receives("INVITE").last();
     b.answers(a);
     for description in [offer, a.last()] {
-        description.has("udptl t38").has("a=T38MaxBitRate:9600").has("a=T38FaxUdpEC:t38UDPRedundancy");
+        description
+            .has("udptl t38")
+            .has("a=T38MaxBitRate:9600")
+            .has("a=T38FaxUdpEC:t38UDPRedundancy");
     }
 }
 
@@ -54,11 +69,22 @@ fn fr28_a_refused_change_to_t38_is_passed_back_and_audio_goes_on() {
 fn fr37_malformed_sdp_is_refused() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    for (right, wrong) in
-        [("v=0", "v=zero"), ("m=audio ", "m=audio 9999"), ("c=IN IP4", "c=IN"), ("s=-", "no equals sign")]
-    {
-        let response = pbx.invite(PREFIXED).replace(right, wrong).send().next().expect("a response");
-        assert!(["400", "488"].contains(&response.name()), "{wrong}: {response:?}");
+    for (right, wrong) in [
+        ("v=0", "v=zero"),
+        ("m=audio ", "m=audio 9999"),
+        ("c=IN IP4", "c=IN"),
+        ("s=-", "no equals sign"),
+    ] {
+        let response = pbx
+            .invite(PREFIXED)
+            .replace(right, wrong)
+            .send()
+            .next()
+            .expect("a response");
+        assert!(
+            ["400", "488"].contains(&response.name()),
+            "{wrong}: {response:?}"
+        );
     }
     call(pbx.invite(PREFIXED), carrier);
 }
@@ -69,7 +95,10 @@ fn fr38_with_direct_audio_each_side_sees_the_other() {
 
     let [pbx, carrier] = peers(&ladder);
     let (a, b) = connect(pbx.invite(PREFIXED), carrier);
-    assert_eq!((b.first().media(), a.last().media()), (a.media(), b.media()));
+    assert_eq!(
+        (b.first().media(), a.last().media()),
+        (a.media(), b.media())
+    );
     a.talks_with(b).hangs_up_on(b);
     assert!(ladder.record()["packets_a"].is_null());
 }

@@ -118,11 +118,19 @@ fn ringing_stops_the_progress_timer() {
     second.registered();
     first.registered();
     let a = carrier.calls(OWN);
-    let b = first.is_called().responds(100).receives_nothing(2).responds(180);
+    let b = first
+        .is_called()
+        .responds(100)
+        .receives_nothing(2)
+        .responds(180);
     a.receives(180).receives_nothing(5);
     b.answers(a);
 
     let a = carrier.calls(OWN);
-    first.is_called().responds(100).receives_nothing(2).receives("CANCEL");
+    first
+        .is_called()
+        .responds(100)
+        .receives_nothing(2)
+        .receives("CANCEL");
     second.answers(a);
 }

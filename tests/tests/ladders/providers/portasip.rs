@@ -22,8 +22,14 @@ pub(super) struct Peers<'a> {
 
 impl<'a> Peers<'a> {
     pub(super) fn of(ladder: &'a Ladder) -> Peers<'a> {
-        let [server, first, second] = ["192.0.2.60", "192.0.2.61", "192.0.2.62"].map(|at| ladder.udp(at));
-        Peers { carrier: carrier(ladder), server, first, second }
+        let [server, first, second] =
+            ["192.0.2.60", "192.0.2.61", "192.0.2.62"].map(|at| ladder.udp(at));
+        Peers {
+            carrier: carrier(ladder),
+            server,
+            first,
+            second,
+        }
     }
 
     /// The carrier calls, and the server responds with 302 and this Contact. Gives the carrier's leg.
@@ -35,7 +41,11 @@ impl<'a> Peers<'a> {
     #[track_caller]
     fn redirected_by(&self, status: u16, contact: &str) -> Leg<'a> {
         let a = self.carrier.calls(TOLL_FREE);
-        self.server.is_called().response(status).with(&format!("Contact: {contact}")).send();
+        self.server
+            .is_called()
+            .response(status)
+            .with(&format!("Contact: {contact}"))
+            .send();
         a
     }
 }
@@ -48,7 +58,10 @@ fn ps1_ps2_ps3_ps7_ps8_ps9_ps19_ps21_the_worked_example() {
         let a = peers.carrier.calls("80032555939");
         let asked = peers.server.is_called();
         assert_eq!(asked.first().uri(), "sip:+80032555939@192.0.2.60:5060");
-        asked.response(302).with(&format!("Contact: {contact}")).send();
+        asked
+            .response(302)
+            .with(&format!("Contact: {contact}"))
+            .send();
         let b = pbx.is_called().responds(180);
         assert_eq!(format!("<{}>", b.first().uri()), contact);
         a.receives(180);
@@ -62,7 +75,8 @@ fn ps1_ps2_ps3_ps7_ps8_ps9_ps19_ps21_the_worked_example() {
     assert_eq!(records.len(), 2);
     for (record, pbx) in records.iter().zip(["192.0.2.61", "192.0.2.62"]) {
         // 20 s at 0.03 a minute.
-        let fields = ["trunk", "direction", "tariff", "amount", "redirect_verdict"].map(|name| &record[name]);
+        let fields = ["trunk", "direction", "tariff", "amount", "redirect_verdict"]
+            .map(|name| &record[name]);
         assert_eq!(fields, ["easycall", "in", "toll-free", "0.01", "trusted"]);
         assert_has(&record["redirect_server"], "192.0.2.60");
         assert_has(&record["redirected_to"], pbx);
@@ -94,11 +108,19 @@ fn ps5_an_untrusted_contact_is_authorised_and_billed_as_a_new_call() {
     ladder.wait(Duration::from_millis(29_500));
     a.hangs_up_on(b);
     let records = ladder.records();
-    let forwarded = records.iter().find(|record| record["direction"] == "forward").expect("a second record");
+    let forwarded = records
+        .iter()
+        .find(|record| record["direction"] == "forward")
+        .expect("a second record");
     // 30 s at 0.02 a minute.
-    assert_eq!((&forwarded["trunk"], &forwarded["amount"]), (&json!("easycall"), &json!("0.01")));
+    assert_eq!(
+        (&forwarded["trunk"], &forwarded["amount"]),
+        (&json!("easycall"), &json!("0.01"))
+    );
 
-    peers.redirected("<sip:+88213000000@198.51.100.77>").receives(480);
+    peers
+        .redirected("<sip:+88213000000@198.51.100.77>")
+        .receives(480);
     ladder.set("trunk easycall", "destinations.deny_prefixes = ['+1203']");
     peers.redirected(UNTRUSTED).receives(480);
     assert_has(&ladder.record()["reason"], "destinations.deny_prefixes");
@@ -112,7 +134,12 @@ fn ps6_ps11_only_an_account_with_the_policy_follows_redirects() {
     ladder.add("[[trunk]]\nname = 'other'\ndelivery.targets = ['sip:192.0.2.60:5060']\n[[number]]\ne164 = '+80032555940'\ntrunk = 'other'");
     let peers = Peers::of(&ladder);
     let a = peers.carrier.calls("+80032555940");
-    peers.server.is_called().response(302).with(&format!("Contact: {FIRST}")).send();
+    peers
+        .server
+        .is_called()
+        .response(302)
+        .with(&format!("Contact: {FIRST}"))
+        .send();
     a.receives(480);
     peers.first.is_not_called();
     peers.first.answers(peers.redirected(FIRST));
@@ -124,7 +151,10 @@ fn ps6_ps11_only_an_account_with_the_policy_follows_redirects() {
 fn ps10_a_change_of_the_trusted_list_applies_to_the_next_call_on_every_node() {
     let ladder = Ladder::example("portasip");
     let (peers, third) = (Peers::of(&ladder), ladder.udp("192.0.2.63"));
-    ladder.set("trunk easycall", "redirect = { trusted = ['192.0.2.63'], untrusted = 'reject' }");
+    ladder.set(
+        "trunk easycall",
+        "redirect = { trusted = ['192.0.2.63'], untrusted = 'reject' }",
+    );
     for node in 1..=3 {
         peers.carrier.to((node_sip(node), 5060));
         third.answers(peers.redirected("<sip:desk@192.0.2.63>"));
@@ -136,7 +166,9 @@ fn ps10_a_change_of_the_trusted_list_applies_to_the_next_call_on_every_node() {
 fn ps12_contacts_are_tried_by_q_and_each_is_checked() {
     let ladder = Ladder::example("portasip");
     let (peers, untrusted) = (Peers::of(&ladder), ladder.udp("198.51.100.77"));
-    let a = peers.redirected(&format!("{FIRST};q=0.2, <sip:desk@198.51.100.77>;q=0.5, {SECOND};q=0.9"));
+    let a = peers.redirected(&format!(
+        "{FIRST};q=0.2, <sip:desk@198.51.100.77>;q=0.5, {SECOND};q=0.9"
+    ));
     let b = peers.second.is_called();
     peers.first.is_not_called();
     b.responds(503);
@@ -150,7 +182,12 @@ fn ps13_a_chain_of_redirects_stops_at_the_limit() {
     let peers = Peers::of(&ladder);
     let twice = || {
         let a = peers.redirected(FIRST);
-        peers.first.is_called().response(302).with(&format!("Contact: {SECOND}")).send();
+        peers
+            .first
+            .is_called()
+            .response(302)
+            .with(&format!("Contact: {SECOND}"))
+            .send();
         a
     };
     twice().receives(480);
@@ -164,13 +201,20 @@ fn ps14_private_denied_and_invalid_contacts_are_refused_unless_trusted() {
     let ladder = Ladder::example("portasip");
     ladder.set("trunk easycall", "redirect.deny = ['198.51.100.77']");
     let (peers, private) = (Peers::of(&ladder), ladder.udp("192.168.1.5"));
-    for contact in ["<sip:12035554433@192.168.1.5>", UNTRUSTED, "<sip:@@>", "<mailto:desk@example.com>"] {
+    for contact in [
+        "<sip:12035554433@192.168.1.5>",
+        UNTRUSTED,
+        "<sip:@@>",
+        "<mailto:desk@example.com>",
+    ] {
         peers.redirected(contact).receives(480);
     }
     private.is_not_called();
     peers.carrier.is_not_called();
     // The deviation: the cluster's own domain means a forward.
-    peers.carrier.answers(peers.redirected(&format!("<sip:+12035554433@{DOMAIN}>")));
+    peers
+        .carrier
+        .answers(peers.redirected(&format!("<sip:+12035554433@{DOMAIN}>")));
     ladder.set("trunk easycall", "redirect.trusted = ['192.168.1.0/24']");
     private.answers(peers.redirected("<sip:12035554433@192.168.1.5>"));
 }
@@ -182,7 +226,9 @@ fn ps15_embedded_headers_are_dropped_unless_they_are_honoured() {
     let invite = || {
         peers
             .first
-            .answers(peers.redirected("<sip:desk@192.0.2.61?X-Queue=7&Route=%3Csip:198.51.100.77%3E>"))
+            .answers(
+                peers.redirected("<sip:desk@192.0.2.61?X-Queue=7&Route=%3Csip:198.51.100.77%3E>"),
+            )
             .first()
     };
     invite().lacks("X-Queue").lacks("198.51.100.77");
@@ -193,7 +239,10 @@ fn ps15_embedded_headers_are_dropped_unless_they_are_honoured() {
 #[test]
 fn ps16_ps23_a_silent_server_fails_over_and_a_stop_code_does_not() {
     let ladder = Ladder::example("portasip");
-    ladder.set("trunk easycall", "delivery.failover = ['sip:192.0.2.62:5060']");
+    ladder.set(
+        "trunk easycall",
+        "delivery.failover = ['sip:192.0.2.62:5060']",
+    );
     let peers = Peers::of(&ladder);
     for status in [486, 603] {
         let a = peers.redirected(&format!("{FIRST};q=0.9, {SECOND};q=0.5"));
@@ -240,7 +289,10 @@ fn ps18_300_and_301_are_followed_and_305_and_380_refused() {
 fn ps20_a_trusted_redirect_holds_one_slot_and_a_forward_also_one_of_its_account() {
     let ladder = Ladder::example("portasip");
     ladder.add("[[trunk]]\nname = 'forwards'\nprofile = 'portasip'\ndefault_caller_id = '+80032555939'\nlimits.concurrent = 1");
-    ladder.set("trunk easycall", "limits.concurrent = 3\nredirect.reauthorize_as = 'forwards'");
+    ladder.set(
+        "trunk easycall",
+        "limits.concurrent = 3\nredirect.reauthorize_as = 'forwards'",
+    );
     let peers = Peers::of(&ladder);
     peers.first.answers(peers.redirected(FIRST));
     peers.carrier.answers(peers.redirected(UNTRUSTED));
@@ -264,7 +316,10 @@ fn ps22_a_node_that_dies_after_the_302_leads_to_one_invite_at_most() {
                 b.responds(200).within(5).receives("ACK");
                 a.within(5).receives(200).sends("ACK");
             }
-            None => assert!(a.within(40).next().is_some_and(|it| it.name() >= "400"), "after {delay} ms"),
+            None => assert!(
+                a.within(40).next().is_some_and(|it| it.name() >= "400"),
+                "after {delay} ms"
+            ),
         }
         peers.first.is_not_called();
         peers.second.is_not_called();

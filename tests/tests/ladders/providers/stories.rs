@@ -6,7 +6,9 @@ use serde_json::json;
 use tests::ladder::{Ladder, Leg};
 
 use super::flip::{QUEUE, SERVICE};
-use super::{CALLER, assert_has, call, connect, exotel, flip, flowroute, kwebbl, kwebbl_failover, portasip};
+use super::{
+    CALLER, assert_has, call, connect, exotel, flip, flowroute, kwebbl, kwebbl_failover, portasip,
+};
 
 /// Audio passes before and after a takeover, and no leg receives a SIP message.
 #[track_caller]
@@ -27,11 +29,20 @@ fn flip_by_the_pbx_option() {
     let ladder = Ladder::example("flip");
     let [domain, flip, pbx, _] = flip::peers(&ladder);
     let forwarded = connect(pbx.invite(SERVICE), domain);
-    assert_eq!([forwarded.1.first().user(), forwarded.1.first().user_in("From")], [SERVICE, CALLER]);
+    assert_eq!(
+        [
+            forwarded.1.first().user(),
+            forwarded.1.first().user_in("From")
+        ],
+        [SERVICE, CALLER]
+    );
     survive(&ladder, &[forwarded]);
 
     let (a, b) = connect(flip.invite(QUEUE), pbx);
-    assert_eq!([b.first().user_in("To"), b.first().user_in("From")], [QUEUE, CALLER]);
+    assert_eq!(
+        [b.first().user_in("To"), b.first().user_in("From")],
+        [QUEUE, CALLER]
+    );
     a.talks_with(b).hangs_up_on(b);
     forwarded.0.hangs_up_on(forwarded.1);
     ladder.all_is_over_and_recorded(2);
@@ -42,11 +53,17 @@ fn flip_by_the_pbx_option() {
 fn flip_by_the_carrier_option() {
     const QUEUE_IN_THE_PSTN: &str = "+12065550199";
     let ladder = Ladder::example("flip");
-    ladder.set("trunk flip", &format!("destinations.fallout = ['{QUEUE_IN_THE_PSTN}']"));
+    ladder.set(
+        "trunk flip",
+        &format!("destinations.fallout = ['{QUEUE_IN_THE_PSTN}']"),
+    );
     let [domain, flip, _, carrier] = flip::peers(&ladder);
     let incoming = connect(carrier.invite(SERVICE), domain);
     let back = connect(flip.invite(QUEUE_IN_THE_PSTN), carrier);
-    assert_eq!([back.1.first().user(), back.1.first().user_in("From")], [QUEUE_IN_THE_PSTN, CALLER]);
+    assert_eq!(
+        [back.1.first().user(), back.1.first().user_in("From")],
+        [QUEUE_IN_THE_PSTN, CALLER]
+    );
     survive(&ladder, &[incoming, back]);
     incoming.0.hangs_up_on(incoming.1);
     back.0.hangs_up_on(back.1);
@@ -65,16 +82,26 @@ fn flowroute_by_tech_prefix_and_by_digest() {
             .with("X-Tag: prefix"),
         carrier,
     );
-    let by_digest =
-        connect(pbx.account("acme", "secret").invite(flowroute::FAR).with("X-Tag: digest"), carrier);
+    let by_digest = connect(
+        pbx.account("acme", "secret")
+            .invite(flowroute::FAR)
+            .with("X-Tag: digest"),
+        carrier,
+    );
     survive(&ladder, &[by_prefix, by_digest]);
     by_prefix.0.hangs_up_on(by_prefix.1);
     by_digest.1.hangs_up_on(by_digest.0);
-    let records: Vec<_> =
-        ladder.records().iter().map(|it| json!([it["trunk"], it["to"], it["tag"]])).collect();
+    let records: Vec<_> = ladder
+        .records()
+        .iter()
+        .map(|it| json!([it["trunk"], it["to"], it["tag"]]))
+        .collect();
     assert_eq!(
         records,
-        [json!(["acme", "+12066418000", "prefix"]), json!(["acme", "+12066418000", "digest"])]
+        [
+            json!(["acme", "+12066418000", "prefix"]),
+            json!(["acme", "+12066418000", "digest"])
+        ]
     );
 }
 
@@ -98,10 +125,17 @@ fn exotel_over_tls_into_a_flow() {
         "X-Exotel-AccountSid: bots1".to_owned(),
     ];
     let (a, b) = connect(
-        sample.iter().fold(pbx.invite("").uri(&uri).srtp(), |invite, field| invite.with(field)),
+        sample
+            .iter()
+            .fold(pbx.invite("").uri(&uri).srtp(), |invite, field| {
+                invite.with(field)
+            }),
         agent,
     );
-    assert_eq!((a.last().formats(), b.first().user_in("From")), ("RTP/SAVP 8 101", CUSTOMER));
+    assert_eq!(
+        (a.last().formats(), b.first().user_in("From")),
+        ("RTP/SAVP 8 101", CUSTOMER)
+    );
     survive(&ladder, &[(a, b)]);
     b.hangs_up_on(a);
     assert_has(&ladder.record()["attempts"], "flow:connect");
@@ -115,7 +149,10 @@ fn kwebbl_with_two_registrations_and_three_reasons_for_failover() {
     ladder.set("trunk bakery", "limits.concurrent = 2");
     let ([first, second, carrier], plan) = (kwebbl::peers(&ladder), kwebbl_failover::plan(&ladder));
     let pbxs = [first.registered(), second.registered()];
-    let calls = [connect(carrier.invite(kwebbl::OWN), first), connect(second.invite(kwebbl::FAR), carrier)];
+    let calls = [
+        connect(carrier.invite(kwebbl::OWN), first),
+        connect(second.invite(kwebbl::FAR), carrier),
+    ];
     survive(&ladder, &calls);
     call(carrier.invite(kwebbl::OWN), plan);
     calls.iter().for_each(|(a, b)| a.hangs_up_on(*b));

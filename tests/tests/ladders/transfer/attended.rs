@@ -17,7 +17,8 @@ fn consult_and_join(ladder: &Ladder, server: Option<u64>) {
     assert_eq!(ladder.channels("pbx"), 2);
 
     refer_replacing(agent, consultation).send().receives(202);
-    let [_, of_agent, of_consultation, _] = settle(ladder, [customer, agent, consultation, target], 4);
+    let [_, of_agent, of_consultation, _] =
+        settle(ladder, [customer, agent, consultation, target], 4);
     assert_eq!(names(&of_consultation), ["BYE"]);
     assert_eq!(names(&of_agent).last(), Some(&"BYE"));
     of_agent[of_agent.len() - 2].has("SIP/2.0 200 OK");
@@ -31,7 +32,8 @@ fn consult_and_join(ladder: &Ladder, server: Option<u64>) {
     customer.hangs_up_on(target);
     assert_charged(ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
     let records = ladder.records();
-    let [first, second] = [OWN, TARGET].map(|to| records.iter().find(|it| it["to"] == to).expect("a record"));
+    let [first, second] =
+        [OWN, TARGET].map(|to| records.iter().find(|it| it["to"] == to).expect("a record"));
     assert_eq!(second["linked_id"], first["id"]);
 }
 
@@ -54,9 +56,18 @@ fn an_invite_with_replaces_takes_the_place_of_a_leg() {
     // The other node finds the dialog once it has applied the answer.
     ladder.wait(std::time::Duration::from_millis(200));
     // Another telephone of the same trunk, at another node.
-    let telephone = ladder.udp("192.0.2.2").named(OWN).to((node_sip(ladder.idle_node()), 5060));
-    let colleague = telephone.invite(CUSTOMER).with(&format!("Replaces: {}", agent.replaces()));
-    let colleague = colleague.with("Require: replaces").send().receives(200).sends("ACK");
+    let telephone = ladder
+        .udp("192.0.2.2")
+        .named(OWN)
+        .to((node_sip(ladder.idle_node()), 5060));
+    let colleague = telephone
+        .invite(CUSTOMER)
+        .with(&format!("Replaces: {}", agent.replaces()));
+    let colleague = colleague
+        .with("Require: replaces")
+        .send()
+        .receives(200)
+        .sends("ACK");
     agent.receives("BYE").responds(200);
     customer.talks_with(colleague);
     assert_eq!(ladder.channels("pbx"), 1);
@@ -77,11 +88,18 @@ fn replaces_of_a_foreign_unknown_early_or_ended_dialog_is_refused() {
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
     let replacing = |peer: Peer<'_>, value: String, status: u16| {
-        peer.invite(CUSTOMER).with(&format!("Replaces: {value}")).send().receives(status);
+        peer.invite(CUSTOMER)
+            .with(&format!("Replaces: {value}"))
+            .send()
+            .receives(status);
     };
     replacing(ladder.udp("192.0.3.1"), agent.replaces(), 403);
     replacing(peers.pbx, customer.replaces(), 403);
-    replacing(peers.pbx, "unknown@192.0.2.1;to-tag=1;from-tag=2".to_owned(), 481);
+    replacing(
+        peers.pbx,
+        "unknown@192.0.2.1;to-tag=1;from-tag=2".to_owned(),
+        481,
+    );
     replacing(peers.pbx, format!("{}x", agent.replaces()), 481);
     replacing(peers.pbx, format!("{};early-only", agent.replaces()), 486);
     replacing(peers.pbx, "without-tags".to_owned(), 400);
@@ -92,7 +110,11 @@ fn replaces_of_a_foreign_unknown_early_or_ended_dialog_is_refused() {
     target.responds(486);
 
     customer.talks_with(agent).hangs_up_on(agent);
-    let late = peers.pbx.invite(CUSTOMER).with(&format!("Replaces: {}", agent.replaces())).send();
+    let late = peers
+        .pbx
+        .invite(CUSTOMER)
+        .with(&format!("Replaces: {}", agent.replaces()))
+        .send();
     assert!(["481", "603"].contains(&late.next().unwrap().name()));
     assert_eq!(ladder.channels("pbx"), 0);
 }

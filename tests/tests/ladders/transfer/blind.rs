@@ -9,15 +9,23 @@ fn the_caller_is_joined_to_the_target_and_each_call_is_priced_once() {
     let ladder = Ladder::new(1, RESOURCES);
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
-    refer(agent, TARGET).with("Referred-By: <sip:agent@pbx.example.com>").send().receives(202);
+    refer(agent, TARGET)
+        .with("Referred-By: <sip:agent@pbx.example.com>")
+        .send()
+        .receives(202);
     let first = is_notified(agent, 100);
-    first.has("Event: refer;id=1\r\n").has("Subscription-State: active;expires=").has("Contact: <");
+    first
+        .has("Event: refer;id=1\r\n")
+        .has("Subscription-State: active;expires=")
+        .has("Contact: <");
     assert_eq!(first.header("Content-Type"), "message/sipfrag;version=2.0");
 
     let target = peers.carrier.is_called().responds(180);
     let invite = target.first();
     assert_eq!([invite.user(), invite.user_in("From")], [TARGET, CUSTOMER]);
-    invite.has("Referred-By: <sip:agent@pbx.example.com>").lacks("Banyan-");
+    invite
+        .has("Referred-By: <sip:agent@pbx.example.com>")
+        .lacks("Banyan-");
     is_notified(agent, 180);
 
     target.responds(200).receives("ACK");
@@ -31,7 +39,10 @@ fn the_caller_is_joined_to_the_target_and_each_call_is_priced_once() {
     let records = ladder.records();
     let [first, second] = [OWN, TARGET].map(|to| records.iter().find(|it| it["to"] == to).unwrap());
     assert_eq!(second["linked_id"], first["id"]);
-    assert!(first["events"].to_string().contains("transferred"), "{first}");
+    assert!(
+        first["events"].to_string().contains("transferred"),
+        "{first}"
+    );
 }
 
 #[test]
@@ -85,9 +96,19 @@ fn a_transferor_may_hang_up_at_once() {
     let ladder = Ladder::new(5, RESOURCES);
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
-    refer(agent, TARGET).with("Refer-Sub: false").send().receives(202).with("Refer-Sub: false");
+    refer(agent, TARGET)
+        .with("Refer-Sub: false")
+        .send()
+        .receives(202)
+        .with("Refer-Sub: false");
     agent.sends("BYE").receives(200);
-    let target = peers.carrier.is_called().responds(180).receives_nothing(5).responds(200).receives("ACK");
+    let target = peers
+        .carrier
+        .is_called()
+        .responds(180)
+        .receives_nothing(5)
+        .responds(200)
+        .receives("ACK");
     customer.talks_with(target).hangs_up_on(target);
     agent.receives_nothing(3);
     assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
@@ -156,8 +177,17 @@ fn a_target_with_another_codec_has_the_transferee_renegotiated() {
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
     refer(agent, TARGET).send().receives(202);
-    let target = peers.carrier.is_called().response(200).audio("0 101").send().receives("ACK");
-    assert_eq!(customer.receives("INVITE").last().formats(), "RTP/AVP 0 101");
+    let target = peers
+        .carrier
+        .is_called()
+        .response(200)
+        .audio("0 101")
+        .send()
+        .receives("ACK");
+    assert_eq!(
+        customer.receives("INVITE").last().formats(),
+        "RTP/AVP 0 101"
+    );
     customer.responds(200).receives("ACK").talks_with(target);
 }
 
@@ -166,11 +196,22 @@ fn srtp_of_the_transferee_continues() {
     let ladder = Ladder::new(11, RESOURCES);
     ladder.set("gateway carrier", "networks = ['198.51.100.0/24']");
     let peers = Peers::of(&ladder);
-    let customer = ladder.tls("198.51.100.2").named(CUSTOMER).invite(OWN).srtp().send();
+    let customer = ladder
+        .tls("198.51.100.2")
+        .named(CUSTOMER)
+        .invite(OWN)
+        .srtp()
+        .send();
     let agent = peers.pbx.answers(customer);
     customer.talks_with(agent);
     refer(agent, TARGET).send().receives(202);
-    let target = peers.carrier.is_called().responds(180).receives_nothing(1).responds(200).receives("ACK");
+    let target = peers
+        .carrier
+        .is_called()
+        .responds(180)
+        .receives_nothing(1)
+        .responds(200)
+        .receives("ACK");
     assert_eq!(target.first().formats(), "RTP/AVP 8 0 101");
     customer.talks_with(target);
 }
@@ -221,7 +262,11 @@ fn an_operator_orders_it_at_another_node() {
     let (customer, agent) = peers.incoming();
     ladder.wait(Duration::from_millis(200));
     let api = ladder.api().at(ladder.idle_node());
-    api.order(&api.only_call(), "transfer", &serde_json::json!({ "to": TARGET }));
+    api.order(
+        &api.only_call(),
+        "transfer",
+        &serde_json::json!({ "to": TARGET }),
+    );
     let target = peers.carrier.is_called().responds(200).receives("ACK");
     agent.receives("BYE").responds(200);
     customer.talks_with(target).hangs_up_on(target);
@@ -236,7 +281,13 @@ fn a_repeated_order_gets_the_same_response_while_its_target_rings() {
     ladder.wait(std::time::Duration::from_secs(1));
     let path = format!("/v1/calls/{}/transfer", ladder.api().only_call());
     let body = serde_json::json!({ "to": TARGET }).to_string();
-    let status = |key| ladder.api().with_key(key).request("POST", &path, &body).status;
+    let status = |key| {
+        ladder
+            .api()
+            .with_key(key)
+            .request("POST", &path, &body)
+            .status
+    };
     assert_eq!(status("first"), 200);
     peers.carrier.is_called().responds(180);
     assert_eq!([status("first"), status("second")], [200, 409]);

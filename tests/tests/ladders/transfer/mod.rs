@@ -60,7 +60,10 @@ struct Peers<'a> {
 
 impl<'a> Peers<'a> {
     fn of(ladder: &'a Ladder) -> Peers<'a> {
-        Peers { pbx: ladder.udp("192.0.2.1").named(OWN), carrier: ladder.udp("198.51.100.1").named(CUSTOMER) }
+        Peers {
+            pbx: ladder.udp("192.0.2.1").named(OWN),
+            carrier: ladder.udp("198.51.100.1").named(CUSTOMER),
+        }
     }
 
     /// The customer calls the PBX. Gives the customer's leg and the agent's.
@@ -80,13 +83,20 @@ impl<'a> Peers<'a> {
 
 /// A REFER to a number.
 fn refer<'a>(leg: Leg<'a>, number: &str) -> Draft<'a> {
-    leg.request("REFER").with(&format!("Refer-To: <sip:{number}@sip.example.net>"))
+    leg.request("REFER")
+        .with(&format!("Refer-To: <sip:{number}@sip.example.net>"))
 }
 
 /// A REFER whose Refer-To has a Replaces for another dialog of the same peer.
 fn refer_replacing<'a>(leg: Leg<'a>, other: Leg<'_>) -> Draft<'a> {
-    let replaces = other.replaces().replace('@', "%40").replace(';', "%3B").replace('=', "%3D");
-    leg.request("REFER").with(&format!("Refer-To: <sip:{TARGET}@sip.example.net?Replaces={replaces}>"))
+    let replaces = other
+        .replaces()
+        .replace('@', "%40")
+        .replace(';', "%3B")
+        .replace('=', "%3D");
+    leg.request("REFER").with(&format!(
+        "Refer-To: <sip:{TARGET}@sip.example.net?Replaces={replaces}>"
+    ))
 }
 
 /// Answers NOTIFYs until one reports this status. Gives it.
@@ -137,7 +147,12 @@ fn assert_charged(ladder: &Ladder, amounts: &[(&str, &str)], balance: &str) {
     let records = ladder.records();
     let mut found: Vec<_> = records
         .iter()
-        .map(|it| (it["to"].as_str().unwrap_or(""), it["amount"].as_str().unwrap_or("")))
+        .map(|it| {
+            (
+                it["to"].as_str().unwrap_or(""),
+                it["amount"].as_str().unwrap_or(""),
+            )
+        })
         .collect();
     found.sort_unstable();
     assert_eq!(found, amounts);

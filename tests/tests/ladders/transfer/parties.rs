@@ -16,16 +16,34 @@ fn a_registered_account_transfers_over_tcp_and_its_replaces_is_challenged() {
         trunk = 'desk'",
     );
     let carrier = Peers::of(&ladder).carrier;
-    let desk = ladder.tcp("192.0.3.1").named("+31207654321").account("desk-1", "canary-4711").registered();
+    let desk = ladder
+        .tcp("192.0.3.1")
+        .named("+31207654321")
+        .account("desk-1", "canary-4711")
+        .registered();
     let customer = carrier.calls("+31207654321");
     let first = desk.answers(customer);
     let replaces = format!("Replaces: {}", first.replaces());
-    ladder.tcp("192.0.3.2").invite(CUSTOMER).with(&replaces).send().receives(407);
-    let second = desk.invite(CUSTOMER).with(&replaces).send().receives(200).sends("ACK");
+    ladder
+        .tcp("192.0.3.2")
+        .invite(CUSTOMER)
+        .with(&replaces)
+        .send()
+        .receives(407);
+    let second = desk
+        .invite(CUSTOMER)
+        .with(&replaces)
+        .send()
+        .receives(200)
+        .sends("ACK");
     first.receives("BYE").responds(200);
     customer.talks_with(second);
 
-    second.request("REFER").with(&format!("r: <tel:{TARGET}>")).send().receives(202);
+    second
+        .request("REFER")
+        .with(&format!("r: <tel:{TARGET}>"))
+        .send()
+        .receives(202);
     let target = carrier.is_called().responds(200).receives("ACK");
     is_notified(second, 200);
     second.sends("BYE").receives(200);
@@ -50,7 +68,12 @@ fn the_target_is_a_menu() {
     refer(agent, "+31207654321").send().receives(202);
     is_notified(agent, 200);
     agent.sends("BYE").receives(200);
-    survey.is_called().responds(200).receives("ACK").talks_with(customer).hangs_up_on(customer);
+    survey
+        .is_called()
+        .responds(200)
+        .receives("ACK")
+        .talks_with(customer)
+        .hangs_up_on(customer);
     assert_eq!(ladder.channels("pbx"), 0);
     ladder.all_is_over_and_recorded(2);
 }
@@ -79,9 +102,16 @@ fn a_carrier_transfers_to_our_numbers_only() {
 fn a_withheld_number_is_not_shown_to_the_target() {
     let ladder = Ladder::new(4, RESOURCES);
     let peers = Peers::of(&ladder);
-    let invite =
-        peers.carrier.invite(OWN).with("From: <sip:anonymous@anonymous.invalid>;tag=1").with("Privacy: id");
-    let customer = invite.with(&format!("P-Asserted-Identity: <sip:{CUSTOMER}@198.51.100.1>")).send();
+    let invite = peers
+        .carrier
+        .invite(OWN)
+        .with("From: <sip:anonymous@anonymous.invalid>;tag=1")
+        .with("Privacy: id");
+    let customer = invite
+        .with(&format!(
+            "P-Asserted-Identity: <sip:{CUSTOMER}@198.51.100.1>"
+        ))
+        .send();
     let agent = peers.pbx.answers(customer);
     refer(agent, OWN).send().receives(202);
     peers.pbx.is_called().first().lacks(&CUSTOMER[1..]);
@@ -96,7 +126,12 @@ fn digits_reach_the_target() {
     refer(agent, TARGET).send().receives(202);
     let target = peers.carrier.is_called().responds(200).receives("ACK");
     customer.talks_with(target).sends_event(7);
-    assert!(target.packets().iter().any(|it| it.format == 101 && it.payload[0] == 7));
+    assert!(
+        target
+            .packets()
+            .iter()
+            .any(|it| it.format == 101 && it.payload[0] == 7)
+    );
 }
 
 #[test]
@@ -110,7 +145,11 @@ fn a_transferred_call_ends_when_its_money_does() {
     is_notified(agent, 200);
     agent.sends("BYE").receives(200);
     // 1.23 pays for two minutes at 0.60 and three at 0.01.
-    customer.receives_nothing(110).within(15).receives("BYE").responds(200);
+    customer
+        .receives_nothing(110)
+        .within(15)
+        .receives("BYE")
+        .responds(200);
     target.receives("BYE").responds(200);
     ladder.all_is_over_and_recorded(2);
 }

@@ -4,7 +4,10 @@ use super::*;
 
 fn cluster(seed: u64, mode: &str) -> Ladder {
     let ladder = Ladder::new(seed, RESOURCES);
-    ladder.set("gateway carrier", "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'REFER', 'NOTIFY']");
+    ladder.set(
+        "gateway carrier",
+        "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'REFER', 'NOTIFY']",
+    );
     ladder.set("trunk pbx", &format!("transfer.mode = '{mode}'"));
     ladder
 }
@@ -15,17 +18,26 @@ fn event_ids_are_those_of_each_leg_also_after_a_takeover() {
     let (agent, customer) = Peers::of(&ladder).outgoing(CUSTOMER);
     refer(agent, TARGET).with("CSeq: 70 REFER").send();
     let passed = customer.receives("REFER").last();
-    assert_eq!(passed.uri_in("Refer-To"), format!("sip:{TARGET}@198.51.100.1:5060"));
+    assert_eq!(
+        passed.uri_in("Refer-To"),
+        format!("sip:{TARGET}@198.51.100.1:5060")
+    );
     customer.responds(202);
     agent.receives(202);
 
     ladder.take_over();
-    let notify = customer.request("NOTIFY").body("SIP/2.0 200 OK\r\n").with("Content-Type: message/sipfrag");
+    let notify = customer
+        .request("NOTIFY")
+        .body("SIP/2.0 200 OK\r\n")
+        .with("Content-Type: message/sipfrag");
     notify
         .with(&format!("Event: refer;id={}", passed.cseq().0))
         .with("Subscription-State: terminated")
         .send();
-    agent.receives("NOTIFY").with("Event: refer;id=70\r\n").responds(200);
+    agent
+        .receives("NOTIFY")
+        .with("Event: refer;id=70\r\n")
+        .responds(200);
     customer.receives(200);
 }
 
@@ -36,12 +48,25 @@ fn replaces_names_the_dialog_that_the_carrier_knows() {
     let (customer, agent) = peers.incoming();
     let (consultation, target) = peers.outgoing(TARGET);
     refer_replacing(agent, consultation).send();
-    let refer_to = customer.receives("REFER").last().uri_in("Refer-To").to_owned();
-    let unescaped = refer_to.replace("%40", "@").replace("%3B", ";").replace("%3D", "=");
+    let refer_to = customer
+        .receives("REFER")
+        .last()
+        .uri_in("Refer-To")
+        .to_owned();
+    let unescaped = refer_to
+        .replace("%40", "@")
+        .replace("%3B", ";")
+        .replace("%3D", "=");
     let invite = target.first();
     let tag = invite.header("From").split_once(";tag=").unwrap().1;
-    assert!(unescaped.contains(&format!("?Replaces={};to-tag=t", invite.header("Call-ID"))), "{refer_to}");
-    assert!(unescaped.ends_with(&format!(";from-tag={tag}")), "{refer_to}");
+    assert!(
+        unescaped.contains(&format!("?Replaces={};to-tag=t", invite.header("Call-ID"))),
+        "{refer_to}"
+    );
+    assert!(
+        unescaped.ends_with(&format!(";from-tag={tag}")),
+        "{refer_to}"
+    );
 }
 
 #[test]

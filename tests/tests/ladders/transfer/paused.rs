@@ -12,14 +12,21 @@ fn recorded_cluster() -> Ladder {
 fn pause(ladder: &Ladder, nth: usize) {
     ladder.wait(Duration::from_millis(200));
     let api = ladder.api();
-    api.order(&api.of_calls("id")[nth], "recording", &serde_json::json!({ "action": "pause" }));
+    api.order(
+        &api.of_calls("id")[nth],
+        "recording",
+        &serde_json::json!({ "action": "pause" }),
+    );
     ladder.wait(Duration::from_millis(200));
 }
 
 /// The number of live calls that are not paused.
 fn unpaused(ladder: &Ladder) -> usize {
     ladder.wait(Duration::from_millis(200));
-    ladder.node(ladder.holder()).cluster().read(|state| state.calls().filter(|it| !it.is_paused()).count())
+    ladder
+        .node(ladder.holder())
+        .cluster()
+        .read(|state| state.calls().filter(|it| !it.is_paused()).count())
 }
 
 #[test]
@@ -63,8 +70,15 @@ fn a_paused_call_is_not_joined_to_a_chain_that_would_go_on_recording() {
     settle(&ladder, [customer, agent, colleague], 3);
     let (consultation, _) = peers.outgoing(TARGET);
     pause(&ladder, 2);
-    refer_replacing(colleague, consultation).send().receives(403);
-    is_notified(refer_replacing(consultation, colleague).send().receives(202), 403);
+    refer_replacing(colleague, consultation)
+        .send()
+        .receives(403);
+    is_notified(
+        refer_replacing(consultation, colleague)
+            .send()
+            .receives(202),
+        403,
+    );
 }
 
 #[test]

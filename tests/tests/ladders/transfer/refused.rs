@@ -9,9 +9,18 @@ fn each_bad_refer_has_its_status() {
     let (customer, agent) = peers.incoming();
     // RFC 3515 §2.4.2.
     agent.sends("REFER").receives(400);
-    refer(agent, TARGET).and("Refer-To: <sip:+31612345678@sip.example.net>").send().receives(400);
-    refer(agent, TARGET).with("Refer-To: <https://example.com/>").send().receives(416);
-    refer(agent, TARGET).with("Refer-To: <sip:1@a;method=BYE>").send().receives(403);
+    refer(agent, TARGET)
+        .and("Refer-To: <sip:+31612345678@sip.example.net>")
+        .send()
+        .receives(400);
+    refer(agent, TARGET)
+        .with("Refer-To: <https://example.com/>")
+        .send()
+        .receives(416);
+    refer(agent, TARGET)
+        .with("Refer-To: <sip:1@a;method=BYE>")
+        .send()
+        .receives(403);
     refer(agent, "+499001234567").send().receives(403);
     refer(agent, "nobody").send().receives(404);
     refer_replacing(agent, agent).send().receives(403);

@@ -14,7 +14,10 @@ fn cluster(seed: u64) -> Ladder {
 #[test]
 fn a_request_waits_behind_a_refer_whose_cseq_is_being_committed() {
     let ladder = cluster(1);
-    let peers = Peers { pbx: ladder.tcp("192.0.2.1").named(OWN), carrier: ladder.udp("198.51.100.1") };
+    let peers = Peers {
+        pbx: ladder.tcp("192.0.2.1").named(OWN),
+        carrier: ladder.udp("198.51.100.1"),
+    };
     let (agent, customer) = peers.outgoing(CUSTOMER);
     ladder.wait(Duration::from_secs(1));
     // Over TCP both arrive in order, and within the time of a commit.

@@ -24,8 +24,13 @@ fn the_customer_is_connected_when_the_target_answers() {
         settle(&ladder, [agent, target], 8);
         target.responds(200).receives("ACK");
         consultation.receives(200).sends("ACK");
-        let [_, of_agent, of_consultation, _] = settle(&ladder, [customer, agent, consultation, target], 4);
-        assert!(of_agent.iter().any(|message| message.body().starts_with("SIP/2.0 200")));
+        let [_, of_agent, of_consultation, _] =
+            settle(&ladder, [customer, agent, consultation, target], 4);
+        assert!(
+            of_agent
+                .iter()
+                .any(|message| message.body().starts_with("SIP/2.0 200"))
+        );
         assert_eq!(names(&of_consultation), ["BYE"]);
         customer.talks_with(target).hangs_up_on(target);
         assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
@@ -49,7 +54,11 @@ fn the_target_is_called_again_if_the_transferor_cancels_its_call() {
     let [customer, agent, consultation, target] = refer_to_ringing(peers);
     consultation.sends("CANCEL");
     target.receives("CANCEL").responds(200);
-    let again = peers.carrier.is_called().with(&format!("INVITE sip:{TARGET}")).responds(200);
+    let again = peers
+        .carrier
+        .is_called()
+        .with(&format!("INVITE sip:{TARGET}"))
+        .responds(200);
     settle(&ladder, [customer, agent, again], 4);
     customer.talks_with(again);
 }

@@ -19,7 +19,12 @@ fn kill_after(ladder: &Ladder, node: u64, delay: u64) {
 #[track_caller]
 fn is_done(ladder: &Ladder, [customer, agent, target]: [Leg<'_>; 3]) {
     let [_, of_agent, _] = settle(ladder, [customer, agent, target], 12);
-    assert!(of_agent.iter().any(|it| it.body().starts_with("SIP/2.0 200")), "{of_agent:?}");
+    assert!(
+        of_agent
+            .iter()
+            .any(|it| it.body().starts_with("SIP/2.0 200")),
+        "{of_agent:?}"
+    );
     assert!(names(&of_agent).contains(&"BYE"), "{of_agent:?}");
     assert_eq!(ladder.channels("pbx"), 0);
     customer.talks_with(target).hangs_up_on(target);
@@ -70,7 +75,10 @@ fn attended(victim: fn([u64; 2]) -> u64) {
         refer_replacing(agent, consultation).send();
         kill_after(&ladder, victim(nodes), delay);
         let [.., of_consultation] = settle(&ladder, [customer, target, consultation], 8);
-        assert!(names(&of_consultation).contains(&"BYE"), "{of_consultation:?}");
+        assert!(
+            names(&of_consultation).contains(&"BYE"),
+            "{of_consultation:?}"
+        );
         is_done(&ladder, [customer, agent, target]);
     }
 }
@@ -92,7 +100,11 @@ fn after_an_invite_with_replaces() {
         let peers = Peers::of(&ladder);
         let (customer, agent) = peers.incoming();
         ladder.wait(Duration::from_secs(1));
-        let colleague = peers.pbx.invite(CUSTOMER).with(&format!("Replaces: {}", agent.replaces())).send();
+        let colleague = peers
+            .pbx
+            .invite(CUSTOMER)
+            .with(&format!("Replaces: {}", agent.replaces()))
+            .send();
         kill_after(&ladder, ladder.holder(), delay);
         colleague.within(8).receives(200).sends("ACK");
         let [_, of_agent, _] = settle(&ladder, [customer, agent, colleague], 8);
@@ -113,9 +125,19 @@ fn an_invite_with_replaces_is_not_challenged_again() {
     );
     let (_, agent) = Peers::of(&ladder).incoming();
     ladder.wait(Duration::from_secs(1));
-    let desk = ladder.udp("192.0.2.2").named(OWN).account("desk-1", "canary-4711");
-    let nonces = || ladder.at(ladder.holder(), |node| node.cluster().read(|state| state.nonces()));
-    let colleague = desk.invite(CUSTOMER).with(&format!("Replaces: {}", agent.replaces())).send();
+    let desk = ladder
+        .udp("192.0.2.2")
+        .named(OWN)
+        .account("desk-1", "canary-4711");
+    let nonces = || {
+        ladder.at(ladder.holder(), |node| {
+            node.cluster().read(|state| state.nonces())
+        })
+    };
+    let colleague = desk
+        .invite(CUSTOMER)
+        .with(&format!("Replaces: {}", agent.replaces()))
+        .send();
     for _ in 0..500 {
         if nonces() == 0 {
             ladder.wait(Duration::from_millis(1));
@@ -125,6 +147,8 @@ fn an_invite_with_replaces_is_not_challenged_again() {
     ladder.kill(ladder.holder());
 
     let mut received = std::iter::from_fn(|| colleague.within(8).next());
-    let response = received.find(|message| message.is_response()).expect("the INVITE gets a response");
+    let response = received
+        .find(|message| message.is_response())
+        .expect("the INVITE gets a response");
     assert_eq!((response.name(), response.cseq().0), ("200", 2));
 }

@@ -17,7 +17,10 @@ const DETECT: Duration = Duration::from_secs(1);
 /// other nodes return. As a control, a call to an ordinary number is refused meanwhile.
 #[test]
 fn t20_an_emergency_call_needs_no_majority() {
-    let setup = Setup { detect: DETECT, ..Setup::default() };
+    let setup = Setup {
+        detect: DETECT,
+        ..Setup::default()
+    };
     let mut trio = Trio::start(&setup, |trio| office(trio) + &emergency(trio));
     let alone = 1;
     let own = trio.node(alone).sip();
@@ -27,9 +30,21 @@ fn t20_an_emergency_call_needs_no_majority() {
     wait::until("the majority is missed", || !trio.node(alone).ready());
 
     let short = Emergency::call(&trio, own).end();
-    assert!(short.rtp.received > 50 && short.rtp.longest_gap_ms < 1_000.0, "{:?}", short.rtp);
-    let other = HeldCalls::start(LoadArgs { listen: trio.peer(211), ..call(own, NUMBER) }).finish();
-    assert_eq!(other.failed.get("503"), Some(&1), "only emergency calls need no majority: {other:?}");
+    assert!(
+        short.rtp.received > 50 && short.rtp.longest_gap_ms < 1_000.0,
+        "{:?}",
+        short.rtp
+    );
+    let other = HeldCalls::start(LoadArgs {
+        listen: trio.peer(211),
+        ..call(own, NUMBER)
+    })
+    .finish();
+    assert_eq!(
+        other.failed.get("503"),
+        Some(&1),
+        "only emergency calls need no majority: {other:?}"
+    );
 
     let long = Emergency::call(&trio, own);
     for id in [2, 3] {
@@ -41,9 +56,16 @@ fn t20_an_emergency_call_needs_no_majority() {
 
     let records = trio.settle(3);
     let of = |number: &str, status: u64| {
-        records.iter().filter(|it| (it.text("to"), it.status()) == (number, status)).count()
+        records
+            .iter()
+            .filter(|it| (it.text("to"), it.status()) == (number, status))
+            .count()
     };
-    assert_eq!((of("112", 200), of(NUMBER, 503), records.len()), (2, 1, 3), "{records:?}");
+    assert_eq!(
+        (of("112", 200), of(NUMBER, 503), records.len()),
+        (2, 1, 3),
+        "{records:?}"
+    );
     trio.assert_no_panic();
 }
 
@@ -57,9 +79,19 @@ impl Emergency {
     fn call(trio: &Trio, own: SocketAddr) -> Emergency {
         // Audio is identified by its run, so both ends share one.
         let run = Some(RUN.fetch_add(1, Ordering::Relaxed));
-        let answered = LoadArgs { listen: psap(trio), run, calls: 0, awaits: 1, ..call(own, "112") };
+        let answered = LoadArgs {
+            listen: psap(trio),
+            run,
+            calls: 0,
+            awaits: 1,
+            ..call(own, "112")
+        };
         let callee = HeldCalls::start(answered);
-        let caller = HeldCalls::answered(LoadArgs { listen: trio.peer(210), run, ..call(own, "112") });
+        let caller = HeldCalls::answered(LoadArgs {
+            listen: trio.peer(210),
+            run,
+            ..call(own, "112")
+        });
         caller.await_audio(1, 25);
         Emergency { caller, callee }
     }
@@ -85,8 +117,10 @@ fn psap(trio: &Trio) -> SocketAddr {
 fn emergency(trio: &Trio) -> String {
     let psap = psap(trio);
     // The office's telephones are at addresses of their own.
-    let networks: Vec<String> =
-        [210, 211].iter().map(|last| format!("\"{}/32\"", trio.peer(*last).ip())).collect();
+    let networks: Vec<String> = [210, 211]
+        .iter()
+        .map(|last| format!("\"{}/32\"", trio.peer(*last).ip()))
+        .collect();
     format!(
         "[[gateway]]\nname = \"psap\"\ntargets = [\"sip:{psap}\"]\nnetworks = [\"{}/32\"]\nprefixes = [\"+999\"]\n\n\
          [[trunk]]\nname = \"telephones\"\ntenant = \"house\"\ndefault_caller_id = \"{NUMBER}\"\n\n[trunk.access]\n\

@@ -19,7 +19,9 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
     let (home, host) = (hosts.home_of(1), Hosts::host(1));
     let calls = Calls::place(&hosts, home, (NUMBER, 21), 5, 7);
     wait::until("all is on record", || {
-        hosts.metric(1, "banyan_proposals_waiting").is_some_and(|it| it == "0")
+        hosts
+            .metric(1, "banyan_proposals_waiting")
+            .is_some_and(|it| it == "0")
     });
     hosts.kill(2);
     hosts.kill(3);
@@ -30,9 +32,15 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
     Calls::place(&hosts, home, ("112", 22), 1, 1).finish();
     assert_eq!(ask(&hosts, home, "OPTIONS", ""), Some(200));
     assert_eq!(ask(&hosts, home, "INVITE", ""), Some(503));
-    assert_eq!(ask(&hosts, home, "BYE", ";tag=unknown"), None, "the call may be a successor's");
+    assert_eq!(
+        ask(&hosts, home, "BYE", ";tag=unknown"),
+        None,
+        "the call may be a successor's"
+    );
     let (gap_ms, lost) = calls.finish();
-    println!("two of three nodes killed: {lost} packets lost, the longest audio gap is {gap_ms:.0} ms");
+    println!(
+        "two of three nodes killed: {lost} packets lost, the longest audio gap is {gap_ms:.0} ms"
+    );
     assert!(lost == 0 && gap_ms < 1_000.0, "{lost} lost, {gap_ms} ms");
     let (_, announcements) = capture.finish_with_announcements();
     assert!(announcements.is_empty(), "{announcements:?}");
@@ -42,14 +50,21 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
     hosts.net.part(host, &[Hosts::host(2), Hosts::host(3)]);
     hosts.run(2);
     hosts.run(3);
-    wait::until("another holds the home", || hosts.holder(2, home).is_some_and(|it| it != 1));
+    wait::until("another holds the home", || {
+        hosts.holder(2, home).is_some_and(|it| it != 1)
+    });
     hosts.net.heal();
     wait::until("each call has a record", || hosts.records(2).len() >= 6);
     // The takeover was at least 12 s after the answers. A busy machine hangs up late.
     let lasted = |it: &Record| Some(it.time_ms("ended_at")? - it.time_ms("answered_at")?);
     let lasted_ms: Vec<i64> = hosts.records(2).iter().filter_map(lasted).collect();
-    let count = |range: std::ops::Range<i64>| lasted_ms.iter().filter(|ms| range.contains(ms)).count();
-    assert_eq!((lasted_ms.len(), count(500..3_000), count(6_000..9_000)), (6, 1, 5), "{lasted_ms:?}");
+    let count =
+        |range: std::ops::Range<i64>| lasted_ms.iter().filter(|ms| range.contains(ms)).count();
+    assert_eq!(
+        (lasted_ms.len(), count(500..3_000), count(6_000..9_000)),
+        (6, 1, 5),
+        "{lasted_ms:?}"
+    );
     assert_eq!(hosts.items(2, "calls"), Some(Vec::new()));
 }
 
@@ -59,10 +74,14 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     let (home, host) = (hosts.home_of(1), Hosts::host(1));
     let address = Net::at(100 + home);
     // The peers are on the old holder's side of the partition: no announcement changes where they send.
-    ["carrier", "pbx"].iter().for_each(|peer| hosts.net.pin(peer, address, host));
+    ["carrier", "pbx"]
+        .iter()
+        .for_each(|peer| hosts.net.pin(peer, address, host));
     let calls = Calls::place(&hosts, home, (NUMBER, 21), 10, 10);
     hosts.net.part(host, &[Hosts::host(2), Hosts::host(3)]);
-    wait::until("another holds the home", || hosts.holder(2, home).is_some_and(|it| it != 1));
+    wait::until("another holds the home", || {
+        hosts.holder(2, home).is_some_and(|it| it != 1)
+    });
     // The first four announcements are over after a second.
     wait::pass(Duration::from_millis(1_500));
     assert_eq!(kept(&hosts, 1), 1);
@@ -75,8 +94,15 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     wait::pass(Duration::from_millis(1_200));
     let (frames, announcements) = capture.finish_with_announcements();
     let hardware = hosts.net.hardware(host);
-    assert!(announcements.iter().all(|it| it.hardware != hardware), "{announcements:?}");
-    let first = announcements.iter().find(|it| it.address == address).expect("it is repeated").at;
+    assert!(
+        announcements.iter().all(|it| it.hardware != hardware),
+        "{announcements:?}"
+    );
+    let first = announcements
+        .iter()
+        .find(|it| it.address == address)
+        .expect("it is repeated")
+        .at;
     let sent: Vec<Instant> = frames
         .iter()
         .filter(|it| it.hardware == hardware && *it.from.ip() == address)
@@ -84,15 +110,24 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
         .collect();
     let last = *sent.last().expect("the old holder relayed audio");
     let after = last.saturating_duration_since(first);
-    println!("the old holder sent {} packets, the last {after:?} after the announcement", sent.len());
-    assert!(first.saturating_duration_since(last) < Duration::from_millis(500), "it had stopped before");
+    println!(
+        "the old holder sent {} packets, the last {after:?} after the announcement",
+        sent.len()
+    );
+    assert!(
+        first.saturating_duration_since(last) < Duration::from_millis(500),
+        "it had stopped before"
+    );
     assert!(after < Duration::from_millis(100), "{after:?}");
-    let arriving =
-        frames.iter().filter(|it| *it.to.ip() == address && it.at > first + Duration::from_millis(100));
+    let arriving = frames
+        .iter()
+        .filter(|it| *it.to.ip() == address && it.at > first + Duration::from_millis(100));
     assert!(arriving.count() > 100, "the peers went on sending to it");
 
     for peer in ["carrier", "pbx"] {
-        hosts.net.ip(peer, &["neigh", "del", &address.to_string(), "dev", "eth0"]);
+        hosts
+            .net
+            .ip(peer, &["neigh", "del", &address.to_string(), "dev", "eth0"]);
     }
     hosts.net.heal();
     calls.finish();
@@ -103,33 +138,51 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     let capture = Capture::start(&hosts.net, &["carrier"]);
     wait::pass(Duration::from_millis(1_500));
     let (_, announcements) = capture.finish_with_announcements();
-    assert!(announcements.is_empty(), "all nodes have rejoined: {announcements:?}");
+    assert!(
+        announcements.is_empty(),
+        "all nodes have rejoined: {announcements:?}"
+    );
 }
 
 #[test]
 fn t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit() {
     let ipv6 = |file: String| {
-        file.replace("address = \"10.77.0.10", "address = \"fd00:77::10").replace("/32", "/128")
+        file.replace("address = \"10.77.0.10", "address = \"fd00:77::10")
+            .replace("/32", "/128")
     };
     let mut hosts = Hosts::start_with(DETECT, |file| ipv6(keeping(&file, "8s")));
     let has = |hosts: &Hosts, node: u8, home: u8| {
-        hosts.net.ip(Hosts::host(node), &["-6", "address"]).contains(&format!("fd00:77::10{home}/"))
+        hosts
+            .net
+            .ip(Hosts::host(node), &["-6", "address"])
+            .contains(&format!("fd00:77::10{home}/"))
     };
     let (home, others_home) = (hosts.home_of(1), hosts.home_of(2));
-    hosts.net.part(Hosts::host(1), &[Hosts::host(2), Hosts::host(3)]);
+    hosts
+        .net
+        .part(Hosts::host(1), &[Hosts::host(2), Hosts::host(3)]);
     let parted = wait::now();
-    wait::until("another has the address", || has(&hosts, 2, home) || has(&hosts, 3, home));
+    wait::until("another has the address", || {
+        has(&hosts, 2, home) || has(&hosts, 3, home)
+    });
     // The first three advertisements are over after two seconds.
     wait::pass(Duration::from_millis(2_200));
     assert!(has(&hosts, 1, home));
     hosts.net.pass("ip6");
     wait::until("the address is given up", || !has(&hosts, 1, home));
-    assert!(parted.elapsed() < Duration::from_secs(8), "only the limit has ended it");
+    assert!(
+        parted.elapsed() < Duration::from_secs(8),
+        "only the limit has ended it"
+    );
 
     hosts.kill(3);
     let killed = wait::now();
     wait::until("the limit passes", || !has(&hosts, 2, others_home));
-    assert!((8..12).contains(&killed.elapsed().as_secs()), "{:?}", killed.elapsed());
+    assert!(
+        (8..12).contains(&killed.elapsed().as_secs()),
+        "{:?}",
+        killed.elapsed()
+    );
 }
 
 /// Calls with audio from the office through a home.
@@ -148,29 +201,59 @@ impl Calls {
             to: to.to_owned(),
             from: OFFICE.to_owned(),
             media: true,
-            mix: Mix { hold: Duration::from_secs(seconds), ..Mix::default() },
+            mix: Mix {
+                hold: Duration::from_secs(seconds),
+                ..Mix::default()
+            },
             run: Some(7_600 + u32::from(last)),
             ..LoadArgs::new(Hosts::home(home), caller)
         };
-        let callees =
-            LoadArgs { listen: (Net::at(last), 5080).into(), calls: 0, awaits: count, ..both.clone() };
-        let (callers, progress) = (LoadArgs { calls: count, ..both }, Arc::new(Progress::default()));
+        let callees = LoadArgs {
+            listen: (Net::at(last), 5080).into(),
+            calls: 0,
+            awaits: count,
+            ..both.clone()
+        };
+        let (callers, progress) = (
+            LoadArgs {
+                calls: count,
+                ..both
+            },
+            Arc::new(Progress::default()),
+        );
         let watched = progress.clone();
-        let callees = hosts.net.spawn("carrier", move || run(&callees).expect("callees can listen"));
-        let callers = hosts.net.spawn("pbx", move || run_with(&callers, &watched).expect("callers can call"));
-        wait::until("the calls are answered", || progress.answered.load(Ordering::Relaxed) == count);
-        Calls { count, callers, callees }
+        let callees = hosts.net.spawn("carrier", move || {
+            run(&callees).expect("callees can listen")
+        });
+        let callers = hosts.net.spawn("pbx", move || {
+            run_with(&callers, &watched).expect("callers can call")
+        });
+        wait::until("the calls are answered", || {
+            progress.answered.load(Ordering::Relaxed) == count
+        });
+        Calls {
+            count,
+            callers,
+            callees,
+        }
     }
 
     /// Waits until each call has had audio both ways and an answered BYE. Returns the longest gap in milliseconds,
     /// and the number of lost packets.
     fn finish(self) -> (f64, u64) {
-        let [callers, callees] = [self.callers, self.callees].map(|it| it.join().expect("the load ends"));
+        let [callers, callees] =
+            [self.callers, self.callees].map(|it| it.join().expect("the load ends"));
         assert_eq!(callers.completed, self.count, "{callers:?}");
         for end in [&callers, &callees] {
-            assert!(end.failed.is_empty() && end.rtp.received > self.count * 20, "{end:?}");
+            assert!(
+                end.failed.is_empty() && end.rtp.received > self.count * 20,
+                "{end:?}"
+            );
         }
-        (callers.rtp.longest_gap_ms.max(callees.rtp.longest_gap_ms), callers.rtp.lost + callees.rtp.lost)
+        (
+            callers.rtp.longest_gap_ms.max(callees.rtp.longest_gap_ms),
+            callers.rtp.lost + callees.rtp.lost,
+        )
     }
 }
 
@@ -184,7 +267,10 @@ fn stage() -> Hosts {
              prefixes = [\"{prefix}\"]\n[gateway.probe]\ninterval = \"0s\"\n"
         )
     };
-    let (carrier, psap) = (gateway("carrier", Net::at(21), "+31"), gateway("psap", Net::at(22), "+999"));
+    let (carrier, psap) = (
+        gateway("carrier", Net::at(21), "+31"),
+        gateway("psap", Net::at(22), "+999"),
+    );
     let pbx = hosts.net.address("pbx");
     hosts.apply(&format!(
         "{carrier}{psap}[[trunk]]\nname = \"office\"\nprofile = \"generic\"\ndefault_caller_id = \"{OFFICE}\"\n\
@@ -196,18 +282,25 @@ fn stage() -> Hosts {
 }
 
 fn keeping(file: &str, limit: &str) -> String {
-    let keys = format!("[cluster]\non_quorum_loss = \"keep-floating\"\nkeep_floating_for = \"{limit}\"\n");
+    let keys =
+        format!("[cluster]\non_quorum_loss = \"keep-floating\"\nkeep_floating_for = \"{limit}\"\n");
     file.replace("[cluster]\n", &keys)
 }
 
 /// The number of addresses that a node keeps without a lease.
 fn kept(hosts: &Hosts, node: u8) -> u32 {
-    hosts.metric(node, "banyan_kept_addresses").and_then(|it| it.parse().ok()).expect("the node answers")
+    hosts
+        .metric(node, "banyan_kept_addresses")
+        .and_then(|it| it.parse().ok())
+        .expect("the node answers")
 }
 
 /// The status of the first response to a request of the office, if one comes within half a second.
 fn ask(hosts: &Hosts, home: u8, method: &str, to_tag: &str) -> Option<u16> {
-    let (from, to) = (SocketAddr::from((hosts.net.address("pbx"), 5999)), Hosts::home(home));
+    let (from, to) = (
+        SocketAddr::from((hosts.net.address("pbx"), 5999)),
+        Hosts::home(home),
+    );
     let request = format!(
         "{method} sip:{NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK{method}\r\nMax-Forwards: 70\r\n\
          From: <sip:{OFFICE}@{from}>;tag=1\r\nTo: <sip:{NUMBER}@{to}>{to_tag}\r\nCall-ID: {method}@{from}\r\n\
@@ -215,8 +308,12 @@ fn ask(hosts: &Hosts, home: u8, method: &str, to_tag: &str) -> Option<u16> {
     );
     hosts.net.on("pbx", || {
         let (socket, mut buffer) = (UdpSocket::bind(from).expect("a free port"), [0; 4_096]);
-        socket.set_read_timeout(Some(Duration::from_millis(500))).expect("a socket takes a timeout");
-        socket.send_to(request.as_bytes(), to).expect("a datagram leaves");
+        socket
+            .set_read_timeout(Some(Duration::from_millis(500)))
+            .expect("a socket takes a timeout");
+        socket
+            .send_to(request.as_bytes(), to)
+            .expect("a datagram leaves");
         socket.recv(&mut buffer).ok()?;
         String::from_utf8_lossy(buffer.get(8..11)?).parse().ok()
     })

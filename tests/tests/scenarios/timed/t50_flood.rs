@@ -22,15 +22,25 @@ fn t50_ten_thousand_slow_connections_do_not_disturb_calls() {
     raise_open_files();
     let mut node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
     let before = node.resident_kib();
-    let held: Vec<_> = (0..CONNECTIONS).filter_map(|number| slow_connection(node.sip(), number)).collect();
-    assert!(held.len() > CONNECTIONS / 2, "only {} connections were taken", held.len());
+    let held: Vec<_> = (0..CONNECTIONS)
+        .filter_map(|number| slow_connection(node.sip(), number))
+        .collect();
+    assert!(
+        held.len() > CONNECTIONS / 2,
+        "only {} connections were taken",
+        held.len()
+    );
     every_call_completes(&node, Transport::Udp, 50, 300);
     // Over TCP too: a known source can connect despite the unknown ones.
     every_call_completes(&node, Transport::Tcp, 50, 200);
     let grown = node.resident_kib().saturating_sub(before);
     println!("{} slow connections: {grown} KiB more", held.len());
     // Half a message each: the frame's start and the connection's own state, not a 64 KiB buffer each.
-    assert!(grown < 300 * 1_024, "{grown} KiB for {} connections", held.len());
+    assert!(
+        grown < 300 * 1_024,
+        "{grown} KiB for {} connections",
+        held.len()
+    );
     drop(held);
     every_call_completes(&node, Transport::Tcp, 50, 100);
     assert!(node.stop().success());
@@ -47,7 +57,10 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
     let floods: Vec<_> = [9, 2]
         .map(|last| {
             let (stop, sent) = (Arc::clone(&stop), Arc::clone(&sent));
-            let (from, to) = (SocketAddr::from((node.place().address(last), 0)), node.sip());
+            let (from, to) = (
+                SocketAddr::from((node.place().address(last), 0)),
+                node.sip(),
+            );
             thread::spawn(move || flood(from, to, &stop, &sent))
         })
         .into_iter()
@@ -61,7 +74,10 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
     let grown = node.resident_kib().saturating_sub(before);
     println!("{sent} junk datagrams: {grown} KiB more");
     assert!(sent > 5_000, "only {sent} junk datagrams were sent");
-    assert!(grown < 100 * 1_024, "{grown} KiB more after {sent} junk datagrams");
+    assert!(
+        grown < 100 * 1_024,
+        "{grown} KiB more after {sent} junk datagrams"
+    );
     assert!(!node.log().contains("panicked"), "{}", node.log_tail());
 }
 
@@ -69,10 +85,14 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
 #[test]
 fn t50_ten_thousand_silent_trunks_do_not_disturb_calls() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
-    silent_trunks(&node).iter().for_each(|file| node.apply(file));
+    silent_trunks(&node)
+        .iter()
+        .for_each(|file| node.apply(file));
     // They go down meanwhile, a thousand a second.
     every_call_completes(&node, Transport::Udp, 50, 800);
-    wait::until("all are known to be down", || node.metric("banyan_targets_down") >= Some(TRUNKS as f64));
+    wait::until("all are known to be down", || {
+        node.metric("banyan_targets_down") >= Some(TRUNKS as f64)
+    });
     every_call_completes(&node, Transport::Udp, 50, 200);
     assert_eq!(node.get("numbers", &[]).len(), TRUNKS * 10);
 }
@@ -82,8 +102,8 @@ fn silent_trunks(node: &Node) -> Vec<String> {
     let nobody = node.place().address(250);
     let trunk = |n: usize| {
         let (source, port) = (format!("127.128.{}.{}", n / 250, 1 + n % 250), 10_000 + n);
-        let numbers =
-            (0..10).map(|own| format!("\n[[number]]\ne164 = \"+4420{n:06}{own}\"\ntrunk = \"t{n}\"\n"));
+        let numbers = (0..10)
+            .map(|own| format!("\n[[number]]\ne164 = \"+4420{n:06}{own}\"\ntrunk = \"t{n}\"\n"));
         format!(
             "\n[[trunk]]\nname = \"t{n}\"\n[trunk.access]\nnetworks = [\"{source}/32\"]\nauth = [\"address\"]\n\
              [trunk.probe]\ninterval = \"10s\"\ndown_after = 1\n\
@@ -92,7 +112,9 @@ fn silent_trunks(node: &Node) -> Vec<String> {
         )
     };
     let files = (0..TRUNKS).step_by(1_000);
-    files.map(|first| (first..first + 1_000).map(trunk).collect()).collect()
+    files
+        .map(|first| (first..first + 1_000).map(trunk).collect())
+        .collect()
 }
 
 fn every_call_completes(node: &Node, transport: Transport, rate: u32, calls: u32) {
@@ -104,9 +126,23 @@ fn every_call_completes(node: &Node, transport: Transport, rate: u32, calls: u32
         .start();
     let counts = callers.finish();
     callees.stop();
-    assert_eq!((counts.successful, counts.failed), (calls.into(), 0), "{}", callers.errors());
-    let answered = callers.logged().iter().filter(|line| line.contains("answered ")).count();
-    assert_eq!(answered, calls as usize, "every call is answered; the node's log ends:\n{}", node.log_tail());
+    assert_eq!(
+        (counts.successful, counts.failed),
+        (calls.into(), 0),
+        "{}",
+        callers.errors()
+    );
+    let answered = callers
+        .logged()
+        .iter()
+        .filter(|line| line.contains("answered "))
+        .count();
+    assert_eq!(
+        answered,
+        calls as usize,
+        "every call is answered; the node's log ends:\n{}",
+        node.log_tail()
+    );
 }
 
 /// A connection that begins a message and never ends it.
@@ -140,8 +176,14 @@ fn flood(from: SocketAddr, to: SocketAddr, stop: &AtomicBool, sent: &AtomicU64) 
                 2 => b"SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP 127.0.0.1;branch=z9hG4bKnone\r\n",
                 _ => b"\r\n\r\n",
             };
-            buffer.iter_mut().zip(head).for_each(|(to, from)| *to = *from);
-            if socket.send_to(buffer.get(..len.max(head.len())).unwrap_or_default(), to).is_ok() {
+            buffer
+                .iter_mut()
+                .zip(head)
+                .for_each(|(to, from)| *to = *from);
+            if socket
+                .send_to(buffer.get(..len.max(head.len())).unwrap_or_default(), to)
+                .is_ok()
+            {
                 sent.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -153,7 +195,13 @@ fn flood(from: SocketAddr, to: SocketAddr, stop: &AtomicBool, sent: &AtomicU64) 
 fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let maximum = limit.maximum.unwrap_or(u64::MAX).min(100_000);
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: Some(maximum), maximum: limit.maximum });
+    let raised = setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(maximum),
+            maximum: limit.maximum,
+        },
+    );
     assert!(
         raised.is_ok() && maximum > CONNECTIONS as u64 + 200,
         "`ulimit -n` is {maximum}: too few for this test"

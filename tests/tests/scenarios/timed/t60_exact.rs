@@ -23,7 +23,13 @@ const RATE: f64 = 100.0;
 /// OpenSIPS/opensips#1937: a shared counter that drifted below zero.
 #[test]
 fn t60_a_limit_holds_over_three_nodes_that_die_in_turn() {
-    let mut trio = Trio::start(&Setup { detect: Duration::from_secs(1), ..Setup::default() }, resources);
+    let mut trio = Trio::start(
+        &Setup {
+            detect: Duration::from_secs(1),
+            ..Setup::default()
+        },
+        resources,
+    );
     let seconds = length(22, 180);
     let kill_every = Duration::from_secs(length(6, 20));
     let downtime = Duration::from_secs(length(2, 5));
@@ -49,30 +55,55 @@ fn t60_a_limit_holds_over_three_nodes_that_die_in_turn() {
             _ => {}
         }
         // Two of three are a majority, and one of those that run knows the use of all.
-        let asked = trio.nodes.iter().find(|node| node.process().is_some() && node.ready());
+        let asked = trio
+            .nodes
+            .iter()
+            .find(|node| node.process().is_some() && node.ready());
         let used = asked.map_or(0, |node| slots_of(&items(node, "calls"), "office"));
         if passed > RAMP && used > 0 {
             uses.push(used);
         }
         wait::pass(Duration::from_millis(50));
     }
-    trio.nodes.iter_mut().for_each(tests::node::Node::wait_ready);
+    trio.nodes
+        .iter_mut()
+        .for_each(tests::node::Node::wait_ready);
     let reports = finish(loads);
     println!("{reports:?}");
 
     let most = uses.iter().max().copied().unwrap_or(0);
     assert!(most <= LIMIT, "{most} slots at once");
     let used = uses.iter().sum::<usize>() as f64 / (uses.len() * LIMIT) as f64;
-    println!("{} looks, {:.2} % of the limit used", uses.len(), used * 100.0);
-    assert!(used >= 0.99, "{used} of the limit was used while a majority lived");
+    println!(
+        "{} looks, {:.2} % of the limit used",
+        uses.len(),
+        used * 100.0
+    );
+    assert!(
+        used >= 0.99,
+        "{used} of the limit was used while a majority lived"
+    );
     assert_refusals_only(&reports);
 
     let placed: u64 = reports.iter().map(|report| report.placed).sum();
     let placed = usize::try_from(placed).expect("a small number");
     let records = trio.settle(placed);
-    let calls: BTreeSet<&str> = records.iter().map(|record| record.text("call_id_a")).collect();
-    assert_eq!((records.len(), calls.len()), (placed, placed), "one record a call, refused ones too");
-    let up = overlap_max(records.iter().filter_map(talking).collect::<Vec<_>>().iter());
+    let calls: BTreeSet<&str> = records
+        .iter()
+        .map(|record| record.text("call_id_a"))
+        .collect();
+    assert_eq!(
+        (records.len(), calls.len()),
+        (placed, placed),
+        "one record a call, refused ones too"
+    );
+    let up = overlap_max(
+        records
+            .iter()
+            .filter_map(talking)
+            .collect::<Vec<_>>()
+            .iter(),
+    );
     assert!(up <= LIMIT as i64, "{up} calls of the trunk talked at once");
     assert_exactly_free(&trio);
     trio.assert_no_panic();
@@ -89,8 +120,9 @@ fn resources(trio: &Trio) -> String {
             at.ip(),
         );
     }
-    let networks: Vec<String> =
-        (1..=3).map(|home| format!("\"{}/32\"", trio.peer(CALLERS + home).ip())).collect();
+    let networks: Vec<String> = (1..=3)
+        .map(|home| format!("\"{}/32\"", trio.peer(CALLERS + home).ip()))
+        .collect();
     toml + &format!(
         "[[trunk]]\nname = \"office\"\ncaller_ids = [\"+31201234567\"]\n\
          [trunk.access]\nnetworks = [{}]\nauth = [\"address\"]\n\
@@ -112,7 +144,11 @@ fn office(trio: &Trio, home: u8, seconds: u64) -> Load {
         to: format!("{PREFIX}{home}555"),
         calls: seconds * RATE as u64,
         rate: RATE,
-        mix: Mix { answer: Duration::from_millis(50), hold: Duration::from_secs(3), ..Mix::default() },
+        mix: Mix {
+            answer: Duration::from_millis(50),
+            hold: Duration::from_secs(3),
+            ..Mix::default()
+        },
         ..LoadArgs::new(trio.home(home), trio.peer(CALLERS + home))
     };
     start(args)
@@ -128,7 +164,10 @@ fn start(args: LoadArgs) -> Load {
 }
 
 fn finish(loads: Vec<Load>) -> Vec<Report> {
-    loads.into_iter().map(|load| load.join().expect("the load ends")).collect()
+    loads
+        .into_iter()
+        .map(|load| load.join().expect("the load ends"))
+        .collect()
 }
 
 /// The only failures are 503s from the full trunk.
@@ -144,7 +183,10 @@ fn assert_refusals_only(reports: &[Report]) {
     assert!(over <= OVER_MAX, "{over} calls were over before their BYE");
     assert!(failed.is_empty(), "{failed:?}");
     let placed: u64 = reports.iter().map(|report| report.placed).sum();
-    assert!(refused > placed / 2, "the load is far above the limit: {refused} of {placed} refused");
+    assert!(
+        refused > placed / 2,
+        "the load is far above the limit: {refused} of {placed} refused"
+    );
 }
 
 /// No slot leaked: fifty concurrent calls are admitted, and a fifty-first is not.
@@ -159,9 +201,14 @@ fn assert_exactly_free(trio: &Trio) {
     let calls = HeldCalls::start(args);
     calls.await_final_responses(LIMIT as u64 + 1);
     let report = calls.hang_up();
-    assert_eq!((report.answered, report.failed.get("503")), (LIMIT as u64, Some(&1)), "{report:?}");
+    assert_eq!(
+        (report.answered, report.failed.get("503")),
+        (LIMIT as u64, Some(&1)),
+        "{report:?}"
+    );
     wait::until("all slots are free", || {
-        trio.running().all(|node| node.metric("banyan_cluster_slots") == Some(0.0))
+        trio.running()
+            .all(|node| node.metric("banyan_cluster_slots") == Some(0.0))
     });
 }
 
@@ -173,8 +220,13 @@ fn talking(record: &Record) -> Option<Record> {
 }
 
 fn slots_of(calls: &[Value], trunk: &str) -> usize {
-    let slots = calls.iter().filter_map(|call| call.get("slots")?.as_array());
-    slots.flatten().filter(|slot| slot["scope"] == "trunk" && slot["name"] == trunk).count()
+    let slots = calls
+        .iter()
+        .filter_map(|call| call.get("slots")?.as_array());
+    slots
+        .flatten()
+        .filter(|slot| slot["scope"] == "trunk" && slot["name"] == trunk)
+        .count()
 }
 
 /// A kill can hit the few milliseconds between an end and its 200 in a call or two.

@@ -9,13 +9,17 @@ use tests::{http, small_disk, wait};
 /// A follower's disk takes no more: the others carry on, and it catches up when there is room.
 #[test]
 fn t60_a_voter_whose_disk_is_full_harms_nobody() {
-    let setup =
-        Setup { launcher: small_disk::launcher("400m"), detect: Duration::from_secs(2), ..Setup::default() };
+    let setup = Setup {
+        launcher: small_disk::launcher("400m"),
+        detect: Duration::from_secs(2),
+        ..Setup::default()
+    };
     let cluster = Trio::start(&setup, office);
     let leader = cluster.await_leader();
     let full = (1..=3).find(|id| *id != leader).expect("one follows");
     small_disk::fill(cluster.node(full));
-    let elsewhere = (1..=3).find(|home| cluster.holder(cluster.node(leader), *home) == Some(leader));
+    let elsewhere =
+        (1..=3).find(|home| cluster.holder(cluster.node(leader), *home) == Some(leader));
     let home = cluster.home(elsewhere.expect("the leader holds a home"));
     // Segments are allocated ahead, so it takes some load until the disk is missed.
     let (mut placed, mut noticed) = (0, false);
@@ -34,7 +38,11 @@ fn t60_a_voter_whose_disk_is_full_harms_nobody() {
             break;
         }
     }
-    assert!(noticed, "{placed} calls on a full disk and still ready: {}", cluster.node(full).log_tail());
+    assert!(
+        noticed,
+        "{placed} calls on a full disk and still ready: {}",
+        cluster.node(full).log_tail()
+    );
     small_disk::empty(cluster.node(full));
     wait::until("it is ready again", || cluster.node(full).ready());
     assert_eq!(cluster.settle(placed).len(), placed);

@@ -12,26 +12,49 @@ const HOMES: u8 = 4;
 #[test]
 fn t60_the_leader_dies_with_thousands_of_calls_up() {
     let each = length(250, 2_500);
-    let crowd = Crowd { homes: HOMES, each, rate: 75.0 };
-    let setup = Setup { homes: HOMES, detect: Duration::from_secs(1), ..Setup::default() };
+    let crowd = Crowd {
+        homes: HOMES,
+        each,
+        rate: 75.0,
+    };
+    let setup = Setup {
+        homes: HOMES,
+        detect: Duration::from_secs(1),
+        ..Setup::default()
+    };
     let mut trio = Trio::start(&setup, |trio| crowd.resources(trio));
     let calls = crowd.call(&trio);
     let leader = trio.await_leader();
     let held = held_by(&trio, leader);
-    println!("{} calls are up; node {leader} leads and holds {held} of them", crowd.size());
+    println!(
+        "{} calls are up; node {leader} leads and holds {held} of them",
+        crowd.size()
+    );
     assert!(held >= each, "the leader holds a home's calls at least");
     trio.node_mut(leader).kill();
 
     let survivor = trio.running().next().expect("two run").id();
     wait::until("the survivors hold every home", || {
         let node = trio.node(survivor);
-        (1..=HOMES).all(|home| trio.holder(node, home).is_some_and(|holder| holder != leader))
+        (1..=HOMES).all(|home| {
+            trio.holder(node, home)
+                .is_some_and(|holder| holder != leader)
+        })
     });
     for node in trio.running() {
         let up = items(node, "calls");
-        let slots = up.iter().filter_map(|call| call["slots"].as_array()).map(Vec::len).sum::<usize>();
+        let slots = up
+            .iter()
+            .filter_map(|call| call["slots"].as_array())
+            .map(Vec::len)
+            .sum::<usize>();
         // A call has a slot of its trunk and one of its gateway.
-        assert_eq!((up.len(), slots), (crowd.size(), 2 * crowd.size()), "as node {} knows", node.id());
+        assert_eq!(
+            (up.len(), slots),
+            (crowd.size(), 2 * crowd.size()),
+            "as node {} knows",
+            node.id()
+        );
     }
     calls.all_complete(&trio);
     trio.assert_no_panic();
@@ -39,5 +62,8 @@ fn t60_the_leader_dies_with_thousands_of_calls_up() {
 
 fn held_by(trio: &Trio, node: u8) -> usize {
     let calls = items(trio.node(node), "calls");
-    calls.iter().filter(|call| call["node"].as_u64() == Some(node.into())).count()
+    calls
+        .iter()
+        .filter(|call| call["node"].as_u64() == Some(node.into()))
+        .count()
 }

@@ -26,8 +26,12 @@ impl Taken {
     fn by(node: &Node) -> Taken {
         let id = node.process().map_or(0, Process::id);
         let count = |what: &str| {
-            let entries = fs::read_dir(format!("/proc/{id}/{what}")).into_iter().flatten().flatten();
-            let is_data = |at: &Path| fs::read_link(at).is_ok_and(|to| to.starts_with(node.data_dir()));
+            let entries = fs::read_dir(format!("/proc/{id}/{what}"))
+                .into_iter()
+                .flatten()
+                .flatten();
+            let is_data =
+                |at: &Path| fs::read_link(at).is_ok_and(|to| to.starts_with(node.data_dir()));
             entries.filter(|entry| !is_data(&entry.path())).count()
         };
         let metric = |name: &str| node.metric(name).unwrap_or_default() as u64;
@@ -55,7 +59,10 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
     let load = |seconds: u32| {
         let figures = Load::start(trio.home(1), trio.pbx(), (rate * seconds, rate), 1.0).figures();
         assert_eq!(
-            (figures["completed"].as_u64(), figures["failed"].as_object().map(serde_json::Map::len)),
+            (
+                figures["completed"].as_u64(),
+                figures["failed"].as_object().map(serde_json::Map::len)
+            ),
             (Some(u64::from(rate * seconds)), Some(0)),
             "{figures}"
         );
@@ -71,11 +78,17 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
     println!("before {before:#?}\nafter {after:#?}");
     for (before, after) in before.iter().zip(&after) {
         // A connection may stand that did not.
-        assert!(after.descriptors <= before.descriptors + 4, "{before:?} {after:?}");
+        assert!(
+            after.descriptors <= before.descriptors + 4,
+            "{before:?} {after:?}"
+        );
         assert!(after.threads <= before.threads + 2, "{before:?} {after:?}");
         // Bytes for each call, with what the allocator keeps. The planted bug `call-leaks-memory` leaks 2,048.
         let more = after.resident_kib.saturating_sub(before.resident_kib);
-        assert!(more < u64::from(rate * seconds * length(1_024, 360) / 1_024), "{before:?} {after:?}");
+        assert!(
+            more < u64::from(rate * seconds * length(1_024, 360) / 1_024),
+            "{before:?} {after:?}"
+        );
     }
     let placed = (rate * (WARM + seconds)) as usize;
     assert_eq!(trio.node(1).cdrs().len(), placed);

@@ -45,31 +45,46 @@ pub(super) fn list(
         includes_received: true,
         ..CdrFilter::default()
     };
-    let view = RecordView::new(&filter, Some(TenantView::new(tenant.clone(), cluster.read(State::owners))));
+    let view = RecordView::new(
+        &filter,
+        Some(TenantView::new(tenant.clone(), cluster.read(State::owners))),
+    );
     let mut search = cluster.search_cdrs(&filter);
     let mut calls = Vec::new();
     while let Some(lines) = search.step()? {
         let shown = view.shown(lines);
         // The record of an unanswered call has no `answered_at`, and is not read.
-        calls.extend(shown.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()));
+        calls.extend(
+            shown
+                .split(|byte| *byte == b'\n')
+                .filter_map(|line| serde_json::from_slice(line).ok()),
+        );
     }
-    if is_complete(&calls, statement) { Ok(calls) } else { Err(ListError::Incomplete) }
+    if is_complete(&calls, statement) {
+        Ok(calls)
+    } else {
+        Err(ListError::Incomplete)
+    }
 }
 
 /// Whether the calls add up to the statement's totals.
 fn is_complete(calls: &[StatementCall], statement: &Statement) -> bool {
     let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
     for call in calls {
-        if let (Some(currency), Some(amount)) =
-            (&call.currency, call.amount.as_deref().and_then(Money::parse))
-        {
+        if let (Some(currency), Some(amount)) = (
+            &call.currency,
+            call.amount.as_deref().and_then(Money::parse),
+        ) {
             let sum = sums.entry(currency).or_default();
             *sum = sum.saturating_add(amount.0);
         }
     }
     let listed = |currency: &str| Money(sums.get(currency).copied().unwrap_or(0));
     calls.len() as u64 >= statement.usage.iter().map(|usage| usage.calls).sum()
-        && statement.totals.iter().all(|total| Money::parse(&total.calls) == Some(listed(&total.currency)))
+        && statement
+            .totals
+            .iter()
+            .all(|total| Money::parse(&total.calls) == Some(listed(&total.currency)))
 }
 
 /// So many take about 1.5 MB in the state, and fit into one command.

@@ -83,11 +83,19 @@ pub(crate) async fn close(
     closed::check_version(&node).await?;
     let now = node.wall();
     // A node that lags behind, or is cut off, would store outdated figures for good.
-    decided(node.cluster().catch_up()).await?.ok_or_else(fenced)?;
+    decided(node.cluster().catch_up())
+        .await?
+        .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
     let terms = Arc::new(Terms::read(&order, &statements, now)?);
     let mut result = MonthClosed::default();
-    let tenants = select(&node, &order, &statements, &terms.month.label(), &mut result)?;
+    let tenants = select(
+        &node,
+        &order,
+        &statements,
+        &terms.month.label(),
+        &mut result,
+    )?;
     if tenants.is_empty() {
         return Ok(Json(result));
     }
@@ -96,8 +104,14 @@ pub(crate) async fn close(
     if let [only] = &tenants[..] {
         query.only.push((Dimension::Tenant, only.key().to_string()));
     }
-    let look = |state: &cluster::State| tenants.iter().filter_map(|id| Account::of(state, id)).collect();
-    let (mut accounts, _, report): (VecDeque<Account>, _, _) = queries.run(&node, query, look).await?;
+    let look = |state: &cluster::State| {
+        tenants
+            .iter()
+            .filter_map(|id| Account::of(state, id))
+            .collect()
+    };
+    let (mut accounts, _, report): (VecDeque<Account>, _, _) =
+        queries.run(&node, query, look).await?;
     let usage = Arc::new(large::aside(move || Usage::new(report)).await?);
     let mut closed_tenants = Vec::new();
     while !accounts.is_empty() {
@@ -108,12 +122,23 @@ pub(crate) async fn close(
         closed_tenants.extend(commit(&node, drafts, &mut result).await?);
     }
 
-    let subject = |id: TenantId| ("tenant".to_owned(), id.name().to_string(), Some(id.name().clone()));
+    let subject = |id: TenantId| {
+        (
+            "tenant".to_owned(),
+            id.name().to_string(),
+            Some(id.name().clone()),
+        )
+    };
     let resources = node.cluster().read(|state| state.resources().clone());
     // A later tenant of the same name must not find the entry of a deleted one.
-    let noted: Vec<_> =
-        closed_tenants.into_iter().filter(|id| resources.has_tenant(id)).map(subject).collect();
-    caller.note_all(&node, &format!("closed {}", terms.month.label()), &noted).await;
+    let noted: Vec<_> = closed_tenants
+        .into_iter()
+        .filter(|id| resources.has_tenant(id))
+        .map(subject)
+        .collect();
+    caller
+        .note_all(&node, &format!("closed {}", terms.month.label()), &noted)
+        .await;
     match result.refused.first() {
         Some(refused) if order.tenant.is_some() => Err(Problem::conflict(format!(
             "the month of {} stays open: {}",
@@ -131,25 +156,42 @@ fn select(
     month: &str,
     result: &mut MonthClosed,
 ) -> Result<Vec<TenantId>, Problem> {
-    let (resources, journals) =
-        node.cluster().read(|state| (state.resources().clone(), state.journals().clone()));
+    let (resources, journals) = node
+        .cluster()
+        .read(|state| (state.resources().clone(), state.journals().clone()));
     let mut all = BTreeSet::new();
     if let Some(name) = &order.tenant {
         let is_known = |id: &TenantId| resources.has_tenant(id) || journals.contains_key(&id.key());
-        all.insert(resources.find_tenant(name.trim()).filter(is_known).ok_or_else(|| unknown_tenant(name))?);
+        all.insert(
+            resources
+                .find_tenant(name.trim())
+                .filter(is_known)
+                .ok_or_else(|| unknown_tenant(name))?,
+        );
     } else {
-        all.extend(resources.tenants.keys().map(|name| resources.tenant_id(name)));
+        all.extend(
+            resources
+                .tenants
+                .keys()
+                .map(|name| resources.tenant_id(name)),
+        );
         all.extend(journals.keys().filter_map(|key| TenantId::parse(key)));
     }
     let after = match order.after.as_deref().map(TenantId::parse) {
         Some(None) => {
-            return Err(Problem::field("after", "`after` must be the `next` of an earlier response"));
+            return Err(Problem::field(
+                "after",
+                "`after` must be the `next` of an earlier response",
+            ));
         }
         after => after.flatten(),
     };
     let limit = order.limit.unwrap_or(usize::MAX).max(1);
     let mut selected = Vec::new();
-    for id in all.into_iter().filter(|id| after.as_ref().is_none_or(|after| id > after)) {
+    for id in all
+        .into_iter()
+        .filter(|id| after.as_ref().is_none_or(|after| id > after))
+    {
         if selected.len() == limit {
             result.remaining += 1;
         } else if statements.get(&id, month).is_some() {
@@ -174,8 +216,14 @@ async fn commit(
     if drafts.statements.is_empty() {
         return Ok(Vec::new());
     }
-    let statements = drafts.statements.iter().map(|(statement, _)| statement.clone()).collect();
-    decided(node.cluster().close_statements(statements)).await?.ok_or_else(fenced)?;
+    let statements = drafts
+        .statements
+        .iter()
+        .map(|(statement, _)| statement.clone())
+        .collect();
+    decided(node.cluster().close_statements(statements))
+        .await?
+        .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
     let mut tenants = Vec::new();
     for (draft, unrated) in drafts.statements {
@@ -221,7 +269,10 @@ struct Drafts {
 impl Terms {
     fn read(order: &CloseMonth, statements: &Statements, now: WallTime) -> Result<Terms, Problem> {
         let last = statements.iter().next_back();
-        let zone = order.zone.as_deref().or(last.map(|last| last.zone.as_str()));
+        let zone = order
+            .zone
+            .as_deref()
+            .or(last.map(|last| last.zone.as_str()));
         let calendar = Calendar::of(zone).map_err(Problem::in_body)?;
         let month = Month::read(Some(&order.month), calendar, now).map_err(Problem::in_body)?;
         if now < month.end() {
@@ -238,7 +289,11 @@ impl Terms {
                 month.label()
             )));
         }
-        let provider = order.provider.as_deref().map(str::trim).or(last.map(|last| last.provider.as_str()));
+        let provider = order
+            .provider
+            .as_deref()
+            .map(str::trim)
+            .or(last.map(|last| last.provider.as_str()));
         let Some(provider) = provider else {
             return Err(Problem::field(
                 "provider",
@@ -280,12 +335,21 @@ impl Terms {
             {
                 continue;
             }
-            let mut refuse =
-                |reason| drafts.refused.push(TenantNotClosed { tenant_id: account.id().to_string(), reason });
-            let previous =
-                self.earlier.as_ref().and_then(|all| all.get(account.id(), &self.month.previous_label()));
+            let mut refuse = |reason| {
+                drafts.refused.push(TenantNotClosed {
+                    tenant_id: account.id().to_string(),
+                    reason,
+                })
+            };
+            let previous = self
+                .earlier
+                .as_ref()
+                .and_then(|all| all.get(account.id(), &self.month.previous_label()));
             if let Some(previous) = previous.filter(|previous| previous.zone != self.month.zone()) {
-                refuse(format!("its last month was closed in {}: name the zone with --zone", previous.zone));
+                refuse(format!(
+                    "its last month was closed in {}: name the zone with --zone",
+                    previous.zone
+                ));
                 continue;
             }
             if let Some(since) = &statement.complete_since

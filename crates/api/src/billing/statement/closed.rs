@@ -98,17 +98,31 @@ pub(crate) async fn list(
     Query(wanted): Query<StatementListQuery>,
 ) -> Result<Json<StatementList>, Problem> {
     let tenant = view::asked_tenant(&node, &caller, wanted.tenant.as_deref())?;
-    let month = wanted.month.as_deref().map(|text| month_label("month", text)).transpose()?;
+    let month = wanted
+        .month
+        .as_deref()
+        .map(|text| month_label("month", text))
+        .transpose()?;
     let statements = node.cluster().read(|state| state.statements().clone());
-    let paging = Paging { after: wanted.after, limit: wanted.limit };
+    let paging = Paging {
+        after: wanted.after,
+        limit: wanted.limit,
+    };
     large::aside(move || {
-        let seen =
-            || statements.iter().filter(|closed| tenant.as_ref().is_none_or(|id| closed.tenant == *id));
-        let selected = seen().filter(|closed| month.as_ref().is_none_or(|month| closed.month == *month));
+        let seen = || {
+            statements
+                .iter()
+                .filter(|closed| tenant.as_ref().is_none_or(|id| closed.tenant == *id))
+        };
+        let selected =
+            seen().filter(|closed| month.as_ref().is_none_or(|month| closed.month == *month));
         let (items, next) = paging.select(selected.map(|closed| (closed.number, closed)))?;
         let last = seen().next_back();
         Ok(Json(StatementList {
-            items: items.into_iter().map(|closed| StatementRow::of(closed)).collect(),
+            items: items
+                .into_iter()
+                .map(|closed| StatementRow::of(closed))
+                .collect(),
             next,
             provider: last.map(|closed| closed.provider.clone()),
             zone: last.map(|closed| closed.zone.clone()),
@@ -147,9 +161,22 @@ pub(crate) async fn delete(
     }
     check_version(&node).await?;
     let statements = node.cluster().read(|state| state.statements().clone());
-    let deleted = statements.iter().filter(|closed| closed.month < before).count();
-    decided(node.cluster().delete_statements(before.clone())).await?.ok_or_else(fenced)?;
-    caller.note(&node, "deleted", "statements", &format!("before {before}"), None).await;
+    let deleted = statements
+        .iter()
+        .filter(|closed| closed.month < before)
+        .count();
+    decided(node.cluster().delete_statements(before.clone()))
+        .await?
+        .ok_or_else(fenced)?;
+    caller
+        .note(
+            &node,
+            "deleted",
+            "statements",
+            &format!("before {before}"),
+            None,
+        )
+        .await;
     Ok(Json(StatementsDeleted { deleted }))
 }
 
@@ -175,7 +202,10 @@ pub(super) fn pack(
     statement.provider = Some(provider.to_owned());
     let json = serde_json::to_vec(&statement).expect("texts and numbers have a JSON form");
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
-    let document = encoder.write_all(&json).and_then(|()| encoder.finish()).expect("a Vec takes any write");
+    let document = encoder
+        .write_all(&json)
+        .and_then(|()| encoder.finish())
+        .expect("a Vec takes any write");
     ClosedStatement {
         number: 0,
         tenant: tenant.clone(),
@@ -183,7 +213,11 @@ pub(super) fn pack(
         zone: statement.zone,
         provider: provider.to_owned(),
         closed_at: now,
-        totals: statement.totals.into_iter().map(|total| (total.currency, total.total_minor)).collect(),
+        totals: statement
+            .totals
+            .into_iter()
+            .map(|total| (total.currency, total.total_minor))
+            .collect(),
         document: document.into(),
     }
 }
@@ -191,16 +225,27 @@ pub(super) fn pack(
 /// The JSON of a closed statement: its number, and then the stored bytes.
 pub(super) fn unpack(closed: &ClosedStatement) -> io::Result<Vec<u8>> {
     let mut stored = Vec::new();
-    DeflateDecoder::new(&closed.document[..]).take(JSON_BYTES_MAX).read_to_end(&mut stored)?;
-    let members = stored.strip_prefix(b"{").ok_or(io::ErrorKind::InvalidData)?;
-    Ok([format!("{{\"number\":{},", closed.number).as_bytes(), members].concat())
+    DeflateDecoder::new(&closed.document[..])
+        .take(JSON_BYTES_MAX)
+        .read_to_end(&mut stored)?;
+    let members = stored
+        .strip_prefix(b"{")
+        .ok_or(io::ErrorKind::InvalidData)?;
+    Ok([
+        format!("{{\"number\":{},", closed.number).as_bytes(),
+        members,
+    ]
+    .concat())
 }
 
 fn month_label(parameter: &str, text: &str) -> Result<String, Problem> {
     let first = Calendar::month(text).ok_or_else(|| {
         Problem::parameter(
             parameter,
-            format!("{parameter}: `{}` is no month: write it as 2026-12", trunk::clipped(text)),
+            format!(
+                "{parameter}: `{}` is no month: write it as 2026-12",
+                trunk::clipped(text)
+            ),
         )
     })?;
     Ok(first.strftime("%Y-%m").to_string())

@@ -48,38 +48,65 @@ pub(crate) async fn statement(
     Query(wanted): Query<StatementQuery>,
 ) -> Result<Response, Problem> {
     let unknown = || unknown_tenant(&tenant);
-    let id = view::asked_tenant(&node, &caller, Some(&tenant)).ok().flatten().ok_or_else(unknown)?;
+    let id = view::asked_tenant(&node, &caller, Some(&tenant))
+        .ok()
+        .flatten()
+        .ok_or_else(unknown)?;
     let is_page = match wanted.format.as_deref() {
         None | Some("json") => false,
         Some("html") => true,
         Some(_) => return Err(Problem::parameter("format", "format: write json or html")),
     };
-    let month = Month::read(wanted.month.as_deref(), Calendar::of(wanted.zone.as_deref())?, node.wall())?;
-    let closed = node.cluster().read(|state| state.statements().get(&id, &month.label()).cloned());
-    if let Some(closed) = closed.filter(|closed| wanted.zone.is_none() || closed.zone == month.zone()) {
+    let month = Month::read(
+        wanted.month.as_deref(),
+        Calendar::of(wanted.zone.as_deref())?,
+        node.wall(),
+    )?;
+    let closed = node
+        .cluster()
+        .read(|state| state.statements().get(&id, &month.label()).cloned());
+    if let Some(closed) =
+        closed.filter(|closed| wanted.zone.is_none() || closed.zone == month.zone())
+    {
         return large::aside(move || closed_response(&closed, is_page)).await?;
     }
     let mut query = month.query();
     query.only.push((Dimension::Tenant, id.key().to_string()));
-    let (account, _, report) = queries.run(&node, query, |state| Account::of(state, &id)).await?;
+    let (account, _, report) = queries
+        .run(&node, query, |state| Account::of(state, &id))
+        .await?;
     let statement = month.statement(&account.ok_or_else(unknown)?, &Usage::new(report));
-    Ok(if is_page { page_response(&statement) } else { Json(statement).into_response() })
+    Ok(if is_page {
+        page_response(&statement)
+    } else {
+        Json(statement).into_response()
+    })
 }
 
 fn closed_response(closed: &ClosedStatement, is_page: bool) -> Result<Response, Problem> {
     let damaged = |error: &dyn std::error::Error| {
-        Problem::internal(format!("statement {} can't be read: {error}", closed.number))
+        Problem::internal(format!(
+            "statement {} can't be read: {error}",
+            closed.number
+        ))
     };
     let json = closed::unpack(closed).map_err(|error| damaged(&error))?;
     if is_page {
-        return Ok(page_response(&serde_json::from_slice(&json).map_err(|error| damaged(&error))?));
+        return Ok(page_response(
+            &serde_json::from_slice(&json).map_err(|error| damaged(&error))?,
+        ));
     }
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
 fn page_response(statement: &Statement) -> Response {
-    let policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
-    ([(header::CONTENT_SECURITY_POLICY, policy)], Html(page::render(statement))).into_response()
+    let policy =
+        "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
+    (
+        [(header::CONTENT_SECURITY_POLICY, policy)],
+        Html(page::render(statement)),
+    )
+        .into_response()
 }
 
 fn unknown_tenant(name: &str) -> Problem {

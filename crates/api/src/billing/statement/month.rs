@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use cluster::{
-    Balance, DAY_MS, Dimension, Holding, Journal, Payment, State, UsageQuery, UsageReport, UsageRow, UsageSum,
+    Balance, DAY_MS, Dimension, Holding, Journal, Payment, State, UsageQuery, UsageReport,
+    UsageRow, UsageSum,
 };
 use jiff::civil::Date;
 use machine::WallTime;
@@ -36,13 +37,19 @@ pub(super) struct Account {
 impl Account {
     /// `None` if there is no such tenant, nor a journal of a deleted one.
     pub(super) fn of(state: &State, id: &TenantId) -> Option<Account> {
-        let (resources, journal) = (state.resources().clone(), state.journals().get(&id.key()).cloned());
+        let (resources, journal) = (
+            state.resources().clone(),
+            state.journals().get(&id.key()).cloned(),
+        );
         let (mut tenant, mut balance) = (None, None);
         if resources.has_tenant(id) {
             tenant = resources.tenants.get(id.name()).cloned();
             balance = state.balance(id.name()).cloned();
         }
-        let saved = state.saved_usage().and_then(|usage| usage.sums.get(&id.key())).cloned();
+        let saved = state
+            .saved_usage()
+            .and_then(|usage| usage.sums.get(&id.key()))
+            .cloned();
         (journal.is_some() || tenant.is_some()).then(|| Account {
             id: id.clone(),
             tenant,
@@ -65,16 +72,32 @@ impl Account {
     /// Its payments with their currencies. Until the first one is in the journal, the balance has them.
     fn payments(&self) -> Vec<(&str, &Payment)> {
         match self.journal.payments.is_empty() {
-            true => self.balance.payments.iter().map(|it| (self.balance.currency.as_str(), it)).collect(),
-            false => self.journal.payments.iter().map(|(currency, it)| (currency.as_str(), it)).collect(),
+            true => self
+                .balance
+                .payments
+                .iter()
+                .map(|it| (self.balance.currency.as_str(), it))
+                .collect(),
+            false => self
+                .journal
+                .payments
+                .iter()
+                .map(|(currency, it)| (currency.as_str(), it))
+                .collect(),
         }
     }
 
     /// The time from which on nothing of a period is missing, if something earlier may be.
     fn complete_since(&self, times: &Range<WallTime>) -> Option<WallTime> {
         let gaps = self.gaps.iter().filter(|(start, _)| *start < times.end);
-        let of_balance = self.balance.complete_since().filter(|_| self.journal.payments.is_empty());
-        self.journal.complete_since.max(gaps.map(|(_, end)| *end).max()).max(of_balance)
+        let of_balance = self
+            .balance
+            .complete_since()
+            .filter(|_| self.journal.payments.is_empty());
+        self.journal
+            .complete_since
+            .max(gaps.map(|(_, end)| *end).max())
+            .max(of_balance)
     }
 }
 
@@ -93,7 +116,10 @@ impl Usage {
                 rows.entry(tenant).or_default().push(row);
             }
         }
-        Usage { rows, complete_since: report.complete_since }
+        Usage {
+            rows,
+            complete_since: report.complete_since,
+        }
     }
 }
 
@@ -108,12 +134,19 @@ pub(super) struct Month {
 }
 
 impl Month {
-    pub(super) fn read(text: Option<&str>, calendar: Calendar, now: WallTime) -> Result<Month, Problem> {
+    pub(super) fn read(
+        text: Option<&str>,
+        calendar: Calendar,
+        now: WallTime,
+    ) -> Result<Month, Problem> {
         let this = calendar.date(now).first_of_month();
         let wrong = |why: &str| {
             Problem::parameter(
                 "month",
-                format!("month: `{}` {why}", trunk::clipped(text.unwrap_or_default())),
+                format!(
+                    "month: `{}` {why}",
+                    trunk::clipped(text.unwrap_or_default())
+                ),
             )
         };
         let first = text
@@ -127,7 +160,12 @@ impl Month {
             .ok_or_else(|| wrong("has not begun"))?;
         let day = |date: Date| date.duration_since(Date::constant(1970, 1, 1)).as_hours() / 24;
         let times = calendar.midnight(first)..calendar.midnight(next);
-        Ok(Month { calendar, times, days: day(first)..day(next), now })
+        Ok(Month {
+            calendar,
+            times,
+            days: day(first)..day(next),
+            now,
+        })
     }
 
     /// The month as `2026-12`.
@@ -137,7 +175,8 @@ impl Month {
 
     /// The month before it, in the same form.
     pub(super) fn previous_label(&self) -> String {
-        self.calendar.label(Unit::Month, WallTime(self.times.start.0 - 1))
+        self.calendar
+            .label(Unit::Month, WallTime(self.times.start.0 - 1))
     }
 
     pub(super) fn zone(&self) -> &str {
@@ -154,7 +193,11 @@ impl Month {
         let times = self.times.clone();
         UsageQuery {
             since: Some(times.start),
-            by: vec![Dimension::Tenant, Dimension::Direction, Dimension::Destination],
+            by: vec![
+                Dimension::Tenant,
+                Dimension::Direction,
+                Dimension::Destination,
+            ],
             period: Some(Box::new(move |at| period(&times, at))),
             with_received: true,
             ..UsageQuery::default()
@@ -163,9 +206,17 @@ impl Month {
 
     /// A tenant's rows of this month and of later calls, with those of a restored backup.
     fn rows(&self, account: &Account, usage: &Usage) -> Vec<UsageRow> {
-        let saved = account.saved.iter().filter(|sum| sum.period >= self.times.start);
+        let saved = account
+            .saved
+            .iter()
+            .filter(|sum| sum.period >= self.times.start);
         let saved = saved.map(|sum| saved_usage::to_row(sum, period(&self.times, sum.period)));
-        let own = usage.rows.get(account.id.key().as_str()).into_iter().flatten().cloned();
+        let own = usage
+            .rows
+            .get(account.id.key().as_str())
+            .into_iter()
+            .flatten()
+            .cloned();
         UsageRow::merge(own.chain(saved).collect())
     }
 
@@ -173,14 +224,26 @@ impl Month {
         let tenant = account.tenant.as_deref();
         let fees = self.fees(account);
         let all_rows = self.rows(account, all_usage);
-        let rows = || all_rows.iter().filter(|row| row.period == Some(self.times.start));
-        let payments = account.payments().into_iter().filter(|(_, it)| self.times.contains(&it.at));
+        let rows = || {
+            all_rows
+                .iter()
+                .filter(|row| row.period == Some(self.times.start))
+        };
+        let payments = account
+            .payments()
+            .into_iter()
+            .filter(|(_, it)| self.times.contains(&it.at));
         let payments: Vec<(&str, &Payment)> = payments.collect();
-        let complete_since = account.complete_since(&self.times).max(all_usage.complete_since);
+        let complete_since = account
+            .complete_since(&self.times)
+            .max(all_usage.complete_since);
         let complete_since = complete_since.filter(|at| *at > self.times.start);
         let is_balanced = tenant.is_some_and(|it| it.credit.is_some())
             && complete_since.is_none()
-            && account.journal.balanced_since.is_none_or(|since| since <= self.times.start);
+            && account
+                .journal
+                .balanced_since
+                .is_none_or(|since| since <= self.times.start);
         let payment = |(currency, it): &(&str, &Payment)| StatementPayment {
             id: it.id.clone(),
             date: self.calendar.label(Unit::Day, it.at),
@@ -193,17 +256,28 @@ impl Month {
             provider: None,
             tenant: account.id.name().to_string(),
             tenant_id: account.id.to_string(),
-            display_name: tenant.and_then(|it| it.display_name.as_deref()).map(str::to_owned),
-            reference: tenant.and_then(|it| it.reference.as_deref()).map(str::to_owned),
+            display_name: tenant
+                .and_then(|it| it.display_name.as_deref())
+                .map(str::to_owned),
+            reference: tenant
+                .and_then(|it| it.reference.as_deref())
+                .map(str::to_owned),
             month: self.label(),
             zone: self.zone().to_owned(),
             provisional: self.now < self.end(),
             complete_since: complete_since.map(|at| at.min(self.now).to_rfc3339()),
             totals: totals(&fees, rows(), &payments),
             fees: fees.into_iter().map(fee).collect(),
-            usage: rows().filter(|row| row.figures.answered > 0).map(usage).collect(),
+            usage: rows()
+                .filter(|row| row.figures.answered > 0)
+                .map(usage)
+                .collect(),
             payments: payments.iter().map(payment).collect(),
-            balance: if is_balanced { self.balance(account, &all_rows) } else { None },
+            balance: if is_balanced {
+                self.balance(account, &all_rows)
+            } else {
+                None
+            },
             calls: None,
         }
     }
@@ -220,7 +294,11 @@ impl Month {
                 .unwrap_or_default();
         }
         fees::of_month(self.days.clone(), today, |day| {
-            if day == today { &live } else { account.journal.holdings_on(day) }
+            if day == today {
+                &live
+            } else {
+                account.journal.holdings_on(day)
+            }
         })
     }
 
@@ -234,16 +312,18 @@ impl Month {
             rows.map(|it| i128::from(it.figures.amount)).sum()
         };
         let paid = |times: Range<WallTime>| -> i128 {
-            let payments =
-                account.payments().into_iter().filter(|(of, it)| *of == currency && times.contains(&it.at));
+            let payments = account
+                .payments()
+                .into_iter()
+                .filter(|(of, it)| *of == currency && times.contains(&it.at));
             payments.map(|(_, it)| i128::from(it.amount.0)).sum()
         };
-        let later = account
-            .saved
-            .iter()
-            .filter(|sum| sum.period >= self.times.end && sum.currency.as_deref() == Some(currency));
+        let later = account.saved.iter().filter(|sum| {
+            sum.period >= self.times.end && sum.currency.as_deref() == Some(currency)
+        });
         let unpaid: i128 = later.map(|sum| i128::from(sum.unpaid)).sum();
-        let closing = i128::from(account.balance.money.0) - paid(self.times.end..WallTime(i64::MAX))
+        let closing = i128::from(account.balance.money.0)
+            - paid(self.times.end..WallTime(i64::MAX))
             + calls(self.times.end)
             - unpaid;
         let (paid, calls) = (paid(self.times.clone()), calls(self.times.start));
@@ -259,12 +339,27 @@ impl Month {
 
 /// The start of the month for a time within it, else its end.
 fn period(month: &Range<WallTime>, at: WallTime) -> WallTime {
-    if at < month.end { month.start } else { month.end }
+    if at < month.end {
+        month.start
+    } else {
+        month.end
+    }
 }
 
 fn fee(it: Fee) -> StatementFee {
-    let (tariff, monthly, amount) = (it.tariff.to_string(), it.monthly.to_string(), it.amount.to_string());
-    StatementFee { item: it.item.to_owned(), tariff, monthly, days: it.days, amount, currency: it.currency }
+    let (tariff, monthly, amount) = (
+        it.tariff.to_string(),
+        it.monthly.to_string(),
+        it.amount.to_string(),
+    );
+    StatementFee {
+        item: it.item.to_owned(),
+        tariff,
+        monthly,
+        days: it.days,
+        amount,
+        currency: it.currency,
+    }
 }
 
 fn usage(row: &UsageRow) -> StatementUsage {
@@ -274,7 +369,10 @@ fn usage(row: &UsageRow) -> StatementUsage {
         calls: row.figures.answered,
         unrated: row.figures.unrated,
         billed_s: row.figures.billed_s,
-        amount: row.currency.as_ref().map(|_| Money(row.figures.amount).to_string()),
+        amount: row
+            .currency
+            .as_ref()
+            .map(|_| Money(row.figures.amount).to_string()),
         currency: row.currency.clone(),
     }
 }

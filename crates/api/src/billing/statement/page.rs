@@ -10,14 +10,19 @@ use super::document::Statement;
 pub(super) fn render(it: &Statement) -> String {
     let name = escaped(it.display_name.as_deref().unwrap_or(&it.tenant));
     let (month, zone, tenant) = (escaped(&it.month), escaped(&it.zone), escaped(&it.tenant));
-    let reference =
-        it.reference.as_deref().map(|text| format!(" · Reference {}", escaped(text))).unwrap_or_default();
+    let reference = it
+        .reference
+        .as_deref()
+        .map(|text| format!(" · Reference {}", escaped(text)))
+        .unwrap_or_default();
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>Statement {month}: {name}</title>\n\
          <style>{STYLE}</style>\n<h1>Statement {month}</h1>\n"
     );
-    if let (Some(number), Some(provider), Some(closed_at)) = (it.number, &it.provider, &it.closed_at) {
+    if let (Some(number), Some(provider), Some(closed_at)) =
+        (it.number, &it.provider, &it.closed_at)
+    {
         let day = closed_at.split('T').next().unwrap_or_default();
         let _ = writeln!(
             page,
@@ -25,8 +30,10 @@ pub(super) fn render(it: &Statement) -> String {
             escaped(provider)
         );
     }
-    let _ =
-        writeln!(page, "<p><strong>{name}</strong><br>Account {tenant}{reference} · Time zone {zone}</p>");
+    let _ = writeln!(
+        page,
+        "<p><strong>{name}</strong><br>Account {tenant}{reference} · Time zone {zone}</p>"
+    );
     if it.number.is_some() {
         for total in &it.totals {
             let _ = writeln!(
@@ -58,8 +65,21 @@ fn tables(it: &Statement) -> String {
         [it.currency.clone(), fees, calls, total, paid]
     });
     let fees = it.fees.iter().map(|it| {
-        let item = format!("{}, tariff {}", if it.item == "trunk" { "Trunks" } else { "Numbers" }, it.tariff);
-        [item, money(&it.monthly, &it.currency), it.days.to_string(), money(&it.amount, &it.currency)]
+        let item = format!(
+            "{}, tariff {}",
+            if it.item == "trunk" {
+                "Trunks"
+            } else {
+                "Numbers"
+            },
+            it.tariff
+        );
+        [
+            item,
+            money(&it.monthly, &it.currency),
+            it.days.to_string(),
+            money(&it.amount, &it.currency),
+        ]
     });
     let usage = it.usage.iter().map(|it| {
         let direction = match it.direction.as_str() {
@@ -67,29 +87,60 @@ fn tables(it: &Statement) -> String {
             "forward" => " (forwarded)",
             _ => "",
         };
-        let unrated =
-            if it.unrated > 0 { format!(", {} without a price", it.unrated) } else { String::new() };
-        let amount = it.amount.as_ref().zip(it.currency.as_ref()).map(|(sum, currency)| money(sum, currency));
+        let unrated = if it.unrated > 0 {
+            format!(", {} without a price", it.unrated)
+        } else {
+            String::new()
+        };
+        let amount = it
+            .amount
+            .as_ref()
+            .zip(it.currency.as_ref())
+            .map(|(sum, currency)| money(sum, currency));
         [
-            format!("{}{direction}{unrated}", it.destination.as_deref().unwrap_or("Other")),
+            format!(
+                "{}{direction}{unrated}",
+                it.destination.as_deref().unwrap_or("Other")
+            ),
             it.calls.to_string(),
             format!("{}:{:02}", it.billed_s / 60, it.billed_s % 60),
             amount.unwrap_or_else(|| "free".to_owned()),
         ]
     });
-    let payments =
-        it.payments.iter().map(|it| [it.id.clone(), it.date.clone(), money(&it.amount, &it.currency)]);
+    let payments = it.payments.iter().map(|it| {
+        [
+            it.id.clone(),
+            it.date.clone(),
+            money(&it.amount, &it.currency),
+        ]
+    });
     let balance = it.balance.iter().map(|it| {
         let sums = [&it.opening, &it.paid, &it.calls, &it.closing];
         let [opening, paid, calls, closing] = sums.map(|sum| money(sum, &it.currency));
         [it.currency.clone(), opening, paid, calls, closing]
     });
     let tables = [
-        table("Summary", ["Currency", "Fees", "Calls", "Total", "Paid"], totals),
-        table("Recurring fees", ["Item", "A month, each", "Item-days", "Amount"], fees),
-        table("Calls", ["Destination", "Calls", "Minutes", "Amount"], usage),
+        table(
+            "Summary",
+            ["Currency", "Fees", "Calls", "Total", "Paid"],
+            totals,
+        ),
+        table(
+            "Recurring fees",
+            ["Item", "A month, each", "Item-days", "Amount"],
+            fees,
+        ),
+        table(
+            "Calls",
+            ["Destination", "Calls", "Minutes", "Amount"],
+            usage,
+        ),
         table("Payments", ["Reference", "Date", "Amount"], payments),
-        table("Balance for calls", ["Currency", "Opening", "Payments", "Calls", "Closing"], balance),
+        table(
+            "Balance for calls",
+            ["Currency", "Opening", "Payments", "Calls", "Closing"],
+            balance,
+        ),
         table("List of calls", ["Call", "Billed", "Amount"], call_rows(it)),
     ];
     Some(tables.concat())
@@ -119,15 +170,26 @@ fn call_rows(statement: &Statement) -> impl Iterator<Item = [String; 3]> {
 }
 
 /// A table under its heading; nothing if it has no rows.
-fn table<const N: usize>(title: &str, heads: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+fn table<const N: usize>(
+    title: &str,
+    heads: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> String {
     let mut body = String::new();
     for row in rows {
-        let _ = writeln!(body, "<tr><td>{}", row.map(|cell| escaped(&cell)).join("<td>"));
+        let _ = writeln!(
+            body,
+            "<tr><td>{}",
+            row.map(|cell| escaped(&cell)).join("<td>")
+        );
     }
     if body.is_empty() {
         return body;
     }
-    format!("<h2>{title}</h2>\n<table>\n<thead><tr><th>{}</thead>\n{body}</table>\n", heads.join("<th>"))
+    format!(
+        "<h2>{title}</h2>\n<table>\n<thead><tr><th>{}</thead>\n{body}</table>\n",
+        heads.join("<th>")
+    )
 }
 
 /// An exact amount, with two decimals at least.
@@ -137,7 +199,10 @@ fn money(amount: &str, currency: &str) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
 }
 
 const STYLE: &str = "

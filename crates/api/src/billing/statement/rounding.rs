@@ -18,12 +18,19 @@ pub(super) fn minor_text(minor: i64, currency: &str) -> String {
     let sign = if minor < 0 { "-" } else { "" };
     let unit = 10_u64.pow(decimals);
     let width = decimals as usize;
-    format!("{sign}{}.{:0width$}", minor.unsigned_abs() / unit, minor.unsigned_abs() % unit)
+    format!(
+        "{sign}{}.{:0width$}",
+        minor.unsigned_abs() / unit,
+        minor.unsigned_abs() % unit
+    )
 }
 
 /// A code that the standard does not have, or that has no minor unit there, gets two decimals.
 fn decimals(currency: &str) -> u32 {
-    Currency::from_code(currency).and_then(Currency::exponent).map_or(2, u32::from).min(6)
+    Currency::from_code(currency)
+        .and_then(Currency::exponent)
+        .map_or(2, u32::from)
+        .min(6)
 }
 
 #[cfg(test)]

@@ -73,17 +73,23 @@ impl Queries {
         let read = || {
             // Files that were copied into the data directory may have more records than the state has made.
             let written = node.cluster().cdrs_written();
-            node.cluster().read(|state| (look(state), state.cdrs_made().max(written)))
+            node.cluster()
+                .read(|state| (look(state), state.cdrs_made().max(written)))
         };
         let (query, mut seen, mut tries) = (Arc::new(query), None, 0);
         loop {
-            let permit =
-                self.0.clone().acquire_owned().await.map_err(|it| Problem::internal(it.to_string()))?;
+            let permit = self
+                .0
+                .clone()
+                .acquire_owned()
+                .await
+                .map_err(|it| Problem::internal(it.to_string()))?;
             let (looked, made) = seen.take().unwrap_or_else(read);
             let (cluster, query) = (node.cluster().clone(), query.clone());
             let work = crate::http::blocking::run(move || (cluster.usage(&query, made), permit).0);
-            let found =
-                work.await.map_err(|_| Problem::internal("the query was given up; the log says why"))?;
+            let found = work
+                .await
+                .map_err(|_| Problem::internal("the query was given up; the log says why"))?;
             tries += 1;
             match found {
                 Ok(report) => return Ok((looked, made, report)),
@@ -113,7 +119,8 @@ pub(crate) async fn usage(
     let calendar = Calendar::of(wanted.zone.as_deref())?;
     let (by, unit) = groups(wanted.by.as_deref().unwrap_or("tenant"))?;
     let is_by_attempt = by.contains(&Dimension::Gateway) || wanted.gateway.is_some();
-    let tenant = view::asked_tenant(&node, &caller, wanted.tenant.as_deref())?.map(|id| id.key().to_string());
+    let tenant = view::asked_tenant(&node, &caller, wanted.tenant.as_deref())?
+        .map(|id| id.key().to_string());
     if let Some(own) = &caller.tenant
         && is_by_attempt
     {
@@ -122,20 +129,34 @@ pub(crate) async fn usage(
         )));
     }
     let time = |key, text: &Option<String>| {
-        text.as_deref().map(|it| calendar.read(key, it, node.wall())).transpose()
+        text.as_deref()
+            .map(|it| calendar.read(key, it, node.wall()))
+            .transpose()
     };
     let (since, until) = (time("since", &wanted.since)?, time("until", &wanted.until)?);
-    if since.zip(until).is_some_and(|(since, until)| since >= until) {
-        return Err(Problem::parameter("until", "`until` must be later than `since`; it is not included"));
+    if since
+        .zip(until)
+        .is_some_and(|(since, until)| since >= until)
+    {
+        return Err(Problem::parameter(
+            "until",
+            "`until` must be later than `since`; it is not included",
+        ));
     }
 
-    let only =
-        [(Dimension::Tenant, tenant), (Dimension::Trunk, wanted.trunk), (Dimension::Gateway, wanted.gateway)];
+    let only = [
+        (Dimension::Tenant, tenant),
+        (Dimension::Trunk, wanted.trunk),
+        (Dimension::Gateway, wanted.gateway),
+    ];
     let with_cost = caller.tenant.is_none();
     let query = UsageQuery {
         since,
         until,
-        only: only.into_iter().filter_map(|(by, name)| Some((by, name?))).collect(),
+        only: only
+            .into_iter()
+            .filter_map(|(by, name)| Some((by, name?)))
+            .collect(),
         by: by.clone(),
         period: unit.map(|unit| calendar.periods(unit)),
         is_by_minute: unit == Some(Unit::Minute),
@@ -144,8 +165,17 @@ pub(crate) async fn usage(
         rows_max: Some(ROWS_MAX),
     };
     let ((), last_seq, report) = queries.run(&node, query, |_| ()).await?;
-    let complete_since = report.complete_since.map(|at| at.min(node.wall()).to_rfc3339());
-    let shape = Shape { by, unit, calendar, is_by_attempt, with_cost, view: TenantView::of(&node, &caller) };
+    let complete_since = report
+        .complete_since
+        .map(|at| at.min(node.wall()).to_rfc3339());
+    let shape = Shape {
+        by,
+        unit,
+        calendar,
+        is_by_attempt,
+        with_cost,
+        view: TenantView::of(&node, &caller),
+    };
     // A group that only has failed attempts belongs to a gateway.
     let mut rows = report.rows;
     rows.retain(|row| is_by_attempt || row.figures.calls > 0);
@@ -184,14 +214,32 @@ fn groups(text: &str) -> Result<(Vec<Dimension>, Option<Unit>), Problem> {
             }
         }
     }
-    if units.len() > 1 || by.iter().enumerate().any(|(n, it)| by.iter().take(n).any(|before| before == it)) {
-        return Err(Problem::parameter("by", "by: name each group once, and only one period"));
+    if units.len() > 1
+        || by
+            .iter()
+            .enumerate()
+            .any(|(n, it)| by.iter().take(n).any(|before| before == it))
+    {
+        return Err(Problem::parameter(
+            "by",
+            "by: name each group once, and only one period",
+        ));
     }
     Ok((by, units.pop()))
 }
 
-const GROUPS: &[&str] =
-    &["tenant", "trunk", "gateway", "destination", "direction", "minute", "quarter", "hour", "day", "month"];
+const GROUPS: &[&str] = &[
+    "tenant",
+    "trunk",
+    "gateway",
+    "destination",
+    "direction",
+    "minute",
+    "quarter",
+    "hour",
+    "day",
+    "month",
+];
 const ROWS_MAX: usize = 100_000;
 /// The pauses between tries grow by `PAUSE`, to 2.75 s in all.
 const TRIES_MAX: u32 = 11;

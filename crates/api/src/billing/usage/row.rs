@@ -77,25 +77,52 @@ pub(super) struct Shape {
 
 impl Shape {
     pub(super) fn item(&self, row: UsageRow) -> UsageItem {
-        let UsageRow { period, names, currency, cost_currency, figures: sums } = row;
+        let UsageRow {
+            period,
+            names,
+            currency,
+            cost_currency,
+            figures: sums,
+        } = row;
         let (answered, tried, pdd_ms, delays) = match self.is_by_attempt {
-            true => (sums.attempts_answered, sums.attempts, sums.attempt_pdd_ms, sums.attempt_pdd_count),
+            true => (
+                sums.attempts_answered,
+                sums.attempts,
+                sums.attempt_pdd_ms,
+                sums.attempt_pdd_count,
+            ),
             false => (sums.answered, sums.calls, sums.pdd_ms, sums.pdd_count),
         };
         let has_margin = currency.is_some() && currency == cost_currency;
-        let label = |unit| period.filter(|_| self.unit == Some(unit)).map(|at| self.calendar.label(unit, at));
-        let name =
-            |wanted| self.by.iter().zip(&names).find(|(by, _)| **by == wanted).map(|(_, it)| it.clone());
+        let label = |unit| {
+            period
+                .filter(|_| self.unit == Some(unit))
+                .map(|at| self.calendar.label(unit, at))
+        };
+        let name = |wanted| {
+            self.by
+                .iter()
+                .zip(&names)
+                .find(|(by, _)| **by == wanted)
+                .map(|(_, it)| it.clone())
+        };
         let tenant = name(Dimension::Tenant).map(|key| TenantId::parse(&key?));
         // A call that is forwarded to another customer is billed on that one's trunk.
-        let is_shown = |trunk: &String| !self.view.as_ref().is_some_and(|view| view.is_foreign_trunk(trunk));
+        let is_shown = |trunk: &String| {
+            !self
+                .view
+                .as_ref()
+                .is_some_and(|view| view.is_foreign_trunk(trunk))
+        };
         UsageItem {
             minute: label(Unit::Minute),
             quarter: label(Unit::Quarter),
             hour: label(Unit::Hour),
             day: label(Unit::Day),
             month: label(Unit::Month),
-            tenant: tenant.as_ref().map(|id| Some(id.as_ref()?.name().to_string())),
+            tenant: tenant
+                .as_ref()
+                .map(|id| Some(id.as_ref()?.name().to_string())),
             tenant_id: tenant.map(|id| Some(id?.to_string())),
             trunk: name(Dimension::Trunk).map(|trunk| trunk.filter(is_shown)),
             gateway: name(Dimension::Gateway),
@@ -108,11 +135,16 @@ impl Shape {
             amount: currency.is_some().then(|| Money(sums.amount).to_string()),
             currency,
             unrated: sums.unrated,
-            cost: cost_currency.is_some().then(|| Money(sums.cost).to_string()),
+            cost: cost_currency
+                .is_some()
+                .then(|| Money(sums.cost).to_string()),
             cost_currency,
             cost_billed_s: self.with_cost.then_some(sums.cost_billed_s),
-            margin: has_margin
-                .then(|| Sum(0_i64.saturating_add_unsigned(sums.amount)).less(Money(sums.cost)).to_string()),
+            margin: has_margin.then(|| {
+                Sum(0_i64.saturating_add_unsigned(sums.amount))
+                    .less(Money(sums.cost))
+                    .to_string()
+            }),
             uncosted: self.with_cost.then_some(sums.uncosted),
             attempts: self.with_cost.then_some(sums.attempts),
             asr: tenths(answered as f64 * 100.0, tried),

@@ -36,17 +36,32 @@ pub(crate) async fn page(
     Path(name): Path<String>,
     Query(query): Query<HistoryQuery>,
 ) -> Result<Json<HistoryPage>, Problem> {
-    let tariff = node.cluster().read(|state| state.resources().tariffs.get(name.as_str()).cloned());
-    let tariff =
-        tariff.ok_or_else(|| Problem::not_found(format!("no tariff is called {}", trunk::clipped(&name))))?;
+    let tariff = node
+        .cluster()
+        .read(|state| state.resources().tariffs.get(name.as_str()).cloned());
+    let tariff = tariff.ok_or_else(|| {
+        Problem::not_found(format!("no tariff is called {}", trunk::clipped(&name)))
+    })?;
     let history = tariff.history().cloned().unwrap_or_default();
     let select = move || {
-        let (after, limit) = (query.after.unwrap_or(0), query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX));
-        let rates = history.ended.iter().chain(history.starts.iter()).skip(after).take(limit);
+        let (after, limit) = (
+            query.after.unwrap_or(0),
+            query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX),
+        );
+        let rates = history
+            .ended
+            .iter()
+            .chain(history.starts.iter())
+            .skip(after)
+            .take(limit);
         let items: Vec<Value> = rates.cloned().map(config::rate_to_json).collect();
         let end = after.saturating_add(limit);
         let next = (end < history.ended.len() + history.starts.len()).then_some(end);
-        HistoryPage { known_from: history.known_from.map(|time| time.to_rfc3339()), items, next }
+        HistoryPage {
+            known_from: history.known_from.map(|time| time.to_rfc3339()),
+            items,
+            next,
+        }
     };
     large::aside(select).await.map(Json)
 }

@@ -65,7 +65,9 @@ pub(crate) async fn post(
 ) -> Response {
     let progress = Progress::new();
     let work = run(node, caller, options, upload, body, progress.clone());
-    progress.respond(&headers, async { work.await.map(Json).into_response() }).await
+    progress
+        .respond(&headers, async { work.await.map(Json).into_response() })
+        .await
 }
 
 async fn run(
@@ -78,13 +80,23 @@ async fn run(
 ) -> Result<NumberImport, Refusal> {
     let turn = upload.turn_up_to(LARGE).await;
     progress.begin("unpacking");
-    let (resources, reporter) = (node.cluster().read(|state| state.resources().clone()), progress.clone());
-    let (mut report, numbers) =
-        turn.run(move |turn| read(turn, &body, &options, &resources, &reporter)).await??;
+    let (resources, reporter) = (
+        node.cluster().read(|state| state.resources().clone()),
+        progress.clone(),
+    );
+    let (mut report, numbers) = turn
+        .run(move |turn| read(turn, &body, &options, &resources, &reporter))
+        .await??;
     if !numbers.is_empty() {
         progress.begin("storing");
-        let applied =
-            put_all(&node, &caller, ResourceSet::of(numbers), report.dry_run, &Condition::default()).await?;
+        let applied = put_all(
+            &node,
+            &caller,
+            ResourceSet::of(numbers),
+            report.dry_run,
+            &Condition::default(),
+        )
+        .await?;
         report.summary.warnings = applied.0.warnings;
     }
     Ok(report)
@@ -99,24 +111,46 @@ fn read(
     progress: &Progress,
 ) -> Result<(NumberImport, Vec<Resource>), Refusal> {
     let schema = config::resource_schema(Kind::Number);
-    let types = schema["properties"].as_object().cloned().unwrap_or_default();
+    let types = schema["properties"]
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
     let keys: Vec<&str> = types.keys().map(String::as_str).collect();
     let mut file = Reading::default();
-    let (report, reserve) = (|done, total| progress.rows(done, total), |bytes| turn.reserve(bytes));
-    let rows = import::read_numbers(body, options, (&keys, resources), &mut file, &report, &reserve);
+    let (report, reserve) = (
+        |done, total| progress.rows(done, total),
+        |bytes| turn.reserve(bytes),
+    );
+    let rows = import::read_numbers(
+        body,
+        options,
+        (&keys, resources),
+        &mut file,
+        &report,
+        &reserve,
+    );
     let rows = rows.map_err(|why| Refusal::Content(why, Box::new(file.clone())))?;
     progress.begin("comparing");
     let (mut summary, mut changed) = (NumberChanges::default(), Vec::new());
     for row in &rows {
         match numbers_of(row, &types, resources) {
-            Ok(numbers) => {
-                changed.extend(numbers.into_iter().filter(|number| summary.count(number, resources)))
-            }
+            Ok(numbers) => changed.extend(
+                numbers
+                    .into_iter()
+                    .filter(|number| summary.count(number, resources)),
+            ),
             Err(why) => file.refuse(row.line, &why),
         }
     }
     Refusal::of_bad_rows(&file, options.skip_bad_rows)?;
-    Ok((NumberImport { dry_run: options.dry_run, file, summary }, changed))
+    Ok((
+        NumberImport {
+            dry_run: options.dry_run,
+            file,
+            summary,
+        },
+        changed,
+    ))
 }
 
 /// The numbers of a row. One that exists keeps the settings that the file has no column for.
@@ -129,14 +163,29 @@ fn numbers_of(
     let mut number = |e164: &String| {
         let old = resources.get(Kind::Number, e164);
         if let (None, Some(first), Ok(e164)) = (&old, &first_new, Name::new(e164)) {
-            return Ok(Resource::Number(Number { e164, ..first.clone() }));
+            return Ok(Resource::Number(Number {
+                e164,
+                ..first.clone()
+            }));
         }
-        let mut value = old.as_ref().map_or_else(|| json!({"e164": e164}), config::resource_to_json);
-        row.settings.iter().for_each(|(key, text)| value[key] = typed(text, types.get(key)));
-        let source = Source { path: String::new(), text: json!({"number": [value]}).to_string() };
+        let mut value = old
+            .as_ref()
+            .map_or_else(|| json!({"e164": e164}), config::resource_to_json);
+        row.settings
+            .iter()
+            .for_each(|(key, text)| value[key] = typed(text, types.get(key)));
+        let source = Source {
+            path: String::new(),
+            text: json!({"number": [value]}).to_string(),
+        };
         let number = match config::read_resources(&[source], Notation::Json, &Passwords::Refuse) {
-            Ok(mut set) => set.resources.pop().ok_or_else(|| format!("{e164} is no number"))?,
-            Err(problems) => return Err(problems.iter().map(message).collect::<Vec<_>>().join("; ")),
+            Ok(mut set) => set
+                .resources
+                .pop()
+                .ok_or_else(|| format!("{e164} is no number"))?,
+            Err(problems) => {
+                return Err(problems.iter().map(message).collect::<Vec<_>>().join("; "));
+            }
         };
         if let (None, Resource::Number(new)) = (old, &number) {
             first_new = Some(new.clone());
@@ -161,7 +210,12 @@ fn typed(text: &str, schema: Option<&Value>) -> Value {
 }
 
 fn message(problem: &config::Problem) -> String {
-    problem.hint.iter().fold(problem.message.clone(), |message, hint| format!("{message} ({hint})"))
+    problem
+        .hint
+        .iter()
+        .fold(problem.message.clone(), |message, hint| {
+            format!("{message} ({hint})")
+        })
 }
 
 impl NumberChanges {
@@ -179,7 +233,9 @@ impl NumberChanges {
             self.examples.push(NumberChange {
                 change,
                 e164: number.name().to_owned(),
-                trunk: config::resource_to_json(number)["trunk"].as_str().map(str::to_owned),
+                trunk: config::resource_to_json(number)["trunk"]
+                    .as_str()
+                    .map(str::to_owned),
                 keys: differences.map(|it| it.key).collect(),
             });
         }

@@ -25,15 +25,27 @@ pub(super) struct Step {
 
 impl Progress {
     pub(super) fn new() -> Progress {
-        Progress(Arc::new(watch::Sender::new(Step { step: "waiting", done: 0, total: 0 })))
+        Progress(Arc::new(watch::Sender::new(Step {
+            step: "waiting",
+            done: 0,
+            total: 0,
+        })))
     }
 
     pub(super) fn begin(&self, step: &'static str) {
-        self.0.send_replace(Step { step, done: 0, total: 0 });
+        self.0.send_replace(Step {
+            step,
+            done: 0,
+            total: 0,
+        });
     }
 
     pub(super) fn rows(&self, done: usize, total: usize) {
-        self.0.send_replace(Step { step: "reading", done, total });
+        self.0.send_replace(Step {
+            step: "reading",
+            done,
+            total,
+        });
     }
 
     /// The response of `work`. A client that accepts `application/x-ndjson` gets 200 at once, lines of progress, and that
@@ -43,19 +55,28 @@ impl Progress {
         headers: &HeaderMap,
         work: impl Future<Output = Response> + Send + 'static,
     ) -> Response {
-        let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+        let accepted = headers
+            .get(header::ACCEPT)
+            .and_then(|value| value.to_str().ok());
         if !accepted.is_some_and(|kinds| kinds.contains(LINES)) {
             return work.await;
         }
         let lines = futures::stream::unfold(Some((Box::pin(work), self)), |state| async move {
             let (mut work, progress) = state?;
             let (mut line, next) = match tokio::time::timeout(PERIOD, &mut work).await {
-                Ok(response) => {
-                    (to_bytes(response.into_body(), usize::MAX).await.unwrap_or_default().to_vec(), None)
-                }
+                Ok(response) => (
+                    to_bytes(response.into_body(), usize::MAX)
+                        .await
+                        .unwrap_or_default()
+                        .to_vec(),
+                    None,
+                ),
                 Err(_) => {
                     let step = *progress.0.borrow();
-                    (json!({"progress": step}).to_string().into_bytes(), Some((work, progress)))
+                    (
+                        json!({"progress": step}).to_string().into_bytes(),
+                        Some((work, progress)),
+                    )
                 }
             };
             line.push(b'\n');

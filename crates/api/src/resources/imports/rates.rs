@@ -44,11 +44,21 @@ pub(crate) async fn post(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    Name::new(&options.tariff)
-        .map_err(|why| Problem::parameter("tariff", format!("`tariff` must name a tariff: {why}")))?;
+    Name::new(&options.tariff).map_err(|why| {
+        Problem::parameter("tariff", format!("`tariff` must name a tariff: {why}"))
+    })?;
     let progress = Progress::new();
-    let work = run(node, caller, Arc::new(options), upload, body, progress.clone());
-    Ok(progress.respond(&headers, async { work.await.map(Json).into_response() }).await)
+    let work = run(
+        node,
+        caller,
+        Arc::new(options),
+        upload,
+        body,
+        progress.clone(),
+    );
+    Ok(progress
+        .respond(&headers, async { work.await.map(Json).into_response() })
+        .await)
 }
 
 async fn run(
@@ -60,11 +70,27 @@ async fn run(
     progress: Progress,
 ) -> Result<RateImport, Refusal> {
     let turn = upload.turn_up_to(LARGE).await;
-    let stored = node.cluster().read(|state| state.resources().tariffs.get(options.tariff.as_str()).cloned());
-    let (mut deck, reading) =
-        read(&turn, stored, node.wall(), options.clone(), body, progress.clone()).await?;
+    let stored = node.cluster().read(|state| {
+        state
+            .resources()
+            .tariffs
+            .get(options.tariff.as_str())
+            .cloned()
+    });
+    let (mut deck, reading) = read(
+        &turn,
+        stored,
+        node.wall(),
+        options.clone(),
+        body,
+        progress.clone(),
+    )
+    .await?;
     node.cluster().version_agreed().await;
-    if !node.cluster().read(|state| state.version().marks_imported_blocks()) {
+    if !node
+        .cluster()
+        .read(|state| state.version().marks_imported_blocks())
+    {
         deck.unmark_blocks();
     }
     let deck = Arc::new(deck);
@@ -74,18 +100,22 @@ async fn run(
         let resources = node.cluster().read(|state| state.resources().clone());
         let old = resources.tariffs.get(options.tariff.as_str()).cloned();
         // Changes of other resources do not hold an import up more than once.
-        let is_same = merged_with.replace(old.clone()).is_some_and(|before| before == old);
+        let is_same = merged_with
+            .replace(old.clone())
+            .is_some_and(|before| before == old);
         let seen = (!is_same).then_some(resources.version);
         let (deck, given, now) = (deck.clone(), options.clone(), node.wall());
-        let merged = turn.run(move |_| import::merge(old.as_deref(), &deck, &given, now)).await?;
+        let merged = turn
+            .run(move |_| import::merge(old.as_deref(), &deck, &given, now))
+            .await?;
         let (mut tariff, mut summary) =
             merged.map_err(|why| Refusal::Content(why, Box::new(reading.clone())))?;
         let version = node.cluster().read(|state| state.apply_version());
         if tariff.key_newer_than(version).as_deref() == Some("imports") {
             tariff.imports = None;
-            summary
-                .warnings
-                .push("options and former rates are not kept until every node is upgraded".to_owned());
+            summary.warnings.push(
+                "options and former rates are not kept until every node is upgraded".to_owned(),
+            );
         }
         let set = vec![Resource::Tariff(tariff)];
         let outcome = if options.dry_run {
@@ -93,7 +123,10 @@ async fn run(
             turn.run(move |_| node.cluster().rehearse(set)).await?
         } else {
             progress.begin("storing");
-            match large::decided(&node, node.cluster().put_at(seen, set)).await?.ok_or_else(fenced)? {
+            match large::decided(&node, node.cluster().put_at(seen, set))
+                .await?
+                .ok_or_else(fenced)?
+            {
                 Ok(outcome) => outcome,
                 Err(Refused::Stale) => continue,
                 Err(other) => return Err(Problem::conflict(other.to_string()).into()),
@@ -102,12 +135,23 @@ async fn run(
         let applied = outcome.map_err(|error| refusal(error, &caller))?;
         let change = applied.first().map_or(Change::Unchanged, |one| one.change);
         if change != Change::Unchanged && !options.dry_run {
-            caller.note(&node, "imported", "tariff", &options.tariff, None).await;
+            caller
+                .note(&node, "imported", "tariff", &options.tariff, None)
+                .await;
         }
         let (tariff, dry_run) = (options.tariff.clone(), options.dry_run);
-        return Ok(RateImport { tariff, change: change.to_string(), dry_run, file: reading, summary });
+        return Ok(RateImport {
+            tariff,
+            change: change.to_string(),
+            dry_run,
+            file: reading,
+            summary,
+        });
     }
-    Err(Problem::unavailable("others keep changing this tariff, and nothing was imported: try again").into())
+    Err(Problem::unavailable(
+        "others keep changing this tariff, and nothing was imported: try again",
+    )
+    .into())
 }
 
 /// Reads the deck, and reserves the memory to merge it with the stored tariff.
@@ -122,12 +166,21 @@ async fn read(
     progress.begin("unpacking");
     let read = move |turn: &Turn| {
         let mut reading = Reading::default();
-        let (report, reserve) = (|done, total| progress.rows(done, total), |bytes| turn.reserve(bytes));
+        let (report, reserve) = (
+            |done, total| progress.rows(done, total),
+            |bytes| turn.reserve(bytes),
+        );
         let room = reserve(stored.as_deref().map_or(0, import::memory_to_copy));
-        let target = Target { tariff: stored.as_deref(), now };
-        match room.and_then(|()| import::read_deck(&body, &options, target, &mut reading, &report, &reserve))
-        {
-            Ok(deck) => Refusal::of_bad_rows(&reading, options.skip_bad_rows).map(|()| (deck, reading)),
+        let target = Target {
+            tariff: stored.as_deref(),
+            now,
+        };
+        match room.and_then(|()| {
+            import::read_deck(&body, &options, target, &mut reading, &report, &reserve)
+        }) {
+            Ok(deck) => {
+                Refusal::of_bad_rows(&reading, options.skip_bad_rows).map(|()| (deck, reading))
+            }
             Err(why) => Err(Refusal::Content(why, Box::new(reading))),
         }
     };

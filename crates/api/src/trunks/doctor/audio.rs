@@ -12,20 +12,34 @@ const CALLEE: Side = ("callee", "b");
 
 /// A finding for the trunk's own side and one for the far side, where they have calls with bad audio. `records` has the
 /// newest last, and `describe` names a call.
-pub(super) fn findings(trunk: &str, records: &[Value], describe: impl Fn(&Value) -> String) -> Vec<Finding> {
-    let answered: Vec<&Value> = records.iter().filter(|record| !record["answered_at"].is_null()).collect();
+pub(super) fn findings(
+    trunk: &str,
+    records: &[Value],
+    describe: impl Fn(&Value) -> String,
+) -> Vec<Finding> {
+    let answered: Vec<&Value> = records
+        .iter()
+        .filter(|record| !record["answered_at"].is_null())
+        .collect();
     let mut findings = Vec::new();
     for is_own in [true, false] {
-        let bad: Vec<(&Value, Side)> =
-            answered.iter().filter_map(|record| Some((*record, bad_side(record, is_own)?))).collect();
-        let Some(&(last, side)) = bad.last() else { continue };
+        let bad: Vec<(&Value, Side)> = answered
+            .iter()
+            .filter_map(|record| Some((*record, bad_side(record, is_own)?)))
+            .collect();
+        let Some(&(last, side)) = bad.last() else {
+            continue;
+        };
         let (source, cause) = if is_own {
             (
                 "this trunk's PBX",
                 "the line between the PBX and the cluster is the cause: check its load, and give RTP priority",
             )
         } else {
-            ("the far side", "the cause is beyond the cluster, at the carrier or the other party")
+            (
+                "the far side",
+                "the cause is beyond the cluster, at the carrier or the other party",
+            )
         };
         let found = format!(
             "{} of the last {} answered calls had bad audio from {source}; {} in {}",
@@ -35,10 +49,17 @@ pub(super) fn findings(trunk: &str, records: &[Value], describe: impl Fn(&Value)
             describe(last)
         );
         // An occasional bad call in the past does not mean that the trunk is broken.
-        let is_current = answered.last().is_some_and(|newest| newest["id"] == last["id"]);
+        let is_current = answered
+            .last()
+            .is_some_and(|newest| newest["id"] == last["id"]);
         let is_frequent = bad.len() * 100 >= answered.len() * FREQUENT_PERCENT;
-        let outcome = if is_current || is_frequent { Outcome::Failed } else { Outcome::Todo };
-        let advice = format!("{cause}; `banyan get cdrs --trunk {trunk} --bad-audio` lists the calls");
+        let outcome = if is_current || is_frequent {
+            Outcome::Failed
+        } else {
+            Outcome::Todo
+        };
+        let advice =
+            format!("{cause}; `banyan get cdrs --trunk {trunk} --bad-audio` lists the calls");
         findings.push(Finding::new("sound", outcome, found, advice));
     }
     findings
@@ -52,15 +73,20 @@ fn bad_side(record: &Value, is_own: bool) -> Option<Side> {
         _ => None,
     };
     let is_bad = |side: Side| record["bad_audio"] == side.0 || record["bad_audio"] == "both";
-    [CALLER, CALLEE].into_iter().find(|side| is_bad(*side) && (own == Some(*side)) == is_own)
+    [CALLER, CALLEE]
+        .into_iter()
+        .find(|side| is_bad(*side) && (own == Some(*side)) == is_own)
 }
 
 fn figures(record: &Value, (name, suffix): Side) -> String {
     let events = record["events"].as_array();
-    let was_silent = events.is_some_and(|events| events.contains(&format!("no-audio-from-{name}").into()));
+    let was_silent =
+        events.is_some_and(|events| events.contains(&format!("no-audio-from-{name}").into()));
     let figure = |field: &str| record[format!("{field}_{suffix}")].as_f64();
     match (figure("loss_percent"), figure("jitter_ms")) {
-        (Some(loss), Some(jitter)) if !was_silent => format!("{loss:.1} % loss and {jitter:.1} ms jitter"),
+        (Some(loss), Some(jitter)) if !was_silent => {
+            format!("{loss:.1} % loss and {jitter:.1} ms jitter")
+        }
         _ => "no audio".to_owned(),
     }
 }

@@ -59,8 +59,18 @@ pub(crate) struct Diagnosis {
 }
 
 impl Finding {
-    fn new(check: &'static str, result: Outcome, found: String, advice: impl Into<String>) -> Finding {
-        Finding { check, result, found, advice: Some(advice.into()).filter(|advice| !advice.is_empty()) }
+    fn new(
+        check: &'static str,
+        result: Outcome,
+        found: String,
+        advice: impl Into<String>,
+    ) -> Finding {
+        Finding {
+            check,
+            result,
+            found,
+            advice: Some(advice.into()).filter(|advice| !advice.is_empty()),
+        }
     }
 
     fn row(self) -> FindingRow {
@@ -70,7 +80,12 @@ impl Finding {
             Outcome::Unknown => "unknown",
             Outcome::Todo => "todo",
         };
-        FindingRow { check: self.check, result, found: self.found, advice: self.advice }
+        FindingRow {
+            check: self.check,
+            result,
+            found: self.found,
+            advice: self.advice,
+        }
     }
 }
 
@@ -81,11 +96,19 @@ pub(crate) async fn examine(
     Path(name): Path<String>,
 ) -> Result<Json<Diagnosis>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
-    let trunk =
-        resources.trunks.get(name.as_str()).filter(|trunk| caller.sees(trunk.tenant.as_ref())).cloned();
+    let trunk = resources
+        .trunks
+        .get(name.as_str())
+        .filter(|trunk| caller.sees(trunk.tenant.as_ref()))
+        .cloned();
     let trunk = trunk.ok_or_else(|| Problem::not_found(format!("no trunk is called {name}")))?;
     let ours = Ours::of(&node, &resources, &trunk);
-    let mut findings = all_reached(&node, targets::of(&node, &resources, &caller, &trunk), &ours).await;
+    let mut findings = all_reached(
+        &node,
+        targets::of(&node, &resources, &caller, &trunk),
+        &ours,
+    )
+    .await;
     if let Err(why) = resources.suspensions().check(&trunk) {
         findings.insert(
             0,
@@ -109,27 +132,52 @@ pub(crate) async fn examine(
     if let Some((found, advice)) = config::emergency_problem(&resources, &trunk) {
         findings.push(Finding::new("emergency", Outcome::Todo, found, advice));
     }
-    let own = resources.numbers_of(&trunk.name).next().map(|number| number.e164.as_str());
-    let queue = trunk.destinations.fallout.iter().find(|number| trunk::international(number).is_some());
+    let own = resources
+        .numbers_of(&trunk.name)
+        .next()
+        .map(|number| number.e164.as_str());
+    let queue = trunk
+        .destinations
+        .fallout
+        .iter()
+        .find(|number| trunk::international(number).is_some());
     for number in own.into_iter().chain(queue.map(String::as_str)) {
         let found = format!("whether {number} can be called from the telephone network");
-        findings.push(Finding::new("telephone", Outcome::Todo, found, "call it from a mobile telephone"));
+        findings.push(Finding::new(
+            "telephone",
+            Outcome::Todo,
+            found,
+            "call it from a mobile telephone",
+        ));
     }
-    let well = findings.iter().all(|finding| finding.result != Outcome::Failed);
-    Ok(Json(Diagnosis { trunk: name, well, findings: findings.into_iter().map(Finding::row).collect() }))
+    let well = findings
+        .iter()
+        .all(|finding| finding.result != Outcome::Failed);
+    Ok(Json(Diagnosis {
+        trunk: name,
+        well,
+        findings: findings.into_iter().map(Finding::row).collect(),
+    }))
 }
 
 /// Probes the targets, and names those that are not probed.
 async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) -> Vec<Finding> {
-    let probes = targets.all.iter().take(TARGETS_MAX).map(async |(target, entry)| {
-        let mut findings = reached(node, target, targets.restricted.get(target), ours).await;
-        for (finding, entry) in findings.iter_mut().zip(entry.iter().cycle()) {
-            finding.found += &format!(" (behind {entry})");
-        }
-        findings
-    });
-    let mut findings: Vec<Finding> =
-        join_all(probes.collect::<Vec<_>>()).await.into_iter().flatten().collect();
+    let probes = targets
+        .all
+        .iter()
+        .take(TARGETS_MAX)
+        .map(async |(target, entry)| {
+            let mut findings = reached(node, target, targets.restricted.get(target), ours).await;
+            for (finding, entry) in findings.iter_mut().zip(entry.iter().cycle()) {
+                finding.found += &format!(" (behind {entry})");
+            }
+            findings
+        });
+    let mut findings: Vec<Finding> = join_all(probes.collect::<Vec<_>>())
+        .await
+        .into_iter()
+        .flatten()
+        .collect();
     for entry in targets.dead_ends.iter().take(TARGETS_MAX) {
         let advice = "give it a target, or let its PBX register";
         findings.push(Finding::new(
@@ -141,7 +189,12 @@ async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) 
     }
     for entry in targets.hidden.iter().take(TARGETS_MAX) {
         let found = format!("{entry} leads to targets of others, which are not probed");
-        findings.push(Finding::new("options", Outcome::Unknown, found, "place a test call"));
+        findings.push(Finding::new(
+            "options",
+            Outcome::Unknown,
+            found,
+            "place a test call",
+        ));
     }
     if let Some(more @ 1..) = targets.all.len().checked_sub(TARGETS_MAX) {
         let found = format!("{more} further targets are not probed");
@@ -156,11 +209,21 @@ async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) 
 }
 
 /// Whether a target's name leads anywhere, and whether it answers there.
-async fn reached(node: &NodeHandle, target: &SipTarget, party: Option<&Party>, ours: &Ours) -> Vec<Finding> {
+async fn reached(
+    node: &NodeHandle,
+    target: &SipTarget,
+    party: Option<&Party>,
+    ours: &Ours,
+) -> Vec<Finding> {
     let look = node.examine(target, party).await;
     if let Some(barred) = look.barred {
         let found = format!("{target} gets no calls, because of its address");
-        return vec![Finding::new("options", Outcome::Failed, found, format!("that address {barred}"))];
+        return vec![Finding::new(
+            "options",
+            Outcome::Failed,
+            found,
+            format!("that address {barred}"),
+        )];
     }
     let mut findings = Vec::new();
     if let Host::Name(name) = &target.host {
@@ -168,9 +231,19 @@ async fn reached(node: &NodeHandle, target: &SipTarget, party: Option<&Party>, o
         findings.push(match &hosts[..] {
             [] => {
                 let advice = "correct the name in `delivery`, or let DNS have an address for it";
-                Finding::new("name", Outcome::Failed, format!("{name} leads nowhere"), advice)
+                Finding::new(
+                    "name",
+                    Outcome::Failed,
+                    format!("{name} leads nowhere"),
+                    advice,
+                )
             }
-            hosts => Finding::new("name", Outcome::Ok, format!("{name} leads to {}", hosts.join(", ")), ""),
+            hosts => Finding::new(
+                "name",
+                Outcome::Ok,
+                format!("{name} leads to {}", hosts.join(", ")),
+                "",
+            ),
         });
     }
     findings.push(match look.status {
@@ -183,15 +256,23 @@ async fn reached(node: &NodeHandle, target: &SipTarget, party: Option<&Party>, o
                 "see its name above, or `sip.listen` of the node files",
             )
         }
-        Some(status) => {
-            Finding::new("options", Outcome::Ok, format!("{target} answers OPTIONS with {status}"), "")
-        }
+        Some(status) => Finding::new(
+            "options",
+            Outcome::Ok,
+            format!("{target} answers OPTIONS with {status}"),
+            "",
+        ),
         None => {
             let advice = format!(
                 "see whether the PBX runs and listens there; its firewall must let SIP in from {}",
                 ours.signalling
             );
-            Finding::new("options", Outcome::Failed, format!("{target} does not answer OPTIONS"), advice)
+            Finding::new(
+                "options",
+                Outcome::Failed,
+                format!("{target} does not answer OPTIONS"),
+                advice,
+            )
         }
     });
     findings
@@ -201,16 +282,27 @@ async fn reached(node: &NodeHandle, target: &SipTarget, party: Option<&Party>, o
 async fn source_names(node: &NodeHandle, trunk: &Trunk) -> Vec<Finding> {
     let mut lookups = Vec::new();
     for host in trunk.access.hosts.iter().take(TARGETS_MAX) {
-        let Some(Host::Name(name)) = Host::parse(host) else { continue };
+        let Some(Host::Name(name)) = Host::parse(host) else {
+            continue;
+        };
         lookups.push(async move {
-            let addresses: Vec<String> =
-                node.source_addresses(&name).await.iter().map(ToString::to_string).collect();
+            let addresses: Vec<String> = node
+                .source_addresses(&name)
+                .await
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             if addresses.is_empty() {
                 let found = format!("{name} has no address, so it admits no source");
                 let advice = "correct the name in `access.hosts`, or give it an address in DNS";
                 return Finding::new("name", Outcome::Failed, found, advice);
             }
-            Finding::new("name", Outcome::Ok, format!("{name} admits {}", addresses.join(", ")), "")
+            Finding::new(
+                "name",
+                Outcome::Ok,
+                format!("{name} admits {}", addresses.join(", ")),
+                "",
+            )
         });
     }
     join_all(lookups).await
@@ -218,12 +310,26 @@ async fn source_names(node: &NodeHandle, trunk: &Trunk) -> Vec<Finding> {
 
 /// Whether the accounts to which calls go are registered.
 fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &Ours) -> Vec<Finding> {
-    let is_called =
-        |account: u8| trunk.delivery.targets.iter().any(|it| *it.plain() == TargetSpec::Account(account));
-    let called = trunk.accounts.iter().zip(1u8..).filter(|(_, number)| is_called(*number));
+    let is_called = |account: u8| {
+        trunk
+            .delivery
+            .targets
+            .iter()
+            .any(|it| *it.plain() == TargetSpec::Account(account))
+    };
+    let called = trunk
+        .accounts
+        .iter()
+        .zip(1u8..)
+        .filter(|(_, number)| is_called(*number));
     let finding = |(account, number): (&trunk::Account, u8)| {
-        let bindings = node.cluster().read(|state| state.bindings_of(&trunk.name, number));
-        let sources: Vec<String> = bindings.iter().map(|it| it.place.flow.remote.to_string()).collect();
+        let bindings = node
+            .cluster()
+            .read(|state| state.bindings_of(&trunk.name, number));
+        let sources: Vec<String> = bindings
+            .iter()
+            .map(|it| it.place.flow.remote.to_string())
+            .collect();
         let name = &account.username;
         match sources[..] {
             [_, ..] => {
@@ -232,8 +338,14 @@ fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &Ours) -> Vec<Finding> {
             }
             [] => {
                 let (domain, at) = (&node.config().domain, &ours.signalling);
-                let advice = format!("let the PBX register as {name} in the domain {domain}, at {at}");
-                Finding::new("registration", Outcome::Failed, format!("{name} is not registered"), advice)
+                let advice =
+                    format!("let the PBX register as {name} in the domain {domain}, at {at}");
+                Finding::new(
+                    "registration",
+                    Outcome::Failed,
+                    format!("{name} is not registered"),
+                    advice,
+                )
             }
         }
     };
@@ -250,8 +362,19 @@ async fn refused(
     let numbers = resources.numbers_of(&trunk.name);
     let names: Vec<&str> = numbers
         .map(|number| &*number.e164)
-        .chain(trunk.caller_ids.iter().chain(&trunk.default_caller_id).map(String::as_str))
-        .chain(trunk.accounts.iter().map(|account| account.username.as_str()))
+        .chain(
+            trunk
+                .caller_ids
+                .iter()
+                .chain(&trunk.default_caller_id)
+                .map(String::as_str),
+        )
+        .chain(
+            trunk
+                .accounts
+                .iter()
+                .map(|account| account.username.as_str()),
+        )
         .collect();
     let bare = |name: &str| name.trim_start_matches('+').to_owned();
     let is_one = |said: &str| {
@@ -261,9 +384,14 @@ async fn refused(
     let mut refusals = node.refused().await.refusals;
     refusals.sort_by_key(|(_, refusal)| std::cmp::Reverse(refusal.last_at));
     let of_trunk = refusals.iter().map(|(_, refusal)| refusal).filter(|it| {
-        let is_its_address = trunk.access.networks.iter().any(|network| network.contains(&it.source));
+        let is_its_address = trunk
+            .access
+            .networks
+            .iter()
+            .any(|network| network.contains(&it.source));
         let has_its_name = is_one(&it.from) || (it.method == "REGISTER" && is_one(&it.number));
-        is_its_address || (has_its_name && !view.is_some_and(|view| view.is_foreign_source(it.source)))
+        is_its_address
+            || (has_its_name && !view.is_some_and(|view| view.is_foreign_source(it.source)))
     });
     let finding = |it: &node::Refusal| {
         let found = format!(
@@ -285,24 +413,48 @@ async fn refused(
 
 /// Checks the trunk's latest CDRs: whether calls arrived, and from which sides audio was received.
 fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Finding> {
-    let filter =
-        CdrFilter { trunk: Some(trunk.name.to_string()), limit: Some(CALLS_MAX), ..CdrFilter::default() };
+    let filter = CdrFilter {
+        trunk: Some(trunk.name.to_string()),
+        limit: Some(CALLS_MAX),
+        ..CdrFilter::default()
+    };
     let records = view::latest_records(node, filter, view);
     let Some(last) = records.last() else {
         let advice = "place a call to one of its numbers and one from it, then look again";
-        return vec![Finding::new("call", Outcome::Unknown, "there was no call yet".to_owned(), advice)];
+        return vec![Finding::new(
+            "call",
+            Outcome::Unknown,
+            "there was no call yet".to_owned(),
+            advice,
+        )];
     };
-    let answered = records.iter().rfind(|record| !record["answered_at"].is_null());
+    let answered = records
+        .iter()
+        .rfind(|record| !record["answered_at"].is_null());
     let text = |record: &Value, name: &str| record[name].as_str().unwrap_or_default().to_owned();
     let call = |record: &Value| {
-        let (from, to, at) = (text(record, "from"), text(record, "to"), text(record, "started_at"));
+        let (from, to, at) = (
+            text(record, "from"),
+            text(record, "to"),
+            text(record, "started_at"),
+        );
         format!("the call from {from} to {to} at {at}")
     };
     let mut findings = Vec::new();
     findings.push(match answered {
-        Some(record) => Finding::new("call", Outcome::Ok, format!("{} was answered", call(record)), ""),
+        Some(record) => Finding::new(
+            "call",
+            Outcome::Ok,
+            format!("{} was answered", call(record)),
+            "",
+        ),
         None => {
-            let found = format!("{} ended with {}: {}", call(last), last["sip_status"], text(last, "reason"));
+            let found = format!(
+                "{} ended with {}: {}",
+                call(last),
+                last["sip_status"],
+                text(last, "reason")
+            );
             Finding::new(
                 "call",
                 Outcome::Failed,
@@ -311,10 +463,17 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
             )
         }
     });
-    if let Some((record, flow)) =
-        records.iter().rev().find_map(|record| Some((record, flows(record).next()?)))
+    if let Some((record, flow)) = records
+        .iter()
+        .rev()
+        .find_map(|record| Some((record, flows(record).next()?)))
     {
-        findings.push(Finding::new("flow", Outcome::Ok, format!("{} reached flow {flow}", call(record)), ""));
+        findings.push(Finding::new(
+            "flow",
+            Outcome::Ok,
+            format!("{} reached flow {flow}", call(record)),
+            "",
+        ));
     }
     if let Some(record) = answered {
         let finding = sound(record, &call(record));
@@ -325,10 +484,14 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
     }
     findings.extend(audio::findings(&trunk.name, &records, call));
     let has = |record: &Value, event: &str| {
-        record["events"].as_array().is_some_and(|events| events.iter().any(|it| it == event))
+        record["events"]
+            .as_array()
+            .is_some_and(|events| events.iter().any(|it| it == event))
     };
     for side in ["caller", "callee"] {
-        let hidden = records.iter().rfind(|record| has(record, &format!("private-address-from-{side}")));
+        let hidden = records
+            .iter()
+            .rfind(|record| has(record, &format!("private-address-from-{side}")));
         if let Some(record) = hidden {
             let found = format!("the {side} named a private address in {}", call(record));
             let advice = "tell that device its public address, or switch off its SIP helper (ALG); it was served \
@@ -345,26 +508,41 @@ fn flows(record: &Value) -> impl Iterator<Item = &str> {
 }
 
 fn targets_tried(record: &Value) -> impl DoubleEndedIterator<Item = &str> {
-    record["attempts"].as_array().into_iter().flatten().filter_map(|attempt| attempt["target"].as_str())
+    record["attempts"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|attempt| attempt["target"].as_str())
 }
 
 /// Whether the relay received RTP from both sides of an answered call.
 fn sound(record: &Value, call: &str) -> Finding {
-    let ended_in_flow = targets_tried(record).next_back().is_some_and(|target| target.starts_with("flow:"));
+    let ended_in_flow = targets_tried(record)
+        .next_back()
+        .is_some_and(|target| target.starts_with("flow:"));
     let has_event = |side: &str| {
-        record["events"]
-            .as_array()
-            .is_some_and(|events| events.iter().any(|it| *it == format!("no-audio-from-{side}")))
+        record["events"].as_array().is_some_and(|events| {
+            events
+                .iter()
+                .any(|it| *it == format!("no-audio-from-{side}"))
+        })
     };
     let advice = "open the firewall there as told below, and see `media.nat`";
     let failed = |side: &str| {
-        Finding::new("sound", Outcome::Failed, format!("no sound from the {side} in {call}"), advice)
+        Finding::new(
+            "sound",
+            Outcome::Failed,
+            format!("no sound from the {side} in {call}"),
+            advice,
+        )
     };
     match [&record["packets_a"], &record["packets_b"]].map(Value::as_u64) {
         _ if has_event("caller") => failed("caller"),
         _ if has_event("callee") && !ended_in_flow => failed("callee"),
         [None, None] => {
-            let found = format!("no packets were counted in {call}: its media may have gone from end to end");
+            let found = format!(
+                "no packets were counted in {call}: its media may have gone from end to end"
+            );
             Finding::new(
                 "sound",
                 Outcome::Todo,
@@ -387,7 +565,8 @@ fn sound(record: &Value, call: &str) -> Finding {
         ),
         [_, None | Some(0)] => failed("callee"),
         [Some(caller), Some(callee)] => {
-            let found = format!("both sides were heard in {call}: {caller} and {callee} RTP packets");
+            let found =
+                format!("both sides were heard in {call}: {caller} and {callee} RTP packets");
             Finding::new("sound", Outcome::Ok, found, "")
         }
     }
@@ -403,7 +582,10 @@ struct Ours {
 impl Ours {
     fn of(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> Ours {
         let Addresses { signalling, media } = Addresses::of(node, resources, trunk);
-        Ours { signalling: signalling.join(", "), media: media.join(", and ") }
+        Ours {
+            signalling: signalling.join(", "),
+            media: media.join(", and "),
+        }
     }
 
     /// The traffic that the PBX's firewall must allow.
@@ -416,7 +598,8 @@ impl Ours {
             _ => format!("sound from and to {media}"),
         };
         let found = "what the firewall before the PBX has to let through".to_owned();
-        let advice = format!("SIP from and to {signalling}; {sound}; and it must not rewrite SIP (ALG off)");
+        let advice =
+            format!("SIP from and to {signalling}; {sound}; and it must not rewrite SIP (ALG off)");
         Finding::new("firewall", Outcome::Todo, found, advice)
     }
 }

@@ -21,7 +21,12 @@ pub(super) struct Targets {
 }
 
 /// Follows every entry of a trunk.
-pub(super) fn of(node: &NodeHandle, resources: &Resources, caller: &Caller, trunk: &Trunk) -> Targets {
+pub(super) fn of(
+    node: &NodeHandle,
+    resources: &Resources,
+    caller: &Caller,
+    trunk: &Trunk,
+) -> Targets {
     let mut walk = Walk {
         node,
         resources,
@@ -31,31 +36,52 @@ pub(super) fn of(node: &NodeHandle, resources: &Resources, caller: &Caller, trun
         restricted: BTreeMap::new(),
         is_hidden: false,
     };
-    let own =
-        resources.numbers_of(&trunk.name).flat_map(|number| number.forward.iter().chain(&number.delivery));
-    let queue = trunk.destinations.fallout.iter().filter(|it| resources.number(it).is_some());
-    let mut entries: BTreeSet<TargetSpec> =
-        trunk.delivery.targets.iter().chain(&trunk.delivery.failover).cloned().collect();
+    let own = resources
+        .numbers_of(&trunk.name)
+        .flat_map(|number| number.forward.iter().chain(&number.delivery));
+    let queue = trunk
+        .destinations
+        .fallout
+        .iter()
+        .filter(|it| resources.number(it).is_some());
+    let mut entries: BTreeSet<TargetSpec> = trunk
+        .delivery
+        .targets
+        .iter()
+        .chain(&trunk.delivery.failover)
+        .cloned()
+        .collect();
     entries.extend(own.cloned().chain(queue.cloned().map(TargetSpec::Number)));
     entries.extend([TargetSpec::Account(1), TargetSpec::Account(2)]);
     let mut targets = Targets::default();
     for entry in entries {
         walk.follow(trunk, &entry);
         walk.seen.clear();
-        let is_indirect =
-            matches!(entry.plain(), TargetSpec::Number(_) | TargetSpec::Trunk { .. } | TargetSpec::Flow(_));
+        let is_indirect = matches!(
+            entry.plain(),
+            TargetSpec::Number(_) | TargetSpec::Trunk { .. } | TargetSpec::Flow(_)
+        );
         if std::mem::take(&mut walk.is_hidden) {
             targets.hidden.insert(entry.to_string());
         } else if walk.found.is_empty()
-            && matches!(entry.plain(), TargetSpec::Number(_) | TargetSpec::Trunk { .. })
+            && matches!(
+                entry.plain(),
+                TargetSpec::Number(_) | TargetSpec::Trunk { .. }
+            )
         {
             targets.dead_ends.insert(entry.to_string());
         }
         for target in walk.found.drain(..) {
-            targets.all.entry(target).or_insert_with(|| is_indirect.then(|| entry.to_string()));
+            targets
+                .all
+                .entry(target)
+                .or_insert_with(|| is_indirect.then(|| entry.to_string()));
         }
     }
-    Targets { restricted: walk.restricted, ..targets }
+    Targets {
+        restricted: walk.restricted,
+        ..targets
+    }
 }
 
 struct Walk<'a> {
@@ -74,7 +100,8 @@ impl Walk<'_> {
             self.is_hidden = true;
             return;
         }
-        if self.seen.len() >= ENTRIES_MAX || !self.seen.insert((owner.name.clone(), entry.clone())) {
+        if self.seen.len() >= ENTRIES_MAX || !self.seen.insert((owner.name.clone(), entry.clone()))
+        {
             return;
         }
         let resources = self.resources;
@@ -82,11 +109,18 @@ impl Walk<'_> {
             TargetSpec::Scheduled(it) => self.follow(owner, &it.target),
             TargetSpec::Sip(_) | TargetSpec::Srv(_) => {
                 if let Some(target) = entry.sip_target() {
-                    self.add(owner, target.peer(), resources.is_tenant_target(&owner.name, &target));
+                    self.add(
+                        owner,
+                        target.peer(),
+                        resources.is_tenant_target(&owner.name, &target),
+                    );
                 }
             }
             TargetSpec::Account(account) => {
-                let bound = self.node.cluster().read(|state| state.bindings_of(&owner.name, *account));
+                let bound = self
+                    .node
+                    .cluster()
+                    .read(|state| state.bindings_of(&owner.name, *account));
                 for target in bound.iter().filter_map(|it| it.place.asked_at()) {
                     self.add(owner, target, true);
                 }
@@ -101,18 +135,29 @@ impl Walk<'_> {
             }
             TargetSpec::Stream(_) | TargetSpec::Lookup(_) => {}
             TargetSpec::Flow(name) => {
-                let Some(flow) = resources.flows.get(name).filter(|flow| flow.serves(owner)) else { return };
+                let Some(flow) = resources.flows.get(name).filter(|flow| flow.serves(owner)) else {
+                    return;
+                };
                 for connect in flow.typed_steps().iter().flat_map(trunk::Step::connects) {
                     self.follow_all(owner, &connect.targets);
-                    let party = Party::Trunk { name: owner.name.clone(), account: None };
-                    self.restricted
-                        .extend(connect.restricted.iter().map(|target| (target.peer(), party.clone())));
+                    let party = Party::Trunk {
+                        name: owner.name.clone(),
+                        account: None,
+                    };
+                    self.restricted.extend(
+                        connect
+                            .restricted
+                            .iter()
+                            .map(|target| (target.peer(), party.clone())),
+                    );
                 }
                 match flow.fallout.as_ref().map(|_| &flow.fallout_via) {
                     Some(FalloutVia::Trunk) => self.follow_all(owner, &owner.delivery.targets),
-                    Some(FalloutVia::Gateway(name)) => {
-                        resources.gateways.get(name).into_iter().for_each(|it| self.add_gateway(it))
-                    }
+                    Some(FalloutVia::Gateway(name)) => resources
+                        .gateways
+                        .get(name)
+                        .into_iter()
+                        .for_each(|it| self.add_gateway(it)),
                     None => {}
                 }
             }
@@ -121,7 +166,13 @@ impl Walk<'_> {
 
     fn add(&mut self, owner: &Trunk, target: SipTarget, is_restricted: bool) {
         if is_restricted {
-            self.restricted.insert(target.clone(), Party::Trunk { name: owner.name.clone(), account: None });
+            self.restricted.insert(
+                target.clone(),
+                Party::Trunk {
+                    name: owner.name.clone(),
+                    account: None,
+                },
+            );
         }
         self.found.push(target);
     }
@@ -133,7 +184,10 @@ impl Walk<'_> {
     fn follow_number(&mut self, owner: &Trunk, called: &str) {
         let resources = self.resources;
         let called = &trunk::DialPlan::new(resources, owner).target(called);
-        match called.hosted(resources).and_then(|(number, _)| Some((number, resources.trunk_of(number)?))) {
+        match called
+            .hosted(resources)
+            .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)))
+        {
             Some((number, trunk)) => {
                 for entry in number.targets(trunk) {
                     self.follow(trunk, entry);
@@ -142,7 +196,11 @@ impl Walk<'_> {
             }
             None => resources
                 .gate()
-                .carriers(owner, called, trunk::Routing::new(0, &trunk::NoBindings, self.node.wall()))
+                .carriers(
+                    owner,
+                    called,
+                    trunk::Routing::new(0, &trunk::NoBindings, self.node.wall()),
+                )
                 .iter()
                 .for_each(|it| self.add_gateway(it.gateway)),
         }
@@ -150,7 +208,8 @@ impl Walk<'_> {
 
     fn add_gateway(&mut self, gateway: &Gateway) {
         if self.caller.sees(gateway.tenant.as_ref()) {
-            self.found.extend(gateway.targets.iter().map(SipTarget::peer));
+            self.found
+                .extend(gateway.targets.iter().map(SipTarget::peer));
         } else {
             self.is_hidden = true;
         }

@@ -26,11 +26,18 @@ struct Routed {
 impl Dialer {
     /// Sends the question of the current attempt. A successor sends it again.
     pub(super) fn ask(&mut self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
-        let (attempt, trunk, admit) = (self.attempt()?, self.target()?.party.name().clone(), &self.admit);
+        let (attempt, trunk, admit) = (
+            self.attempt()?,
+            self.target()?.party.name().clone(),
+            &self.admit,
+        );
         let Some(owner) = cx.trunk(&trunk) else {
             return Some(Dialled::Failed(503));
         };
-        let (timeout, key) = (owner.delivery.lookup_timeout, cx.secret().lookup_key(owner, cx.resources()));
+        let (timeout, key) = (
+            owner.delivery.lookup_timeout,
+            cx.secret().lookup_key(owner, cx.resources()),
+        );
         let tenant = owner.tenant.clone();
         let body = json!({
             "id": cx.id().to_string(),
@@ -44,7 +51,14 @@ impl Dialer {
         let (body, seconds) = (body.to_string().into_bytes(), cx.wall().0.div_euclid(1_000));
         let signature = auth::webhook_signature(key.as_bytes(), seconds, &body);
         self.current().respond_by = Some(cx.now() + timeout);
-        let question = Question { attempt, tenant, url: url.clone(), body, signature, timeout };
+        let question = Question {
+            attempt,
+            tenant,
+            url: url.clone(),
+            body,
+            signature,
+            timeout,
+        };
         cx.output(Output::Ask(Box::new(question)));
         None
     }
@@ -58,13 +72,28 @@ impl Dialer {
         let Some(routed) = body.and_then(|body| serde_json::from_slice::<Routed>(body).ok()) else {
             return Some(Dialled::Failed(502));
         };
-        if let Some(status) = routed.refuse.filter(|it| (400..700).contains(it) && ![401, 407].contains(it)) {
-            let reason: String =
-                routed.reason.unwrap_or_default().chars().filter(|it| !it.is_control()).take(100).collect();
+        if let Some(status) = routed
+            .refuse
+            .filter(|it| (400..700).contains(it) && ![401, 407].contains(it))
+        {
+            let reason: String = routed
+                .reason
+                .unwrap_or_default()
+                .chars()
+                .filter(|it| !it.is_control())
+                .take(100)
+                .collect();
             self.fail(cx, None);
             return Some(Dialled::Refuse(Answer::new(
                 status,
-                format!("lookup: {}", if reason.is_empty() { "refused" } else { &reason }),
+                format!(
+                    "lookup: {}",
+                    if reason.is_empty() {
+                        "refused"
+                    } else {
+                        &reason
+                    }
+                ),
             )));
         }
         let onward = self.routed_targets(cx, &routed)?;
@@ -76,7 +105,14 @@ impl Dialer {
             cx,
             Attempt {
                 onward,
-                ..Attempt::plain(attempt + 1, current + 1, AttemptEnd { status: 302, at: cx.wall() })
+                ..Attempt::plain(
+                    attempt + 1,
+                    current + 1,
+                    AttemptEnd {
+                        status: 302,
+                        at: cx.wall(),
+                    },
+                )
             },
         );
         None
@@ -94,18 +130,29 @@ impl Dialer {
             routing: cx.routing(&admit.facts),
         };
         let (is_restricted, headers) = (asked.lookup()?.is_restricted, headers(routed, asked));
-        let is_ours =
-            |it: &Target| target_address(it).is_some_and(|at| cx.context().has_socket(it.transport, at));
+        let is_ours = |it: &Target| {
+            target_address(it).is_some_and(|at| cx.context().has_socket(it.transport, at))
+        };
         let expand = |text: &String| {
-            let targets = TargetSpec::parse(text)
-                .map(|spec| Chosen { spec: &spec, is_restricted }.targets(cx.resources(), &call));
+            let targets = TargetSpec::parse(text).map(|spec| {
+                Chosen {
+                    spec: &spec,
+                    is_restricted,
+                }
+                .targets(cx.resources(), &call)
+            });
             targets
                 .unwrap_or_default()
                 .into_iter()
                 .filter(|it| it.lookup().is_none() && !is_ours(it))
                 .collect::<Vec<_>>()
         };
-        let lists: Vec<_> = routed.targets.iter().take(TARGETS_MAX).map(expand).collect();
+        let lists: Vec<_> = routed
+            .targets
+            .iter()
+            .take(TARGETS_MAX)
+            .map(expand)
+            .collect();
         if lists.iter().any(Vec::is_empty) {
             cx.note(CdrEvent::LookupTargetRefused);
         }
@@ -114,7 +161,10 @@ impl Dialer {
                 .into_iter()
                 .flatten()
                 .take(TARGETS_MAX)
-                .map(|it| Target { headers: headers.clone(), ..it })
+                .map(|it| Target {
+                    headers: headers.clone(),
+                    ..it
+                })
                 .collect(),
         )
     }
@@ -122,30 +172,56 @@ impl Dialer {
 
 /// Whether a header field carries an application's data.
 fn is_of_application(name: &str) -> bool {
-    let is_token = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let is_token = name
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     is_token
         && (name.eq_ignore_ascii_case("User-to-User")
-            || name.get(..2).is_some_and(|it| it.eq_ignore_ascii_case("X-")))
+            || name
+                .get(..2)
+                .is_some_and(|it| it.eq_ignore_ascii_case("X-")))
 }
 
 /// The application's fields of the INVITE that a callee of the trunk would get.
 fn passed_headers(cx: &Scope, invite: &Message<'_>) -> serde_json::Map<String, serde_json::Value> {
-    let (passage, text) =
-        (cx.passage(invite, Side::Egress), |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned());
-    let passed =
-        invite.headers().filter(|it| passage.lets(it)).map(|it| (text(it.name), text(it.value).into()));
+    let (passage, text) = (cx.passage(invite, Side::Egress), |bytes: &[u8]| {
+        String::from_utf8_lossy(bytes).into_owned()
+    });
+    let passed = invite
+        .headers()
+        .filter(|it| passage.lets(it))
+        .map(|it| (text(it.name), text(it.value).into()));
     passed.filter(|(name, _)| is_of_application(name)).collect()
 }
 
 /// The fields of an answer that may go into an INVITE, and those of an earlier look-up that it does not replace.
 fn headers(routed: &Routed, asked: &Target) -> Option<Box<[(String, String)]>> {
-    let text = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let all = routed.headers.iter().map(|(name, value)| (name.clone(), text(value)));
+    let text = |value: &serde_json::Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    let all = routed
+        .headers
+        .iter()
+        .map(|(name, value)| (name.clone(), text(value)));
     let fit = all.filter(|(name, value)| {
-        is_of_application(name) && name.len() + value.len() <= 256 && !value.contains(char::is_control)
+        is_of_application(name)
+            && name.len() + value.len() <= 256
+            && !value.contains(char::is_control)
     });
-    let is_replaced = |name: &str| routed.headers.keys().any(|key| key.eq_ignore_ascii_case(name));
-    let earlier = asked.headers.iter().flatten().filter(|(name, _)| !is_replaced(name)).cloned();
+    let is_replaced = |name: &str| {
+        routed
+            .headers
+            .keys()
+            .any(|key| key.eq_ignore_ascii_case(name))
+    };
+    let earlier = asked
+        .headers
+        .iter()
+        .flatten()
+        .filter(|(name, _)| !is_replaced(name))
+        .cloned();
     let headers: Box<[_]> = fit.chain(earlier).take(HEADERS_MAX).collect();
     (!headers.is_empty()).then_some(headers)
 }

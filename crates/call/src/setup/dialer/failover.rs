@@ -26,7 +26,9 @@ impl Dialer {
     /// Notes the end of the current attempt. Gives whether it was open. A response that comes later still needs its ACK.
     pub fn fail(&mut self, cx: &Scope, response: Option<Box<OwnedMessage>>) -> bool {
         let is_calling = self.is_calling(cx);
-        let Some(attempt) = &mut self.attempt else { return false };
+        let Some(attempt) = &mut self.attempt else {
+            return false;
+        };
         let was_open = attempt.is_open() && is_calling;
         attempt.end = match (response, std::mem::replace(&mut attempt.end, End::Open)) {
             (Some(response), _) | (None, End::Held(response, _) | End::Response(response)) => {
@@ -53,8 +55,13 @@ impl Dialer {
         if self.target().is_some_and(|it| it.lookup().is_some()) && status != 404 {
             cx.note(CdrEvent::LookupFailed);
         }
-        let (view, ended) =
-            (response.as_deref().map(OwnedMessage::view), AttemptEnd { status, at: cx.wall() });
+        let (view, ended) = (
+            response.as_deref().map(OwnedMessage::view),
+            AttemptEnd {
+                status,
+                at: cx.wall(),
+            },
+        );
         let mut next = Attempt::plain(number, target, ended);
         let mut unfollowed = None;
         if self.hunt.is_some() {
@@ -66,10 +73,16 @@ impl Dialer {
         } else if !self.retries(cx, media, view.as_ref())
             && !self.tries_next_host(status, view.is_some(), has_rung)
         {
-            let redirect =
-                view.as_ref().filter(|_| status / 100 == 3).and_then(|it| self.redirected(cx, target, it));
-            next.onward =
-                redirect.transpose().map_err(|why| unfollowed = Some(why)).ok().flatten().unwrap_or_default();
+            let redirect = view
+                .as_ref()
+                .filter(|_| status / 100 == 3)
+                .and_then(|it| self.redirected(cx, target, it));
+            next.onward = redirect
+                .transpose()
+                .map_err(|why| unfollowed = Some(why))
+                .ok()
+                .flatten()
+                .unwrap_or_default();
             let after = if next.onward.is_empty() {
                 self.next_after_failure(cx, target, status, view.is_some())
             } else {
@@ -80,7 +93,11 @@ impl Dialer {
         if next.from_target != u16::MAX {
             self.propose(
                 cx,
-                Attempt { session_expires: self.session_expires, challenge: self.challenge.clone(), ..next },
+                Attempt {
+                    session_expires: self.session_expires,
+                    challenge: self.challenge.clone(),
+                    ..next
+                },
             );
             return None;
         }
@@ -89,7 +106,10 @@ impl Dialer {
                 Verdict::Ours(cx.unanswered(cx.party_of(Side::Egress), &it.view()))
             }
             Some(it) if status / 100 != 3 => Verdict::Theirs(it),
-            _ => Verdict::Ours(Answer { recorded: unfollowed, ..reject::unreached(status) }),
+            _ => Verdict::Ours(Answer {
+                recorded: unfollowed,
+                ..reject::unreached(status)
+            }),
         };
         if verdict.status() != status || keeps_status {
             cx.lazy(Change::Attempt(next));
@@ -101,22 +121,34 @@ impl Dialer {
     /// (RFC 3261 §22.3), without SRTP, or with other codecs.
     fn retries(&mut self, cx: &Scope, media: &mut Media, response: Option<&Message<'_>>) -> bool {
         let status = response.and_then(Message::status).unwrap_or_default();
-        let demanded = response.filter(|_| status == 422).and_then(|it| it.min_se().ok().flatten());
+        let demanded = response
+            .filter(|_| status == 422)
+            .and_then(|it| it.min_se().ok().flatten());
         if let Some(mut challenge) = response.and_then(|it| self.challenged(cx, it)) {
             if self.located.is_some() && cx.context().bindings.records_events() {
-                challenge.host = self.invite().map(|invite| (invite.flow().transport, invite.flow().remote));
+                challenge.host = self
+                    .invite()
+                    .map(|invite| (invite.flow().transport, invite.flow().remote));
             }
             self.challenge = Some(Box::new(challenge));
             return true;
         }
         // A target that the operator wants after 488 comes before transcoding.
-        let is_last = || self.target_index().and_then(|it| self.next_target(cx, it, status, true)).is_none();
+        let is_last = || {
+            self.target_index()
+                .and_then(|it| self.next_target(cx, it, status, true))
+                .is_none()
+        };
         if demanded > self.session_expires
             || media.retry_in_clear(cx, status)
-            || (status == 488 && is_last() && (media.retry_with_all_codecs(cx) || media.retry_transcoded(cx)))
+            || (status == 488
+                && is_last()
+                && (media.retry_with_all_codecs(cx) || media.retry_transcoded(cx)))
         {
             self.session_expires = self.session_expires.max(demanded);
-            self.challenge.iter_mut().for_each(|challenge| challenge.use_again());
+            self.challenge
+                .iter_mut()
+                .for_each(|challenge| challenge.use_again());
             return true;
         }
         self.challenge = None;
@@ -127,12 +159,16 @@ impl Dialer {
     /// The challenge that the next INVITE to this target answers, if one may be answered.
     fn challenged(&self, identity: &Identity, response: &Message<'_>) -> Option<Challenged> {
         let (lines, by_proxy) = lines(response.status()?)?;
-        let Party::Gateway { name } = &self.target()?.party else { return None };
+        let Party::Gateway { name } = &self.target()?.party else {
+            return None;
+        };
         identity.resources().gateways.get(name)?.accounts.first()?;
         let had = self.challenge.as_deref();
         let challenge = topmost(response, lines, by_proxy, had.map(|had| had.realm.as_str()))?;
         // A second challenge means a wrong password, unless the nonce was stale (RFC 7616 §3.3).
-        let Some(had) = had else { return Some(challenge) };
+        let Some(had) = had else {
+            return Some(challenge);
+        };
         (is_stale(response, lines) && had.answers() < ANSWERS_MAX).then(|| challenge.after(had))
     }
 
@@ -153,13 +189,17 @@ impl Dialer {
 
     /// Whether the current target is a Contact that the call skips: none of its hosts responds, and another target follows.
     pub(super) fn skips_contact(&self, cx: &Scope, media: &Media, hops: &[Hop]) -> bool {
-        let Some(attempt) = &self.attempt else { return false };
+        let Some(attempt) = &self.attempt else {
+            return false;
+        };
         // A predecessor may have sent this INVITE already.
         let is_new = self.series == Some((attempt.target, attempt.number)) && !media.is_resumed();
         is_new
             && self.is_at_contact()
             && hops.iter().all(|hop| cx.context().bindings.is_silent(*hop))
-            && self.next_after_failure(cx, attempt.target, 503, false).is_some()
+            && self
+                .next_after_failure(cx, attempt.target, 503, false)
+                .is_some()
     }
 
     /// Whether the current target is a trusted Contact of a redirect.
@@ -228,7 +268,10 @@ impl Dialer {
         let plan = &self.admit.plan;
         let (mut tried, mut waiting) = plan.targets.split_at_checked(usize::from(current) + 1)?;
         // Each target of a hunt is a new request: the redirects of earlier targets and rounds are no loop.
-        let first = self.hunt.and_then(|_| tried.iter().rposition(|it| it.redirected.is_none())).unwrap_or(0);
+        let first = self
+            .hunt
+            .and_then(|_| tried.iter().rposition(|it| it.redirected.is_none()))
+            .unwrap_or(0);
         tried = tried.get(first..)?;
         let (target, resources) = (tried.last()?, cx.resources());
         if planted("redirect-waiting-contact-twice") {
@@ -236,20 +279,34 @@ impl Dialer {
         }
         // A URI to which the call was sent before, and whose turn will come, is in the target set (RFC 3261 §8.1.3.4).
         let waiting = waiting.iter().filter(|target| target.redirected.is_some());
-        let known: Vec<&str> = tried.iter().chain(waiting).map(|target| target.uri.as_str()).collect();
+        let known: Vec<&str> = tried
+            .iter()
+            .chain(waiting)
+            .map(|target| target.uri.as_str())
+            .collect();
         let refusal = std::cell::OnceCell::new();
         let forwards = |trunk: &_, user: &str| {
-            let forwarded = resources.forward(trunk, &target.party, user, cx.routing(&self.admit.facts));
-            let mut forwarded = forwarded.map_err(|reject| refusal.set(reject.to_string())).ok()?;
+            let forwarded =
+                resources.forward(trunk, &target.party, user, cx.routing(&self.admit.facts));
+            let mut forwarded = forwarded
+                .map_err(|reject| refusal.set(reject.to_string()))
+                .ok()?;
             pass_called(resources, &target.party, user, &mut forwarded);
             // Do not forward to a URI that is already in the plan.
-            forwarded.targets.retain(|it| plan.targets.iter().skip(first).all(|known| known.uri != it.uri));
+            forwarded.targets.retain(|it| {
+                plan.targets
+                    .iter()
+                    .skip(first)
+                    .all(|known| known.uri != it.uri)
+            });
             Some(forwarded)
         };
         let settings = settings(resources, &target.party)?;
         let offered = offered(response, settings.outbound.proxy.is_some());
-        let contact =
-            offered.first().map(|it| format!(" (Contact {})", trunk::clipped(&it.uri))).unwrap_or_default();
+        let contact = offered
+            .first()
+            .map(|it| format!(" (Contact {})", trunk::clipped(&it.uri)))
+            .unwrap_or_default();
         let (dialled, has_rung) = (plan.called.as_str(), self.has_progressed);
         let mut followed = settings.redirect.follow(
             response.status()?,
@@ -259,9 +316,20 @@ impl Dialer {
             &known,
             &forwards,
         );
-        let redirection = Redirection { resources, from: target, settings, dialled, response, has_rung };
+        let redirection = Redirection {
+            resources,
+            from: target,
+            settings,
+            dialled,
+            response,
+            has_rung,
+        };
         for target in followed.iter_mut().flatten() {
-            if target.redirected.as_ref().is_some_and(|it| !it.reauthorized) {
+            if target
+                .redirected
+                .as_ref()
+                .is_some_and(|it| !it.reauthorized)
+            {
                 settings.outbound.send_to_proxy(target);
             }
             if cx.context().bindings.has_numbered_fields() {
@@ -275,7 +343,9 @@ impl Dialer {
             if let Some(event) = redirect_event(unfollowed) {
                 cx.note(event);
             }
-            let reason = refusal.into_inner().filter(|_| unfollowed == Unfollowed::Unauthorized);
+            let reason = refusal
+                .into_inner()
+                .filter(|_| unfollowed == Unfollowed::Unauthorized);
             reason.unwrap_or_else(|| unfollowed.reason().to_owned()) + &contact
         }))
     }
@@ -283,8 +353,10 @@ impl Dialer {
 
 /// Records the header fields of followed Contacts that their targets will not get.
 fn note_dropped_headers(cx: &mut Scope, offered: &[Offered], targets: &[Target]) {
-    let is_forwarded =
-        targets.iter().filter_map(|target| target.redirected.as_ref()).any(|by| by.reauthorized);
+    let is_forwarded = targets
+        .iter()
+        .filter_map(|target| target.redirected.as_ref())
+        .any(|by| by.reauthorized);
     let mut names = BTreeSet::new();
     for contact in offered {
         let own = targets.iter().find(|target| target.uri == contact.uri);
@@ -292,7 +364,10 @@ fn note_dropped_headers(cx: &mut Scope, offered: &[Offered], targets: &[Target])
             continue;
         }
         names.extend(&contact.dropped);
-        if own.and_then(|target| target.redirected.as_ref()).is_none_or(|by| by.headers.is_empty()) {
+        if own
+            .and_then(|target| target.redirected.as_ref())
+            .is_none_or(|by| by.headers.is_empty())
+        {
             names.extend(contact.headers.iter().map(|(name, _)| name));
         }
     }
@@ -319,13 +394,25 @@ const fn redirect_event(unfollowed: Unfollowed) -> Option<CdrEvent> {
 /// The first later target that is another binding of the current target's account, and has not been tried.
 fn next_device(targets: &[Target], current: u16) -> Option<u16> {
     let (tried, later) = targets.split_at_checked(usize::from(current) + 1)?;
-    let account = &tried.last().filter(|it| matches!(it.party, Party::Trunk { account: Some(_), .. }))?.party;
+    let account = &tried
+        .last()
+        .filter(|it| {
+            matches!(
+                it.party,
+                Party::Trunk {
+                    account: Some(_),
+                    ..
+                }
+            )
+        })?
+        .party;
     let is_tried = |next: &Target| {
-        tried
-            .iter()
-            .any(|it| (&it.party, &it.uri, &it.host, it.port) == (account, &next.uri, &next.host, next.port))
+        tried.iter().any(|it| {
+            (&it.party, &it.uri, &it.host, it.port) == (account, &next.uri, &next.host, next.port)
+        })
     };
-    let is_device = |it: &Target| it.party == *account && it.registered.is_some() && it.redirected.is_none();
+    let is_device =
+        |it: &Target| it.party == *account && it.registered.is_some() && it.redirected.is_none();
     let found = later.iter().position(|it| is_device(it) && !is_tried(it))?;
     u16::try_from(tried.len() + found).ok()
 }

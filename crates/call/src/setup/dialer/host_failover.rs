@@ -19,9 +19,16 @@ impl HostFailover {
         let Some(target) = record.attempts.last().map(|tried| tried.target) else {
             return HostFailover::default();
         };
-        let of_target = record.attempts.iter().rev().take_while(|tried| tried.target == target);
+        let of_target = record
+            .attempts
+            .iter()
+            .rev()
+            .take_while(|tried| tried.target == target);
         let failed = of_target.filter(|tried| has_failed(tried)).count();
-        HostFailover { target, passed: u16::try_from(failed).unwrap_or(u16::MAX) }
+        HostFailover {
+            target,
+            passed: u16::try_from(failed).unwrap_or(u16::MAX),
+        }
     }
 
     /// The next attempt is to this target.
@@ -39,7 +46,9 @@ impl HostFailover {
 
 /// §4.3: the host timed out, was unreachable or sent 503.
 fn has_failed(tried: &Tried) -> bool {
-    tried.ended.is_some_and(|ended| matches!(ended.status, 408 | 503))
+    tried
+        .ended
+        .is_some_and(|ended| matches!(ended.status, 408 | 503))
 }
 
 #[cfg(test)]
@@ -51,7 +60,10 @@ mod tests {
     use super::*;
 
     fn hops(passed: u16, count: u16) -> Vec<u16> {
-        let hop = |port| Hop { transport: Transport::Udp, address: ([192, 0, 2, 1], port).into() };
+        let hop = |port| Hop {
+            transport: Transport::Udp,
+            address: ([192, 0, 2, 1], port).into(),
+        };
         let mut hops = (1..=count).map(hop).collect();
         HostFailover { target: 0, passed }.pass(&mut hops);
         hops.iter().map(|hop| hop.address.port()).collect()
@@ -59,8 +71,14 @@ mod tests {
 
     #[test]
     fn hosts_that_failed_are_left_out_and_another_target_begins_at_its_first() {
-        assert_eq!((hops(0, 3), hops(2, 3), hops(5, 3)), (vec![1, 2, 3], vec![3], vec![]));
-        let mut host_failover = HostFailover { target: 4, passed: 2 };
+        assert_eq!(
+            (hops(0, 3), hops(2, 3), hops(5, 3)),
+            (vec![1, 2, 3], vec![3], vec![])
+        );
+        let mut host_failover = HostFailover {
+            target: 4,
+            passed: 2,
+        };
         host_failover.turn_to(4);
         assert_eq!(host_failover.passed, 2);
         host_failover.turn_to(5);
@@ -70,7 +88,9 @@ mod tests {
     /// RFC 3263 §4.3: a 503 or a timeout fails over; a challenge or a busy response applies to the whole target.
     #[test]
     fn only_silence_and_503_say_that_a_host_failed() {
-        let party = Party::Gateway { name: Name::new("g").expect("a name") };
+        let party = Party::Gateway {
+            name: Name::new("g").expect("a name"),
+        };
         let tried = |status: Option<u16>| Tried {
             target: 0,
             party: party.clone(),
@@ -78,10 +98,14 @@ mod tests {
             redirected: None,
             forwarded: None,
             started_at: WallTime(0),
-            ended: status.map(|status| AttemptEnd { status, at: WallTime(0) }),
+            ended: status.map(|status| AttemptEnd {
+                status,
+                at: WallTime(0),
+            }),
         };
         let failed = [Some(408), Some(503)].map(|status| has_failed(&tried(status)));
-        let others = [Some(407), Some(486), Some(500), None].map(|status| has_failed(&tried(status)));
+        let others =
+            [Some(407), Some(486), Some(500), None].map(|status| has_failed(&tried(status)));
         assert_eq!((failed, others), ([true; 2], [false; 4]));
     }
 }

@@ -22,14 +22,22 @@ impl Hunt {
 
     /// Shortens a ring timeout so that it ends by the deadline.
     pub(super) fn limit_ring(self, now: Instant, ring: Duration) -> Duration {
-        self.deadline.map_or(ring, |deadline| ring.min(deadline.since(now)))
+        self.deadline
+            .map_or(ring, |deadline| ring.min(deadline.since(now)))
     }
 }
 
 /// Whether the response of the target `current` ends the hunt, by the `stop_on` of the called party, of the trunk that
 /// forwards the call there, or of the trunk whose flow hunts.
-pub(super) fn is_stopped(resources: &Resources, targets: &[Target], current: u16, status: u16) -> bool {
-    let Some((failed, earlier)) = targets.get(..=usize::from(current)).and_then(<[Target]>::split_last)
+pub(super) fn is_stopped(
+    resources: &Resources,
+    targets: &[Target],
+    current: u16,
+    status: u16,
+) -> bool {
+    let Some((failed, earlier)) = targets
+        .get(..=usize::from(current))
+        .and_then(<[Target]>::split_last)
     else {
         return false;
     };
@@ -38,19 +46,27 @@ pub(super) fn is_stopped(resources: &Resources, targets: &[Target], current: u16
         return false;
     }
     let flow = earlier.iter().rfind(|target| target.flow().is_some());
-    let forwarding = failed.forwarded.as_ref().and_then(|forwarded| resources.trunks.get(&forwarded.trunk));
+    let forwarding = failed
+        .forwarded
+        .as_ref()
+        .and_then(|forwarded| resources.trunks.get(&forwarded.trunk));
     let deciding = [
         settings(resources, &failed.party),
         forwarding.map(|trunk| &trunk.settings),
         flow.and_then(|flow| settings(resources, &flow.party)),
     ];
-    deciding.into_iter().flatten().any(|party| party.delivery.ends_hunt(status))
+    deciding
+        .into_iter()
+        .flatten()
+        .any(|party| party.delivery.ends_hunt(status))
 }
 
 /// The first target after `current` that leads to another person.
 pub(super) fn next_person(targets: &[Target], current: u16) -> Option<u16> {
     let (failed, later) = targets.get(usize::from(current)..)?.split_first()?;
-    let skipped = later.iter().position(|target| !is_alternative(failed, target))?;
+    let skipped = later
+        .iter()
+        .position(|target| !is_alternative(failed, target))?;
     u16::try_from(usize::from(current) + 1 + skipped).ok()
 }
 
@@ -73,5 +89,8 @@ fn is_alternative(failed: &Target, target: &Target) -> bool {
 
 /// The trunk that is called, or that forwards the call.
 fn owner(target: &Target) -> &Name {
-    target.forwarded.as_ref().map_or(target.party.name(), |forwarded| &forwarded.trunk)
+    target
+        .forwarded
+        .as_ref()
+        .map_or(target.party.name(), |forwarded| &forwarded.trunk)
 }

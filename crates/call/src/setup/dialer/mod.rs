@@ -138,7 +138,9 @@ impl Try {
     /// Whether it goes by TCP for its size alone.
     fn is_outgrown(&self) -> bool {
         let flow = self.invite.as_ref().map(ClientInvite::flow);
-        flow.is_some_and(|flow| flow.transport == Transport::Tcp && self.outgrown == Some(flow.remote))
+        flow.is_some_and(|flow| {
+            flow.transport == Transport::Tcp && self.outgrown == Some(flow.remote)
+        })
     }
 }
 
@@ -185,7 +187,9 @@ impl Dialer {
 
     /// Passes an event to the lookups that it waits for. Returns whether there are any.
     pub fn look_up(&mut self, cx: &mut Scope, event: impl FnOnce(&mut Lookup)) -> bool {
-        let Some(lookup) = &mut self.lookup else { return false };
+        let Some(lookup) = &mut self.lookup else {
+            return false;
+        };
         event(lookup);
         if lookup.propose(cx, &mut self.admit) {
             self.lookup = None;
@@ -196,9 +200,15 @@ impl Dialer {
     /// Takes the state of the current target from a record.
     pub fn restore(&mut self, record: &CallRecord) {
         if planted("redirect-forgotten") {
-            Arc::make_mut(&mut self.admit).plan.targets.retain(|target| target.redirected.is_none());
+            Arc::make_mut(&mut self.admit)
+                .plan
+                .targets
+                .retain(|target| target.redirected.is_none());
         }
-        self.series = record.attempts.last().map(|tried| (tried.target, record.first_attempt()));
+        self.series = record
+            .attempts
+            .last()
+            .map(|tried| (tried.target, record.first_attempt()));
         (self.session_expires, self.challenge) = (record.session_expires, record.challenge.clone());
         (self.hosts, self.has_progressed) = (HostFailover::of(record), record.ringing_at.is_some());
     }
@@ -209,7 +219,10 @@ impl Dialer {
 
     /// The number of the current attempt, if it has not failed.
     pub fn open_attempt(&self) -> Option<u16> {
-        self.attempt.as_ref().filter(|it| it.is_open()).map(|it| it.number)
+        self.attempt
+            .as_ref()
+            .filter(|it| it.is_open())
+            .map(|it| it.number)
     }
 
     /// The number of the current attempt.
@@ -219,7 +232,10 @@ impl Dialer {
 
     /// The target of the current attempt.
     pub fn target(&self) -> Option<&Target> {
-        self.admit.plan.targets.get(usize::from(self.attempt.as_ref()?.target))
+        self.admit
+            .plan
+            .targets
+            .get(usize::from(self.attempt.as_ref()?.target))
     }
 
     /// The index of that target in the plan.
@@ -251,7 +267,9 @@ impl Dialer {
 
     /// The account that we use in the dialogs of the current target, if they have this Call-ID.
     pub fn account(&self, identity: &Identity, call_id: &[u8]) -> Option<AccountAt> {
-        let (target, _) = self.series.filter(|(_, first)| identity.egress_call_id(*first) == *call_id)?;
+        let (target, _) = self
+            .series
+            .filter(|(_, first)| identity.egress_call_id(*first) == *call_id)?;
         AccountAt::of(self.admit.plan.targets.get(usize::from(target))?)
     }
 
@@ -262,13 +280,24 @@ impl Dialer {
 
     /// Proposes an attempt.
     pub fn propose(&mut self, cx: &mut Scope, mut attempt: Attempt) {
-        assert!(self.is_calling(cx), "only a dialer that is calling makes an attempt");
+        assert!(
+            self.is_calling(cx),
+            "only a dialer that is calling makes an attempt"
+        );
         if !self.admit.emergency {
             // The legs of an order of the API are started by the trunk that pays for them.
-            let payer =
-                attempt.onward.iter().find_map(|target| Some(target.forwarded.as_ref()?.trunk.clone()));
-            let starter = if attempt.order.is_some() { payer.as_ref() } else { self.admit.party.trunk() };
-            cx.resources().gate().limit_paid_legs(starter, &mut attempt.onward);
+            let payer = attempt
+                .onward
+                .iter()
+                .find_map(|target| Some(target.forwarded.as_ref()?.trunk.clone()));
+            let starter = if attempt.order.is_some() {
+                payer.as_ref()
+            } else {
+                self.admit.party.trunk()
+            };
+            cx.resources()
+                .gate()
+                .limit_paid_legs(starter, &mut attempt.onward);
         }
         self.onward = Some(attempt.admit(&self.admit));
         self.session_expires = attempt.session_expires;
@@ -293,7 +322,11 @@ impl Dialer {
 
     /// The current target may not be called. That ends the call, unless it is one of a hunt.
     fn refuse(&self, answer: Answer) -> Dialled {
-        if self.hunt.is_some() { Dialled::Failed(answer.status) } else { Dialled::Refuse(answer) }
+        if self.hunt.is_some() {
+            Dialled::Failed(answer.status)
+        } else {
+            Dialled::Refuse(answer)
+        }
     }
 
     /// Begins a newly granted attempt.
@@ -316,7 +349,11 @@ impl Dialer {
         {
             cx.note(CdrEvent::ForwardRefused);
             let is_last = usize::from(target) + 1 == self.admit.plan.targets.len();
-            return Some(if is_last { self.refuse(reject::policy(&reject)) } else { Dialled::Failed(503) });
+            return Some(if is_last {
+                self.refuse(reject::policy(&reject))
+            } else {
+                Dialled::Failed(503)
+            });
         }
         self.call_target(cx, media, None)
     }
@@ -337,8 +374,12 @@ impl Dialer {
     }
 
     fn open(&mut self, cx: &mut Scope, number: u16, target: u16, rings: bool) {
-        let chosen =
-            self.admit.plan.targets.get(usize::from(target)).expect("a granted target is in the plan");
+        let chosen = self
+            .admit
+            .plan
+            .targets
+            .get(usize::from(target))
+            .expect("a granted target is in the plan");
         cx.begin_attempt(number, chosen);
         self.hosts.turn_to(target);
         if self.series.is_none_or(|(known, _)| known != target) {
@@ -391,27 +432,49 @@ impl Dialer {
             return Some(Dialled::Failed(503));
         }
         media.restart();
-        if let Some(ring) = cx.settings(Side::Egress).map(|it| self.ring.unwrap_or(it.timers.ring)) {
-            let ring = self.hunt.map_or(ring, |hunt| hunt.limit_ring(cx.now(), ring));
+        if let Some(ring) = cx
+            .settings(Side::Egress)
+            .map(|it| self.ring.unwrap_or(it.timers.ring))
+        {
+            let ring = self
+                .hunt
+                .map_or(ring, |hunt| hunt.limit_ring(cx.now(), ring));
             self.current().ring_until = Some(cx.now() + ring);
         }
-        let fixed = current_address(&*cx.context().bindings, chosen)
-            .map(|address| Hop { transport: chosen.transport, address });
+        let fixed = current_address(&*cx.context().bindings, chosen).map(|address| Hop {
+            transport: chosen.transport,
+            address,
+        });
         // A ringing callee's name may resolve differently by now.
         if let Some(hop) = fixed.or_else(|| rings_at(cx.resources(), rings?, chosen)) {
-            return self.hosts_known(cx, media, SmallVec::from_elem(hop, 1), HostFailover::default());
+            return self.hosts_known(
+                cx,
+                media,
+                SmallVec::from_elem(hop, 1),
+                HostFailover::default(),
+            );
         }
         if let Some(hops) = self.located.as_deref() {
             return self.hosts_known(cx, media, hops.into(), self.hosts);
         }
-        let Some(wanted) = cx.resources().wanted(chosen) else { return Some(Dialled::Failed(503)) };
+        let Some(wanted) = cx.resources().wanted(chosen) else {
+            return Some(Dialled::Failed(503));
+        };
         self.resolving += 1;
-        cx.output(Output::Locate { wanted, draw: self.admit.seed.wrapping_add(u64::from(target)) });
+        cx.output(Output::Locate {
+            wanted,
+            draw: self.admit.seed.wrapping_add(u64::from(target)),
+        });
         None
     }
 
     /// Handles a DNS result. Results for finished attempts are ignored.
-    pub fn located(&mut self, cx: &mut Scope, media: &mut Media, hops: Vec<Hop>) -> Option<Dialled> {
+    pub fn located(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        hops: Vec<Hop>,
+    ) -> Option<Dialled> {
         self.resolving = self.resolving.saturating_sub(1);
         if self.resolving > 0 || !self.is_calling(cx) {
             return None;
@@ -444,13 +507,19 @@ impl Dialer {
         if hosts.passed == 0 {
             let is_contact = self.is_at_contact();
             let goes_last = |hop: &&Hop| {
-                context.bindings.rests(hop.address) || (is_contact && context.bindings.is_silent(**hop))
+                context.bindings.rests(hop.address)
+                    || (is_contact && context.bindings.is_silent(**hop))
             };
-            self.resting = hops.iter().filter(goes_last).map(|hop| hop.address).collect();
+            self.resting = hops
+                .iter()
+                .filter(goes_last)
+                .map(|hop| hop.address)
+                .collect();
         }
         hops.sort_by_key(|hop| self.resting.contains(&hop.address));
         hosts.pass(&mut hops);
-        if let Some((transport, address)) = self.challenge.as_ref().and_then(|challenge| challenge.host)
+        if let Some((transport, address)) =
+            self.challenge.as_ref().and_then(|challenge| challenge.host)
             && self.located.is_some()
         {
             // After a takeover, DNS may give other hosts, or another order.
@@ -474,11 +543,29 @@ impl Dialer {
         media: &mut Media,
         mut hops: SmallVec<[Hop; 1]>,
     ) -> Option<Dialled> {
-        let attempt = self.attempt.as_mut().filter(|it| it.invite.is_none() && it.is_open())?;
-        let (target, later) = self.admit.plan.targets.get(usize::from(attempt.target)..)?.split_first()?;
-        let Hop { transport, address: remote } = hops.drain(..1).next()?;
-        let local = cx.context().address_towards(&target.party, transport, remote)?;
-        let flow = Flow { transport, local, remote, connection: way_to(target) };
+        let attempt = self
+            .attempt
+            .as_mut()
+            .filter(|it| it.invite.is_none() && it.is_open())?;
+        let (target, later) = self
+            .admit
+            .plan
+            .targets
+            .get(usize::from(attempt.target)..)?
+            .split_first()?;
+        let Hop {
+            transport,
+            address: remote,
+        } = hops.drain(..1).next()?;
+        let local = cx
+            .context()
+            .address_towards(&target.party, transport, remote)?;
+        let flow = Flow {
+            transport,
+            local,
+            remote,
+            connection: way_to(target),
+        };
         let first = self.series.map_or(attempt.number, |(_, first)| first);
         let offer = match media.egress_offer(cx, flow, attempt.number - first) {
             // Another carrier may take the caller's own codecs.
@@ -489,13 +576,18 @@ impl Dialer {
                 return Some(Dialled::Failed(488));
             }
             Ok(offer) => offer,
-            Err(answer) if answer.status == 488 && later.iter().any(|it| it.party != target.party) => {
+            Err(answer)
+                if answer.status == 488 && later.iter().any(|it| it.party != target.party) =>
+            {
                 return Some(Dialled::Failed(488));
             }
             Err(answer) => return Some(self.refuse(answer)),
         };
-        let (number, session_expires, challenge) =
-            (attempt.number, self.session_expires, self.challenge.as_deref());
+        let (number, session_expires, challenge) = (
+            attempt.number,
+            self.session_expires,
+            self.challenge.as_deref(),
+        );
         let branch = cx.attempt_branch(number);
         let leg = Outgoing {
             number,
@@ -508,11 +600,17 @@ impl Dialer {
             at: attempt.began,
         };
         let bytes = new_invite::write(cx, &self.admit, &self.invite.view(), &leg, &offer);
-        let (rings, is_outgrown) = (std::mem::take(&mut attempt.rings), attempt.outgrown == Some(remote));
+        let (rings, is_outgrown) = (
+            std::mem::take(&mut attempt.rings),
+            attempt.outgrown == Some(remote),
+        );
         if !rings && !is_outgrown && cx.outgrows_udp(target, flow, bytes.len()) {
             hops.insert_many(
                 0,
-                [Transport::Tcp, transport].map(|transport| Hop { transport, address: remote }),
+                [Transport::Tcp, transport].map(|transport| Hop {
+                    transport,
+                    address: remote,
+                }),
             );
             attempt.outgrown = Some(remote);
             return self.try_host(cx, media, hops);
@@ -526,11 +624,16 @@ impl Dialer {
             false if rings => InviteClient::proceed(cx.times(), false, bytes),
             is_reliable => InviteClient::start(cx.now(), cx.times(), is_reliable, bytes),
         };
-        (attempt.invite, attempt.hops) = (Some(ClientInvite::new(flow, branch, invite, client)), hops);
+        (attempt.invite, attempt.hops) =
+            (Some(ClientInvite::new(flow, branch, invite, client)), hops);
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
         if !rings && let Some(settings) = cx.settings(Side::Egress) {
             let wait = settings.timers.no_response;
-            let wait = if attempt.is_outgrown() { wait.min(OUTGROWN_PATIENCE) } else { wait };
+            let wait = if attempt.is_outgrown() {
+                wait.min(OUTGROWN_PATIENCE)
+            } else {
+                wait
+            };
             attempt.respond_by = Some(cx.now() + wait);
         }
         self.relay_early(cx, media, None);
@@ -547,7 +650,9 @@ impl Dialer {
                     return Some(Dialled::Response(status));
                 }
                 Tx::TimedOut(_) => return Some(Dialled::Failed(408)),
-                Tx::TransportFailed if let Some(failed) = self.next_host(cx, media) => return Some(failed),
+                Tx::TransportFailed if let Some(failed) = self.next_host(cx, media) => {
+                    return Some(failed);
+                }
                 _ => {}
             }
         }
@@ -573,8 +678,18 @@ impl Dialer {
 
     /// Configures the relay for early media: of an early dialog and the flow of its last message, or of the INVITE alone.
     pub fn relay_early(&self, cx: &mut Scope, media: &mut Media, early: Option<(usize, Flow)>) {
-        if let Some(egress) = early.map(|(_, flow)| flow).or(self.invite().map(ClientInvite::flow)) {
-            media.relay_ringing(cx, Sides { ingress: self.caller, egress }, early.map(|(index, _)| index));
+        if let Some(egress) = early
+            .map(|(_, flow)| flow)
+            .or(self.invite().map(ClientInvite::flow))
+        {
+            media.relay_ringing(
+                cx,
+                Sides {
+                    ingress: self.caller,
+                    egress,
+                },
+                early.map(|(index, _)| index),
+            );
         }
     }
 
@@ -586,12 +701,29 @@ impl Dialer {
         attempt: u16,
         remote_tag: &[u8],
     ) -> Option<Dialog> {
-        let (tag, view) = (identity.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]), self.invite.view());
+        let (tag, view) = (
+            identity.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]),
+            self.invite.view(),
+        );
         // A successor's numbers begin above those that its predecessors may have used while it rang.
-        let lives = if media.is_resumed() { identity.context().epoch.0 % EPOCHS } else { 0 };
+        let lives = if media.is_resumed() {
+            identity.context().epoch.0 % EPOCHS
+        } else {
+            0
+        };
         let first = 1 + u32::try_from(lives).unwrap_or(0) * dialog::CSEQ_BLOCK;
-        let (has_sdp, settings) = (description(&view).is_some(), identity.dialog_settings(Side::Ingress));
-        Dialog::from_invite(&view, std::str::from_utf8(&tag).ok()?, first, has_sdp, settings).ok()
+        let (has_sdp, settings) = (
+            description(&view).is_some(),
+            identity.dialog_settings(Side::Ingress),
+        );
+        Dialog::from_invite(
+            &view,
+            std::str::from_utf8(&tag).ok()?,
+            first,
+            has_sdp,
+            settings,
+        )
+        .ok()
     }
 
     /// Gives a response of the attempt to its early dialog.
@@ -603,9 +735,17 @@ impl Dialer {
         response: &Message<'_>,
     ) -> Option<Early> {
         let (number, invite) = (self.attempt()?, self.invite()?.message().view());
-        let sent = invite_sent(&invite, session_request(cx.settings(Side::Egress), self.session_expires))?;
+        let sent = invite_sent(
+            &invite,
+            session_request(cx.settings(Side::Egress), self.session_expires),
+        )?;
         let taken = early.receive(cx, &sent, response, || {
-            self.mirror(cx, media, number, response.to_tag().ok().flatten().unwrap_or_default())
+            self.mirror(
+                cx,
+                media,
+                number,
+                response.to_tag().ok().flatten().unwrap_or_default(),
+            )
         })?;
         let proxy = cx
             .settings(Side::Egress)
@@ -626,7 +766,11 @@ impl Dialer {
 
     pub fn take_held(&mut self) -> Option<(OwnedMessage, Flow)> {
         let end = &mut self.attempt.as_mut().filter(|it| it.is_open())?.end;
-        if let End::Held(ok, flow) = std::mem::replace(end, End::Open) { Some((*ok, flow)) } else { None }
+        if let End::Held(ok, flow) = std::mem::replace(end, End::Open) {
+            Some((*ok, flow))
+        } else {
+            None
+        }
     }
 
     /// Makes the legs of the early dialog that has answered along `flow`: the caller's, then the callee's.
@@ -640,7 +784,10 @@ impl Dialer {
     ) -> Option<(Leg, Leg)> {
         let (flow, (mut ingress, egress)) = (cx.flow_here(flow)?, early.take_winner(index)?);
         ingress.responded(cx.now(), Method::Invite, 200, has_sdp);
-        Some((Leg::new(Side::Ingress, ingress, caller), Leg::new(Side::Egress, egress, flow)))
+        Some((
+            Leg::new(Side::Ingress, ingress, caller),
+            Leg::new(Side::Egress, egress, flow),
+        ))
     }
 
     /// Drops the current attempt, whose answer a leg has taken over.
@@ -659,56 +806,109 @@ impl Dialer {
     ) -> Option<AbandonedInvite> {
         dialogs.clear_early();
         let account = self.target().and_then(AccountAt::of);
-        let Try { invite: Some(mut invite), end, .. } = self.attempt.take()? else { return None };
+        let Try {
+            invite: Some(mut invite),
+            end,
+            ..
+        } = self.attempt.take()?
+        else {
+            return None;
+        };
         let response = match &end {
             End::Held(response, _) | End::Response(response) => Some(response.view()),
             End::Open | End::Silent => None,
         };
-        let is_answered = response.as_ref().is_some_and(|it| it.status().is_some_and(|status| status < 300));
+        let is_answered = response
+            .as_ref()
+            .is_some_and(|it| it.status().is_some_and(|status| status < 300));
         match response {
             Some(ok) if is_answered => {
                 dialogs.dismiss(cx, media, Some(invite.message()), &ok, invite.flow());
             }
             Some(_) if planted("refusal-unacknowledged") => {}
-            Some(refusal) if invite.client().is_final() => invite.acknowledge(cx, &refusal, invite.flow()),
+            Some(refusal) if invite.client().is_final() => {
+                invite.acknowledge(cx, &refusal, invite.flow())
+            }
             _ if invite.client().is_terminated() => return None,
             _ => invite.handle(cx.now(), ClientInput::Cancel),
         }
-        Some(AbandonedInvite { invite, is_answered, is_last, account })
+        Some(AbandonedInvite {
+            invite,
+            is_answered,
+            is_last,
+            account,
+        })
     }
 }
 
 /// Whether a target is a carrier that allows no codec of the caller, while a later one does. If the target would
 /// get unlisted codecs, as only in an emergency call, a carrier that needs transcoding is better too.
-fn has_better_carrier(identity: &Identity, media: &Media, target: &Target, later: &[Target]) -> bool {
+fn has_better_carrier(
+    identity: &Identity,
+    media: &Media,
+    target: &Target,
+    later: &[Target],
+) -> bool {
     let invited = media.invited();
-    let Ok(offer) = sdp::Session::parse(&invited) else { return false };
-    let allows = |target: &Target, name: &str| is_listed(settings(identity.resources(), &target.party), name);
-    let codecs = || offer.audio().into_iter().flat_map(sdp::Media::codecs).filter(sdp::Codec::is_primary);
+    let Ok(offer) = sdp::Session::parse(&invited) else {
+        return false;
+    };
+    let allows = |target: &Target, name: &str| {
+        is_listed(settings(identity.resources(), &target.party), name)
+    };
+    let codecs = || {
+        offer
+            .audio()
+            .into_iter()
+            .flat_map(sdp::Media::codecs)
+            .filter(sdp::Codec::is_primary)
+    };
     let is_native = |target: &Target| {
-        codecs().any(|it| allows(target, it.name) && is_listed(identity.codec_filter(Side::Ingress), it.name))
+        codecs().any(|it| {
+            allows(target, it.name) && is_listed(identity.codec_filter(Side::Ingress), it.name)
+        })
     };
     let is_decodable =
         media.is_anchored() && codecs().any(|codec| AudioCodec::from_name(codec.name).is_some());
-    let can_transcode =
-        |target: &Target| is_decodable && AudioCodec::ALL.iter().any(|codec| allows(target, codec.name()));
-    let is_better = |target: &Target| is_native(target) || (!media.is_recoding() && can_transcode(target));
+    let can_transcode = |target: &Target| {
+        is_decodable
+            && AudioCodec::ALL
+                .iter()
+                .any(|codec| allows(target, codec.name()))
+    };
+    let is_better =
+        |target: &Target| is_native(target) || (!media.is_recoding() && can_transcode(target));
     // A tenant's own carrier knows the location of its emergency callers, which matters more than a codec.
-    let tenant_of = |target: &Target| identity.gateway(target.party.name()).map(|gateway| &gateway.tenant);
+    let tenant_of = |target: &Target| {
+        identity
+            .gateway(target.party.name())
+            .map(|gateway| &gateway.tenant)
+    };
     let may_replace = |other: &Target| {
-        other.party.trunk().is_none() && (!identity.is_emergency() || tenant_of(other) == tenant_of(target))
+        other.party.trunk().is_none()
+            && (!identity.is_emergency() || tenant_of(other) == tenant_of(target))
     };
     target.party.trunk().is_none()
         && !is_native(target)
-        && later.iter().any(|other| may_replace(other) && is_better(other))
+        && later
+            .iter()
+            .any(|other| may_replace(other) && is_better(other))
 }
 
 /// The connection to use for a target. A phone that registered over TLS has no certificate and need not listen, so it
 /// is called over the connection that it opened (RFC 5626 §5.3).
 fn way_to(target: &trunk::Target) -> u64 {
     let is_account = matches!(target.party, trunk::Party::Trunk { .. });
-    let came = is_account && target.registered.as_ref().is_some_and(|registered| registered.route.is_empty());
-    if came && target.transport == Transport::Tls { Flow::CAME } else { 0 }
+    let came = is_account
+        && target
+            .registered
+            .as_ref()
+            .is_some_and(|registered| registered.route.is_empty());
+    if came && target.transport == Transport::Tls {
+        Flow::CAME
+    } else {
+        0
+    }
 }
 
 /// The response timeout for an INVITE that was sent over TCP only because of its size. The UDP retry has the same

@@ -14,15 +14,21 @@ pub(super) fn screen_hosts(
     target: &Target,
     hops: &mut SmallVec<[Hop; 1]>,
 ) -> Option<Barred> {
-    let trunk = target.party.trunk().and_then(|name| context.resources.trunks.get(name));
+    let trunk = target
+        .party
+        .trunk()
+        .and_then(|name| context.resources.trunks.get(name));
     // A forwarded call goes where any call of its trunk would; a redirected one wherever a trusted name leads.
     if is_trusted_redirect(target) {
-        let mut redirect = settings(&context.resources, &target.party).map(|settings| &settings.redirect);
+        let mut redirect =
+            settings(&context.resources, &target.party).map(|settings| &settings.redirect);
         if planted("redirect-trusted-by-name") {
             redirect = None;
         }
         hops.retain(|hop| redirect.is_none_or(|redirect| !redirect.is_denied(hop.address.ip())));
-    } else if let Some(trunk) = trunk.filter(|it| is_named_by_customer(target, it, &context.resources)) {
+    } else if let Some(trunk) =
+        trunk.filter(|it| is_named_by_customer(target, it, &context.resources))
+    {
         hops.retain(|hop| !context.is_reserved(trunk, *hop));
     }
     let trunk = trunk.filter(|it| it.tenant.is_some())?;
@@ -51,9 +57,18 @@ fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> R
     }
     // The provider's proxy sends the request on by its Request-URI.
     let is_proxied = trunk.outbound.proxy_of(target).is_some();
-    let behind_proxy =
-        || sip::Uri::parse(target.uri.as_bytes()).ok()?.socket_address(hop.transport.default_port());
-    let Some(at) = (if is_proxied { behind_proxy() } else { Some(hop.address) }) else { return Ok(()) };
+    let behind_proxy = || {
+        sip::Uri::parse(target.uri.as_bytes())
+            .ok()?
+            .socket_address(hop.transport.default_port())
+    };
+    let Some(at) = (if is_proxied {
+        behind_proxy()
+    } else {
+        Some(hop.address)
+    }) else {
+        return Ok(());
+    };
     if is_trusted_redirect(target) {
         let networks = trunk.redirect.trusted.iter().filter_map(|it| match it {
             HostPattern::Network(network) if network.contains(&at.ip()) => Some(*network),
@@ -85,12 +100,19 @@ fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> R
 /// Whether a target is that of a tenant that blocks the caller, and whose list admission has not applied.
 pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Target) -> bool {
     let tenant_of = |trunk: Option<&trunk::Name>| resources.trunks.get(trunk?)?.tenant.as_ref();
-    let callee = target.party.trunk().or(target.forwarded.as_ref().map(|it| &it.trunk));
-    let Some(tenant) = tenant_of(callee) else { return false };
+    let callee = target
+        .party
+        .trunk()
+        .or(target.forwarded.as_ref().map(|it| &it.trunk));
+    let Some(tenant) = tenant_of(callee) else {
+        return false;
+    };
     if admit.emergency || tenant_of(admit.party.trunk()) == Some(tenant) {
         return false;
     }
-    let called = resources.number(&admit.plan.called).and_then(|it| it.trunk.as_ref());
+    let called = resources
+        .number(&admit.plan.called)
+        .and_then(|it| it.trunk.as_ref());
     if !admit.ingress.is_internal() && tenant_of(called) == Some(tenant) {
         return false;
     }
@@ -100,7 +122,9 @@ pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Targe
         target.forwarded.as_deref(),
         &admit.caller,
     );
-    resources.blocklists.blocks_caller(tenant, shown.as_ref().unwrap_or(&admit.caller))
+    resources
+        .blocklists
+        .blocks_caller(tenant, shown.as_ref().unwrap_or(&admit.caller))
 }
 
 /// Why a trunk may not forward a call to this target any more. `routing` is that of the call.
@@ -109,7 +133,9 @@ pub(super) fn check_forward(
     target: &Target,
     routing: Routing<'_>,
 ) -> Result<(), Reject> {
-    let Some(forwarded) = &target.forwarded else { return Ok(()) };
+    let Some(forwarded) = &target.forwarded else {
+        return Ok(());
+    };
     match resources.forward(&forwarded.trunk, &target.party, &forwarded.called, routing) {
         Err(
             reject @ (Reject::NotIdentified
@@ -123,7 +149,10 @@ pub(super) fn check_forward(
 }
 
 pub(super) fn is_trusted_redirect(target: &Target) -> bool {
-    target.redirected.as_ref().is_some_and(|it| !it.reauthorized)
+    target
+        .redirected
+        .as_ref()
+        .is_some_and(|it| !it.reauthorized)
 }
 
 /// Whether the customer alone decides to which address a target leads: by DNS, or by the Path of its REGISTER.

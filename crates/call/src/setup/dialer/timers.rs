@@ -13,11 +13,17 @@ impl Dialer {
     /// The next deadline of the current attempt or its transaction.
     pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
         let attempt = self.attempt.as_ref()?;
-        let transaction = attempt.invite.as_ref().and_then(|invite| invite.poll_timeout());
+        let transaction = attempt
+            .invite
+            .as_ref()
+            .and_then(|invite| invite.poll_timeout());
         if !self.is_calling(cx) {
             return transaction;
         }
-        [transaction, attempt.respond_by, attempt.ring_until].into_iter().flatten().min()
+        [transaction, attempt.respond_by, attempt.ring_until]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Fires the timers of the current attempt that are due.
@@ -39,8 +45,13 @@ impl Dialer {
 
     /// Lets no timer of the attempt fire before `earliest`.
     pub fn postpone_timers(&mut self, earliest: Instant) {
-        let Some(attempt) = &mut self.attempt else { return };
-        for at in [&mut attempt.respond_by, &mut attempt.ring_until].into_iter().flatten() {
+        let Some(attempt) = &mut self.attempt else {
+            return;
+        };
+        for at in [&mut attempt.respond_by, &mut attempt.ring_until]
+            .into_iter()
+            .flatten()
+        {
             *at = earliest.max(*at);
         }
     }
@@ -50,7 +61,11 @@ impl Dialer {
     /// CANCEL.
     pub fn keep_ringing(&mut self, cx: &Scope, rang: Duration) {
         let earliest = cx.now() + cx.times().t2 + cx.times().t1;
-        if let Some(Try { ring_until: Some(at), .. }) = &mut self.attempt {
+        if let Some(Try {
+            ring_until: Some(at),
+            ..
+        }) = &mut self.attempt
+        {
             *at = (*at).min(earliest.max(*at - rang));
         }
     }
@@ -64,7 +79,13 @@ impl Try {
         if self.respond_by.is_none() || (status == 100 && !is_first) {
             return;
         }
-        let progress = cx.settings(Side::Egress).and_then(|settings| settings.timers.progress);
-        self.respond_by = if status == 100 { progress.map(|progress| cx.now() + progress) } else { None };
+        let progress = cx
+            .settings(Side::Egress)
+            .and_then(|settings| settings.timers.progress);
+        self.respond_by = if status == 100 {
+            progress.map(|progress| cx.now() + progress)
+        } else {
+            None
+        };
     }
 }

@@ -57,8 +57,14 @@ impl World {
                     ));
                     return Outcome::Limited(limited);
                 };
-                let record =
-                    CallRecord::admitted(self.call.id(), HomeId(0), Epoch(1), admit, target, self.time);
+                let record = CallRecord::admitted(
+                    self.call.id(),
+                    HomeId(0),
+                    Epoch(1),
+                    admit,
+                    target,
+                    self.time,
+                );
                 self.record = Some(record);
                 Outcome::Target(target)
             }

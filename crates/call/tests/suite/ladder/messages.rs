@@ -25,7 +25,13 @@ impl Sent {
         let message = OwnedMessage::parse(bytes.clone(), Framing::Datagram)
             .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(bytes)));
         let from = OURS.parse().unwrap();
-        Sent { to, from, connection: 0, text: String::from_utf8_lossy(bytes).into_owned(), message }
+        Sent {
+            to,
+            from,
+            connection: 0,
+            text: String::from_utf8_lossy(bytes).into_owned(),
+            message,
+        }
     }
 
     /// The first line.
@@ -36,7 +42,9 @@ impl Sent {
     /// The value of a header.
     pub fn get(&self, name: &str) -> String {
         let view = self.message.view();
-        view.find(name.as_bytes()).map(|v| String::from_utf8_lossy(v).into_owned()).unwrap_or_default()
+        view.find(name.as_bytes())
+            .map(|v| String::from_utf8_lossy(v).into_owned())
+            .unwrap_or_default()
     }
 
     /// The body.
@@ -59,7 +67,11 @@ pub const SECOND_CONTACT: &str = "Contact: <sip:cy@198.51.100.2:5060>\r\n";
 
 /// The caller's INVITE.
 pub fn invite(body: &str, extra: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
+    let kind = if body.is_empty() {
+        ""
+    } else {
+        "Content-Type: application/sdp\r\n"
+    };
     format!(
         "INVITE sip:+31301111111@203.0.113.1 SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.1:5060;branch=z9hG4bKa1\r\n\
          Max-Forwards: 70\r\nFrom: \"Al\" <sip:+31201234567@192.0.2.1>;tag=a1\r\nTo: <sip:+31301111111@203.0.113.1>\r\n\
@@ -71,7 +83,11 @@ pub fn invite(body: &str, extra: &str) -> String {
 
 /// A callee's response to one of our requests.
 pub fn response(request: &Sent, status: &str, tag: &str, extra: &str, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
+    let kind = if body.is_empty() {
+        ""
+    } else {
+        "Content-Type: application/sdp\r\n"
+    };
     let tag = if request.get("To").contains(";tag=") || tag.is_empty() {
         String::new()
     } else {
@@ -91,7 +107,11 @@ pub fn response(request: &Sent, status: &str, tag: &str, extra: &str, body: &str
 
 /// A request of the caller inside its dialog, made from the 200 (or 18x) that it got.
 pub fn from_caller(ok: &Sent, method: &str, cseq: u32, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
+    let kind = if body.is_empty() {
+        ""
+    } else {
+        "Content-Type: application/sdp\r\n"
+    };
     format!(
         "{method} sip:203.0.113.1:5060 SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.1:5060;branch=z9hG4bK{method}{cseq}\r\n\
          Max-Forwards: 70\r\nFrom: {}\r\nTo: {}\r\nCall-ID: {}\r\nCSeq: {cseq} {method}\r\n\
@@ -105,12 +125,19 @@ pub fn from_caller(ok: &Sent, method: &str, cseq: u32, body: &str) -> String {
 
 /// The caller's PRACK of an 18x to its INVITE, whose number is 1.
 pub fn prack(early: &Sent, cseq: u32, body: &str) -> String {
-    with_lines(&from_caller(early, "PRACK", cseq, body), &format!("RAck: {} 1 INVITE\r\n", early.get("RSeq")))
+    with_lines(
+        &from_caller(early, "PRACK", cseq, body),
+        &format!("RAck: {} 1 INVITE\r\n", early.get("RSeq")),
+    )
 }
 
 /// A request of the callee inside its dialog, made from the INVITE that it got.
 pub fn from_callee(invite: &Sent, tag: &str, method: &str, cseq: u32, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
+    let kind = if body.is_empty() {
+        ""
+    } else {
+        "Content-Type: application/sdp\r\n"
+    };
     format!(
         "{method} sip:203.0.113.1:5060 SIP/2.0\r\nVia: SIP/2.0/UDP 198.51.100.1:5060;branch=z9hG4bKb{method}{cseq}\r\n\
          Max-Forwards: 70\r\nFrom: {};tag={tag}\r\nTo: {}\r\nCall-ID: {}\r\nCSeq: {cseq} {method}\r\n\

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use call::{
-    Arrival, Call, CallCommand, CallId, CallRecord, Cdr, Context, Epoch, Event, Flow, HomeId, Incarnation,
-    Input, Output, Ports, TakePorts,
+    Arrival, Call, CallCommand, CallId, CallRecord, Cdr, Context, Epoch, Event, Flow, HomeId,
+    Incarnation, Input, Output, Ports, TakePorts,
 };
 use machine::{ClusterTime, Instant, WallTime};
 use sip::{Framing, OwnedMessage};
@@ -50,7 +50,10 @@ pub struct HomePorts {
 impl TakePorts for HomePorts {
     fn take(&mut self, streams: usize, _: call::Ranges) -> Option<Ports> {
         let from = |first: u16| (0..streams as u16).map(|i| first + 2 * i).collect();
-        Some(Ports { ingress: from(self.first), egress: from(self.first + 10_000) })
+        Some(Ports {
+            ingress: from(self.first),
+            egress: from(self.first + 10_000),
+        })
     }
 
     fn keep(&mut self, ports: &Ports) -> bool {
@@ -112,13 +115,21 @@ pub struct World {
 
 /// The calling party.
 pub fn party() -> Party {
-    Party::Trunk { name: Name::new("pbx").unwrap(), account: None }
+    Party::Trunk {
+        name: Name::new("pbx").unwrap(),
+        account: None,
+    }
 }
 
 /// The flow between a peer and us.
 pub fn flow(from: &str) -> Flow {
     let at = |text: &str| text.parse().unwrap();
-    Flow { transport: Transport::Udp, local: at(OURS), remote: at(from), connection: 0 }
+    Flow {
+        transport: Transport::Udp,
+        local: at(OURS),
+        remote: at(from),
+        connection: 0,
+    }
 }
 
 impl World {
@@ -140,7 +151,8 @@ impl World {
     /// As `with`, but both sides use TLS.
     pub fn under_tls(invite: &str, change: impl Fn(&mut Trunk, &mut Gateway)) -> World {
         let change = |trunk: &mut Trunk, gateway: &mut Gateway| {
-            gateway.targets = vec![SipTarget::parse("sip:198.51.100.1:5060;transport=tls").unwrap()];
+            gateway.targets =
+                vec![SipTarget::parse("sip:198.51.100.1:5060;transport=tls").unwrap()];
             change(trunk, gateway);
         };
         World::made(CALLER, invite, resources(change), None, &[Transport::Tls])
@@ -148,19 +160,44 @@ impl World {
 
     /// A call whose caller authenticated by digest. If the digest is a replay, the caller gets the challenge `again`.
     pub fn with_proof(invite: &str, again: &[u8]) -> World {
-        let used = auth::Use { issued: ClusterTime(1), salt: 2, nc: 1 };
-        let proof = call::Proof { used, again: again.to_vec() };
-        World::made(CALLER, invite, resources(|_, _| {}), Some(proof), &[Transport::Udp])
+        let used = auth::Use {
+            issued: ClusterTime(1),
+            salt: 2,
+            nc: 1,
+        };
+        let proof = call::Proof {
+            used,
+            again: again.to_vec(),
+        };
+        World::made(
+            CALLER,
+            invite,
+            resources(|_, _| {}),
+            Some(proof),
+            &[Transport::Udp],
+        )
     }
 
     /// A call whose caller sends from this address.
     pub fn from(source: &str, invite: &str, change: impl Fn(&mut Trunk)) -> World {
-        World::made(source, invite, resources(|trunk, _| change(trunk)), None, &[Transport::Udp])
+        World::made(
+            source,
+            invite,
+            resources(|trunk, _| change(trunk)),
+            None,
+            &[Transport::Udp],
+        )
     }
 
     /// As `with`, of a node that serves TCP, too.
     pub fn with_tcp(invite: &str, change: impl Fn(&mut Trunk, &mut Gateway)) -> World {
-        World::made(CALLER, invite, resources(change), None, &[Transport::Udp, Transport::Tcp])
+        World::made(
+            CALLER,
+            invite,
+            resources(change),
+            None,
+            &[Transport::Udp, Transport::Tcp],
+        )
     }
 
     /// A call to one of our numbers, routed by these resources. Its caller may also send INFO.
@@ -197,7 +234,10 @@ impl World {
         let (now, wall) = (Instant::ZERO, WallTime(1_000_000));
         let arrival = Arrival {
             invite: OwnedMessage::parse(Bytes::from(invite.to_owned()), Framing::Datagram).unwrap(),
-            flow: Flow { transport: transports[0], ..flow(source) },
+            flow: Flow {
+                transport: transports[0],
+                ..flow(source)
+            },
             party,
             strip: 0,
             seed: 42,
@@ -207,7 +247,11 @@ impl World {
             findings: call::Findings::default(),
         };
         let id = CallId::new(Incarnation(1), 1);
-        let mut ports = HomePorts { first: 10_000, keeps: true, awaits: false };
+        let mut ports = HomePorts {
+            first: 10_000,
+            keeps: true,
+            awaits: false,
+        };
         let call = Call::new(now, wall, context.clone(), id, arrival, &mut ports);
         let mut world = World {
             now,
@@ -270,8 +314,13 @@ impl World {
     /// Delivers a message to this local address.
     pub fn receive_by(&mut self, local: &str, from: &str, text: &str) {
         let bytes = Bytes::from(text.to_owned());
-        let message = OwnedMessage::parse(bytes, Framing::Datagram).expect("the test writes good SIP");
-        let flow = Flow { local: local.parse().unwrap(), transport: self.transport, ..flow(from) };
+        let message =
+            OwnedMessage::parse(bytes, Framing::Datagram).expect("the test writes good SIP");
+        let flow = Flow {
+            local: local.parse().unwrap(),
+            transport: self.transport,
+            ..flow(from)
+        };
         self.input(Input::Received { message, flow });
     }
 
@@ -286,14 +335,21 @@ impl World {
             match output {
                 Output::Send { flow, bytes } => {
                     let sent = Sent::of(flow.remote, &bytes);
-                    self.sent.push_back(Sent { from: flow.local, connection: flow.connection, ..sent });
+                    self.sent.push_back(Sent {
+                        from: flow.local,
+                        connection: flow.connection,
+                        ..sent
+                    });
                 }
                 Output::Propose(command) => self.proposed.push_back(command),
                 Output::Event(event) => self.events.push(event),
                 Output::Relay(call::RelayChange::Count) => self.is_counting = true,
-                Output::Relay(call::RelayChange::Borrow(..)) => unreachable!("this home has no hook"),
+                Output::Relay(call::RelayChange::Borrow(..)) => {
+                    unreachable!("this home has no hook")
+                }
                 Output::Relay(call::RelayChange::LastPacket) => {
-                    self.call.handle(self.now, self.wall, Input::LastPacket(self.last_packet))
+                    self.call
+                        .handle(self.now, self.wall, Input::LastPacket(self.last_packet))
                 }
                 Output::Ended(remains) => {
                     self.ended = true;
@@ -310,9 +366,16 @@ impl World {
                     ));
                 }
                 Output::Relay(call::RelayChange::Add(streams, ranges)) => {
-                    let more =
-                        HomePorts { first: self.ports.first + 100, ..self.ports }.take(streams, ranges);
-                    self.call.handle(self.now, self.wall, Input::Ports(more.filter(|_| self.has_more_ports)));
+                    let more = HomePorts {
+                        first: self.ports.first + 100,
+                        ..self.ports
+                    }
+                    .take(streams, ranges);
+                    self.call.handle(
+                        self.now,
+                        self.wall,
+                        Input::Ports(more.filter(|_| self.has_more_ports)),
+                    );
                 }
                 Output::Relay(call::RelayChange::Speak(_, speech)) => {
                     self.speeches.push(speech.map(|it| *it))
@@ -328,7 +391,14 @@ impl World {
                     if self.unmeasured {
                         continue;
                     }
-                    self.call.handle(self.now, self.wall, Input::Quality { ingress: None, egress: None });
+                    self.call.handle(
+                        self.now,
+                        self.wall,
+                        Input::Quality {
+                            ingress: None,
+                            egress: None,
+                        },
+                    );
                 }
                 Output::Relay(call::RelayChange::SendDigit(index, side, digit, _)) => {
                     self.relay.push(format!("{index} send {side:?} {digit}"))
@@ -348,13 +418,18 @@ impl World {
 
     /// The first lines of all that was sent, in order; the queue is empty then.
     pub fn starts(&mut self) -> Vec<String> {
-        self.sent.drain(..).map(|sent| sent.start().to_owned()).collect()
+        self.sent
+            .drain(..)
+            .map(|sent| sent.start().to_owned())
+            .collect()
     }
 
     /// Sent messages that begin so, taken out of the queue.
     pub fn take(&mut self, start: &str) -> Vec<Sent> {
-        let (taken, left): (VecDeque<_>, VecDeque<_>) =
-            self.sent.drain(..).partition(|sent: &Sent| sent.start().starts_with(start));
+        let (taken, left): (VecDeque<_>, VecDeque<_>) = self
+            .sent
+            .drain(..)
+            .partition(|sent: &Sent| sent.start().starts_with(start));
         self.sent = left;
         taken.into()
     }
@@ -362,9 +437,15 @@ impl World {
     /// The next message sent must begin so and go there.
     #[track_caller]
     pub fn expect(&mut self, to: &str, start: &str) -> Sent {
-        let sent =
-            self.sent.pop_front().unwrap_or_else(|| panic!("nothing was sent; wanted {start} to {to}"));
-        assert!(sent.start().starts_with(start), "wanted {start}, got {}", sent.text);
+        let sent = self
+            .sent
+            .pop_front()
+            .unwrap_or_else(|| panic!("nothing was sent; wanted {start} to {to}"));
+        assert!(
+            sent.start().starts_with(start),
+            "wanted {start}, got {}",
+            sent.text
+        );
         assert_eq!(sent.to, to.parse().unwrap(), "{start} went elsewhere");
         sent
     }
@@ -381,7 +462,11 @@ impl World {
     /// Nothing more may have been sent.
     #[track_caller]
     pub fn expect_silence(&self) {
-        assert!(self.sent.is_empty(), "sent: {:#?}", self.sent.iter().map(Sent::start).collect::<Vec<_>>());
+        assert!(
+            self.sent.is_empty(),
+            "sent: {:#?}",
+            self.sent.iter().map(Sent::start).collect::<Vec<_>>()
+        );
     }
 
     /// The node dies here, after the oldest `applied` proposals were committed; a successor has the record and
@@ -402,8 +487,14 @@ impl World {
         self.proposed.clear();
         self.sent.clear();
         let record = self.record.clone().expect("a live call");
-        self.call =
-            Call::restore(self.now, self.wall, self.time, self.context.clone(), &record, &mut self.ports);
+        self.call = Call::restore(
+            self.now,
+            self.wall,
+            self.time,
+            self.context.clone(),
+            &record,
+            &mut self.ports,
+        );
         self.pump();
     }
 
@@ -418,11 +509,17 @@ impl World {
         let home = HomeId(self.context.home.0 + 1);
         self.context = Arc::new(Context {
             home,
-            addresses: transports.iter().map(|transport| (*transport, at)).collect(),
+            addresses: transports
+                .iter()
+                .map(|transport| (*transport, at))
+                .collect(),
             interfaces: vec![call::Interface::plain(at.ip())],
             ..Context::clone(&self.context)
         });
-        self.record.as_mut().expect("a live call").adopt(home, Epoch(1));
+        self.record
+            .as_mut()
+            .expect("a live call")
+            .adopt(home, Epoch(1));
         self.take_over();
     }
 }

@@ -4,7 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use call::{Context, Epoch, HomeId, Secret};
-use trunk::{Gateway, Name, Number, Region, Resource, Resources, SipTarget, TargetSpec, Transport, Trunk};
+use trunk::{
+    Gateway, Name, Number, Region, Resource, Resources, SipTarget, TargetSpec, Transport, Trunk,
+};
 
 use super::OURS;
 
@@ -22,12 +24,24 @@ pub(super) fn resources(change: impl Fn(&mut Trunk, &mut Gateway)) -> Resources 
     let region = |name: &str, published: &[&str]| {
         let published: Vec<IpAddr> = published.iter().map(|at| at.parse().unwrap()).collect();
         let name = Name::new(name).unwrap();
-        Resource::Region(Region { name, signalling: published.clone(), media: published })
+        Resource::Region(Region {
+            name,
+            signalling: published.clone(),
+            media: published,
+        })
     };
-    let regions = [region("here", &["203.0.113.1"]), region("elsewhere", &["203.0.113.2"])];
+    let regions = [
+        region("here", &["203.0.113.1"]),
+        region("elsewhere", &["203.0.113.2"]),
+    ];
     let regions = regions.into_iter().filter(|_| trunk.region.is_some());
-    let set =
-        regions.chain([Resource::Trunk(Box::new(trunk.clone())), gateway(first), gateway(second)]).collect();
+    let set = regions
+        .chain([
+            Resource::Trunk(Box::new(trunk.clone())),
+            gateway(first),
+            gateway(second),
+        ])
+        .collect();
     resources.apply(set).unwrap();
     resources
 }
@@ -42,24 +56,39 @@ pub(super) fn desk(change: impl Fn(&mut Trunk)) -> Resources {
     desk.settings.delivery.failover = vec![target("sip:queue@198.51.100.2:5060")];
     change(&mut desk);
     if desk.name == pbx.name {
-        pbx = Trunk { caller_ids: pbx.caller_ids, ..desk.clone() };
+        pbx = Trunk {
+            caller_ids: pbx.caller_ids,
+            ..desk.clone()
+        };
     }
     let number = Number::new(Name::new("+31301111111").unwrap(), desk.name.clone());
     let trunk = |trunk| Resource::Trunk(Box::new(trunk));
     let mut resources = Resources::default();
-    let trunks = if desk.name == pbx.name { vec![pbx] } else { vec![pbx, desk] };
+    let trunks = if desk.name == pbx.name {
+        vec![pbx]
+    } else {
+        vec![pbx, desk]
+    };
     let number = std::iter::once(Resource::Number(number));
-    resources.apply(trunks.into_iter().map(trunk).chain(number).collect()).unwrap();
+    resources
+        .apply(trunks.into_iter().map(trunk).chain(number).collect())
+        .unwrap();
     resources
 }
 
 pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context {
-    let ours = transports.iter().map(|transport| (*transport, OURS.parse().unwrap()));
+    let ours = transports
+        .iter()
+        .map(|transport| (*transport, OURS.parse().unwrap()));
     // The home has a second interface if a trunk names one.
-    let inside = resources.trunks.values().any(|it| it.access.interface.is_some()).then(|| call::Interface {
-        name: Name::new("inside").ok(),
-        ..call::Interface::plain([10, 0, 0, 1].into())
-    });
+    let inside = resources
+        .trunks
+        .values()
+        .any(|it| it.access.interface.is_some())
+        .then(|| call::Interface {
+            name: Name::new("inside").ok(),
+            ..call::Interface::plain([10, 0, 0, 1].into())
+        });
     Context {
         home: HomeId(0),
         epoch: Epoch(1),
@@ -69,7 +98,13 @@ pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context
         secret: Secret::new([7; 16]),
         signing: Arc::new(None),
         domain: "sbc.example".into(),
-        addresses: ours.chain(inside.iter().map(|it| (Transport::Udp, (it.bound, 5060).into()))).collect(),
+        addresses: ours
+            .chain(
+                inside
+                    .iter()
+                    .map(|it| (Transport::Udp, (it.bound, 5060).into())),
+            )
+            .collect(),
         fallback: None,
         times: transaction::Times::default(),
         interfaces: [call::Interface::plain("203.0.113.1".parse().unwrap())]

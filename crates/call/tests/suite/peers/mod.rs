@@ -42,7 +42,12 @@ pub enum Phase {
 
 impl Caller {
     pub fn new() -> Caller {
-        let first = Pending { text: invite(OFFER, ""), method: "INVITE", cseq: 1, age: 1 };
+        let first = Pending {
+            text: invite(OFFER, ""),
+            method: "INVITE",
+            cseq: 1,
+            age: 1,
+        };
         Caller {
             phase: Phase::Calling,
             cancelled: false,
@@ -74,8 +79,12 @@ impl Caller {
         if status < 200 {
             return Vec::new();
         }
-        let known = self.pending.iter().any(|p| p.cseq == cseq && p.method == method);
-        self.pending.retain(|p| !(p.cseq == cseq && p.method == method));
+        let known = self
+            .pending
+            .iter()
+            .any(|p| p.cseq == cseq && p.method == method);
+        self.pending
+            .retain(|p| !(p.cseq == cseq && p.method == method));
         match method.as_str() {
             "INVITE" => vec![self.ack(cseq, status, message)],
             "BYE" if known => {
@@ -127,9 +136,8 @@ impl Caller {
             (..300, _) => aimed(&ack, &self.target),
             // Of a refusal: it goes where its INVITE went.
             (_, 1) => ack.replace("z9hG4bKACK1", "z9hG4bKa1"),
-            (_, n) => {
-                aimed(&ack, &self.target).replace(&format!("z9hG4bKACK{n}"), &format!("z9hG4bKINVITE{n}"))
-            }
+            (_, n) => aimed(&ack, &self.target)
+                .replace(&format!("z9hG4bKACK{n}"), &format!("z9hG4bKINVITE{n}")),
         }
     }
 
@@ -148,7 +156,9 @@ impl Caller {
             (_, Phase::Done | Phase::Calling) => ("481 Call Does Not Exist", String::new()),
             // RFC 3261 §15.1.1: a peer that has sent BYE has left. §14.2: one INVITE at a time.
             _ if waits_for(&self.pending, "BYE") => ("481 Call Does Not Exist", String::new()),
-            ("INVITE", _) if waits_for(&self.pending, "INVITE") => ("491 Request Pending", String::new()),
+            ("INVITE", _) if waits_for(&self.pending, "INVITE") => {
+                ("491 Request Pending", String::new())
+            }
             ("INVITE", _) => ("200 OK", self.description(OFFER, "o=a 1 1")),
             _ => ("200 OK", String::new()),
         };
@@ -156,7 +166,13 @@ impl Caller {
             self.phase = Phase::Done;
             self.pending.retain(|p| p.method == "BYE");
         }
-        let text = response(message, status, "", "Contact: <sip:al@192.0.2.1:5060>\r\n", &body);
+        let text = response(
+            message,
+            status,
+            "",
+            "Contact: <sip:al@192.0.2.1:5060>\r\n",
+            &body,
+        );
         self.answered.insert(key, text.clone());
         vec![text]
     }
@@ -170,11 +186,20 @@ impl Caller {
     /// Sends a request inside the dialog.
     pub fn ask(&mut self, method: &'static str, body: &str) -> Option<String> {
         let ok = self.dialog.clone()?;
-        let body = if body == "changed" { self.description(OFFER, "o=a 1 1") } else { body.to_owned() };
+        let body = if body == "changed" {
+            self.description(OFFER, "o=a 1 1")
+        } else {
+            body.to_owned()
+        };
         let cseq = self.next_cseq;
         self.next_cseq += 1;
         let text = aimed(&from_caller(&ok, method, cseq, &body), &self.target);
-        self.pending.push(Pending { text: text.clone(), method, cseq, age: 1 });
+        self.pending.push(Pending {
+            text: text.clone(),
+            method,
+            cseq,
+            age: 1,
+        });
         Some(text)
     }
 
@@ -185,7 +210,12 @@ impl Caller {
         }
         self.cancelled = true;
         let text = invite("", "").replace("INVITE", "CANCEL");
-        self.pending.push(Pending { text: text.clone(), method: "CANCEL", cseq: 1, age: 1 });
+        self.pending.push(Pending {
+            text: text.clone(),
+            method: "CANCEL",
+            cseq: 1,
+            age: 1,
+        });
         Some(text)
     }
 
@@ -203,7 +233,10 @@ impl Caller {
 /// Updates the remote target from a message's Contact.
 fn aim(target: &mut String, message: &Sent) {
     let contact = message.get("Contact");
-    if let Some(at) = contact.strip_prefix("<sip:").and_then(|rest| rest.strip_suffix('>')) {
+    if let Some(at) = contact
+        .strip_prefix("<sip:")
+        .and_then(|rest| rest.strip_suffix('>'))
+    {
         at.clone_into(target);
     }
 }
@@ -220,7 +253,11 @@ fn waits_for(pending: &[Pending], method: &str) -> bool {
 /// Counts the pending requests' copies; gives the methods of those that are given up.
 fn age(pending: &mut Vec<Pending>) -> Vec<&'static str> {
     pending.iter_mut().for_each(|p| p.age += 1);
-    let old = pending.iter().filter(|p| p.age > GIVE_UP).map(|p| p.method).collect();
+    let old = pending
+        .iter()
+        .filter(|p| p.age > GIVE_UP)
+        .map(|p| p.method)
+        .collect();
     pending.retain(|p| p.age <= GIVE_UP);
     old
 }
@@ -296,7 +333,10 @@ impl Callee {
     /// Whether it has waited long for an ACK, or given up.
     pub fn is_tired(&self) -> bool {
         let waits = |fork: &Fork| fork.phase == ForkPhase::Answered && fork.age > GIVE_UP / 2;
-        self.forks.values().any(|fork| fork.abandoned || waits(fork)) || self.age > GIVE_UP
+        self.forks
+            .values()
+            .any(|fork| fork.abandoned || waits(fork))
+            || self.age > GIVE_UP
     }
 
     /// Whether the INVITE has no final response yet.
@@ -312,7 +352,14 @@ impl Callee {
             1 | 2 => ("180 Ringing", ""),
             3 => ("183 Session Progress", ANSWER),
             4..=6 => ("200 OK", ANSWER),
-            _ => (if choice & 8 == 0 { "486 Busy Here" } else { "503 Service Unavailable" }, ""),
+            _ => (
+                if choice & 8 == 0 {
+                    "486 Busy Here"
+                } else {
+                    "503 Service Unavailable"
+                },
+                "",
+            ),
         };
         if self.refused.is_some() || (!self.forks.is_empty() && !status.starts_with('2')) {
             return None;
@@ -351,9 +398,14 @@ impl Callee {
         let (cseq, method) = cseq_of(message);
         let tag = tag_of(&message.get("To"));
         match method.as_str() {
-            "INVITE" if tag.is_none() => {
-                self.last_provisional.iter().chain(&self.refused).last().cloned().into_iter().collect()
-            }
+            "INVITE" if tag.is_none() => self
+                .last_provisional
+                .iter()
+                .chain(&self.refused)
+                .last()
+                .cloned()
+                .into_iter()
+                .collect(),
             "CANCEL" => self.hear_cancel(message),
             "ACK" => {
                 self.hear_ack(tag, cseq);
@@ -399,7 +451,9 @@ impl Callee {
             return vec![again.clone()];
         }
         let fork = tag.and_then(|tag| self.forks.get_mut(tag.as_str()));
-        let live = fork.as_ref().is_some_and(|fork| fork.phase != ForkPhase::Done);
+        let live = fork
+            .as_ref()
+            .is_some_and(|fork| fork.phase != ForkPhase::Done);
         let text = match (fork, method) {
             (Some(fork), "BYE") if live => {
                 fork.phase = ForkPhase::Done;
@@ -429,15 +483,20 @@ impl Callee {
         let status: u16 = message.start()[8..11].parse().expect("a status");
         let (cseq, method) = cseq_of(message);
         let tag = tag_of(&message.get("From"));
-        let Some((name, fork)) = tag.and_then(|tag| self.forks.iter_mut().find(|(name, _)| **name == tag))
+        let Some((name, fork)) =
+            tag.and_then(|tag| self.forks.iter_mut().find(|(name, _)| **name == tag))
         else {
             return Vec::new();
         };
         if status < 200 {
             return Vec::new();
         }
-        let known = fork.pending.iter().any(|p| p.cseq == cseq && p.method == method);
-        fork.pending.retain(|p| !(p.cseq == cseq && p.method == method));
+        let known = fork
+            .pending
+            .iter()
+            .any(|p| p.cseq == cseq && p.method == method);
+        fork.pending
+            .retain(|p| !(p.cseq == cseq && p.method == method));
         match method.as_str() {
             "INVITE" => {
                 let ack = aimed(&request(&self.invite, name, "ACK", cseq, ""), &self.target);
@@ -457,8 +516,16 @@ impl Callee {
     }
 
     /// Sends a request inside a dialog that is up.
-    pub fn ask(&mut self, tag: &'static str, method: &'static str, changed: bool) -> Option<String> {
-        let fork = self.forks.get_mut(tag).filter(|fork| fork.phase == ForkPhase::Up)?;
+    pub fn ask(
+        &mut self,
+        tag: &'static str,
+        method: &'static str,
+        changed: bool,
+    ) -> Option<String> {
+        let fork = self
+            .forks
+            .get_mut(tag)
+            .filter(|fork| fork.phase == ForkPhase::Up)?;
         let body = if changed {
             fork.version += 1;
             ANSWER.replace("o=b 1 1", &format!("o=b 1 {}", fork.version))
@@ -467,8 +534,16 @@ impl Callee {
         };
         let cseq = fork.next_cseq;
         fork.next_cseq += 1;
-        let text = aimed(&request(&self.invite, tag, method, cseq, &body), &self.target);
-        fork.pending.push(Pending { text: text.clone(), method, cseq, age: 1 });
+        let text = aimed(
+            &request(&self.invite, tag, method, cseq, &body),
+            &self.target,
+        );
+        fork.pending.push(Pending {
+            text: text.clone(),
+            method,
+            cseq,
+            age: 1,
+        });
         Some(text)
     }
 
@@ -477,7 +552,13 @@ impl Callee {
         let mut out = Vec::new();
         self.age += 1;
         if self.age > 4 * GIVE_UP && self.is_open() && self.spoke {
-            self.refused = Some(response(&self.invite, "480 Temporarily Unavailable", "bt", "", ""));
+            self.refused = Some(response(
+                &self.invite,
+                "480 Temporarily Unavailable",
+                "bt",
+                "",
+                "",
+            ));
             self.age = 0;
         }
         if !self.refusal_acked && self.age < 4 * GIVE_UP {

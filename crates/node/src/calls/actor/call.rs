@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::call::{
-    Arrival, Call, CallCommand, CallId, CallRecord, Change, Context, Findings, Input, Output, RelayChange,
-    Remains,
+    Arrival, Call, CallCommand, CallId, CallRecord, Change, Context, Findings, Input, Output,
+    RelayChange, Remains,
 };
 use env::{BoxFuture, RelayEntry};
 use futures::future::{Either, select};
@@ -145,7 +145,9 @@ impl State {
 
     /// Adds an outage to the call's time, once its length is known.
     fn count_outage(&mut self, site: &Site, msg: &Msg) {
-        let Some(record) = &self.before_outage else { return };
+        let Some(record) = &self.before_outage else {
+            return;
+        };
         let now = site.now();
         if !site.awaits_outage() {
             self.since = (now, site.time_of_call(record));
@@ -165,7 +167,8 @@ impl State {
 
     /// Whether every further message comes through [`Calls::tell`], and none is expected soon.
     fn may_passivate(&self) -> bool {
-        self.call.as_ref().is_some_and(|call| call.is_settled()) && Arc::strong_count(&self.tasks) == 1
+        self.call.as_ref().is_some_and(|call| call.is_settled())
+            && Arc::strong_count(&self.tasks) == 1
     }
 }
 
@@ -184,11 +187,20 @@ impl Actor for CallActor {
     }
 
     // The machine is made here and not in `pre_start`: from here on the supervisor learns of a failure.
-    async fn post_start(&self, me: ActorRef<Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
-        let state = state.as_mut().expect("an actor starts with the state of its call");
+    async fn post_start(
+        &self,
+        me: ActorRef<Msg>,
+        state: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        let state = state
+            .as_mut()
+            .expect("an actor starts with the state of its call");
         match state.begin.take() {
             Some((context, Begin::Inquiry(arrival, findings))) => {
-                let slow = arrival.findings.is_pending.then(|| self.calls.site.sleep(SLOW));
+                let slow = arrival
+                    .findings
+                    .is_pending
+                    .then(|| self.calls.site.sleep(SLOW));
                 state.begin = Some((context, Begin::Arrival(arrival)));
                 self.spawn_task("inquiry", &state.tasks, look_up(me.clone(), findings, slow));
             }
@@ -220,7 +232,11 @@ impl Actor for CallActor {
         Ok(())
     }
 
-    async fn post_stop(&self, _: ActorRef<Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
+    async fn post_stop(
+        &self,
+        _: ActorRef<Msg>,
+        state: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
         if let Some(state) = state {
             self.calls.wheel.set(state.id, state.deadline.take(), None);
         }
@@ -236,7 +252,9 @@ async fn look_up(
 ) {
     if let Some(slow) = slow {
         let msg = match select(&mut findings, slow).await {
-            Either::Left((found, _)) => return drop(call.send_message(Msg::Found(Box::new(found)))),
+            Either::Left((found, _)) => {
+                return drop(call.send_message(Msg::Found(Box::new(found))));
+            }
             Either::Right(_) => Msg::Slow,
         };
         let _ = call.send_message(msg);
@@ -266,7 +284,11 @@ impl CallActor {
             self.calls.wheel.set(state.id, state.deadline.take(), None);
             if self.is_mute(state) {
                 // Audio goes on at a kept address, so the limit on its duration must too.
-                if self.is_kept(state) && state.call.as_mut().is_some_and(|it| it.end_if_too_long(now, wall))
+                if self.is_kept(state)
+                    && state
+                        .call
+                        .as_mut()
+                        .is_some_and(|it| it.end_if_too_long(now, wall))
                 {
                     self.pump(me, state);
                 }
@@ -278,13 +300,19 @@ impl CallActor {
         }
         let is_kept = self.is_kept(state);
         if let Some(call) = &mut state.call {
-            let input = if let Msg::Input(input) = &msg { Some(&**input) } else { None };
+            let input = if let Msg::Input(input) = &msg {
+                Some(&**input)
+            } else {
+                None
+            };
             if call.plans_legs(input) {
                 call.update_resources(self.calls.site.cluster.resources());
             }
             match msg {
                 Msg::Input(input) if is_kept => {
-                    let input = state.kept.receive(*input, self.calls.common.lease.is_cut_off());
+                    let input = state
+                        .kept
+                        .receive(*input, self.calls.common.lease.is_cut_off());
                     call.handle(now, wall, input);
                 }
                 Msg::Input(input) => {
@@ -315,7 +343,10 @@ impl CallActor {
 
     /// The call has been idle: its own deadline counts again, and its actor stops.
     fn end_idling(&self, state: &mut State) {
-        assert!(state.early.is_empty(), "an idle call has handled its buffered inputs");
+        assert!(
+            state.early.is_empty(),
+            "an idle call has handled its buffered inputs"
+        );
         let next = state.call.as_ref().and_then(|call| call.poll_timeout());
         self.calls.wheel.set(state.id, state.deadline, next);
         (state.deadline, state.is_idling) = (next, false);
@@ -386,7 +417,9 @@ impl CallActor {
     fn wait(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
         match msg {
             Msg::Found(_) | Msg::Slow => {
-                if let (Msg::Found(findings), Some((_, Begin::Arrival(arrival)))) = (msg, &mut state.begin) {
+                if let (Msg::Found(findings), Some((_, Begin::Arrival(arrival)))) =
+                    (msg, &mut state.begin)
+                {
                     arrival.findings = *findings;
                 }
                 self.make(me, state);
@@ -410,14 +443,21 @@ impl CallActor {
             return false;
         }
         let local = SocketAddr::new(state.home.media, 0);
-        let hangs_up =
-            || self.is_kept(state) && state.call.as_ref().is_some_and(|it| state.kept.is_hanging_up(it));
+        let hangs_up = || {
+            self.is_kept(state)
+                && state
+                    .call
+                    .as_ref()
+                    .is_some_and(|it| state.kept.is_hanging_up(it))
+        };
         !self.calls.common.lease.may_send_from(local) && !state.committer.is_node() && !hangs_up()
     }
 
     /// Whether the call is a recorded one at a floating address that is kept without a lease.
     fn is_kept(&self, state: &State) -> bool {
-        self.calls.common.lease.keeps(state.home.media) && !state.committer.is_node() && !state.home.is_left()
+        self.calls.common.lease.keeps(state.home.media)
+            && !state.committer.is_node()
+            && !state.home.is_left()
     }
 
     /// Executes the machine's outputs, then arms its next deadline.
@@ -440,12 +480,23 @@ impl CallActor {
                     withheld.push(command);
                 }
                 Output::Propose(command) => {
-                    self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
+                    self.propose_withheld(
+                        state.id,
+                        &state.home,
+                        &state.committer,
+                        &mut state.withheld,
+                    );
                     state.kept.proposes(&command);
-                    self.calls.propose(&state.committer, state.id, &state.home, command);
+                    self.calls
+                        .propose(&state.committer, state.id, &state.home, command);
                 }
                 Output::Locate { wanted, draw } => {
-                    self.locate((me, &state.tasks), &state.home, (wanted, draw), Input::Located);
+                    self.locate(
+                        (me, &state.tasks),
+                        &state.home,
+                        (wanted, draw),
+                        Input::Located,
+                    );
                 }
                 Output::LocatePeer { name, wanted, draw } => {
                     let found = |hops| Input::PeerLocated(name, hops);
@@ -457,7 +508,8 @@ impl CallActor {
                     call.handle(now, wall, Input::Ports(more));
                 }
                 Output::Relay(RelayChange::Borrow(side, streams, ranges)) => {
-                    let ports = ports::borrow(&self.calls, &state.home, state.id, (side, streams), ranges);
+                    let ports =
+                        ports::borrow(&self.calls, &state.home, state.id, (side, streams), ranges);
                     let (now, wall) = self.time(state.since);
                     call.handle(now, wall, Input::Borrowed(side, ports));
                 }
@@ -479,7 +531,13 @@ impl CallActor {
                 }
             }
         }
-        ports::track_waiting(&self.calls, &state.home, state.id, call.waits_for(), &mut state.waiting);
+        ports::track_waiting(
+            &self.calls,
+            &state.home,
+            state.id,
+            call.waits_for(),
+            &mut state.waiting,
+        );
         if let Some(end) = state.kept.finish() {
             self.calls.common.kept_ends.note(state.id, end);
         }
@@ -494,7 +552,11 @@ impl CallActor {
     fn report_last_packet(&self, id: CallId, call: &mut Call, (now, wall): (Instant, WallTime)) {
         // Without a lease, the peers may be sending to another node.
         if self.calls.site.cluster.may_send() {
-            call.handle(now, wall, media::last_packet(&self.calls.site, self.calls.session(id)));
+            call.handle(
+                now,
+                wall,
+                media::last_packet(&self.calls.site, self.calls.session(id)),
+            );
         } else {
             call.heard_again(now);
         }
@@ -507,11 +569,21 @@ impl CallActor {
         by: &Committer,
         withheld: &mut Option<Vec<CallCommand>>,
     ) {
-        withheld.take().into_iter().flatten().for_each(|command| self.calls.propose(by, id, home, command));
+        withheld
+            .take()
+            .into_iter()
+            .flatten()
+            .for_each(|command| self.calls.propose(by, id, home, command));
     }
 
     /// Sets the call's next deadline, or stops the actor if the call has ended.
-    fn arm(&self, me: &ActorRef<Msg>, state: &mut State, next: Option<Instant>, ended: Option<Vec<Remains>>) {
+    fn arm(
+        &self,
+        me: &ActorRef<Msg>,
+        state: &mut State,
+        next: Option<Instant>,
+        ended: Option<Vec<Remains>>,
+    ) {
         // Rounded, so that many calls share the wake-up.
         let idle = self.calls.site.config.passivate_after;
         let idle_at = self.calls.site.now().next_tick(idle) + idle;
@@ -521,7 +593,8 @@ impl CallActor {
             self.calls.wheel.set(state.id, state.deadline, next);
             state.deadline = next;
         }
-        let is_open = ended.is_none() && state.call.as_ref().is_some_and(|call| call.has_open_end());
+        let is_open =
+            ended.is_none() && state.call.as_ref().is_some_and(|call| call.has_open_end());
         if is_open != state.open_end.is_some() {
             state.open_end = is_open.then(|| OpenEnd::at(&state.home));
         }
@@ -540,7 +613,12 @@ impl CallActor {
         input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
     ) {
         let me = me.clone();
-        let found = self.calls.common.locator.clone().locate(home.context(), wanted, draw);
+        let found = self
+            .calls
+            .common
+            .locator
+            .clone()
+            .locate(home.context(), wanted, draw);
         self.spawn_task("locate", tasks, async move {
             let _ = me.send_message(Msg::input(input(found.await)));
         });
@@ -549,16 +627,26 @@ impl CallActor {
     fn ask(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::Question) {
         let (me, attempt) = (me.clone(), question.attempt);
         let (site, url) = (&self.calls.site, question.url.shown());
-        let place = self.calls.common.lookups.take(&question, site.cluster.resources().has_shares());
-        let request = site.world.documents.as_ref().map(|web| place.map(|place| (place, web.post(question))));
+        let place = self
+            .calls
+            .common
+            .lookups
+            .take(&question, site.cluster.resources().has_shares());
+        let request = site
+            .world
+            .documents
+            .as_ref()
+            .map(|web| place.map(|place| (place, web.post(question))));
         self.spawn_task("lookup", tasks, async move {
             let answer = match request {
                 Some(Ok((_place, answer))) => answer.await.map(Some),
                 Some(Err(why)) => Err(why),
                 None => Ok(None),
             };
-            let body =
-                answer.inspect_err(|why| tracing::warn!(url, why, "a look-up has failed")).ok().flatten();
+            let body = answer
+                .inspect_err(|why| tracing::warn!(url, why, "a look-up has failed"))
+                .ok()
+                .flatten();
             let _ = me.send_message(Msg::input(Input::Routed(attempt, body)));
         });
     }
@@ -576,13 +664,21 @@ impl CallActor {
                 // Synchronous: the relay must have the change before a peer learns of it and sends media.
                 if let Some((session, _)) = self.calls.media(id) {
                     // At a floating address the guard decides how long media goes on.
-                    let unleased =
-                        committer.is_node() && self.calls.site.config.is_own(entry.ingress.local.ip());
+                    let unleased = committer.is_node()
+                        && self.calls.site.config.is_own(entry.ingress.local.ip());
                     tenant_shares::count_transcoding(&self.calls, id, index, &entry);
-                    media::set(&self.calls.site, session, index, RelayEntry { unleased, ..*entry });
+                    media::set(
+                        &self.calls.site,
+                        session,
+                        index,
+                        RelayEntry { unleased, ..*entry },
+                    );
                 }
             }
-            RelayChange::Add(..) | RelayChange::Borrow(..) | RelayChange::Count | RelayChange::LastPacket => {
+            RelayChange::Add(..)
+            | RelayChange::Borrow(..)
+            | RelayChange::Count
+            | RelayChange::LastPacket => {
                 unreachable!("`pump` handles the changes that have a result")
             }
             RelayChange::Speak(index, speech) => {
@@ -602,7 +698,9 @@ impl CallActor {
                 self.on_stream(id, index, |it, id| it.attach(id, number, what.as_deref()))
             }
             RelayChange::Pause(index, is_paused, except) => {
-                self.on_stream(id, index, |relay, id| relay.set_paused(id, is_paused, &except))
+                self.on_stream(id, index, |relay, id| {
+                    relay.set_paused(id, is_paused, &except)
+                })
             }
             RelayChange::Recorded(mark) => {
                 if let Some((_, media)) = self.calls.media(id) {
@@ -618,6 +716,9 @@ impl CallActor {
     }
 
     fn unmeasured(&self, me: &ActorRef<Msg>) {
-        let _ = me.send_message(Msg::input(Input::Quality { ingress: None, egress: None }));
+        let _ = me.send_message(Msg::input(Input::Quality {
+            ingress: None,
+            egress: None,
+        }));
     }
 }

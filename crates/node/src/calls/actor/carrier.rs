@@ -23,7 +23,11 @@ pub(crate) enum Carrier {
 impl Carrier {
     /// The actor, if there is one.
     pub(crate) const fn actor(&self) -> Option<&ActorRef<Msg>> {
-        if let Carrier::Actor(actor, _) = self { Some(actor) } else { None }
+        if let Carrier::Actor(actor, _) = self {
+            Some(actor)
+        } else {
+            None
+        }
     }
 }
 
@@ -31,7 +35,13 @@ impl Calls {
     /// Starts an actor under the thread's supervisor. While the node stops there is none.
     pub(crate) fn spawn_actor(self: &Arc<Calls>, state: Box<State>) -> Carrier {
         let spawned = self.supervisors.current().and_then(|supervisor| {
-            ActorRuntime::spawn_linked_instant(None, CallActor::new(self.clone()), state, supervisor).ok()
+            ActorRuntime::spawn_linked_instant(
+                None,
+                CallActor::new(self.clone()),
+                state,
+                supervisor,
+            )
+            .ok()
         });
         spawned.map_or(Carrier::Stopped, |(actor, _)| Carrier::Actor(actor, 0))
     }
@@ -39,19 +49,25 @@ impl Calls {
     /// Sends a message to a call of this thread, and starts its actor if it is passivated. False if there is no such call.
     pub(crate) fn tell(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
         let mut table = lock(&self.table);
-        let Some(live) = table.get_mut(id) else { return false };
+        let Some(live) = table.get_mut(id) else {
+            return false;
+        };
         live.carrier = match std::mem::replace(&mut live.carrier, Carrier::Stopped) {
             Carrier::Passivated(state) => self.spawn_actor(state),
             other => other,
         };
-        let Carrier::Actor(actor, sent) = &mut live.carrier else { return false };
+        let Carrier::Actor(actor, sent) = &mut live.carrier else {
+            return false;
+        };
         *sent = sent.wrapping_add(1);
         actor.send_message(msg).is_ok()
     }
 
     /// Sends `Msg::Passivate` to the actor of a call, behind all messages so far.
     pub(crate) fn prepare_passivation(&self, id: CallId) {
-        if let Some(Carrier::Actor(actor, sent)) = lock(&self.table).get(id).map(|live| &live.carrier) {
+        if let Some(Carrier::Actor(actor, sent)) =
+            lock(&self.table).get(id).map(|live| &live.carrier)
+        {
             let _ = actor.send_message(Msg::Passivate(*sent));
         }
     }

@@ -22,15 +22,23 @@ pub(super) struct AtKept {
 impl AtKept {
     /// Notes an input at the kept address, and returns it as the call is to take it.
     pub(super) fn receive(&mut self, input: Input, is_cut_off: bool) -> Input {
-        let Input::Received { message, flow } = input else { return input };
+        let Input::Received { message, flow } = input else {
+            return input;
+        };
         self.is_reacting = true;
         self.has_bye |= message.view().method() == Some(Method::Bye);
-        if is_cut_off { Input::ReceivedCutOff { message, flow } } else { Input::Received { message, flow } }
+        if is_cut_off {
+            Input::ReceivedCutOff { message, flow }
+        } else {
+            Input::Received { message, flow }
+        }
     }
 
     /// Notes a proposal of the call.
     pub(super) fn proposes(&mut self, command: &CallCommand) {
-        let CallCommand::Change(Change::End(end)) = command else { return };
+        let CallCommand::Change(Change::End(end)) = command else {
+            return;
+        };
         self.end = match (end.status, end.by) {
             (200, HangupBy::Caller) => Some((Side::Ingress, end.at)),
             (200, HangupBy::Callee) => Some((Side::Egress, end.at)),

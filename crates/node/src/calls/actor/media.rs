@@ -70,8 +70,12 @@ impl MediaHandle {
         inbox.actor = inbox.calls.upgrade().and_then(|calls| {
             let supervisor = calls.supervisors.current()?;
             let parent = supervisor.get_id();
-            let spawned =
-                ActorRuntime::spawn_linked_instant(None, MediaActor { calls }, self.clone(), supervisor);
+            let spawned = ActorRuntime::spawn_linked_instant(
+                None,
+                MediaActor { calls },
+                self.clone(),
+                supervisor,
+            );
             let (actor, _) = spawned.ok()?;
             actor.send_message(()).ok()?;
             Some((actor.get_id(), parent))
@@ -134,12 +138,20 @@ pub(crate) struct MediaSessions {
 impl MediaSessions {
     /// Allocates the id of a new session.
     pub(crate) fn name(&self, call: ::call::CallId) -> Session {
-        Session { call, number: self.named.fetch_add(1, Ordering::Relaxed) + 1 }
+        Session {
+            call,
+            number: self.named.fetch_add(1, Ordering::Relaxed) + 1,
+        }
     }
 
     /// Adds a session of a thread.
     pub(crate) fn insert(&self, session: Session, calls: &Arc<Calls>) -> MediaHandle {
-        let inbox = Inbox { session, commands: VecDeque::new(), calls: Arc::downgrade(calls), actor: None };
+        let inbox = Inbox {
+            session,
+            commands: VecDeque::new(),
+            calls: Arc::downgrade(calls),
+            actor: None,
+        };
         let handle = MediaHandle(Arc::new(Mutex::new(inbox)));
         lock(&self.handles).insert(session.number, handle.clone());
         handle
@@ -152,9 +164,15 @@ impl MediaSessions {
 
     /// The sessions that have this actor, or this supervisor. A linear search, used only after a failure.
     pub(crate) fn under(&self, id: ActorId) -> Vec<MediaHandle> {
-        let is_under =
-            |it: &&MediaHandle| it.actor().is_some_and(|(actor, parent)| actor == id || parent == id);
-        lock(&self.handles).values().filter(is_under).cloned().collect()
+        let is_under = |it: &&MediaHandle| {
+            it.actor()
+                .is_some_and(|(actor, parent)| actor == id || parent == id)
+        };
+        lock(&self.handles)
+            .values()
+            .filter(is_under)
+            .cloned()
+            .collect()
     }
 
     /// Routes an event of the relay to its session.
@@ -219,7 +237,9 @@ impl Actor for MediaActor {
         // A command leaves the queue before it runs, so one that panics is not repeated by the successor.
         while let Some((session, msg)) = handle.next_command() {
             match msg {
-                Msg::Play(index, speech) => self.play(session.stream(index), speech.map(|speech| *speech)),
+                Msg::Play(index, speech) => {
+                    self.play(session.stream(index), speech.map(|speech| *speech))
+                }
                 Msg::Dtmf(index, side, digit, ms) => {
                     if planted("info-digit-twice") {
                         relay.press(session.stream(index), side.into(), digit, ms);
@@ -266,16 +286,25 @@ pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
 /// When the last packet of a session arrived, on any stream and from either peer.
 pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
     let streams = (0..16u8).filter_map(|index| site.world.relay.figures(session?.stream(index)));
-    Input::LastPacket(streams.filter_map(|it| it.ingress.last_at.max(it.egress.last_at)).max())
+    Input::LastPacket(
+        streams
+            .filter_map(|it| it.ingress.last_at.max(it.egress.last_at))
+            .max(),
+    )
 }
 
 impl MediaActor {
     fn play(&self, stream: RelayId, speech: Option<Speech>) {
         let site = &self.calls.site;
         let uploaded = match speech.as_ref().map(|it| &it.sound) {
-            Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => site
-                .cluster
-                .read(|state| state.prompts().played(tenant.as_deref(), name).map(|it| it.audio().clone())),
+            Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => {
+                site.cluster.read(|state| {
+                    state
+                        .prompts()
+                        .played(tenant.as_deref(), name)
+                        .map(|it| it.audio().clone())
+                })
+            }
             _ => None,
         };
         match (speech, uploaded) {
@@ -298,7 +327,9 @@ impl MediaActor {
                 Input::Forged
             }
             RelayEvent::Said { number, heard, .. } => Input::Said(number, heard),
-            RelayEvent::Typed { side, digit, ms, .. } => Input::Typed(side_of(side), digit, ms),
+            RelayEvent::Typed {
+                side, digit, ms, ..
+            } => Input::Typed(side_of(side), digit, ms),
             RelayEvent::Digit { digit, .. } => Input::Digit(digit),
             RelayEvent::Attachment { number, event, .. } => Input::Attachment(number, event),
             // Only silence is reported to the call.
@@ -314,7 +345,8 @@ impl MediaActor {
         }
         let (mut ingress, mut egress) = (None, None);
         // Streams are numbered without a gap.
-        let removed = (0..16u8).map_while(|index| self.calls.site.world.relay.remove(session.stream(index)));
+        let removed =
+            (0..16u8).map_while(|index| self.calls.site.world.relay.remove(session.stream(index)));
         for figures in removed {
             // The first stream is the audio: its quality is the call's.
             ingress = ingress.or_else(|| quality(&figures.ingress));

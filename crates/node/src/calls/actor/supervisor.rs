@@ -5,7 +5,9 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
-use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr, SupervisionEvent};
+use ractor::{
+    Actor, ActorCell, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr, SupervisionEvent,
+};
 
 use crate::calls::Calls;
 use crate::lock;
@@ -21,7 +23,13 @@ pub(crate) struct Supervisors {
 impl Supervisors {
     /// Starts both. Calls can begin from then on.
     pub(crate) fn start(&self, calls: &Arc<Calls>) -> Result<(), SpawnErr> {
-        let (root, _) = ActorRuntime::spawn_instant(None, Root { calls: calls.clone() }, ())?;
+        let (root, _) = ActorRuntime::spawn_instant(
+            None,
+            Root {
+                calls: calls.clone(),
+            },
+            (),
+        )?;
         let _ = self.root.set(root.get_cell());
         self.replace(calls, root.get_cell())
     }
@@ -38,7 +46,9 @@ impl Supervisors {
     }
 
     fn replace(&self, calls: &Arc<Calls>, root: ActorCell) -> Result<(), SpawnErr> {
-        let supervisor = CallSupervisor { calls: calls.clone() };
+        let supervisor = CallSupervisor {
+            calls: calls.clone(),
+        };
         let (supervisor, _) = ActorRuntime::spawn_linked_instant(None, supervisor, (), root)?;
         *lock(&self.current) = Some(supervisor.get_cell());
         Ok(())
@@ -71,7 +81,9 @@ impl Actor for Root {
                 lost
             }
             SupervisionEvent::ActorTerminated(lost, ..) => lost,
-            SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => return Ok(()),
+            SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => {
+                return Ok(());
+            }
         };
         self.calls.supervisors.replace(&self.calls, me.get_cell())?;
         self.calls.supervisor_lost(lost.get_id());

@@ -10,7 +10,14 @@ use super::subject::Subject;
 use crate::observe::archive;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![trunk(), account(), sources(), access(), demands(), registration()]
+    vec![
+        trunk(),
+        account(),
+        sources(),
+        access(),
+        demands(),
+        registration(),
+    ]
 }
 
 /// Lines of a trunk's own table by which its address is known.
@@ -78,75 +85,152 @@ pub(super) fn kept(text: &str) -> String {
     let mut w = from_it(text, "");
     invited(&mut w);
     let known = archive::known(w.record.as_ref().expect("it goes on"), &w.context.resources);
-    if known.is_chosen { "kept on the disk" } else { "kept in memory" }.to_owned()
+    if known.is_chosen {
+        "kept on the disk"
+    } else {
+        "kept in memory"
+    }
+    .to_owned()
 }
 
 fn account() -> Table {
     let trunk = "[[trunk]]\nname = 'it'\naccess.networks = ['127.0.0.8/32']\naccess.auth = ['digest']\n\
         media.mode = 'direct'\n";
     Table::new("[[trunk.account]]")
-        .key("username", [("'it'", "100"), ("'else'", "407")], move |setting| {
-            at_node::signs_in(&format!("{trunk}{setting}password = 'secret'\n"), SignIn::Usual)
-        })
-        .key("password", [("'secret'", "100"), ("'other'", "407")], move |setting| {
-            at_node::signs_in(&format!("{trunk}{setting}username = 'it'\n"), SignIn::Usual)
-        })
+        .key(
+            "username",
+            [("'it'", "100"), ("'else'", "407")],
+            move |setting| {
+                at_node::signs_in(
+                    &format!("{trunk}{setting}password = 'secret'\n"),
+                    SignIn::Usual,
+                )
+            },
+        )
+        .key(
+            "password",
+            [("'secret'", "100"), ("'other'", "407")],
+            move |setting| {
+                at_node::signs_in(&format!("{trunk}{setting}username = 'it'\n"), SignIn::Usual)
+            },
+        )
 }
 
 fn sources() -> Table {
-    let in_network =
-        |subject: &Subject| subject.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
+    let in_network = |subject: &Subject| {
+        subject
+            .with("access.networks = ['192.0.2.0/24']\n")
+            .identifies(&ASKED)
+    };
     let identified = |subject: &Subject| subject.identifies(&ASKED);
     Table::new("[trunk.access]")
-        .shared("networks", [("['192.0.2.0/24']", "it"), ("['198.51.100.0/24']", "nobody")], identified)
-        .shared("hosts", [("['pbx.example.com']", "it"), ("['x.example.com']", "nobody")], identified)
-        .shared("ports", [("[5060]", "it"), ("[5070]", "nobody")], in_network)
-        .shared("transports", [("['udp']", "it"), ("['tls']", "nobody")], in_network)
+        .shared(
+            "networks",
+            [
+                ("['192.0.2.0/24']", "it"),
+                ("['198.51.100.0/24']", "nobody"),
+            ],
+            identified,
+        )
+        .shared(
+            "hosts",
+            [
+                ("['pbx.example.com']", "it"),
+                ("['x.example.com']", "nobody"),
+            ],
+            identified,
+        )
+        .shared(
+            "ports",
+            [("[5060]", "it"), ("[5070]", "nobody")],
+            in_network,
+        )
+        .shared(
+            "transports",
+            [("['udp']", "it"), ("['tls']", "nobody")],
+            in_network,
+        )
         .shared("ipv6", [("true", "it"), ("false", "nobody")], |subject| {
-            let asked = Asked { source: "[2001:db8::1]:5060", ..ASKED };
-            subject.with("access.networks = ['2001:db8::/32']\n").identifies(&asked)
+            let asked = Asked {
+                source: "[2001:db8::1]:5060",
+                ..ASKED
+            };
+            subject
+                .with("access.networks = ['2001:db8::/32']\n")
+                .identifies(&asked)
         })
 }
 
 fn registration() -> Table {
     const REGISTERS: &str = "[[gateway]]\nname = 'it'\ntargets = ['sip:AT-IT']\nregister = true\n\
         account = [{ username = 'it', password = 'secret' }]\n";
-    Table::new("[gateway.access]").key("expires_max", [("3600", "3600"), ("600", "600")], |setting| {
-        at_node::requested_expiry(&format!("{REGISTERS}{setting}"))
-    })
+    Table::new("[gateway.access]").key(
+        "expires_max",
+        [("3600", "3600"), ("600", "600")],
+        |setting| at_node::requested_expiry(&format!("{REGISTERS}{setting}")),
+    )
 }
 
 fn access() -> Table {
     const BY_ADDRESS: &str = "auth = ['address']\n";
     let by_address = |setting: &str| who(&format!("{OPEN}{setting}{NETWORK}{BY_ADDRESS}"), &ASKED);
-    let prefixed = Asked { called: "12345678*+31301111111", ..ASKED };
+    let prefixed = Asked {
+        called: "12345678*+31301111111",
+        ..ASKED
+    };
     Table::new("[trunk.access]")
-        .key("auth", [("['address']", "trunk it"), ("['digest']", "challenged")], |setting| {
-            who(&format!("{OPEN}{setting}{NETWORK}"), &ASKED)
-        })
-        .key("tech_prefix", [("'12345678'", "trunk it"), ("'87654321'", "challenged")], move |setting| {
-            who(&format!("{OPEN}{setting}{NETWORK}auth = ['prefix']\n"), &prefixed)
-        })
+        .key(
+            "auth",
+            [("['address']", "trunk it"), ("['digest']", "challenged")],
+            |setting| who(&format!("{OPEN}{setting}{NETWORK}"), &ASKED),
+        )
+        .key(
+            "tech_prefix",
+            [("'12345678'", "trunk it"), ("'87654321'", "challenged")],
+            move |setting| {
+                who(
+                    &format!("{OPEN}{setting}{NETWORK}auth = ['prefix']\n"),
+                    &prefixed,
+                )
+            },
+        )
         .key(
             "on_bad_prefix",
-            [("'challenge'", "challenged"), ("'reject'", "refused by access.tech_prefix")],
+            [
+                ("'challenge'", "challenged"),
+                ("'reject'", "refused by access.tech_prefix"),
+            ],
             |setting| {
-                who(&format!("{OPEN}{setting}{NETWORK}auth = ['prefix']\ntech_prefix = '87654321'\n"), &ASKED)
+                who(
+                    &format!(
+                        "{OPEN}{setting}{NETWORK}auth = ['prefix']\ntech_prefix = '87654321'\n"
+                    ),
+                    &ASKED,
+                )
             },
         )
         .key(
             "account_header",
-            [("'X-Account'", "trunk it"), ("'X-Other'", "refused by access.account_header")],
+            [
+                ("'X-Account'", "trunk it"),
+                ("'X-Other'", "refused by access.account_header"),
+            ],
             by_address,
         )
         .key(
             "from_domain",
-            [("'pbx.example.com'", "trunk it"), ("'x.example.com'", "refused by access.from_domain")],
+            [
+                ("'pbx.example.com'", "trunk it"),
+                ("'x.example.com'", "refused by access.from_domain"),
+            ],
             by_address,
         )
         .key(
             "from_account",
-            [("'pstn'", "trunk it"), ("'example'", "refused by access.from_account")],
+            [
+                ("'pstn'", "trunk it"),
+                ("'example'", "refused by access.from_account"),
+            ],
             by_address,
         )
 }
@@ -157,53 +241,115 @@ fn demands() -> Table {
         account = [{ username = 'it', password = 'secret' }]\n";
     const BY_DIGEST: &str = "networks = ['127.0.0.8/32']\nauth = ['digest']\n";
     const BY_ADDRESS: &str = "networks = ['127.0.0.8/32']\nauth = ['address']\n";
-    let signs_in = |how| move |setting: &str| at_node::signs_in(&format!("{AT}{setting}{BY_DIGEST}"), how);
-    let registers =
-        |seconds| move |setting: &str| at_node::registers(&format!("{AT}{setting}{BY_DIGEST}"), seconds);
+    let signs_in =
+        |how| move |setting: &str| at_node::signs_in(&format!("{AT}{setting}{BY_DIGEST}"), how);
+    let registers = |seconds| {
+        move |setting: &str| at_node::registers(&format!("{AT}{setting}{BY_DIGEST}"), seconds)
+    };
     Table::new("[trunk.access]")
-        .key("digest", [("['MD5']", "MD5"), ("['SHA-256']", "SHA-256")], |setting| {
-            at_node::challenge(&format!("{AT}{setting}{BY_DIGEST}"))
-        })
-        .key("qop", [("'optional'", "100"), ("'required'", "407")], signs_in(SignIn::Rfc2069))
-        .key("challenge_options", [("true", "407"), ("false", "200")], |setting| {
-            at_node::answer(&format!("{AT}{setting}auth = ['digest']\n"), |invite| {
-                invite.replace("INVITE", "OPTIONS")
-            })
-        })
-        .shared("interface", [("'inside'", "10.0.0.1:5060"), ("'absent'", "203.0.113.1:5060")], |subject| {
-            // The ladder's home has this interface only if a trunk names it.
-            let subject = subject.with("[[trunk]]\nname = 'other'\naccess.interface = 'inside'\n");
-            asked(&mut subject.is_called("")).from.to_string()
-        })
-        .key("register", [("true", "200 for 100 s"), ("false", "403")], registers(100))
-        .key("bindings", [("1", "1 bound"), ("2", "2 bound")], |setting| {
-            at_node::registers_twice(&format!("{AT}{setting}{BY_DIGEST}"))
-        })
-        .key("expires_min", [("30", "200 for 100 s"), ("200", "423")], registers(100))
-        .key("expires_max", [("3600", "200 for 900 s"), ("600", "200 for 600 s")], registers(900))
+        .key(
+            "digest",
+            [("['MD5']", "MD5"), ("['SHA-256']", "SHA-256")],
+            |setting| at_node::challenge(&format!("{AT}{setting}{BY_DIGEST}")),
+        )
+        .key(
+            "qop",
+            [("'optional'", "100"), ("'required'", "407")],
+            signs_in(SignIn::Rfc2069),
+        )
+        .key(
+            "challenge_options",
+            [("true", "407"), ("false", "200")],
+            |setting| {
+                at_node::answer(&format!("{AT}{setting}auth = ['digest']\n"), |invite| {
+                    invite.replace("INVITE", "OPTIONS")
+                })
+            },
+        )
+        .shared(
+            "interface",
+            [
+                ("'inside'", "10.0.0.1:5060"),
+                ("'absent'", "203.0.113.1:5060"),
+            ],
+            |subject| {
+                // The ladder's home has this interface only if a trunk names it.
+                let subject =
+                    subject.with("[[trunk]]\nname = 'other'\naccess.interface = 'inside'\n");
+                asked(&mut subject.is_called("")).from.to_string()
+            },
+        )
+        .key(
+            "register",
+            [("true", "200 for 100 s"), ("false", "403")],
+            registers(100),
+        )
+        .key(
+            "bindings",
+            [("1", "1 bound"), ("2", "2 bound")],
+            |setting| at_node::registers_twice(&format!("{AT}{setting}{BY_DIGEST}")),
+        )
+        .key(
+            "expires_min",
+            [("30", "200 for 100 s"), ("200", "423")],
+            registers(100),
+        )
+        .key(
+            "expires_max",
+            [("3600", "200 for 900 s"), ("600", "200 for 600 s")],
+            registers(900),
+        )
         .shared(
             "methods",
             [
-                ("['INVITE', 'BYE', 'UPDATE']", "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK, UPDATE"),
-                ("['INVITE', 'BYE']", "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK"),
+                (
+                    "['INVITE', 'BYE', 'UPDATE']",
+                    "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK, UPDATE",
+                ),
+                (
+                    "['INVITE', 'BYE']",
+                    "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK",
+                ),
             ],
             |subject| asked(&mut subject.calls("")).get("Allow"),
         )
-        .shared("unsupported_method", [("'405'", "405"), ("'ignore'", "nothing")], |subject| {
-            at_node::answer(&subject.at_node(), |invite| invite.replace("INVITE", "MESSAGE"))
-        })
-        .shared("extensions", [("['timer', '100rel']", "by PRACK"), ("['timer']", "plain")], |subject| {
-            let mut w = subject.calls("Supported: 100rel\r\n");
-            let invite = asked(&mut w);
-            let lines = format!("{CONTACT}Require: 100rel\r\nRSeq: 77\r\n");
-            w.receive(&invite.to.to_string(), &response(&invite, "183 Session Progress", "b1", &lines, ""));
-            w.commit_all();
-            let early = w.take("SIP/2.0 183").pop().expect("the caller hears of it");
-            if early.get("RSeq") == "77" { "by PRACK" } else { "plain" }.to_owned()
-        })
-        .key("strict_headers", [("false", "100"), ("true", "400")], |setting| {
-            at_node::answer(&format!("{AT}{setting}{BY_ADDRESS}"), |invite| {
-                invite.replace("Max-Forwards: 70\r\n", "")
-            })
-        })
+        .shared(
+            "unsupported_method",
+            [("'405'", "405"), ("'ignore'", "nothing")],
+            |subject| {
+                at_node::answer(&subject.at_node(), |invite| {
+                    invite.replace("INVITE", "MESSAGE")
+                })
+            },
+        )
+        .shared(
+            "extensions",
+            [("['timer', '100rel']", "by PRACK"), ("['timer']", "plain")],
+            |subject| {
+                let mut w = subject.calls("Supported: 100rel\r\n");
+                let invite = asked(&mut w);
+                let lines = format!("{CONTACT}Require: 100rel\r\nRSeq: 77\r\n");
+                w.receive(
+                    &invite.to.to_string(),
+                    &response(&invite, "183 Session Progress", "b1", &lines, ""),
+                );
+                w.commit_all();
+                let early = w.take("SIP/2.0 183").pop().expect("the caller hears of it");
+                if early.get("RSeq") == "77" {
+                    "by PRACK"
+                } else {
+                    "plain"
+                }
+                .to_owned()
+            },
+        )
+        .key(
+            "strict_headers",
+            [("false", "100"), ("true", "400")],
+            |setting| {
+                at_node::answer(&format!("{AT}{setting}{BY_ADDRESS}"), |invite| {
+                    invite.replace("Max-Forwards: 70\r\n", "")
+                })
+            },
+        )
 }

@@ -14,7 +14,10 @@ use super::super::{Bench, Peer};
 use crate::{Documents, Drop, Page};
 
 const TO: &str = "<sip:+493012345678@127.0.0.1>";
-const USER: User<'_> = User { name: "it", password: "secret" };
+const USER: User<'_> = User {
+    name: "it",
+    password: "secret",
+};
 
 /// The manner of answering a challenge.
 #[derive(Clone, Copy)]
@@ -37,7 +40,11 @@ impl Documents for Papers {
             if page.address.contains("slow") {
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }
-            let name = if page.address.contains("/other") { "JOHN ROE" } else { "JANE DOE" };
+            let name = if page.address.contains("/other") {
+                "JOHN ROE"
+            } else {
+                "JANE DOE"
+            };
             Ok(Some(name.as_bytes().to_vec()))
         })
     }
@@ -53,20 +60,29 @@ impl Documents for Papers {
 
 /// Runs a scenario with `it` against a node that has these resources beside the usual ones.
 pub(super) fn play(text: &str, then: impl AsyncFnOnce(&Bench, &Peer) -> String) -> String {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
     runtime.expect("a runtime").block_on(async {
         let papers = Arc::new(Papers::default());
         let bench = Bench::beside(Some(papers.clone())).await;
         bench
             .until("all keys are taken", || {
-                bench.node.cluster().read(|state| state.version().has_numbered_fields())
+                bench
+                    .node
+                    .cluster()
+                    .read(|state| state.version().has_numbered_fields())
             })
             .await;
         let peer = Peer::bind("127.0.0.8:0".parse().expect("literal")).await;
         let text = text.replace("AT-IT", &peer.at.to_string());
-        bench.apply(&text.replace("AT-CALLEE", &bench.callee.at.to_string())).await;
+        bench
+            .apply(&text.replace("AT-CALLEE", &bench.callee.at.to_string()))
+            .await;
         if text.contains("[stir]") {
-            bench.until("the key is read", || papers.is_read.load(Ordering::Relaxed)).await;
+            bench
+                .until("the key is read", || papers.is_read.load(Ordering::Relaxed))
+                .await;
         }
         then(&bench, &peer).await
     })
@@ -90,7 +106,8 @@ pub(super) fn signs_in(text: &str, how: SignIn) -> String {
             SignIn::Rfc2069 => None,
         };
         let line = USER.answer_by(header(&challenge, "Proxy-Authenticate"), "INVITE", count);
-        peer.send(bench.sip, &with(&invite("one", 2, peer.at), &line)).await;
+        peer.send(bench.sip, &with(&invite("one", 2, peer.at), &line))
+            .await;
         status(&peer.expect("SIP/2.0 ").await)
     })
 }
@@ -116,7 +133,11 @@ pub(super) fn registers(text: &str, seconds: u32) -> String {
         let line = USER.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1));
         peer.send(bench.sip, &ask(2, &line)).await;
         let answer = peer.expect("SIP/2.0 ").await;
-        match answer.split("expires=").nth(1).and_then(|rest| rest.lines().next()) {
+        match answer
+            .split("expires=")
+            .nth(1)
+            .and_then(|rest| rest.lines().next())
+        {
             Some(granted) => format!("{} for {granted} s", status(&answer)),
             None => status(&answer),
         }
@@ -128,20 +149,30 @@ pub(super) fn registers_twice(text: &str) -> String {
     play(text, async |bench, peer| {
         let ask = |cseq, line: &str| {
             let register = request("REGISTER", "one", cseq, peer.at, "<sip:it@localhost>", "");
-            with(&register, &format!("{line}Contact: <sip:second@{}>\r\n", peer.at))
+            with(
+                &register,
+                &format!("{line}Contact: <sip:second@{}>\r\n", peer.at),
+            )
         };
         peer.send(bench.sip, &ask(1, "")).await;
         let challenge = peer.expect("SIP/2.0 401").await;
         let line = USER.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1));
         peer.send(bench.sip, &ask(2, &line)).await;
-        format!("{} bound", peer.expect("SIP/2.0 200").await.matches("\r\nContact:").count())
+        format!(
+            "{} bound",
+            peer.expect("SIP/2.0 200")
+                .await
+                .matches("\r\nContact:")
+                .count()
+        )
     })
 }
 
 /// The first answer to an INVITE of `it`, changed so.
 pub(super) fn answer(text: &str, change: impl Fn(&str) -> String) -> String {
     play(text, async |bench, peer| {
-        peer.send(bench.sip, &change(&invite("one", 1, peer.at))).await;
+        peer.send(bench.sip, &change(&invite("one", 1, peer.at)))
+            .await;
         let drops = bench.node.counters();
         tokio::select! {
             answer = peer.expect("SIP/2.0 ") => status(&answer),
@@ -161,7 +192,10 @@ pub(super) fn first_call(text: &str) -> String {
 /// An outbound call prefers the gateway `it`. Returns its destination.
 pub(super) fn first_callee(text: &str) -> String {
     play(text, async |bench, peer| {
-        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        bench
+            .caller
+            .send(bench.sip, &invite("one", 1, bench.caller.at))
+            .await;
         tokio::select! {
             _ = peer.expect("INVITE ") => "it".to_owned(),
             _ = bench.callee.expect("INVITE ") => "the carrier".to_owned(),
@@ -182,10 +216,16 @@ pub(super) fn second_call(text: &str) -> String {
 /// Two outbound calls can take only the gateway `it`. Returns the same as [`second_call`].
 pub(super) fn second_call_to_it(text: &str) -> String {
     play(text, async |bench, peer| {
-        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        bench
+            .caller
+            .send(bench.sip, &invite("one", 1, bench.caller.at))
+            .await;
         let first = peer.expect("INVITE ").await;
         peer.refuse(bench.sip, &first, "100 Trying", "").await;
-        bench.caller.send(bench.sip, &invite("two", 1, bench.caller.at)).await;
+        bench
+            .caller
+            .send(bench.sip, &invite("two", 1, bench.caller.at))
+            .await;
         response_to_second(&bench.caller).await
     })
 }
@@ -194,7 +234,11 @@ async fn response_to_second(caller: &Peer) -> String {
     loop {
         let answer = caller.expect("SIP/2.0 ").await;
         if header(&answer, "Call-ID") == "two@test" {
-            let again = if answer.contains("\r\nRetry-After:") { ", later" } else { "" };
+            let again = if answer.contains("\r\nRetry-After:") {
+                ", later"
+            } else {
+                ""
+            };
             return status(&answer) + again;
         }
     }
@@ -202,16 +246,24 @@ async fn response_to_second(caller: &Peer) -> String {
 
 /// The node registers with the gateway `it`. Returns the expiry that it asks for.
 pub(super) fn requested_expiry(text: &str) -> String {
-    play(text, async |_, peer| header(&peer.expect("REGISTER ").await, "Expires").to_owned())
+    play(text, async |_, peer| {
+        header(&peer.expect("REGISTER ").await, "Expires").to_owned()
+    })
 }
 
 /// Two outbound calls prefer the gateway `it`. Returns the destination of the second.
 pub(super) fn overflow(text: &str) -> String {
     play(text, async |bench, peer| {
-        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        bench
+            .caller
+            .send(bench.sip, &invite("one", 1, bench.caller.at))
+            .await;
         let first = peer.expect("INVITE ").await;
         peer.refuse(bench.sip, &first, "100 Trying", "").await;
-        bench.caller.send(bench.sip, &invite("two", 1, bench.caller.at)).await;
+        bench
+            .caller
+            .send(bench.sip, &invite("two", 1, bench.caller.at))
+            .await;
         tokio::select! {
             _ = peer.expect("INVITE ") => "it".to_owned(),
             _ = bench.callee.expect("INVITE ") => "the carrier".to_owned(),
@@ -226,7 +278,11 @@ pub(super) fn port(text: &str) -> String {
         let asked = bench.callee.expect("INVITE ").await;
         bench.callee.answer(bench.sip, &asked, "200 OK", SDP).await;
         let answer = peer.expect("SIP/2.0 200").await;
-        let port = answer.split("m=audio ").nth(1).and_then(|rest| rest.split(' ').next()).expect("a port");
+        let port = answer
+            .split("m=audio ")
+            .nth(1)
+            .and_then(|rest| rest.split(' ').next())
+            .expect("a port");
         format!("{}00", port.get(..3).expect("five digits"))
     })
 }
@@ -252,13 +308,19 @@ pub(super) fn signature(text: &str) -> String {
 /// The same for an outbound call through the gateway `it`.
 pub(super) fn signature_to_it(text: &str) -> String {
     play(text, async |bench, peer| {
-        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        bench
+            .caller
+            .send(bench.sip, &invite("one", 1, bench.caller.at))
+            .await;
         certificate_url(&peer.expect("INVITE ").await)
     })
 }
 
 fn certificate_url(invite: &str) -> String {
-    let info = invite.split("info=<").nth(1).and_then(|rest| rest.split('>').next());
+    let info = invite
+        .split("info=<")
+        .nth(1)
+        .and_then(|rest| rest.split('>').next());
     info.unwrap_or("not signed").to_owned()
 }
 

@@ -7,7 +7,8 @@ use trunk::Kind;
 use super::Table;
 use super::ladder::{CALLER, World, connected, response};
 use super::pure::{
-    CARRIERS, IT, answered, asked, call, from_it, gateway, last, resources, rung_and_answered, shown, to_it,
+    CARRIERS, IT, answered, asked, call, from_it, gateway, last, resources, rung_and_answered,
+    shown, to_it,
 };
 use super::subject::Subject;
 
@@ -26,22 +27,43 @@ const TARGETS: &str = "targets = ['sip:198.51.100.1']\n";
 fn delivery() -> Table {
     let busy = |subject: &Subject, status| answered(&mut subject.is_called(""), status, "");
     Table::new("[trunk.delivery]")
-        .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |setting| {
-            last(&mut to_it(&format!("{HEAD}{setting}"), ""))
-        })
-        .key("failover", [("['sip:198.51.100.2']", SECOND), ("[]", "500 to 192.0.2.1")], |setting| {
-            answered(&mut to_it(&format!("{HEAD}{setting}{TARGETS}"), ""), "503 Service Unavailable", "")
-        })
-        .shared("failover_on", [("['404']", SECOND), ("['5xx']", "404 to 192.0.2.1")], move |subject| {
-            busy(subject, "404 Not Found")
-        })
-        .shared("stop_on", [("['486']", SECOND), ("['503']", "500 to 192.0.2.1")], move |subject| {
-            busy(subject, "503 Service Unavailable")
-        })
-        .shared("after_progress", [("'continue'", SECOND), ("'stop'", "500 to 192.0.2.1")], |subject| {
-            let mut w = subject.is_called("");
-            rung_and_answered(&mut w, "503 Service Unavailable", "")
-        })
+        .key(
+            "targets",
+            [
+                ("['sip:198.51.100.1']", FIRST),
+                ("['sip:198.51.100.2']", SECOND),
+            ],
+            |setting| last(&mut to_it(&format!("{HEAD}{setting}"), "")),
+        )
+        .key(
+            "failover",
+            [("['sip:198.51.100.2']", SECOND), ("[]", "500 to 192.0.2.1")],
+            |setting| {
+                answered(
+                    &mut to_it(&format!("{HEAD}{setting}{TARGETS}"), ""),
+                    "503 Service Unavailable",
+                    "",
+                )
+            },
+        )
+        .shared(
+            "failover_on",
+            [("['404']", SECOND), ("['5xx']", "404 to 192.0.2.1")],
+            move |subject| busy(subject, "404 Not Found"),
+        )
+        .shared(
+            "stop_on",
+            [("['486']", SECOND), ("['503']", "500 to 192.0.2.1")],
+            move |subject| busy(subject, "503 Service Unavailable"),
+        )
+        .shared(
+            "after_progress",
+            [("'continue'", SECOND), ("'stop'", "500 to 192.0.2.1")],
+            |subject| {
+                let mut w = subject.is_called("");
+                rung_and_answered(&mut w, "503 Service Unavailable", "")
+            },
+        )
 }
 
 fn tries() -> Table {
@@ -70,8 +92,9 @@ fn tries() -> Table {
 fn unmatched() -> Table {
     let cases = [("'404'", "404 to 192.0.2.1"), ("'480'", "480 to 192.0.2.1")];
     Table::new("[gateway.delivery]").key("unmatched", cases, |setting| {
-        let resources =
-            resources(&format!("[[gateway]]\nname = 'it'\ntargets = ['sip:192.0.2.1']\n{setting}"));
+        let resources = resources(&format!(
+            "[[gateway]]\nname = 'it'\ntargets = ['sip:192.0.2.1']\n{setting}"
+        ));
         last(&mut World::by(gateway("it"), CALLER, &call(""), resources))
     })
 }
@@ -87,7 +110,10 @@ fn moved(subject: &Subject, lines: &str) -> World {
     let mut w = subject.with(lines).is_called("Subject: mine\r\n");
     let invite = asked(&mut w);
     w.sent.clear();
-    w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", CONTACT, ""));
+    w.receive(
+        &invite.to.to_string(),
+        &response(&invite, MOVED, "r1", CONTACT, ""),
+    );
     w.commit_all();
     w
 }
@@ -95,25 +121,42 @@ fn moved(subject: &Subject, lines: &str) -> World {
 fn redirect() -> Table {
     const TRUSTED: &str = "redirect.trusted = ['198.51.100.9']\n";
     Table::new("[trunk.redirect]")
-        .shared("follow", [("true", SENT_ON), ("false", NOT_SENT_ON)], |subject| {
-            last(&mut moved(subject, TRUSTED))
-        })
-        .shared("trusted", [("['198.51.100.9']", SENT_ON), ("['198.51.100.7']", NOT_SENT_ON)], |subject| {
-            last(&mut moved(subject, FOLLOWED))
-        })
-        .shared("deny", [("[]", SENT_ON), ("['198.51.100.8/31']", NOT_SENT_ON)], |subject| {
-            last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}")))
-        })
-        .shared("max_hops", [("1", SENT_ON), ("0", NOT_SENT_ON)], |subject| {
-            last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}")))
-        })
-        .shared("embedded_headers", [("'drop'", "mine"), ("'honour'", "sales")], |subject| {
-            asked(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))).get("Subject")
-        })
-        .shared("after_progress", [("'continue'", SENT_ON), ("'stop'", "480 to 192.0.2.1")], |subject| {
-            let mut w = subject.with(FOLLOWED).with(TRUSTED).is_called("");
-            rung_and_answered(&mut w, MOVED, CONTACT)
-        })
+        .shared(
+            "follow",
+            [("true", SENT_ON), ("false", NOT_SENT_ON)],
+            |subject| last(&mut moved(subject, TRUSTED)),
+        )
+        .shared(
+            "trusted",
+            [
+                ("['198.51.100.9']", SENT_ON),
+                ("['198.51.100.7']", NOT_SENT_ON),
+            ],
+            |subject| last(&mut moved(subject, FOLLOWED)),
+        )
+        .shared(
+            "deny",
+            [("[]", SENT_ON), ("['198.51.100.8/31']", NOT_SENT_ON)],
+            |subject| last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))),
+        )
+        .shared(
+            "max_hops",
+            [("1", SENT_ON), ("0", NOT_SENT_ON)],
+            |subject| last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))),
+        )
+        .shared(
+            "embedded_headers",
+            [("'drop'", "mine"), ("'honour'", "sales")],
+            |subject| asked(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))).get("Subject"),
+        )
+        .shared(
+            "after_progress",
+            [("'continue'", SENT_ON), ("'stop'", "480 to 192.0.2.1")],
+            |subject| {
+                let mut w = subject.with(FOLLOWED).with(TRUSTED).is_called("");
+                rung_and_answered(&mut w, MOVED, CONTACT)
+            },
+        )
 }
 
 /// Calls that are redirected to untrusted hosts, and placed as calls of a trunk.
@@ -123,27 +166,53 @@ fn forwards() -> Table {
     Table::new("[trunk.redirect]")
         .shared(
             "untrusted",
-            [("'reauthorize'", "+31302222222"), ("'reject'", "+31301111111")],
+            [
+                ("'reauthorize'", "+31302222222"),
+                ("'reject'", "+31301111111"),
+            ],
             move |subject| {
                 // A trunk forwards as itself.
-                let subject =
-                    subject.with(FOLLOWED).with_under(Kind::Gateway, "redirect.reauthorize_as = 'pbx'\n");
+                let subject = subject
+                    .with(FOLLOWED)
+                    .with_under(Kind::Gateway, "redirect.reauthorize_as = 'pbx'\n");
                 let mut w = subject.is_called("");
                 let invite = asked(&mut w);
-                w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", stranger, ""));
+                w.receive(
+                    &invite.to.to_string(),
+                    &response(&invite, MOVED, "r1", stranger, ""),
+                );
                 let again = asked(&mut w);
-                again.start().split(['@', ':']).nth(1).unwrap_or_default().to_owned()
+                again
+                    .start()
+                    .split(['@', ':'])
+                    .nth(1)
+                    .unwrap_or_default()
+                    .to_owned()
             },
         )
-        .shared("reauthorize_as", [("'pbx'", "pbx"), ("'other'", "other")], move |subject| {
-            let mut w =
-                subject.with(&format!("{FOLLOWED}redirect.untrusted = 'reauthorize'\n{OTHER}")).is_called("");
-            answered(&mut w, MOVED, stranger);
-            w.take("");
-            let forwarded = w
-                .record
-                .as_ref()
-                .and_then(|record| Some(record.attempts.last()?.forwarded.as_ref()?.trunk.to_string()));
-            forwarded.expect("a call of a trunk")
-        })
+        .shared(
+            "reauthorize_as",
+            [("'pbx'", "pbx"), ("'other'", "other")],
+            move |subject| {
+                let mut w = subject
+                    .with(&format!(
+                        "{FOLLOWED}redirect.untrusted = 'reauthorize'\n{OTHER}"
+                    ))
+                    .is_called("");
+                answered(&mut w, MOVED, stranger);
+                w.take("");
+                let forwarded = w.record.as_ref().and_then(|record| {
+                    Some(
+                        record
+                            .attempts
+                            .last()?
+                            .forwarded
+                            .as_ref()?
+                            .trunk
+                            .to_string(),
+                    )
+                });
+                forwarded.expect("a call of a trunk")
+            },
+        )
 }

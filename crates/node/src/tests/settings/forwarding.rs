@@ -10,12 +10,20 @@ const AT: &str = "delivery.targets = ['sip:198.51.100.3']\n";
 
 /// The carrier calls +31301111111.
 fn incoming(carrier: &str, pbx: &str, lines: &str) -> World {
-    World::by(gateway("carrier"), CALLER, &call(lines), resources(&format!("{CARRIER}{carrier}{PBX}{pbx}")))
+    World::by(
+        gateway("carrier"),
+        CALLER,
+        &call(lines),
+        resources(&format!("{CARRIER}{carrier}{PBX}{pbx}")),
+    )
 }
 
 fn refuse(w: &mut World, status: &str, lines: &str) {
     let invite = asked(w);
-    w.receive(&invite.to.to_string(), &response(&invite, status, "r1", lines, ""));
+    w.receive(
+        &invite.to.to_string(),
+        &response(&invite, status, "r1", lines, ""),
+    );
 }
 
 /// The next INVITE, which a successor must repeat byte for byte.
@@ -29,7 +37,10 @@ fn onward(w: &mut World) -> Sent {
 #[test]
 fn a_302_names_a_number_of_the_trunk_that_forwards() {
     for (named, expected) in [
-        ("", "<sip:+31301111111@sbc.example>;reason=unconditional;counter=1"),
+        (
+            "",
+            "<sip:+31301111111@sbc.example>;reason=unconditional;counter=1",
+        ),
         (
             "Diversion: <sip:+31301111112@pbx>;reason=user-busy\r\n",
             "<sip:+31301111112@sbc.example>;reason=user-busy;counter=1",
@@ -81,8 +92,14 @@ fn a_failover_continues_the_chain_in_the_form_of_the_carrier() {
 #[test]
 fn the_caller_does_not_learn_the_outside_number_that_answers() {
     let mut w = incoming("", "delivery.targets = ['number:+31612345678']\n", "");
-    let (invite, ok) = answer(&mut w, "P-Asserted-Identity: <sip:+31612345678@mobile.example>\r\n");
-    assert_eq!(invite.get("Diversion"), "<sip:+31301111111@sbc.example>;reason=unconditional;counter=1");
+    let (invite, ok) = answer(
+        &mut w,
+        "P-Asserted-Identity: <sip:+31612345678@mobile.example>\r\n",
+    );
+    assert_eq!(
+        invite.get("Diversion"),
+        "<sip:+31301111111@sbc.example>;reason=unconditional;counter=1"
+    );
     assert!(!ok.text.contains("612345678"), "{}", ok.text);
 }
 
@@ -90,7 +107,10 @@ fn the_caller_does_not_learn_the_outside_number_that_answers() {
 fn a_flow_that_connects_an_outside_number_names_the_called_one() {
     let flow = "delivery.targets = ['flow:out']\n[[flow]]\nname = 'out'\nsteps = [{ connect = 'number:+31612345678' }]\n";
     let invite = asked(&mut incoming("", flow, ""));
-    assert_eq!(all(&invite, "Diversion"), ["<sip:+31301111111@sbc.example>;reason=deflection;counter=1"]);
+    assert_eq!(
+        all(&invite, "Diversion"),
+        ["<sip:+31301111111@sbc.example>;reason=deflection;counter=1"]
+    );
 }
 
 #[test]
@@ -109,7 +129,10 @@ fn history_info_becomes_diversion() {
     ];
     assert_eq!(converted(two), expected);
     let by_reason = "<sip:+31201@a?Reason=SIP%3Bcause%3D486>;index=1, <sip:+31203@a>;index=1.1";
-    assert_eq!(converted(by_reason), ["<sip:+31201@sbc.example>;reason=user-busy;counter=1"]);
+    assert_eq!(
+        converted(by_reason),
+        ["<sip:+31201@sbc.example>;reason=user-busy;counter=1"]
+    );
     // RFC 7044 §10.4: `rc` marks another address of the same user.
     assert!(converted("<sip:+31201@a>;index=1, <sip:phone@192.0.2.5>;index=1.1;rc=1").is_empty());
     assert!(converted("<, \"").is_empty());
@@ -131,7 +154,10 @@ fn a_customer_does_not_see_a_forwarder_that_withholds_its_number() {
         ),
     ] {
         let invite = asked(&mut to_it(CALLED, lines));
-        assert_eq!(invite.get(name), format!("<sip:anonymous@anonymous.invalid>{expected}"));
+        assert_eq!(
+            invite.get(name),
+            format!("<sip:anonymous@anonymous.invalid>{expected}")
+        );
         assert!(!invite.text.contains("405550000"), "{}", invite.text);
     }
 }

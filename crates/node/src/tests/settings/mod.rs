@@ -56,7 +56,10 @@ struct Effect {
 
 impl Table {
     const fn new(name: &'static str) -> Table {
-        Table { name, effects: Vec::new() }
+        Table {
+            name,
+            effects: Vec::new(),
+        }
     }
 
     /// Adds the scenario of one key. `situation` gets the table header and the key's line, and returns the result.
@@ -67,8 +70,16 @@ impl Table {
         situation: impl Fn(&str) -> String + 'static,
     ) -> Table {
         let table = self.name;
-        let situation = Box::new(move |value: &str| situation(&format!("{table}\n{name} = {value}\n")));
-        self.effects.push(Effect { key: Key { table: table.to_owned(), name }, cases, situation });
+        let situation =
+            Box::new(move |value: &str| situation(&format!("{table}\n{name} = {value}\n")));
+        self.effects.push(Effect {
+            key: Key {
+                table: table.to_owned(),
+                name,
+            },
+            cases,
+            situation,
+        });
         self
     }
 
@@ -80,10 +91,21 @@ impl Table {
         situation: impl Fn(&Subject) -> String + Clone + 'static,
     ) -> Table {
         for kind in [Kind::Trunk, Kind::Gateway] {
-            let key = under(kind, &Key { table: self.name.to_owned(), name });
+            let key = under(
+                kind,
+                &Key {
+                    table: self.name.to_owned(),
+                    name,
+                },
+            );
             let (varied, situation) = (key.clone(), situation.clone());
-            let situation = Box::new(move |value: &str| situation(&Subject::new(kind, line(&varied, value))));
-            self.effects.push(Effect { key, cases, situation });
+            let situation =
+                Box::new(move |value: &str| situation(&Subject::new(kind, line(&varied, value))));
+            self.effects.push(Effect {
+                key,
+                cases,
+                situation,
+            });
         }
         self
     }
@@ -127,15 +149,24 @@ const ALL: [fn() -> Vec<Table>; 16] = [
 #[test]
 fn every_key_of_the_resource_file_changes_something() {
     let shown: BTreeSet<Key> = scenario_values().into_keys().collect();
-    let known: BTreeSet<Key> =
-        config::resource_keys().into_iter().filter(|key| !is_elsewhere(key) && !is_shared(key)).collect();
+    let known: BTreeSet<Key> = config::resource_keys()
+        .into_iter()
+        .filter(|key| !is_elsewhere(key) && !is_shared(key))
+        .collect();
     let without: Vec<_> = known.difference(&shown).collect();
-    assert!(without.is_empty(), "keys without a situation in which they change something: {without:#?}");
+    assert!(
+        without.is_empty(),
+        "keys without a situation in which they change something: {without:#?}"
+    );
     // Nodes wait more than they work.
     let wrong: Vec<String> = std::thread::scope(|scope| {
-        let play = |tables: fn() -> Vec<Table>| tables().iter().flat_map(Table::wrong).collect::<Vec<_>>();
+        let play =
+            |tables: fn() -> Vec<Table>| tables().iter().flat_map(Table::wrong).collect::<Vec<_>>();
         let played = ALL.map(|tables| scope.spawn(move || play(tables)));
-        played.into_iter().flat_map(|thread| thread.join().expect("panics are caught")).collect()
+        played
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("panics are caught"))
+            .collect()
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -148,14 +179,25 @@ fn every_shared_key_has_a_scenario_or_a_warning_under_each_kind() {
         let keys = [Kind::Trunk, Kind::Gateway].map(|kind| (kind, under(kind, &shared)));
         // The two values of a scenario differ, so at least one is not the default.
         let Some(values) = keys.iter().find_map(|(_, key)| scenarios.get(key)) else {
-            wrong.push(format!("{} {}: no scenario under either kind", shared.table, shared.name));
+            wrong.push(format!(
+                "{} {}: no scenario under either kind",
+                shared.table, shared.name
+            ));
             continue;
         };
         for (kind, key) in &keys {
-            let is_warned = values.iter().any(|value| warns_of_no_effect(*kind, key, value));
+            let is_warned = values
+                .iter()
+                .any(|value| warns_of_no_effect(*kind, key, value));
             match (scenarios.contains_key(key), is_warned) {
-                (true, true) => wrong.push(format!("{} {}: a scenario and a warning", key.table, key.name)),
-                (false, false) => wrong.push(format!("{} {}: no scenario, no warning", key.table, key.name)),
+                (true, true) => wrong.push(format!(
+                    "{} {}: a scenario and a warning",
+                    key.table, key.name
+                )),
+                (false, false) => wrong.push(format!(
+                    "{} {}: no scenario, no warning",
+                    key.table, key.name
+                )),
                 (true, false) | (false, true) => {}
             }
         }
@@ -165,21 +207,41 @@ fn every_shared_key_has_a_scenario_or_a_warning_under_each_kind() {
 
 /// The two values of each key that has a scenario.
 fn scenario_values() -> BTreeMap<Key, [&'static str; 2]> {
-    let effects = ALL.iter().flat_map(|tables| tables()).flat_map(|table| table.effects);
-    effects.map(|effect| (effect.key, effect.cases.map(|(value, _)| value))).collect()
+    let effects = ALL
+        .iter()
+        .flat_map(|tables| tables())
+        .flat_map(|table| table.effects);
+    effects
+        .map(|effect| (effect.key, effect.cases.map(|(value, _)| value)))
+        .collect()
 }
 
 /// Whether `check` warns that the key has no effect with this value. Such a file must be valid.
 fn warns_of_no_effect(kind: Kind, key: &Key, value: &str) -> bool {
-    let target = if kind == Kind::Gateway { "targets = ['sip:192.0.2.1']\n" } else { "" };
+    let target = if kind == Kind::Gateway {
+        "targets = ['sip:192.0.2.1']\n"
+    } else {
+        ""
+    };
     let text = format!("[[{kind}]]\nname = 'it'\n{target}{}", line(key, value));
     let last_line = text.lines().count();
-    let checked = config::check(&[Source { path: "r.toml".to_owned(), text }]);
+    let checked = config::check(&[Source {
+        path: "r.toml".to_owned(),
+        text,
+    }]);
     let message = format!("`{}` has no effect under a {kind}", dotted(key));
-    let Some(found) = checked.problems.iter().find(|problem| problem.message == message) else {
+    let Some(found) = checked
+        .problems
+        .iter()
+        .find(|problem| problem.message == message)
+    else {
         return false;
     };
-    assert_eq!((found.severity, found.line), (Severity::Warning, last_line), "{found}");
+    assert_eq!(
+        (found.severity, found.line),
+        (Severity::Warning, last_line),
+        "{found}"
+    );
     assert!(!checked.has_errors(), "{:#?}", checked.problems);
     true
 }
@@ -191,12 +253,19 @@ fn is_shared(key: &Key) -> bool {
 
 /// A shared key under one kind.
 fn under(kind: Kind, key: &Key) -> Key {
-    Key { table: key.table.replacen("[trunk.", &format!("[{kind}."), 1), name: key.name }
+    Key {
+        table: key.table.replacen("[trunk.", &format!("[{kind}."), 1),
+        name: key.name,
+    }
 }
 
 /// A shared key without its kind: `media.codecs`.
 fn dotted(key: &Key) -> String {
-    let (_, table) = key.table.trim_end_matches(']').split_once('.').expect("a table below its kind");
+    let (_, table) = key
+        .table
+        .trim_end_matches(']')
+        .split_once('.')
+        .expect("a table below its kind");
     format!("{table}.{}", key.name)
 }
 

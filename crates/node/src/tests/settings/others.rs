@@ -13,7 +13,15 @@ use super::pure::{
 };
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![carrier(), share(), account(), flow(), emergency(), cnam(), stir()]
+    vec![
+        carrier(),
+        share(),
+        account(),
+        flow(),
+        emergency(),
+        cnam(),
+        stir(),
+    ]
 }
 
 const FIRST: &str = "INVITE to 198.51.100.1";
@@ -24,23 +32,56 @@ const OWN: &str = "name = 'own'\ntargets = ['sip:198.51.100.3']\n";
 
 fn carrier() -> Table {
     Table::new("[[gateway]]")
-        .key("name", [("'own'", "own"), ("'other'", "other")], |setting| {
-            let text = format!("{IT}{setting}targets = ['sip:198.51.100.1:5060']\n");
-            record(from_it(&text, ""), 1).gateway.expect("a gateway").to_string()
-        })
-        .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |setting| {
-            last(&mut from_it(&format!("{IT}{setting}name = 'own'\n"), ""))
-        })
-        .key("tenant", [("'acme'", THIRD), ("'globex'", FIRST)], |setting| {
-            let tenants = "[[tenant]]\nname = 'acme'\n[[tenant]]\nname = 'globex'\n";
-            last(&mut from_it(&format!("{tenants}{IT}tenant = 'acme'\n{setting}{OWN}{CARRIERS}"), ""))
-        })
-        .key("networks", [("['192.0.2.0/24']", "gateway own"), ("['203.0.113.0/24']", "nobody")], |setting| {
-            who(&format!("{setting}{OWN}"), &ASKED)
-        })
-        .key("trace", [("'memory'", "kept in memory"), ("'disk'", "kept on the disk")], |setting| {
-            kept(&format!("{IT}{setting}name = 'own'\ntargets = ['sip:198.51.100.1:5060']\n"))
-        })
+        .key(
+            "name",
+            [("'own'", "own"), ("'other'", "other")],
+            |setting| {
+                let text = format!("{IT}{setting}targets = ['sip:198.51.100.1:5060']\n");
+                record(from_it(&text, ""), 1)
+                    .gateway
+                    .expect("a gateway")
+                    .to_string()
+            },
+        )
+        .key(
+            "targets",
+            [
+                ("['sip:198.51.100.1']", FIRST),
+                ("['sip:198.51.100.2']", SECOND),
+            ],
+            |setting| last(&mut from_it(&format!("{IT}{setting}name = 'own'\n"), "")),
+        )
+        .key(
+            "tenant",
+            [("'acme'", THIRD), ("'globex'", FIRST)],
+            |setting| {
+                let tenants = "[[tenant]]\nname = 'acme'\n[[tenant]]\nname = 'globex'\n";
+                last(&mut from_it(
+                    &format!("{tenants}{IT}tenant = 'acme'\n{setting}{OWN}{CARRIERS}"),
+                    "",
+                ))
+            },
+        )
+        .key(
+            "networks",
+            [
+                ("['192.0.2.0/24']", "gateway own"),
+                ("['203.0.113.0/24']", "nobody"),
+            ],
+            |setting| who(&format!("{setting}{OWN}"), &ASKED),
+        )
+        .key(
+            "trace",
+            [
+                ("'memory'", "kept in memory"),
+                ("'disk'", "kept on the disk"),
+            ],
+            |setting| {
+                kept(&format!(
+                    "{IT}{setting}name = 'own'\ntargets = ['sip:198.51.100.1:5060']\n"
+                ))
+            },
+        )
 }
 
 fn share() -> Table {
@@ -49,28 +90,47 @@ fn share() -> Table {
         .key("prefixes", [("['+31']", THIRD), ("['+32']", FIRST)], first)
         .key("priority", [("1", THIRD), ("30", FIRST)], first)
         .key("weight", [("65535", THIRD), ("0", FIRST)], first)
-        .key("concurrent", [("2", "it"), ("1", "the carrier")], limits::gateway)
-        .key("register", [("true", SECOND), ("false", "404 to 198.51.100.3")], |setting| {
-            // Its carrier calls the Contact that we register with it; the number stands in To.
-            let number = "[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.2']\n\
+        .key(
+            "concurrent",
+            [("2", "it"), ("1", "the carrier")],
+            limits::gateway,
+        )
+        .key(
+            "register",
+            [("true", SECOND), ("false", "404 to 198.51.100.3")],
+            |setting| {
+                // Its carrier calls the Contact that we register with it; the number stands in To.
+                let number = "[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.2']\n\
                 [[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n";
-            let account = "account = [{ username = 'acct-1', password = 'secret' }]\n";
-            let invite = call("").replacen("sip:+31301111111@", "sip:acct-1@", 1);
-            let resources = resources(&format!("{setting}{OWN}{account}{number}"));
-            last(&mut World::by(gateway("own"), "198.51.100.3:5060", &invite, resources))
-        })
+                let account = "account = [{ username = 'acct-1', password = 'secret' }]\n";
+                let invite = call("").replacen("sip:+31301111111@", "sip:acct-1@", 1);
+                let resources = resources(&format!("{setting}{OWN}{account}{number}"));
+                last(&mut World::by(
+                    gateway("own"),
+                    "198.51.100.3:5060",
+                    &invite,
+                    resources,
+                ))
+            },
+        )
 }
 
 /// The credentials that answer the carrier's challenge for `it`: the username, and whether the password is `secret`.
 fn vouched(account: &str) -> (String, bool) {
-    const CHALLENGE: &str =
-        "Proxy-Authenticate: Digest realm=\"carrier.example\", nonce=\"n1\", algorithm=MD5, qop=\"auth\"\r\n";
-    let text = format!("{IT}[[gateway]]\nname = 'own'\ntargets = ['sip:198.51.100.1:5060']\n{account}");
+    const CHALLENGE: &str = "Proxy-Authenticate: Digest realm=\"carrier.example\", nonce=\"n1\", algorithm=MD5, qop=\"auth\"\r\n";
+    let text =
+        format!("{IT}[[gateway]]\nname = 'own'\ntargets = ['sip:198.51.100.1:5060']\n{account}");
     let mut w = from_it(&text, "");
     let invite = asked(&mut w);
     w.receive(
         &invite.to.to_string(),
-        &response(&invite, "407 Proxy Authentication Required", "c1", CHALLENGE, ""),
+        &response(
+            &invite,
+            "407 Proxy Authentication Required",
+            "c1",
+            CHALLENGE,
+            "",
+        ),
     );
     let line = asked(&mut w).get("Proxy-Authorization");
     let name = field(&line, "username");
@@ -82,30 +142,46 @@ fn vouched(account: &str) -> (String, bool) {
         opaque: None,
         stale: false,
     };
-    let (uri, cnonce) = (field(&line, "uri").as_bytes(), field(&line, "cnonce").as_bytes());
-    let expected =
-        auth::respond(name, "secret", &offered, b"INVITE", uri, 1, cnonce).expect("a known challenge");
-    (name.to_owned(), field(&line, "response").as_bytes() == expected.response)
+    let (uri, cnonce) = (
+        field(&line, "uri").as_bytes(),
+        field(&line, "cnonce").as_bytes(),
+    );
+    let expected = auth::respond(name, "secret", &offered, b"INVITE", uri, 1, cnonce)
+        .expect("a known challenge");
+    (
+        name.to_owned(),
+        field(&line, "response").as_bytes() == expected.response,
+    )
 }
 
 fn account() -> Table {
     Table::new("[[gateway.account]]")
-        .key("username", [("'acct-1'", "acct-1"), ("'acct-2'", "acct-2")], |setting| {
-            vouched(&format!("{setting}password = 'secret'\n")).0
-        })
+        .key(
+            "username",
+            [("'acct-1'", "acct-1"), ("'acct-2'", "acct-2")],
+            |setting| vouched(&format!("{setting}password = 'secret'\n")).0,
+        )
         .key(
             "auth_username",
-            [("'4711'", "4711 true"), ("'a@ims.example'", "a@ims.example true")],
+            [
+                ("'4711'", "4711 true"),
+                ("'a@ims.example'", "a@ims.example true"),
+            ],
             |setting| {
-                let (name, is_right) =
-                    vouched(&format!("{setting}username = 'acct-1'\npassword = 'secret'\n"));
+                let (name, is_right) = vouched(&format!(
+                    "{setting}username = 'acct-1'\npassword = 'secret'\n"
+                ));
                 format!("{name} {is_right}")
             },
         )
-        .key("password", [("'secret'", "right"), ("'other'", "wrong")], |setting| {
-            let (_, is_right) = vouched(&format!("{setting}username = 'acct-1'\n"));
-            if is_right { "right" } else { "wrong" }.to_owned()
-        })
+        .key(
+            "password",
+            [("'secret'", "right"), ("'other'", "wrong")],
+            |setting| {
+                let (_, is_right) = vouched(&format!("{setting}username = 'acct-1'\n"));
+                if is_right { "right" } else { "wrong" }.to_owned()
+            },
+        )
 }
 
 fn flow() -> Table {
@@ -151,15 +227,24 @@ fn emergency() -> Table {
     let calls_help = |text: &str| {
         let invite = call("").replacen("+31301111111", "111", 1);
         let resources = resources(&format!("{IT}destinations.pstn = false\n{text}{CARRIERS}"));
-        last(&mut World::by(trunk("it"), "192.0.2.1:5060", &invite, resources))
+        last(&mut World::by(
+            trunk("it"),
+            "192.0.2.1:5060",
+            &invite,
+            resources,
+        ))
     };
     Table::new("[emergency]")
-        .key("numbers", [("['111']", FIRST), ("['999']", "403 to 192.0.2.1")], move |setting| {
-            calls_help(&format!("{setting}gateways = ['carrier']\n"))
-        })
-        .key("gateways", [("['carrier']", FIRST), ("['second']", SECOND)], move |setting| {
-            calls_help(&format!("{setting}numbers = ['111']\n"))
-        })
+        .key(
+            "numbers",
+            [("['111']", FIRST), ("['999']", "403 to 192.0.2.1")],
+            move |setting| calls_help(&format!("{setting}gateways = ['carrier']\n")),
+        )
+        .key(
+            "gateways",
+            [("['carrier']", FIRST), ("['second']", SECOND)],
+            move |setting| calls_help(&format!("{setting}numbers = ['111']\n")),
+        )
 }
 
 fn cnam() -> Table {
@@ -174,11 +259,15 @@ fn cnam() -> Table {
             ],
             |setting| at_node::name_shown(&format!("{NUMBER}{setting}")),
         )
-        .key("timeout", [("'2s'", "JANE DOE"), ("'100ms'", "none")], |setting| {
-            at_node::name_shown(&format!(
-                "{NUMBER}{setting}url = 'https://names.example/slow?number={{number}}'\n"
-            ))
-        })
+        .key(
+            "timeout",
+            [("'2s'", "JANE DOE"), ("'100ms'", "none")],
+            |setting| {
+                at_node::name_shown(&format!(
+                    "{NUMBER}{setting}url = 'https://names.example/slow?number={{number}}'\n"
+                ))
+            },
+        )
 }
 
 fn stir() -> Table {
@@ -186,12 +275,20 @@ fn stir() -> Table {
         access.networks = ['127.0.0.8/32']\naccess.auth = ['address']\n";
     const ONE: &str = "https://it.example/one.pem";
     Table::new("[stir]")
-        .key("key", [("'/etc/banyan/stir.pem'", ONE), ("'/etc/banyan/none.pem'", "not signed")], |setting| {
-            at_node::signature(&format!("{AT}{setting}certificate_url = '{ONE}'\n"))
-        })
+        .key(
+            "key",
+            [
+                ("'/etc/banyan/stir.pem'", ONE),
+                ("'/etc/banyan/none.pem'", "not signed"),
+            ],
+            |setting| at_node::signature(&format!("{AT}{setting}certificate_url = '{ONE}'\n")),
+        )
         .key(
             "certificate_url",
-            [("'https://it.example/one.pem'", ONE), ("'https://b.example/2.pem'", "https://b.example/2.pem")],
+            [
+                ("'https://it.example/one.pem'", ONE),
+                ("'https://b.example/2.pem'", "https://b.example/2.pem"),
+            ],
             |setting| at_node::signature(&format!("{AT}{setting}key = '/etc/banyan/stir.pem'\n")),
         )
 }

@@ -15,19 +15,29 @@ pub(super) fn tables() -> Vec<Table> {
 }
 
 /// A carrier, whose tables may follow.
-pub(super) const CARRIER: &str = "[[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1:5060']\n";
+pub(super) const CARRIER: &str =
+    "[[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1:5060']\n";
 const DIVERTED: &str = "Diversion: <sip:+31205550000@192.0.2.1>;reason=no-answer\r\n";
 
 /// The values of all lines of a field.
 pub(super) fn all(message: &Sent, name: &str) -> Vec<String> {
-    let head = message.text.split("\r\n").take_while(|line| !line.is_empty());
-    head.filter_map(|line| Some(line.strip_prefix(name)?.strip_prefix(": ")?.to_owned())).collect()
+    let head = message
+        .text
+        .split("\r\n")
+        .take_while(|line| !line.is_empty());
+    head.filter_map(|line| Some(line.strip_prefix(name)?.strip_prefix(": ")?.to_owned()))
+        .collect()
 }
 
 /// A field of the INVITE to `it`, without its tag.
 fn sent(subject: &Subject, lines: &str, name: &str) -> String {
     let value = asked(&mut subject.is_called(lines)).get(name);
-    value.split(";tag=").next().unwrap_or_default().trim_start_matches("\"Al\" ").to_owned()
+    value
+        .split(";tag=")
+        .next()
+        .unwrap_or_default()
+        .trim_start_matches("\"Al\" ")
+        .to_owned()
 }
 
 fn caller() -> Table {
@@ -36,7 +46,10 @@ fn caller() -> Table {
     Table::new("[trunk.outbound]")
         .shared(
             "proxy",
-            [("'sip:198.51.100.8'", "198.51.100.8:5060"), ("'sip:198.51.100.9:5080'", "198.51.100.9:5080")],
+            [
+                ("'sip:198.51.100.8'", "198.51.100.8:5060"),
+                ("'sip:198.51.100.9:5080'", "198.51.100.9:5080"),
+            ],
             |subject| asked(&mut subject.is_called("")).to.to_string(),
         )
         .shared(
@@ -47,27 +60,42 @@ fn caller() -> Table {
             ],
             |subject| sent(subject, "", "From"),
         )
-        .shared("from_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |subject| {
-            sent(subject, "", "From")
-        })
-        .shared("pai_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |subject| {
-            sent(subject, "", PAI)
-        })
-        .shared("ppi_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |subject| {
-            sent(subject, "", "P-Preferred-Identity")
-        })
         .shared(
-            "user_phone",
-            [("false", OWN), ("true", "<sip:+31201234567@sbc.example;user=phone>")],
+            "from_user",
+            [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)],
             |subject| sent(subject, "", "From"),
         )
-        .key("request_user", [("'contact'", "s"), ("'number'", "+31207000001")], called_at_its_contact)
+        .shared(
+            "pai_user",
+            [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)],
+            |subject| sent(subject, "", PAI),
+        )
+        .shared(
+            "ppi_user",
+            [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)],
+            |subject| sent(subject, "", "P-Preferred-Identity"),
+        )
+        .shared(
+            "user_phone",
+            [
+                ("false", OWN),
+                ("true", "<sip:+31201234567@sbc.example;user=phone>"),
+            ],
+            |subject| sent(subject, "", "From"),
+        )
+        .key(
+            "request_user",
+            [("'contact'", "s"), ("'number'", "+31207000001")],
+            called_at_its_contact,
+        )
         .shared(
             "connected_identity",
             [("true", "<sip:+31301111111@sbc.example>"), ("false", "")],
             |subject| {
                 let mut w = subject.calls("");
-                answer(&mut w, "P-Asserted-Identity: <tel:+31301111111>\r\n").1.get(PAI)
+                answer(&mut w, "P-Asserted-Identity: <tel:+31301111111>\r\n")
+                    .1
+                    .get(PAI)
             },
         )
 }
@@ -84,22 +112,35 @@ fn forms() -> Table {
         )
         .shared(
             "asserted_prefixes",
-            [("{}", "<sip:0201234567@sbc.example>"), ("{ '+' = '+' }", "<sip:+31201234567@sbc.example>")],
+            [
+                ("{}", "<sip:0201234567@sbc.example>"),
+                ("{ '+' = '+' }", "<sip:+31201234567@sbc.example>"),
+            ],
             |subject| {
-                sent(&subject.with("outbound.caller_prefixes = { '+31' = '0' }\n"), "", "P-Asserted-Identity")
+                sent(
+                    &subject.with("outbound.caller_prefixes = { '+31' = '0' }\n"),
+                    "",
+                    "P-Asserted-Identity",
+                )
             },
         )
         .shared(
             "forwarder_prefixes",
             [
                 ("{}", "<sip:+31205550000@192.0.2.1>;reason=no-answer"),
-                ("{ '+' = '00' }", "<sip:0031205550000@sbc.example>;reason=no-answer"),
+                (
+                    "{ '+' = '00' }",
+                    "<sip:0031205550000@sbc.example>;reason=no-answer",
+                ),
             ],
             |subject| sent(subject, DIVERTED, "Diversion"),
         )
         .shared(
             "forwarding",
-            [("'auto'", ""), ("'history-info'", "<sip:+31205550000@sbc.example>;index=1")],
+            [
+                ("'auto'", ""),
+                ("'history-info'", "<sip:+31205550000@sbc.example>;index=1"),
+            ],
             |subject| sent(subject, DIVERTED, "History-Info"),
         )
 }
@@ -107,46 +148,92 @@ fn forms() -> Table {
 /// The values of `number_parameters`, and the request line for a [`ported`] number.
 const PORTED: [Case; 2] = [
     ("[]", "INVITE sip:+31301111111@198.51.100.1:5060 SIP/2.0"),
-    ("['npdi']", "INVITE sip:+31301111111;npdi@198.51.100.1:5060;user=phone SIP/2.0"),
+    (
+        "['npdi']",
+        "INVITE sip:+31301111111;npdi@198.51.100.1:5060;user=phone SIP/2.0",
+    ),
 ];
 
 fn gateway_parameters() -> Table {
     Table::new("[gateway.outbound]").key("number_parameters", PORTED, |setting| {
         let text = format!("{IT}outbound.number_parameters = ['npdi']\n{CARRIER}{setting}");
-        asked(&mut World::by(trunk("it"), CALLER, &ported(), resources(&text))).start().to_owned()
+        asked(&mut World::by(
+            trunk("it"),
+            CALLER,
+            &ported(),
+            resources(&text),
+        ))
+        .start()
+        .to_owned()
     })
 }
 
 fn parameters() -> Table {
-    const GROUP: &str = "INVITE sip:+31301111111;tgrp=a;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
-    const OTHER: &str = "INVITE sip:+31301111111;tgrp=b;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
+    const GROUP: &str =
+        "INVITE sip:+31301111111;tgrp=a;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
+    const OTHER: &str =
+        "INVITE sip:+31301111111;tgrp=b;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
     const CONTEXT: &str =
         "INVITE sip:+31301111111;tgrp=a;trunk-context=+31@198.51.100.1:5060;user=phone SIP/2.0";
     let start = |more: &'static str| {
-        move |subject: &Subject| asked(&mut subject.with(more).is_called("")).start().to_owned()
+        move |subject: &Subject| {
+            asked(&mut subject.with(more).is_called(""))
+                .start()
+                .to_owned()
+        }
     };
     Table::new("[trunk.outbound]")
         .key("number_parameters", PORTED, |setting| {
-            let text = format!("{CALLED}{setting}{CARRIER}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
-            asked(&mut World::by(gateway("carrier"), CALLER, &ported(), resources(&text))).start().to_owned()
+            let text = format!(
+                "{CALLED}{setting}{CARRIER}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n"
+            );
+            asked(&mut World::by(
+                gateway("carrier"),
+                CALLER,
+                &ported(),
+                resources(&text),
+            ))
+            .start()
+            .to_owned()
         })
-        .shared("tgrp", [("'a'", GROUP), ("'b'", OTHER)], start("outbound.trunk_context = 'b'\n"))
-        .shared("trunk_context", [("'b'", GROUP), ("'+31'", CONTEXT)], start("outbound.tgrp = 'a'\n"))
+        .shared(
+            "tgrp",
+            [("'a'", GROUP), ("'b'", OTHER)],
+            start("outbound.trunk_context = 'b'\n"),
+        )
+        .shared(
+            "trunk_context",
+            [("'b'", GROUP), ("'+31'", CONTEXT)],
+            start("outbound.tgrp = 'a'\n"),
+        )
         .shared(
             "tgrp_in",
             [
                 ("'request-uri'", "<sip:203.0.113.1:5060>"),
-                ("'contact'", "<sip:+31201234567;tgrp=a;trunk-context=b@203.0.113.1:5060>"),
+                (
+                    "'contact'",
+                    "<sip:+31201234567;tgrp=a;trunk-context=b@203.0.113.1:5060>",
+                ),
             ],
             |subject| {
-                sent(&subject.with("outbound.tgrp = 'a'\noutbound.trunk_context = 'b'\n"), "", "Contact")
+                sent(
+                    &subject.with("outbound.tgrp = 'a'\noutbound.trunk_context = 'b'\n"),
+                    "",
+                    "Contact",
+                )
             },
         )
         .shared(
             "cpc",
             [
-                ("'ordinary'", "<sip:+31201234567;cpc=ordinary@sbc.example;user=phone>"),
-                ("'test'", "<sip:+31201234567;cpc=test@sbc.example;user=phone>"),
+                (
+                    "'ordinary'",
+                    "<sip:+31201234567;cpc=ordinary@sbc.example;user=phone>",
+                ),
+                (
+                    "'test'",
+                    "<sip:+31201234567;cpc=test@sbc.example;user=phone>",
+                ),
             ],
             |subject| sent(subject, "", "From"),
         )
@@ -154,11 +241,9 @@ fn parameters() -> Table {
 
 /// An INVITE from a payphone to a ported number.
 fn ported() -> String {
-    call("").replacen("+31301111111@", "+31301111111;rn=+31309990000;npdi@", 1).replacen(
-        "+31201234567@",
-        "+31201234567;cpc=payphone@",
-        1,
-    )
+    call("")
+        .replacen("+31301111111@", "+31301111111;rn=+31309990000;npdi@", 1)
+        .replacen("+31201234567@", "+31201234567;cpc=payphone@", 1)
 }
 
 /// `it` registers the Contact `s`, as Asterisk does. Returns the user in the Request-URI of a call to it.
@@ -170,20 +255,44 @@ fn called_at_its_contact(lines: &str) -> String {
     play(&text, async |bench, peer| {
         let register = |cseq, line: &str| {
             let text = request("REGISTER", "one", cseq, peer.at, "<sip:it@localhost>", "");
-            with(&text.replace(header(&text, "Contact"), &format!("<sip:s@{}>", peer.at)), line)
+            with(
+                &text.replace(header(&text, "Contact"), &format!("<sip:s@{}>", peer.at)),
+                line,
+            )
         };
         peer.send(bench.sip, &register(1, "")).await;
         let challenge = peer.expect("SIP/2.0 401").await;
-        let user = User { name: "it", password: "secret" };
+        let user = User {
+            name: "it",
+            password: "secret",
+        };
         peer.send(
             bench.sip,
-            &register(2, &user.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1))),
+            &register(
+                2,
+                &user.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1)),
+            ),
         )
         .await;
         peer.expect("SIP/2.0 200").await;
-        let invite = request("INVITE", "two", 1, bench.callee.at, "<sip:+31207000001@127.0.0.1>", SDP);
-        bench.callee.send(bench.sip, &invite.replace("+493012345678", "+31207000001")).await;
-        peer.expect("INVITE ").await.split([':', '@']).nth(1).unwrap_or_default().to_owned()
+        let invite = request(
+            "INVITE",
+            "two",
+            1,
+            bench.callee.at,
+            "<sip:+31207000001@127.0.0.1>",
+            SDP,
+        );
+        bench
+            .callee
+            .send(bench.sip, &invite.replace("+493012345678", "+31207000001"))
+            .await;
+        peer.expect("INVITE ")
+            .await
+            .split([':', '@'])
+            .nth(1)
+            .unwrap_or_default()
+            .to_owned()
     })
 }
 
@@ -192,7 +301,13 @@ pub(super) fn answer(w: &mut World, lines: &str) -> (Sent, Sent) {
     let invite = asked(w);
     w.receive(
         &invite.to.to_string(),
-        &response(&invite, "200 OK", "b1", &format!("{CONTACT}{lines}"), ANSWER),
+        &response(
+            &invite,
+            "200 OK",
+            "b1",
+            &format!("{CONTACT}{lines}"),
+            ANSWER,
+        ),
     );
     w.commit_all();
     let ok = w.take("SIP/2.0 200").pop().expect("the call is answered");
@@ -209,13 +324,23 @@ const PROXY: &str = "198.51.100.7:5070";
 /// RFC 3261 §8.1.2, §9.1, §12.2.1.1.
 #[test]
 fn a_call_stays_with_its_outbound_proxy_unless_another_route_is_recorded() {
-    for (recorded, next_hop) in
-        [("", PROXY), ("Record-Route: <sip:198.51.100.6;lr>\r\n", "198.51.100.6:5060")]
-    {
+    for (recorded, next_hop) in [
+        ("", PROXY),
+        (
+            "Record-Route: <sip:198.51.100.6;lr>\r\n",
+            "198.51.100.6:5060",
+        ),
+    ] {
         let mut w = from_it(&format!("{IT}{IMS}"), "");
         let (invite, ok) = answer(&mut w, recorded);
-        assert_eq!(invite.start(), "INVITE sip:+31301111111@ims.example;user=phone SIP/2.0");
-        assert_eq!(invite.get("To"), "<sip:+31301111111@ims.example;user=phone>");
+        assert_eq!(
+            invite.start(),
+            "INVITE sip:+31301111111@ims.example;user=phone SIP/2.0"
+        );
+        assert_eq!(
+            invite.get("To"),
+            "<sip:+31301111111@ims.example;user=phone>"
+        );
         assert_eq!(
             (invite.to.to_string(), all(&invite, "Route")),
             (PROXY.into(), vec![format!("<sip:{PROXY};lr>")])
@@ -240,16 +365,30 @@ fn register_and_options_go_through_the_outbound_proxy() {
     play(text, async |bench, proxy| {
         let route = format!("<sip:{};lr>", proxy.at);
         let first = proxy.expect("REGISTER sip:ims.invalid SIP/2.0").await;
-        assert_eq!([header(&first, "Route"), header(&first, "User-Agent")], [&route, "Box"]);
+        assert_eq!(
+            [header(&first, "Route"), header(&first, "User-Agent")],
+            [&route, "Box"]
+        );
         let challenge = "WWW-Authenticate: Digest realm=\"ims\", nonce=\"n\"\r\n";
-        proxy.refuse(bench.sip, &first, "401 Unauthorized", challenge).await;
+        proxy
+            .refuse(bench.sip, &first, "401 Unauthorized", challenge)
+            .await;
         let mut second = first;
         while !second.contains("Authorization") {
             second = proxy.expect("REGISTER ").await;
         }
-        assert_eq!(field(header(&second, "Authorization"), "username"), "private");
+        assert_eq!(
+            field(header(&second, "Authorization"), "username"),
+            "private"
+        );
         assert_eq!(header(&second, "To"), "<sip:+31201230000@ims.invalid>");
-        assert_eq!(header(&proxy.expect("OPTIONS sip:ims.invalid SIP/2.0").await, "Route"), route);
+        assert_eq!(
+            header(
+                &proxy.expect("OPTIONS sip:ims.invalid SIP/2.0").await,
+                "Route"
+            ),
+            route
+        );
         String::new()
     });
 }
@@ -258,20 +397,33 @@ fn register_and_options_go_through_the_outbound_proxy() {
 #[test]
 fn a_withheld_number_reaches_only_a_carrier_whatever_the_settings() {
     let users = "from_user = '{account}'\nppi_user = '{caller}'\n";
-    let invite = asked(&mut from_it(&format!("{IT}{IMS}{users}"), "Privacy: id\r\n"));
+    let invite = asked(&mut from_it(
+        &format!("{IT}{IMS}{users}"),
+        "Privacy: id\r\n",
+    ));
     assert!(
-        invite.get("From").starts_with("<sip:+31201230000@ims.example;user=phone>;tag="),
+        invite
+            .get("From")
+            .starts_with("<sip:+31201230000@ims.example;user=phone>;tag="),
         "{}",
         invite.text
     );
-    let fields = ["P-Asserted-Identity", "P-Preferred-Identity", "Privacy"].map(|name| invite.get(name));
+    let fields =
+        ["P-Asserted-Identity", "P-Preferred-Identity", "Privacy"].map(|name| invite.get(name));
     assert_eq!(
         fields,
-        ["<sip:+31201234567@ims.example;user=phone>", "<sip:+31201234567@ims.example;user=phone>", "id"]
+        [
+            "<sip:+31201234567@ims.example;user=phone>",
+            "<sip:+31201234567@ims.example;user=phone>",
+            "id"
+        ]
     );
     let customer = "outbound = { from_user = '{caller}', ppi_user = '{caller}', tgrp = 'a', trunk_context = 'b', tgrp_in = 'contact' }\n\
         headers.add = { X-From = '{call.from}' }\nheaders.rule = [{ header = 'X-Who', value = '{call.from}' }]\n";
-    let invite = asked(&mut to_it(&format!("{CALLED}{customer}"), "Privacy: id\r\n"));
+    let invite = asked(&mut to_it(
+        &format!("{CALLED}{customer}"),
+        "Privacy: id\r\n",
+    ));
     assert!(!invite.text.contains("1234567"), "{}", invite.text);
 }
 
@@ -288,13 +440,23 @@ fn a_trunk_sets_routing_parameters_only_if_it_lists_them() {
         ))
     };
     let (plain, listed) = (sent(""), sent(LISTED));
-    assert!(!plain.text.contains("rn=") && !plain.text.contains("cpc="), "{}", plain.text);
+    assert!(
+        !plain.text.contains("rn=") && !plain.text.contains("cpc="),
+        "{}",
+        plain.text
+    );
     assert_eq!(
         listed.start(),
         "INVITE sip:+31301111111;npdi;rn=+31309990000@198.51.100.1:5060;user=phone SIP/2.0"
     );
-    assert_eq!(listed.get("To"), "<sip:+31301111111@198.51.100.1:5060;user=phone>");
-    assert_eq!(listed.get("P-Asserted-Identity"), "<sip:+31201234567;cpc=payphone@sbc.example;user=phone>");
+    assert_eq!(
+        listed.get("To"),
+        "<sip:+31301111111@198.51.100.1:5060;user=phone>"
+    );
+    assert_eq!(
+        listed.get("P-Asserted-Identity"),
+        "<sip:+31201234567;cpc=payphone@sbc.example;user=phone>"
+    );
 }
 
 /// RFC 5876 §4.3, RFC 3325 §7.
@@ -312,7 +474,11 @@ fn the_caller_learns_who_has_answered_unless_that_is_withheld() {
         ["", "id"]
     );
     // Another customer may assert only its own number.
-    let of_trunk = |lines: &str| answer(&mut to_it(CALLED, ""), lines).1.get("P-Asserted-Identity");
+    let of_trunk = |lines: &str| {
+        answer(&mut to_it(CALLED, ""), lines)
+            .1
+            .get("P-Asserted-Identity")
+    };
     assert_eq!(of_trunk(DESK), "");
     assert_eq!(
         of_trunk("P-Asserted-Identity: <sip:31301111111@10.0.0.1>\r\n"),
@@ -323,14 +489,20 @@ fn the_caller_learns_who_has_answered_unless_that_is_withheld() {
 /// RFC 5876 §4.1: an UPDATE that changes only the identity. A session refresh that repeats it stays on its leg.
 #[test]
 fn a_refresh_is_passed_on_only_with_a_new_identity() {
-    let mut w = from_it(&format!("{IT}{CARRIER}"), "Allow: INVITE, ACK, BYE, UPDATE\r\n");
+    let mut w = from_it(
+        &format!("{IT}{CARRIER}"),
+        "Allow: INVITE, ACK, BYE, UPDATE\r\n",
+    );
     let (invite, _) = answer(&mut w, "");
     let mut cseq = 0;
     let mut told = |number: &str| {
         cseq += 1;
         w.sent.clear();
         let line = format!("P-Asserted-Identity: <sip:{number}@10.0.0.1>\r\n");
-        w.receive(CALLEE, &with_lines(&from_callee(&invite, "b1", "UPDATE", cseq, ""), &line));
+        w.receive(
+            CALLEE,
+            &with_lines(&from_callee(&invite, "b1", "UPDATE", cseq, ""), &line),
+        );
         w.commit_all();
         assert_eq!(w.take("SIP/2.0 200").len(), 1);
         let update = w.take("UPDATE").pop()?;
@@ -339,6 +511,9 @@ fn a_refresh_is_passed_on_only_with_a_new_identity() {
         Some(update.get("P-Asserted-Identity"))
     };
     assert_eq!(told("+31301111111"), None);
-    assert_eq!(told("+31302222222").as_deref(), Some("<sip:+31302222222@sbc.example>"));
+    assert_eq!(
+        told("+31302222222").as_deref(),
+        Some("<sip:+31302222222@sbc.example>")
+    );
     assert_eq!(told("+31302222222"), None);
 }

@@ -15,7 +15,10 @@ const REFUSED: &str = "refused";
 
 pub(super) fn tables() -> Vec<Table> {
     vec![
-        table("[route.portability]", "[[route]]\nname = 'all'\ngateways = ['carrier']\n"),
+        table(
+            "[route.portability]",
+            "[[route]]\nname = 'all'\ngateways = ['carrier']\n",
+        ),
         table(
             "[gateway.portability]",
             "[[gateway]]\nname = 'spare'\npriority = 99\ntargets = ['sip:127.0.0.9']\n",
@@ -25,7 +28,9 @@ pub(super) fn tables() -> Vec<Table> {
 
 fn table(name: &'static str, owner: &'static str) -> Table {
     let first = move |keys: &str| {
-        play(&format!("{owner}{keys}"), async |bench, peer| call(bench, peer, "one", None).await)
+        play(&format!("{owner}{keys}"), async |bench, peer| {
+            call(bench, peer, "one", None).await
+        })
     };
     let answered = move |keys: &str, status: &'static str, delay_ms| {
         play(&format!("{owner}{keys}{SERVERS}"), async |bench, peer| {
@@ -34,24 +39,45 @@ fn table(name: &'static str, owner: &'static str) -> Table {
     };
     Table::new(name)
         .key("servers", [("[]", CALLED), ("['sip:AT-IT']", ASKED)], first)
-        .key("prefixes", [("['+44']", CALLED), ("['+1']", ASKED)], move |setting| {
-            first(&format!("{setting}{SERVERS}"))
-        })
-        .key("sent_prefixes", [("{}", ASKED), ("{ '+1' = '' }", "asked for 2025331234")], move |setting| {
-            first(&format!("{setting}{SERVERS}"))
-        })
-        .key("on_failure", [("'continue'", CALLED), ("'refuse'", REFUSED)], move |setting| {
-            answered(setting, "500 Down", 0)
-        })
-        .key("timeout", [("'20ms'", REFUSED), ("'2s'", CALLED)], move |setting| {
-            answered(&format!("{setting}on_failure = 'refuse'\n"), "404 Not Found", 200)
-        })
-        .key("cache", [("'0s'", ASKED), ("'1h'", CALLED)], move |setting| {
-            play(&format!("{owner}{setting}{SERVERS}"), async |bench, peer| {
-                call(bench, peer, "one", Some(("404 Not Found", 0))).await;
-                call(bench, peer, "two", None).await
-            })
-        })
+        .key(
+            "prefixes",
+            [("['+44']", CALLED), ("['+1']", ASKED)],
+            move |setting| first(&format!("{setting}{SERVERS}")),
+        )
+        .key(
+            "sent_prefixes",
+            [("{}", ASKED), ("{ '+1' = '' }", "asked for 2025331234")],
+            move |setting| first(&format!("{setting}{SERVERS}")),
+        )
+        .key(
+            "on_failure",
+            [("'continue'", CALLED), ("'refuse'", REFUSED)],
+            move |setting| answered(setting, "500 Down", 0),
+        )
+        .key(
+            "timeout",
+            [("'20ms'", REFUSED), ("'2s'", CALLED)],
+            move |setting| {
+                answered(
+                    &format!("{setting}on_failure = 'refuse'\n"),
+                    "404 Not Found",
+                    200,
+                )
+            },
+        )
+        .key(
+            "cache",
+            [("'0s'", ASKED), ("'1h'", CALLED)],
+            move |setting| {
+                play(
+                    &format!("{owner}{setting}{SERVERS}"),
+                    async |bench, peer| {
+                        call(bench, peer, "one", Some(("404 Not Found", 0))).await;
+                        call(bench, peer, "two", None).await
+                    },
+                )
+            },
+        )
         .key(
             "enum_domain",
             [
@@ -67,15 +93,28 @@ fn table(name: &'static str, owner: &'static str) -> Table {
                     "+12025331234",
                     trunk::Routing::drawn(0),
                 );
-                queries.iter().filter_map(trunk::NumberQuery::enum_name).collect()
+                queries
+                    .iter()
+                    .filter_map(trunk::NumberQuery::enum_name)
+                    .collect()
             },
         )
 }
 
 /// Places a call, and returns what happens first; with a status and a delay, what follows the server's response.
 async fn call(bench: &Bench, server: &Peer, name: &str, response: Option<(&str, u64)>) -> String {
-    let invite = request("INVITE", name, 1, bench.caller.at, "<sip:+12025331234@127.0.0.1>", SDP);
-    bench.caller.send(bench.sip, &invite.replace("+493012345678", "+12025331234")).await;
+    let invite = request(
+        "INVITE",
+        name,
+        1,
+        bench.caller.at,
+        "<sip:+12025331234@127.0.0.1>",
+        SDP,
+    );
+    bench
+        .caller
+        .send(bench.sip, &invite.replace("+493012345678", "+12025331234"))
+        .await;
     if let Some((status, delay_ms)) = response {
         let query = server.expect("INVITE ").await;
         tokio::time::sleep(Duration::from_millis(delay_ms)).await;

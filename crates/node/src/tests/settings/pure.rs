@@ -26,7 +26,10 @@ pub(super) const CARRIERS: &str = "[[gateway]]\nname = 'carrier'\ntargets = ['si
 
 /// Applies a file, or returns the error that an operator would see.
 pub(super) fn apply(text: &str) -> Result<Resources, String> {
-    let source = Source { path: "test.toml".to_owned(), text: text.to_owned() };
+    let source = Source {
+        path: "test.toml".to_owned(),
+        text: text.to_owned(),
+    };
     let set = config::read_resources(&[source], Notation::Toml, &Passwords::Refuse);
     let set = set.unwrap_or_else(|problems| panic!("{problems:#?} in\n{text}"));
     let seal = auth::Seal::new(&[7; 16]);
@@ -45,11 +48,16 @@ pub(super) fn resources(text: &str) -> Resources {
 }
 
 pub(super) fn trunk(name: &str) -> Party {
-    Party::Trunk { name: Name::new(name).unwrap(), account: None }
+    Party::Trunk {
+        name: Name::new(name).unwrap(),
+        account: None,
+    }
 }
 
 pub(super) fn gateway(name: &str) -> Party {
-    Party::Gateway { name: Name::new(name).unwrap() }
+    Party::Gateway {
+        name: Name::new(name).unwrap(),
+    }
 }
 
 /// The properties of a request that identify its sender.
@@ -60,11 +68,18 @@ pub(super) struct Asked {
 }
 
 /// A call from the network of `it` to our port 5060, by UDP.
-pub(super) const ASKED: Asked = Asked { source: CALLER, called: "+31301111111", username: None };
+pub(super) const ASKED: Asked = Asked {
+    source: CALLER,
+    called: "+31301111111",
+    username: None,
+};
 
 /// The party that a node identifies as the sender of a request.
 pub(super) fn who(text: &str, asked: &Asked) -> String {
-    let hosts = BTreeMap::from([("pbx.example.com".to_owned(), vec!["192.0.2.1".parse().unwrap()])]);
+    let hosts = BTreeMap::from([(
+        "pbx.example.com".to_owned(),
+        vec!["192.0.2.1".parse().unwrap()],
+    )]);
     let header = |name: &str| (name == "X-Account").then_some("sid-1");
     let identified = resources(text).with_hosts(hosts).identify(&RequestOrigin {
         source: asked.source.parse().unwrap(),
@@ -94,7 +109,12 @@ pub(super) fn from_it(text: &str, lines: &str) -> World {
 
 /// Another trunk calls a number of `it`.
 pub(super) fn to_it(text: &str, lines: &str) -> World {
-    World::by(trunk("pbx"), CALLER, &call(lines), resources(&format!("{text}{PBX}")))
+    World::by(
+        trunk("pbx"),
+        CALLER,
+        &call(lines),
+        resources(&format!("{text}{PBX}")),
+    )
 }
 
 /// An INVITE with these lines, whose caller has PCMA, PCMU, G.729 and telephone-events.
@@ -105,10 +125,22 @@ pub(super) fn call(lines: &str) -> String {
 /// The last message sent other than an ACK, and its destination.
 pub(super) fn last(w: &mut World) -> String {
     w.commit_all();
-    let said = w.sent.drain(..).rfind(|sent| !sent.start().starts_with("ACK"));
-    let Some(said) = said else { return "nothing".to_owned() };
-    let start = said.start().strip_prefix("SIP/2.0 ").unwrap_or(said.start());
-    format!("{} to {}", start.split(' ').next().unwrap_or_default(), said.to.ip())
+    let said = w
+        .sent
+        .drain(..)
+        .rfind(|sent| !sent.start().starts_with("ACK"));
+    let Some(said) = said else {
+        return "nothing".to_owned();
+    };
+    let start = said
+        .start()
+        .strip_prefix("SIP/2.0 ")
+        .unwrap_or(said.start());
+    format!(
+        "{} to {}",
+        start.split(' ').next().unwrap_or_default(),
+        said.to.ip()
+    )
 }
 
 /// The INVITE that went out last.
@@ -121,7 +153,10 @@ pub(super) fn asked(w: &mut World) -> Sent {
 pub(super) fn answered(w: &mut World, status: &str, lines: &str) -> String {
     let invite = asked(w);
     w.sent.clear();
-    w.receive(&invite.to.to_string(), &response(&invite, status, "b1", lines, ""));
+    w.receive(
+        &invite.to.to_string(),
+        &response(&invite, status, "b1", lines, ""),
+    );
     last(w)
 }
 
@@ -131,7 +166,10 @@ pub(super) fn rung_and_answered(w: &mut World, status: &str, lines: &str) -> Str
     for (status, lines) in [("180 Ringing", ""), (status, lines)] {
         w.commit_all();
         w.sent.clear();
-        w.receive(&invite.to.to_string(), &response(&invite, status, "b1", lines, ""));
+        w.receive(
+            &invite.to.to_string(),
+            &response(&invite, status, "b1", lines, ""),
+        );
     }
     last(w)
 }
@@ -139,12 +177,19 @@ pub(super) fn rung_and_answered(w: &mut World, status: &str, lines: &str) -> Str
 /// The number that a message shows as its caller's.
 pub(super) fn shown(invite: &Sent) -> String {
     let from = invite.get("From");
-    from.split("sip:").nth(1).and_then(|rest| rest.split('@').next()).unwrap_or_default().to_owned()
+    from.split("sip:")
+        .nth(1)
+        .and_then(|rest| rest.split('@').next())
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// The audio formats of an SDP body.
 pub(super) fn formats(body: &str) -> String {
-    let line = body.lines().find(|line| line.starts_with("m=audio ")).unwrap_or_default();
+    let line = body
+        .lines()
+        .find(|line| line.starts_with("m=audio "))
+        .unwrap_or_default();
     line.split("RTP/AVP ").nth(1).unwrap_or_default().to_owned()
 }
 

@@ -6,7 +6,13 @@ use super::Table;
 use super::pure::{CARRIERS, IT, asked, from_it, last, resources, trunk};
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![route(), gateway(), identity(), trunk_country(), tenant_country()]
+    vec![
+        route(),
+        gateway(),
+        identity(),
+        trunk_country(),
+        tenant_country(),
+    ]
 }
 
 const FIRST: &str = "INVITE to 198.51.100.1";
@@ -56,15 +62,19 @@ fn gateway() -> Table {
 }
 
 fn trunk_country() -> Table {
-    Table::new("[[trunk]]").key("country", [("'US'", "goes"), ("'NL'", "refused")], |lines| {
-        helpline(&format!("{lines}name = 'it'\n"))
-    })
+    Table::new("[[trunk]]").key(
+        "country",
+        [("'US'", "goes"), ("'NL'", "refused")],
+        |lines| helpline(&format!("{lines}name = 'it'\n")),
+    )
 }
 
 fn tenant_country() -> Table {
-    Table::new("[[tenant]]").key("country", [("'US'", "goes"), ("'NL'", "refused")], |lines| {
-        helpline(&format!("{lines}name = 'acme'\n{IT}tenant = 'acme'\n"))
-    })
+    Table::new("[[tenant]]").key(
+        "country",
+        [("'US'", "goes"), ("'NL'", "refused")],
+        |lines| helpline(&format!("{lines}name = 'acme'\n{IT}tenant = 'acme'\n")),
+    )
 }
 
 /// The result of a call from `it` to 988.
@@ -76,10 +86,18 @@ fn helpline(text: &str) -> String {
 fn identity() -> Table {
     Table::new("[trunk.identity]").shared(
         "sent_prefixes",
-        [("{}", "sip:+31301111111"), ("{ '+31' = '0' }", "sip:0301111111")],
+        [
+            ("{}", "sip:+31301111111"),
+            ("{ '+31' = '0' }", "sip:0301111111"),
+        ],
         |subject| {
             let invite = asked(&mut subject.is_called(""));
-            invite.start().split([' ', '@']).nth(1).unwrap_or_default().to_owned()
+            invite
+                .start()
+                .split([' ', '@'])
+                .nth(1)
+                .unwrap_or_default()
+                .to_owned()
         },
     )
 }

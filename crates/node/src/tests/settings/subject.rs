@@ -21,26 +21,44 @@ const CALLER_IDS: &str = "caller_ids = ['+31201234567']\n";
 
 impl Subject {
     pub(super) fn new(kind: Kind, lines: String) -> Subject {
-        Subject { kind, lines, callee_lines: "" }
+        Subject {
+            kind,
+            lines,
+            callee_lines: "",
+        }
     }
 
     /// The same with further lines.
     pub(super) fn with(&self, lines: &str) -> Subject {
-        Subject { lines: format!("{}{lines}", self.lines), ..self.clone() }
+        Subject {
+            lines: format!("{}{lines}", self.lines),
+            ..self.clone()
+        }
     }
 
     /// The same with lines that only one kind needs.
     pub(super) fn with_under(&self, kind: Kind, lines: &str) -> Subject {
-        if self.kind == kind { self.with(lines) } else { self.clone() }
+        if self.kind == kind {
+            self.with(lines)
+        } else {
+            self.clone()
+        }
     }
 
     /// The same, where the parties that it calls have these lines.
     pub(super) fn towards(&self, callee_lines: &'static str) -> Subject {
-        Subject { callee_lines, ..self.clone() }
+        Subject {
+            callee_lines,
+            ..self.clone()
+        }
     }
 
     pub(super) fn party(&self) -> Party {
-        if self.is_trunk() { trunk("it") } else { gateway("it") }
+        if self.is_trunk() {
+            trunk("it")
+        } else {
+            gateway("it")
+        }
     }
 
     /// A file with nothing but `it`, whose target is 198.51.100.1.
@@ -50,14 +68,27 @@ impl Subject {
 
     /// Who a request is taken for, if `it` is known by its address: `it`, or as [`who`] says.
     pub(super) fn identifies(&self, asked: &Asked) -> String {
-        let found = who(&self.with_under(Kind::Trunk, "access.auth = ['address']\n").alone(), asked);
-        if found == format!("{} it", self.kind) { "it".to_owned() } else { found }
+        let found = who(
+            &self
+                .with_under(Kind::Trunk, "access.auth = ['address']\n")
+                .alone(),
+            asked,
+        );
+        if found == format!("{} it", self.kind) {
+            "it".to_owned()
+        } else {
+            found
+        }
     }
 
     /// Resources in which its call to +31301111111 goes to 198.51.100.1, then to 198.51.100.2. A trunk calls carriers,
     /// and a gateway calls a trunk.
     pub(super) fn as_caller(&self) -> Resources {
-        let Subject { lines, callee_lines, .. } = self;
+        let Subject {
+            lines,
+            callee_lines,
+            ..
+        } = self;
         let text = if self.is_trunk() {
             format!(
                 "[[trunk]]\nname = 'it'\ncaller_ids = ['+31201234567', '+31202222222', '+18335550100']\n{lines}\
@@ -129,7 +160,9 @@ impl Subject {
     pub(super) fn at_node(&self) -> String {
         let lines = format!("access.networks = ['127.0.0.8/32']\n{}", self.lines);
         if self.is_trunk() {
-            return format!("[[trunk]]\nname = 'it'\n{CALLER_IDS}access.auth = ['address']\n{lines}");
+            return format!(
+                "[[trunk]]\nname = 'it'\n{CALLER_IDS}access.auth = ['address']\n{lines}"
+            );
         }
         format!(
             "[[gateway]]\nname = 'it'\ntargets = ['sip:AT-IT']\n{lines}\
@@ -143,7 +176,14 @@ impl Subject {
     }
 
     fn table(&self, target: &str) -> String {
-        let key = if self.is_trunk() { "delivery.targets" } else { "targets" };
-        format!("[[{}]]\nname = 'it'\n{key} = ['{target}']\n{}", self.kind, self.lines)
+        let key = if self.is_trunk() {
+            "delivery.targets"
+        } else {
+            "targets"
+        };
+        format!(
+            "[[{}]]\nname = 'it'\n{key} = ['{target}']\n{}",
+            self.kind, self.lines
+        )
     }
 }

@@ -75,7 +75,8 @@ impl Called {
 
     /// The forms that a rule which refuses calls must look at.
     pub(crate) fn readings(&self) -> impl Iterator<Item = &str> {
-        self.international_forms().chain(self.suspected.iter().map(String::as_str))
+        self.international_forms()
+            .chain(self.suspected.iter().map(String::as_str))
     }
 
     /// The DID of this cluster that is called, with the form that names it.
@@ -83,9 +84,9 @@ impl Called {
         match self.kind {
             _ if self.is_foreign_extension => None,
             NumberKind::Emergency | NumberKind::Short { .. } => None,
-            NumberKind::Extension | NumberKind::Public => {
-                self.international_forms().find_map(|form| Some((resources.number(form)?, form)))
-            }
+            NumberKind::Extension | NumberKind::Public => self
+                .international_forms()
+                .find_map(|form| Some((resources.number(form)?, form))),
         }
     }
 }

@@ -6,7 +6,10 @@ use crate::numbering::country::has_possible_length;
 use crate::numbering::number::is_extension;
 
 /// The canonical form of a number, if it is known and differs from `dialled`. `plan` gives the caller's country.
-pub(super) fn of(dialled: &str, plan: impl FnOnce() -> Option<&'static NationalPlan>) -> Option<String> {
+pub(super) fn of(
+    dialled: &str,
+    plan: impl FnOnce() -> Option<&'static NationalPlan>,
+) -> Option<String> {
     let number = without_service_codes(dialled);
     if let Some(digits) = number.strip_prefix('+') {
         if digits.starts_with('0') {
@@ -53,7 +56,11 @@ pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading>
     let own = plan
         .filter(|_| number.starts_with('0'))
         .and_then(|plan| plan.behind_international_prefixes(number).next());
-    if let Some(digits) = own.or_else(|| USUAL_PREFIXES.iter().find_map(|prefix| behind(prefix, number))) {
+    if let Some(digits) = own.or_else(|| {
+        USUAL_PREFIXES
+            .iter()
+            .find_map(|prefix| behind(prefix, number))
+    }) {
         // Outside North America 011 may begin a national number that the plan does not describe.
         let may_be_national =
             number.starts_with("011") && plan.is_some_and(|plan| plan.national_prefix == Some("0"));
@@ -61,8 +68,9 @@ pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading>
             .then(|| Reading::International(digits.to_owned()));
     }
     let has_own_code = plan.is_some_and(|plan| number.starts_with(plan.code));
-    (number.len() + usize::from(has_own_code) >= UNMARKED_DIGITS_MIN && has_possible_length(number, false))
-        .then(|| Reading::Unmarked(number.to_owned()))
+    (number.len() + usize::from(has_own_code) >= UNMARKED_DIGITS_MIN
+        && has_possible_length(number, false))
+    .then(|| Reading::Unmarked(number.to_owned()))
 }
 
 /// The international numbers that a carrier might reach by digits that are no valid number: a number of a wrong length, or
@@ -75,11 +83,17 @@ pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String
     if let Some(plan) = plan {
         if plan.code == "1" {
             // North America calls through the operator by 01 abroad, and by 0 at home, also behind a carrier's code.
-            let rest = number.get(CODE_DIGITS_MAX..).filter(|_| number.starts_with("101")).unwrap_or(number);
+            let rest = number
+                .get(CODE_DIGITS_MAX..)
+                .filter(|_| number.starts_with("101"))
+                .unwrap_or(number);
             readings.extend(rest.strip_prefix("01").map(str::to_owned));
             readings.extend(rest.strip_prefix('0').map(|_| plan.with_code(rest)));
         }
-        readings.extend(plan.behind_international_prefixes(number).map(str::to_owned));
+        readings.extend(
+            plan.behind_international_prefixes(number)
+                .map(str::to_owned),
+        );
         if number.starts_with('0') || plan.without_prefix(number).is_some() {
             readings.push(plan.with_code(number));
         }
@@ -97,12 +111,17 @@ pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String
             readings.extend(with_surplus_digits(rest, plan));
         }
     }
-    readings.into_iter().map(|digits| format!("+{digits}")).collect()
+    readings
+        .into_iter()
+        .map(|digits| format!("+{digits}"))
+        .collect()
 }
 
 /// The longest valid number that an international one begins with, if it has surplus digits.
 pub(crate) fn without_surplus_digits(number: &str) -> Option<&str> {
-    let mut beginnings = (2..=number.len()).rev().filter_map(|length| number.get(..length));
+    let mut beginnings = (2..=number.len())
+        .rev()
+        .filter_map(|length| number.get(..length));
     beginnings
         .find(|start| start.strip_prefix('+').is_some_and(is_valid_number))
         .filter(|start| *start != number)

@@ -45,7 +45,11 @@ impl DigitPattern {
 
     /// Whether it matches some number that begins with these digits.
     pub fn may_begin_with(&self, digits: &[u8]) -> bool {
-        Search { is_open_ended: true, ..Search::new(digits) }.run(self, 0, &|end| end == digits.len())
+        Search {
+            is_open_ended: true,
+            ..Search::new(digits)
+        }
+        .run(self, 0, &|end| end == digits.len())
     }
 
     /// Its match at the start of a number.
@@ -56,13 +60,20 @@ impl DigitPattern {
             end.set(position);
             true
         });
-        is_found.then(|| Found { end: end.get(), captured: search.captured.get().map(|(from, to)| from..to) })
+        is_found.then(|| Found {
+            end: end.get(),
+            captured: search.captured.get().map(|(from, to)| from..to),
+        })
     }
 }
 
 impl<'a> Search<'a> {
     const fn new(digits: &'a [u8]) -> Search<'a> {
-        Search { digits, is_open_ended: false, captured: Cell::new(None) }
+        Search {
+            digits,
+            is_open_ended: false,
+            captured: Cell::new(None),
+        }
     }
 
     fn run(&self, pattern: &DigitPattern, at: usize, rest: Rest<'_>) -> bool {
@@ -84,7 +95,9 @@ impl<'a> Search<'a> {
             },
             DigitPattern::Sequence(parts) => self.run_sequence(parts, at, rest),
             DigitPattern::Any(choices) => choices.iter().any(|choice| self.run(choice, at, rest)),
-            DigitPattern::Repeat(repeated, min, max) => self.run_repeated(repeated, (*min, *max), at, rest),
+            DigitPattern::Repeat(repeated, min, max) => {
+                self.run_repeated(repeated, (*min, *max), at, rest)
+            }
             DigitPattern::Capture(group) => self.run(group, at, &|end| {
                 let before = self.captured.replace(Some((at, end)));
                 let is_found = rest(end);
@@ -99,12 +112,20 @@ impl<'a> Search<'a> {
 
     fn run_sequence(&self, parts: &[DigitPattern], at: usize, rest: Rest<'_>) -> bool {
         match parts.split_first() {
-            Some((first, others)) => self.run(first, at, &|end| self.run_sequence(others, end, rest)),
+            Some((first, others)) => {
+                self.run(first, at, &|end| self.run_sequence(others, end, rest))
+            }
             None => rest(at),
         }
     }
 
-    fn run_repeated(&self, repeated: &DigitPattern, (min, max): (u8, u8), at: usize, rest: Rest<'_>) -> bool {
+    fn run_repeated(
+        &self,
+        repeated: &DigitPattern,
+        (min, max): (u8, u8),
+        at: usize,
+        rest: Rest<'_>,
+    ) -> bool {
         let again = |end| self.run_repeated(repeated, (min.saturating_sub(1), max - 1), end, rest);
         (max > 0 && self.run(repeated, at, &again)) || (min == 0 && rest(at))
     }
@@ -120,7 +141,10 @@ mod tests {
         Repeat(&Literal("0"), 0, 1),
         Repeat(
             &Sequence(&[
-                Capture(&Any(&[Literal("11"), Sequence(&[Literal("2"), Digit(1023)])])),
+                Capture(&Any(&[
+                    Literal("11"),
+                    Sequence(&[Literal("2"), Digit(1023)]),
+                ])),
                 Literal("15"),
             ]),
             0,
@@ -130,8 +154,20 @@ mod tests {
 
     #[test]
     fn a_group_is_captured_only_if_the_match_includes_it() {
-        assert_eq!(PREFIX.find_at_start(b"011152345"), Some(Found { end: 5, captured: Some(1..3) }));
-        assert_eq!(PREFIX.find_at_start(b"011232345"), Some(Found { end: 1, captured: None }));
+        assert_eq!(
+            PREFIX.find_at_start(b"011152345"),
+            Some(Found {
+                end: 5,
+                captured: Some(1..3)
+            })
+        );
+        assert_eq!(
+            PREFIX.find_at_start(b"011232345"),
+            Some(Found {
+                end: 1,
+                captured: None
+            })
+        );
     }
 
     #[test]

@@ -25,29 +25,35 @@ impl<'a> DialPlan<'a> {
             // The trunk of a live call has been deleted.
             return DialPlan::may_be_emergency(resources, written);
         };
-        DialPlan::new(resources, trunk).emergency_number(&Dialled::read(written)).is_some()
+        DialPlan::new(resources, trunk)
+            .emergency_number(&Dialled::read(written))
+            .is_some()
     }
 
     /// Whether it is one for some trunk, before the caller is authenticated. The user part may have a tech prefix.
     pub fn may_be_emergency(resources: &Resources, written: &str) -> bool {
         let stripped = tech_prefix(written).and_then(|(_, bytes)| written.get(bytes..));
-        std::iter::once(written).chain(stripped).any(|written| match Dialled::read(written) {
-            Dialled::Number { digits, .. } => {
-                let is_known = |digits: &str| {
-                    find(listed(resources).chain(UNIVERSAL), digits).is_some()
-                        || is_short_enough(digits)
-                            && NationalPlan::all().any(|plan| {
-                                find(plan.emergency_numbers(), digits).is_some()
-                                    && has_customers_in(resources, plan)
-                            })
-                };
-                is_known(&digits)
-                    || digits.strip_prefix(OUTSIDE_LINES).is_some_and(is_known)
-                    || split_universal(&digits).is_some()
-            }
-            Dialled::Service(urn) => listed(resources).chain([SOS]).any(|service| is_service(&urn, service)),
-            Dialled::Name(_) | Dialled::Nonsense => false,
-        })
+        std::iter::once(written)
+            .chain(stripped)
+            .any(|written| match Dialled::read(written) {
+                Dialled::Number { digits, .. } => {
+                    let is_known = |digits: &str| {
+                        find(listed(resources).chain(UNIVERSAL), digits).is_some()
+                            || is_short_enough(digits)
+                                && NationalPlan::all().any(|plan| {
+                                    find(plan.emergency_numbers(), digits).is_some()
+                                        && has_customers_in(resources, plan)
+                                })
+                    };
+                    is_known(&digits)
+                        || digits.strip_prefix(OUTSIDE_LINES).is_some_and(is_known)
+                        || split_universal(&digits).is_some()
+                }
+                Dialled::Service(urn) => listed(resources)
+                    .chain([SOS])
+                    .any(|service| is_service(&urn, service)),
+                Dialled::Name(_) | Dialled::Nonsense => false,
+            })
     }
 
     /// The emergency numbers of the trunk's country that are not recognised, or that no gateway carries. Without a known
@@ -62,8 +68,13 @@ impl<'a> DialPlan<'a> {
     }
 
     fn reaches_gateway(self, number: &str) -> bool {
-        let Ok(called) = self.dialled(number) else { return false };
-        let leg = self.resources.gate().outgoing(self.trunk, &called, Via::Routes, Routing::drawn(0));
+        let Ok(called) = self.dialled(number) else {
+            return false;
+        };
+        let leg =
+            self.resources
+                .gate()
+                .outgoing(self.trunk, &called, Via::Routes, Routing::drawn(0));
         called.kind == NumberKind::Emergency && leg.is_ok_and(|targets| !targets.is_empty())
     }
 
@@ -71,13 +82,18 @@ impl<'a> DialPlan<'a> {
     pub(super) fn emergency_number(self, dialled: &Dialled<'_>) -> Option<String> {
         let number = match dialled {
             Dialled::Number { digits, .. } => {
-                let known =
-                    |digits: &str| find(listed(self.resources), digits).or_else(|| self.unlisted(digits));
+                let known = |digits: &str| {
+                    find(listed(self.resources), digits).or_else(|| self.unlisted(digits))
+                };
                 known(digits)
                     .or_else(|| known(self.without_outside_line(digits)?))
                     .or_else(|| known(self.without_national_caller_id_code(digits)?))?
             }
-            Dialled::Service(urn) if listed(self.resources).any(|service| is_service(urn, service)) => urn,
+            Dialled::Service(urn)
+                if listed(self.resources).any(|service| is_service(urn, service)) =>
+            {
+                urn
+            }
             // If the list has numbers only, assume that the carriers accept numbers only.
             Dialled::Service(urn) if is_service(urn, SOS) => self.service_number(service_of(urn)),
             Dialled::Service(_) | Dialled::Name(_) | Dialled::Nonsense => return None,
@@ -92,7 +108,10 @@ impl<'a> DialPlan<'a> {
             "JP" => ["184", "186"],
             _ => return None,
         };
-        codes.into_iter().find_map(|code| digits.strip_prefix(code)).filter(|_| !self.has_extension(digits))
+        codes
+            .into_iter()
+            .find_map(|code| digits.strip_prefix(code))
+            .filter(|_| !self.has_extension(digits))
     }
 
     /// An emergency number that `[emergency]` does not list: one of the trunk's country, or 112 or 911, which always count
@@ -101,7 +120,10 @@ impl<'a> DialPlan<'a> {
         if !is_short_enough(digits) {
             return None;
         }
-        if let Some(number) = self.country().and_then(|plan| find(plan.emergency_numbers(), digits)) {
+        if let Some(number) = self
+            .country()
+            .and_then(|plan| find(plan.emergency_numbers(), digits))
+        {
             return Some(number);
         }
         if self.has_extension(digits) {
@@ -120,15 +142,17 @@ impl<'a> DialPlan<'a> {
 
     /// Whether these digits are the trunk's country code, and its PBX dials that before a number without a plus.
     fn is_own_code(self, digits: &str, number: &str) -> bool {
-        let omits_plus =
-            (digits, number) == ("1", "911") || self.trunk.identity.number_format == NumberFormat::E164;
+        let omits_plus = (digits, number) == ("1", "911")
+            || self.trunk.identity.number_format == NumberFormat::E164;
         omits_plus && self.national_plan().is_some_and(|plan| plan.code == digits)
     }
 
     /// The number that stands for a service URN.
     fn service_number(self, service: Service) -> &'a str {
         let first_listed = listed(self.resources).find(|number| !number.starts_with("urn:"));
-        let Some(plan) = self.national_plan() else { return first_listed.unwrap_or("112") };
+        let Some(plan) = self.national_plan() else {
+            return first_listed.unwrap_or("112");
+        };
         let number = plan.service_number(service);
         // The country is only guessed, so the operator's list counts, unless its first number is another service's.
         let is_another_service = |listed: &str| {
@@ -138,7 +162,9 @@ impl<'a> DialPlan<'a> {
         };
         match first_listed {
             Some(listed)
-                if self.country().is_none() && !self.is_listed(number) && !is_another_service(listed) =>
+                if self.country().is_none()
+                    && !self.is_listed(number)
+                    && !is_another_service(listed) =>
             {
                 listed
             }
@@ -155,16 +181,27 @@ impl<'a> DialPlan<'a> {
     /// A call to a number in `[emergency]` may present any telephone number, since that may stand for the caller's location.
     /// Otherwise the trunk's rules replace it as usual, so that the service gets no extension that it can't call back.
     pub fn emergency_caller(self, number: &str, received: &Received<'_>) -> Caller {
-        let asserted = self.resources.caller_in_emergency(&self.trunk.identity, received);
+        let asserted = self
+            .resources
+            .caller_in_emergency(&self.trunk.identity, received);
         if self.is_listed(number) && !is_extension(&asserted.number) {
-            let number = self.canonical(&asserted.number).unwrap_or_else(|| asserted.number.clone());
+            let number = self
+                .canonical(&asserted.number)
+                .unwrap_or_else(|| asserted.number.clone());
             return Caller { number, ..asserted };
         }
-        let usual = self.resources.caller_from_trunk(self.trunk, received).unwrap_or_else(|_| Caller {
-            number: self.resources.default_caller_id(self.trunk).into_owned(),
-            ..asserted.clone()
-        });
-        if usual.number.is_empty() { asserted } else { usual }
+        let usual = self
+            .resources
+            .caller_from_trunk(self.trunk, received)
+            .unwrap_or_else(|_| Caller {
+                number: self.resources.default_caller_id(self.trunk).into_owned(),
+                ..asserted.clone()
+            });
+        if usual.number.is_empty() {
+            asserted
+        } else {
+            usual
+        }
     }
 
     /// The targets of an emergency call.
@@ -180,9 +217,14 @@ impl<'a> DialPlan<'a> {
     /// `[emergency]` alone decides for the numbers that it lists. For other numbers, the routes and gateways that were made
     /// for the number come first, whatever other prefixes match. A tenant's own gateways precede the shared ones.
     fn emergency_gateways(self, number: &str, routing: Routing<'_>) -> Vec<&'a Gateway> {
-        let names = self.resources.emergency.iter().flat_map(|emergency| &emergency.gateways);
-        let named: Vec<&Gateway> =
-            names.filter_map(|name| Some(&**self.resources.gateways.get(name)?)).collect();
+        let names = self
+            .resources
+            .emergency
+            .iter()
+            .flat_map(|emergency| &emergency.gateways);
+        let named: Vec<&Gateway> = names
+            .filter_map(|name| Some(&**self.resources.gateways.get(name)?))
+            .collect();
         if self.is_listed(number) && !named.is_empty() {
             return named;
         }
@@ -194,11 +236,16 @@ impl<'a> DialPlan<'a> {
                 prefixes,
             };
             let carriers = self.resources.carriers_of(tenant, routed, routing.draw);
-            carriers.into_iter().map(|carried| &**carried.gateway).collect()
+            carriers
+                .into_iter()
+                .map(|carried| &**carried.gateway)
+                .collect()
         };
         let tenant = self.trunk.tenant.as_ref();
         let is_own = |gateway: &&Gateway| gateway.tenant.is_some();
-        let made_for_it = find(tenant, Prefixes::Exact).into_iter().chain(find(tenant, Prefixes::Dedicated));
+        let made_for_it = find(tenant, Prefixes::Exact)
+            .into_iter()
+            .chain(find(tenant, Prefixes::Dedicated));
         let (own_specific, specific): (Vec<_>, Vec<_>) = made_for_it.partition(is_own);
         let (own_general, general): (Vec<_>, Vec<_>) =
             find(tenant, Prefixes::Short).into_iter().partition(is_own);
@@ -209,7 +256,11 @@ impl<'a> DialPlan<'a> {
             }
         }
         // A carrier for a calling code that the number happens to begin with is better than none.
-        if gateways.is_empty() { find(tenant, Prefixes::All) } else { gateways }
+        if gateways.is_empty() {
+            find(tenant, Prefixes::All)
+        } else {
+            gateways
+        }
     }
 }
 
@@ -232,13 +283,24 @@ fn is_short_enough(digits: &str) -> bool {
 
 /// The service that a URN below `urn:service:sos` names.
 fn service_of(urn: &str) -> Service {
-    let services = [("police", Service::Police), ("fire", Service::Fire), ("ambulance", Service::Ambulance)];
+    let services = [
+        ("police", Service::Police),
+        ("fire", Service::Fire),
+        ("ambulance", Service::Ambulance),
+    ];
     let name = urn.split('.').nth(1).unwrap_or_default();
-    services.into_iter().find(|(known, _)| *known == name).map_or(Service::General, |(_, service)| service)
+    services
+        .into_iter()
+        .find(|(known, _)| *known == name)
+        .map_or(Service::General, |(_, service)| service)
 }
 
 fn listed(resources: &Resources) -> impl Iterator<Item = &str> {
-    resources.emergency.iter().flat_map(|emergency| &emergency.numbers).map(String::as_str)
+    resources
+        .emergency
+        .iter()
+        .flat_map(|emergency| &emergency.numbers)
+        .map(String::as_str)
 }
 
 /// The one of these numbers that is dialled: alone, or behind a plus or a country code. No other number is as short as
@@ -246,11 +308,15 @@ fn listed(resources: &Resources) -> impl Iterator<Item = &str> {
 fn find<'n>(mut numbers: impl Iterator<Item = &'n str>, digits: &str) -> Option<&'n str> {
     let plain = without_service_codes(digits);
     let global = plain.strip_prefix('+').or_else(|| plain.strip_prefix("00"));
-    numbers.find(|number| match global.and_then(|global| global.strip_suffix(number)) {
-        Some("") => plain.starts_with('+'),
-        Some(code) => code.len() + number.len() <= WITH_CODE_MAX && calling_code(code).is_some(),
-        None => plain == *number,
-    })
+    numbers.find(
+        |number| match global.and_then(|global| global.strip_suffix(number)) {
+            Some("") => plain.starts_with('+'),
+            Some(code) => {
+                code.len() + number.len() <= WITH_CODE_MAX && calling_code(code).is_some()
+            }
+            None => plain == *number,
+        },
+    )
 }
 
 /// The few digits before 112 or 911, and that number.
@@ -258,12 +324,16 @@ fn split_universal(digits: &str) -> Option<(&str, &'static str)> {
     if digits.len() > WITH_CODE_MAX {
         return None;
     }
-    UNIVERSAL.into_iter().find_map(|number| Some((digits.strip_suffix(number)?, number)))
+    UNIVERSAL
+        .into_iter()
+        .find_map(|number| Some((digits.strip_suffix(number)?, number)))
 }
 
 /// Whether a service is this one, or a kind of it: `urn:service:sos.fire` is one of `urn:service:sos` (RFC 5031 §4.2).
 fn is_service(urn: &str, service: &str) -> bool {
-    let head = urn.get(..service.len()).filter(|head| head.eq_ignore_ascii_case(service));
+    let head = urn
+        .get(..service.len())
+        .filter(|head| head.eq_ignore_ascii_case(service));
     head.is_some_and(|head| matches!(urn.as_bytes().get(head.len()), None | Some(b'.')))
 }
 

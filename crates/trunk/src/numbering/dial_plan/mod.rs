@@ -69,10 +69,14 @@ impl<'a> DialPlan<'a> {
 
     /// The plan of the trunk's `country`, or else that of its default caller ID or first number.
     pub fn national_plan(self) -> Option<&'static NationalPlan> {
-        let of_caller_id = || NationalPlan::of_number(&self.resources.default_caller_id(self.trunk));
+        let of_caller_id =
+            || NationalPlan::of_number(&self.resources.default_caller_id(self.trunk));
         // The default caller ID may be written in national form, or be an extension.
         let of_number = || {
-            let mut numbers = self.resources.numbers_of(&self.trunk.name).take(NUMBERS_TRIED_MAX);
+            let mut numbers = self
+                .resources
+                .numbers_of(&self.trunk.name)
+                .take(NUMBERS_TRIED_MAX);
             numbers.find_map(|number| NationalPlan::of_number(&number.e164))
         };
         self.country().or_else(of_caller_id).or_else(of_number)
@@ -81,7 +85,13 @@ impl<'a> DialPlan<'a> {
     /// The `country` of the trunk or its tenant. Short numbers other than emergency numbers are never guessed from the
     /// caller ID, since they may be extensions.
     pub(crate) fn country(self) -> Option<&'static NationalPlan> {
-        let of_tenant = || self.resources.tenants.get(self.trunk.tenant.as_ref()?)?.country.as_deref();
+        let of_tenant = || {
+            self.resources
+                .tenants
+                .get(self.trunk.tenant.as_ref()?)?
+                .country
+                .as_deref()
+        };
         NationalPlan::of(self.trunk.country.as_deref().or_else(of_tenant)?)
     }
 
@@ -91,13 +101,18 @@ impl<'a> DialPlan<'a> {
         if let Some(number) = self.emergency_number(&dialled) {
             return Some(Called::new(number, None, NumberKind::Emergency));
         }
-        let Dialled::Number { digits, .. } = dialled else { return None };
-        self.public_short(&digits).or_else(|| self.public_short(self.without_outside_line(&digits)?))
+        let Dialled::Number { digits, .. } = dialled else {
+            return None;
+        };
+        self.public_short(&digits)
+            .or_else(|| self.public_short(self.without_outside_line(&digits)?))
     }
 
     /// A short number without the digit for an outside line, if `dial_prefixes` show that the PBX sends one.
     fn without_outside_line(self, digits: &str) -> Option<&str> {
-        let short = digits.strip_prefix(OUTSIDE_LINES).filter(|short| is_extension(short))?;
+        let short = digits
+            .strip_prefix(OUTSIDE_LINES)
+            .filter(|short| is_extension(short))?;
         let line = digits.get(..1)?;
         let has_line = |(dialled, meaning): (&String, &String)| match dialled.strip_prefix(line) {
             None => false,
@@ -123,13 +138,20 @@ impl<'a> DialPlan<'a> {
         }
         let is_toll_free = plan.is_some_and(|plan| plan.is_toll_free(short));
         let canonical = (short != digits).then(|| short.to_owned());
-        Some(Called::new(digits.to_owned(), canonical, NumberKind::Short { plan, is_toll_free }))
+        Some(Called::new(
+            digits.to_owned(),
+            canonical,
+            NumberKind::Short { plan, is_toll_free },
+        ))
     }
 
     fn ordinary(self, number: String) -> Called {
         let digits = canonical::without_service_codes(&number);
         if is_extension(digits.trim_start_matches('+')) && self.is_foreign_extension(digits) {
-            return Called { is_foreign_extension: true, ..Called::new(number, None, NumberKind::Extension) };
+            return Called {
+                is_foreign_extension: true,
+                ..Called::new(number, None, NumberKind::Extension)
+            };
         }
         if number.starts_with('+') || digits.starts_with('+') {
             let canonical = self.canonical(&number);
@@ -170,19 +192,27 @@ impl<'a> DialPlan<'a> {
         Called {
             suspected,
             is_national,
-            ..Called::new(number, reading.map(canonical::with_plus), NumberKind::Public)
+            ..Called::new(
+                number,
+                reading.map(canonical::with_plus),
+                NumberKind::Public,
+            )
         }
     }
 
     /// A whole national number of the trunk's `country` that is as short as an extension, as all are in Greenland.
     fn read_short_national(self, digits: &str) -> Option<Reading> {
         let plan = self.country().filter(|_| !self.has_extension(digits))?;
-        plan.read_national(digits, Numbering::is_valid).map(Reading::National)
+        plan.read_national(digits, Numbering::is_valid)
+            .map(Reading::National)
     }
 
     /// Whether a short number is an extension of another tenant. Those of trunks without a tenant are the provider's.
     fn is_foreign_extension(self, digits: &str) -> bool {
-        let owner = self.resources.number(digits).and_then(|number| self.resources.trunk_of(number));
+        let owner = self
+            .resources
+            .number(digits)
+            .and_then(|number| self.resources.trunk_of(number));
         owner.is_some_and(|owner| owner.tenant.is_some() && owner.tenant != self.trunk.tenant)
             && self.read_short_national(digits).is_none()
     }

@@ -1,6 +1,8 @@
 //! The national numbering plans: how numbers are dialled, and the short numbers. `build.rs` generates the table.
 
-use super::digit_pattern::DigitPattern::{self, Any, Capture, Digit, End, Literal, Repeat, Sequence};
+use super::digit_pattern::DigitPattern::{
+    self, Any, Capture, Digit, End, Literal, Repeat, Sequence,
+};
 use super::numbering::{Numbering, is_valid_number};
 use crate::numbering::country::{countries, has_possible_length};
 use crate::numbering::number::is_extension;
@@ -53,13 +55,21 @@ pub(super) enum Reading {
 impl NationalPlan {
     /// The plan of a country, by its ISO 3166 code.
     pub fn of(country: &str) -> Option<&'static NationalPlan> {
-        PLANS.get(PLANS.binary_search_by(|plan| plan.country.cmp(country)).ok()?)
+        PLANS.get(
+            PLANS
+                .binary_search_by(|plan| plan.country.cmp(country))
+                .ok()?,
+        )
     }
 
     /// The plan of the largest country that has a calling code.
     pub fn of_code(code: &str) -> Option<&'static NationalPlan> {
-        let plans = countries(code).iter().filter_map(|country| NationalPlan::of(country));
-        plans.filter(|plan| plan.code == code).max_by_key(|plan| plan.is_main)
+        let plans = countries(code)
+            .iter()
+            .filter_map(|country| NationalPlan::of(country));
+        plans
+            .filter(|plan| plan.code == code)
+            .max_by_key(|plan| plan.is_main)
     }
 
     /// The plans of all countries.
@@ -69,9 +79,14 @@ impl NationalPlan {
 
     /// The plan of the country that an international number is in.
     pub fn of_number(number: &str) -> Option<&'static NationalPlan> {
-        let digits = number.strip_prefix('+').filter(|digits| !is_extension(digits))?;
+        let digits = number
+            .strip_prefix('+')
+            .filter(|digits| !is_extension(digits))?;
         let candidates = countries(digits);
-        candidates.iter().filter_map(|country| NationalPlan::of(country)).max_by_key(|plan| plan.is_main)
+        candidates
+            .iter()
+            .filter_map(|country| NationalPlan::of(country))
+            .max_by_key(|plan| plan.is_main)
     }
 
     /// The country's emergency numbers.
@@ -82,11 +97,16 @@ impl NationalPlan {
     /// The number of an emergency service. One without a number of its own has the general one.
     pub(super) fn service_number(&self, service: Service) -> &'static str {
         let own = [service, Service::General].map(|service| self.services[service as usize]);
-        let universal =
-            ["112", "911"].into_iter().find(|number| self.emergency_numbers().any(|own| own == *number));
+        let universal = ["112", "911"]
+            .into_iter()
+            .find(|number| self.emergency_numbers().any(|own| own == *number));
         own.into_iter()
             .find(|number| !number.is_empty())
-            .or(if self.code == "1" { Some("911") } else { universal })
+            .or(if self.code == "1" {
+                Some("911")
+            } else {
+                universal
+            })
             .or_else(|| self.services.into_iter().find(|number| !number.is_empty()))
             .or_else(|| self.emergency_numbers().next())
             .unwrap_or("112")
@@ -115,7 +135,9 @@ impl NationalPlan {
 
     /// The international digits of a national number or of its beginning, whether or not it exists.
     pub fn with_code(&self, digits: &str) -> String {
-        let national = self.national_prefix.and_then(|prefix| digits.strip_prefix(prefix));
+        let national = self
+            .national_prefix
+            .and_then(|prefix| digits.strip_prefix(prefix));
         // In Russia 8 is the prefix, and also the first digit of numbers.
         let national = national.filter(|_| digits.starts_with('0') || !self.has_valid(digits));
         let national = match (national, digits.strip_prefix('0')) {
@@ -128,8 +150,9 @@ impl NationalPlan {
 
     /// Reads a whole number as the country's networks do. A valid number comes before one that is only possible.
     pub(super) fn read(&self, digits: &str) -> Option<Reading> {
-        if let Some(abroad) =
-            self.behind_international_prefixes(digits).find(|abroad| is_valid_number(abroad))
+        if let Some(abroad) = self
+            .behind_international_prefixes(digits)
+            .find(|abroad| is_valid_number(abroad))
         {
             return Some(Reading::International(abroad.to_owned()));
         }
@@ -140,8 +163,9 @@ impl NationalPlan {
         if let Some(number) = self.read_national(digits, Numbering::is_valid) {
             return Some(Reading::National(number));
         }
-        if let Some(abroad) =
-            self.behind_international_prefixes(digits).find(|abroad| has_possible_length(abroad, true))
+        if let Some(abroad) = self
+            .behind_international_prefixes(digits)
+            .find(|abroad| has_possible_length(abroad, true))
         {
             return Some(Reading::International(abroad.to_owned()));
         }
@@ -164,25 +188,43 @@ impl NationalPlan {
         &self,
         digits: &'d str,
     ) -> impl Iterator<Item = &'d str> + use<'d> {
-        self.international_prefixes.iter().filter_map(|prefix| behind(prefix, digits))
+        self.international_prefixes
+            .iter()
+            .filter_map(|prefix| behind(prefix, digits))
     }
 
     /// The international digits of a national number that passes a test.
-    pub(super) fn read_national(&self, digits: &str, exists: fn(&Numbering, &str) -> bool) -> Option<String> {
+    pub(super) fn read_national(
+        &self,
+        digits: &str,
+        exists: fn(&Numbering, &str) -> bool,
+    ) -> Option<String> {
         let own = Numbering::of(self.code)?;
         let complete = |national: &str| {
-            let overseas = FRENCH_CODES.iter().filter(|_| FRENCH_CODES.contains(&self.code));
-            let mut others =
-                overseas.filter_map(|code| Numbering::of(code)).filter(|other| other.is_valid(national));
-            let numbering = if own.is_valid(national) { own } else { others.next().unwrap_or(own) };
+            let overseas = FRENCH_CODES
+                .iter()
+                .filter(|_| FRENCH_CODES.contains(&self.code));
+            let mut others = overseas
+                .filter_map(|code| Numbering::of(code))
+                .filter(|other| other.is_valid(national));
+            let numbering = if own.is_valid(national) {
+                own
+            } else {
+                others.next().unwrap_or(own)
+            };
             exists(numbering, national).then(|| format!("{}{national}", numbering.code))
         };
-        if let Some(number) = self.without_prefix(digits).and_then(|national| complete(&national)) {
+        if let Some(number) = self
+            .without_prefix(digits)
+            .and_then(|national| complete(&national))
+        {
             return Some(number);
         }
         // Without its prefix, a number that needs one is a local number.
         let needs_prefix = match self.national_prefix {
-            Some(_) if self.code != "1" => own.needs_prefix(digits).unwrap_or_else(|| !own.is_valid(digits)),
+            Some(_) if self.code != "1" => own
+                .needs_prefix(digits)
+                .unwrap_or_else(|| !own.is_valid(digits)),
             _ => false,
         };
         if needs_prefix { None } else { complete(digits) }
@@ -199,7 +241,10 @@ impl NationalPlan {
 
     /// A number without its national prefix and carrier selection code; `None` if it has neither.
     pub(super) fn without_prefix(&self, digits: &str) -> Option<String> {
-        let found = self.prefixes.find_at_start(digits.as_bytes()).filter(|found| found.end > 0)?;
+        let found = self
+            .prefixes
+            .find_at_start(digits.as_bytes())
+            .filter(|found| found.end > 0)?;
         let rest = digits.get(found.end..)?;
         Some(match found.captured {
             Some(captured) => format!("{}{}{rest}", self.inserted, digits.get(captured)?),
@@ -218,12 +263,16 @@ impl Eq for NationalPlan {}
 
 impl Reading {
     pub fn digits(&self) -> &str {
-        let (Reading::International(digits) | Reading::National(digits) | Reading::Unmarked(digits)) = self;
+        let (Reading::International(digits)
+        | Reading::National(digits)
+        | Reading::Unmarked(digits)) = self;
         digits
     }
 
     pub fn into_digits(self) -> String {
-        let (Reading::International(digits) | Reading::National(digits) | Reading::Unmarked(digits)) = self;
+        let (Reading::International(digits)
+        | Reading::National(digits)
+        | Reading::Unmarked(digits)) = self;
         digits
     }
 }
@@ -233,16 +282,21 @@ impl Reading {
 pub fn without_trunk_zero(digits: &str) -> Option<String> {
     let (numbering, national) = Numbering::split(digits)?;
     let rest = national.strip_prefix('0')?;
-    let prefix =
-        NationalPlan::of_code(numbering.code)?.national_prefix.filter(|prefix| prefix.starts_with('0'));
+    let prefix = NationalPlan::of_code(numbering.code)?
+        .national_prefix
+        .filter(|prefix| prefix.starts_with('0'));
     let is_kept = numbering.has_first_digits(if prefix.is_some() { national } else { "0" });
-    let rest = prefix.and_then(|prefix| national.strip_prefix(prefix)).unwrap_or(rest);
+    let rest = prefix
+        .and_then(|prefix| national.strip_prefix(prefix))
+        .unwrap_or(rest);
     (!is_kept).then(|| format!("{}{}", numbering.code, rest.trim_start_matches('0')))
 }
 
 /// The digits behind an international prefix. No calling code begins with 0.
 pub(super) fn behind<'d>(prefix: &str, digits: &'d str) -> Option<&'d str> {
-    digits.strip_prefix(prefix).filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))
+    digits
+        .strip_prefix(prefix)
+        .filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))
 }
 
 fn is_in(ranges: &str, digits: &str) -> bool {
@@ -250,7 +304,8 @@ fn is_in(ranges: &str, digits: &str) -> bool {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         first.len() == digits.len() && (first..=last).contains(&digits)
     };
-    digits.bytes().all(|byte| byte.is_ascii_digit()) && ranges.split_ascii_whitespace().any(contains)
+    digits.bytes().all(|byte| byte.is_ascii_digit())
+        && ranges.split_ascii_whitespace().any(contains)
 }
 
 /// Fewer digits without a prefix are more likely a local number than an international one.

@@ -22,7 +22,11 @@ struct Format {
 
 impl Numbering {
     pub fn of(code: &str) -> Option<&'static Numbering> {
-        NUMBERINGS.get(NUMBERINGS.binary_search_by(|numbering| numbering.code.cmp(code)).ok()?)
+        NUMBERINGS.get(
+            NUMBERINGS
+                .binary_search_by(|numbering| numbering.code.cmp(code))
+                .ok()?,
+        )
     }
 
     /// The numbering of international digits, and their national part.
@@ -41,20 +45,25 @@ impl Numbering {
     /// Whether a valid number has the same length and first digits. The range may be newer than the table.
     pub fn is_possible(&self, national: &str) -> bool {
         let mut digits = national.as_bytes().to_vec();
-        digits.get_mut(FIRST_DIGITS..).unwrap_or_default().fill(WILDCARD);
+        digits
+            .get_mut(FIRST_DIGITS..)
+            .unwrap_or_default()
+            .fill(WILDCARD);
         national.bytes().all(|byte| byte.is_ascii_digit()) && self.numbers.matches(&digits)
     }
 
     /// Whether a valid number of any length has the same first digits.
     pub fn has_first_digits(&self, national: &str) -> bool {
-        self.numbers.may_begin_with(national.get(..FIRST_DIGITS).unwrap_or(national).as_bytes())
+        self.numbers
+            .may_begin_with(national.get(..FIRST_DIGITS).unwrap_or(national).as_bytes())
     }
 
     /// Whether a number needs the national prefix when it is dialled in its country; `None` if no format says so.
     pub fn needs_prefix(&self, national: &str) -> Option<bool> {
         let digits = national.as_bytes();
-        let fits =
-            |format: &&Format| format.leading.find_at_start(digits).is_some() && format.whole.matches(digits);
+        let fits = |format: &&Format| {
+            format.leading.find_at_start(digits).is_some() && format.whole.matches(digits)
+        };
         Some(self.formats.iter().find(fits)?.needs_prefix)
     }
 }

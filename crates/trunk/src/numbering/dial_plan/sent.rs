@@ -20,8 +20,12 @@ impl DialPlan<'_> {
         }
         let canonical = called.international()?;
         let write = |number: &str| Carrier(carrier).write(number);
-        let number = write(canonical).or_else(|| write(&without_mexican_mobile_digit(canonical)?))?;
-        Some(Cow::Owned(format!("{}{number}", split_caller_id_code(&called.number).0)))
+        let number =
+            write(canonical).or_else(|| write(&without_mexican_mobile_digit(canonical)?))?;
+        Some(Cow::Owned(format!(
+            "{}{number}",
+            split_caller_id_code(&called.number).0
+        )))
     }
 
     /// The same for a user that a target has written out, and to which no `sent_prefixes` apply unless it would be misread.
@@ -35,7 +39,9 @@ impl DialPlan<'_> {
         if reading.is_none() || self.is_read_rightly(&called.number, called, Carrier(carrier)) {
             return Some(Cow::Borrowed(user));
         }
-        Some(Cow::Owned(crate::numbering::number::escape(&self.sent(called, carrier)?).into_owned()))
+        Some(Cow::Owned(
+            crate::numbering::number::escape(&self.sent(called, carrier)?).into_owned(),
+        ))
     }
 
     fn is_read_rightly(self, sent: &str, called: &Called, carrier: Carrier<'_>) -> bool {
@@ -52,13 +58,17 @@ impl DialPlan<'_> {
             };
             return match carrier.read(sent) {
                 Some(number) => is_at_home() || called.suspected.contains(&number),
-                None => {
-                    carrier.plan().zip(self.country()).is_none_or(|(theirs, ours)| theirs.code == ours.code)
-                }
+                None => carrier
+                    .plan()
+                    .zip(self.country())
+                    .is_none_or(|(theirs, ours)| theirs.code == ours.code),
             };
         };
         if without_service_codes(&called.number) == canonical {
-            return sent == canonical || carrier.write(canonical).is_some_and(|written| written == sent);
+            return sent == canonical
+                || carrier
+                    .write(canonical)
+                    .is_some_and(|written| written == sent);
         }
         match carrier.read(sent) {
             Some(number) => number == canonical,
@@ -84,7 +94,11 @@ fn without_mexican_mobile_digit(canonical: &str) -> Option<String> {
 fn is_another_number(sent: &str, dialled: &str, canonical: &str) -> bool {
     let digits = canonical.trim_start_matches('+');
     let is_same = sent.ends_with(dialled) || sent.ends_with(digits) || digits.ends_with(sent);
-    !is_same && ["", "00", "011"].iter().filter_map(|prefix| sent.strip_prefix(prefix)).any(is_valid_number)
+    !is_same
+        && ["", "00", "011"]
+            .iter()
+            .filter_map(|prefix| sent.strip_prefix(prefix))
+            .any(is_valid_number)
 }
 
 /// How a carrier reads numbers, as far as its settings show.
@@ -96,8 +110,10 @@ impl<'a> Carrier<'a> {
     fn write(self, canonical: &str) -> Option<String> {
         let written = self.0.sent(canonical);
         // A rule that leads to a number with a plus replaces one number by another on purpose.
-        let is_right =
-            written.starts_with('+') || self.read(&written).is_some_and(|number| number == canonical);
+        let is_right = written.starts_with('+')
+            || self
+                .read(&written)
+                .is_some_and(|number| number == canonical);
         is_right.then(|| written.into_owned())
     }
 
@@ -108,22 +124,35 @@ impl<'a> Carrier<'a> {
         }
         let fitting = self.rules().filter(|(_, form)| sent.starts_with(form));
         let rule = fitting.max_by_key(|(prefix, form)| (form.len(), prefix.len()));
-        let by_rule =
-            rule.map(|(prefix, form)| format!("{prefix}{}", sent.get(form.len()..).unwrap_or_default()));
+        let by_rule = rule.map(|(prefix, form)| {
+            format!("{prefix}{}", sent.get(form.len()..).unwrap_or_default())
+        });
         let is_national = rule.is_none_or(|rule| national_plan(rule).is_some());
-        let Some(plan) = rule.and_then(national_plan).or(self.plan()).filter(|_| is_national) else {
+        let Some(plan) = rule
+            .and_then(national_plan)
+            .or(self.plan())
+            .filter(|_| is_national)
+        else {
             let by_own_prefixes =
                 || Some(self.0.number(sent).into_owned()).filter(|number| number.starts_with('+'));
-            return by_rule.filter(|number| !number.starts_with("+0")).or_else(by_own_prefixes);
+            return by_rule
+                .filter(|number| !number.starts_with("+0"))
+                .or_else(by_own_prefixes);
         };
         // Its network reads a national form by the country's plan, whatever the rule has meant.
-        let national = by_rule.as_deref().and_then(|number| number.get(1 + plan.code.len()..));
+        let national = by_rule
+            .as_deref()
+            .and_then(|number| number.get(1 + plan.code.len()..));
         let is_prefix_omitted = rule.is_some_and(|(_, form)| form.is_empty());
-        if is_prefix_omitted && Numbering::of(plan.code).is_some_and(|numbering| numbering.is_valid(sent)) {
+        if is_prefix_omitted
+            && Numbering::of(plan.code).is_some_and(|numbering| numbering.is_valid(sent))
+        {
             return by_rule;
         }
         match plan.read(sent) {
-            Some(reading @ (Reading::International(_) | Reading::National(_))) => Some(with_plus(reading)),
+            Some(reading @ (Reading::International(_) | Reading::National(_))) => {
+                Some(with_plus(reading))
+            }
             Some(Reading::Unmarked(digits)) if rule.is_none() && digits.starts_with(plan.code) => {
                 Some(format!("+{digits}"))
             }
@@ -133,7 +162,9 @@ impl<'a> Carrier<'a> {
                 let is_whole = |number: &String| {
                     !is_prefix_omitted || has_possible_length(number.trim_start_matches('+'), false)
                 };
-                abroad.map(|digits| format!("+{digits}")).or(by_rule.filter(is_whole))
+                abroad
+                    .map(|digits| format!("+{digits}"))
+                    .or(by_rule.filter(is_whole))
             }
             _ => None,
         }
@@ -141,23 +172,39 @@ impl<'a> Carrier<'a> {
 
     /// Its `sent_prefixes` from a canonical prefix to a form without a plus.
     fn rules(self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let rules = self.0.sent_prefixes.iter().map(|(prefix, form)| (prefix.as_str(), form.as_str()));
+        let rules = self
+            .0
+            .sent_prefixes
+            .iter()
+            .map(|(prefix, form)| (prefix.as_str(), form.as_str()));
         rules.filter(|(prefix, form)| prefix.starts_with('+') && !form.starts_with('+'))
     }
 
     /// The country whose numbers it gets, or sends, in national form.
     fn plan(self) -> Option<&'static NationalPlan> {
-        let received = self.0.dial_prefixes.iter().map(|(form, prefix)| (prefix.as_str(), form.as_str()));
+        let received = self
+            .0
+            .dial_prefixes
+            .iter()
+            .map(|(form, prefix)| (prefix.as_str(), form.as_str()));
         // Only North America calls abroad by 011.
-        let north_american =
-            || self.rules().find(|rule| *rule == ("+", "011")).and(NationalPlan::of_code("1"));
-        self.rules().chain(received).find_map(national_plan).or_else(north_american)
+        let north_american = || {
+            self.rules()
+                .find(|rule| *rule == ("+", "011"))
+                .and(NationalPlan::of_code("1"))
+        };
+        self.rules()
+            .chain(received)
+            .find_map(national_plan)
+            .or_else(north_american)
     }
 
     /// Whether it gets this number without its calling code, and with no national prefix in its place.
     fn omits_code_of(self, number: &str) -> bool {
         let omits = |(prefix, form): &(&str, &str)| form.is_empty() && number.starts_with(prefix);
-        self.rules().filter(omits).any(|rule| national_plan(rule).is_some())
+        self.rules()
+            .filter(omits)
+            .any(|rule| national_plan(rule).is_some())
     }
 }
 

@@ -45,11 +45,19 @@ impl Listing {
     pub fn in_uri(e164: &str, uri: &str) -> Option<Listing> {
         let uri = AnswerUri::parse(uri)?;
         // RFC 4694 gives `npdi` no value. Its drafts had `yes` and `no`, which servers still write.
-        let is_yes = |value: &str| ["", "yes", "true", "1"].iter().any(|yes| yes.eq_ignore_ascii_case(value));
+        let is_yes = |value: &str| {
+            ["", "yes", "true", "1"]
+                .iter()
+                .any(|yes| yes.eq_ignore_ascii_case(value))
+        };
         if uri.value("npdi").is_some_and(|value| !is_yes(value)) {
             return Some(Listing::Unlisted);
         }
-        let not_ported = if uri.filled("cic").is_some() { Listing::CarrierCode } else { Listing::NotPorted };
+        let not_ported = if uri.filled("cic").is_some() {
+            Listing::CarrierCode
+        } else {
+            Listing::NotPorted
+        };
         let number = match uri.filled("rn") {
             Some(number) if is_placeholder(e164, number) => return Some(Listing::Unlisted),
             Some(number) => RoutingNumber::read(e164, number, uri.filled("rn-context"))?,
@@ -59,17 +67,26 @@ impl Listing {
                 .filter(|number| matches!(number, RoutingNumber::Full(_)))?,
         };
         let is_own = matches!(&number, RoutingNumber::Full(number) if number == e164);
-        Some(if is_own { not_ported } else { Listing::Ported(number) })
+        Some(if is_own {
+            not_ported
+        } else {
+            Listing::Ported(number)
+        })
     }
 
     /// The listing of a number in its NAPTR records: by the first terminal record whose expression matches and gives a URI
     /// with portability parameters. Records of the service `pstn` come before those of `tel` and `sip`.
     pub fn in_records(e164: &str, records: &[Naptr]) -> Option<Listing> {
-        let terminal = records.iter().filter(|record| record.flags.eq_ignore_ascii_case("u"));
-        let mut usable: Vec<(Service, &Naptr)> =
-            terminal.filter_map(|record| Some((Service::of(&record.service)?, record))).collect();
+        let terminal = records
+            .iter()
+            .filter(|record| record.flags.eq_ignore_ascii_case("u"));
+        let mut usable: Vec<(Service, &Naptr)> = terminal
+            .filter_map(|record| Some((Service::of(&record.service)?, record)))
+            .collect();
         usable.sort_by_key(|(service, record)| (*service, record.order, record.preference));
-        let mut uris = usable.into_iter().filter_map(|(_, record)| substituted(&record.regexp, e164));
+        let mut uris = usable
+            .into_iter()
+            .filter_map(|(_, record)| substituted(&record.regexp, e164));
         // A record without parameters says nothing about portability (RFC 4694 §5.1).
         match uris.find(|uri| AnswerUri::parse(uri).is_some_and(|uri| uri.has_portability())) {
             Some(uri) => Listing::in_uri(e164, &uri),
@@ -92,18 +109,30 @@ impl AnswerUri {
         let user = parts.next()?.to_owned();
         let parameter = |part: &str| {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            (name.trim().to_ascii_lowercase(), value.trim_matches([' ', '\t', '"']).to_owned())
+            (
+                name.trim().to_ascii_lowercase(),
+                value.trim_matches([' ', '\t', '"']).to_owned(),
+            )
         };
-        Some(AnswerUri { user, parameters: parts.map(parameter).collect() })
+        Some(AnswerUri {
+            user,
+            parameters: parts.map(parameter).collect(),
+        })
     }
 
     fn value(&self, name: &str) -> Option<&str> {
-        self.parameters.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str())
+        self.parameters
+            .iter()
+            .find(|(given, _)| given == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// The first value of a parameter that is not empty.
     fn filled(&self, name: &str) -> Option<&str> {
-        let (_, value) = self.parameters.iter().find(|(given, value)| given == name && !value.is_empty())?;
+        let (_, value) = self
+            .parameters
+            .iter()
+            .find(|(given, value)| given == name && !value.is_empty())?;
         Some(value)
     }
 
@@ -125,7 +154,9 @@ impl Service {
     /// Reads a service field: `E2U+pstn:tel` (RFC 6116 §3.4.3), or the older `tel+E2U` (RFC 2916).
     fn of(field: &str) -> Option<Service> {
         let field = field.to_ascii_lowercase();
-        let services = field.strip_prefix("e2u+").or_else(|| field.strip_suffix("+e2u"))?;
+        let services = field
+            .strip_prefix("e2u+")
+            .or_else(|| field.strip_suffix("+e2u"))?;
         let read = |service| match service {
             "pstn" | "pstn:tel" | "pstn:sip" => Some(Service::Pstn),
             "tel" | "sip" | "voice:tel" | "voice:sip" => Some(Service::Voice),
@@ -140,14 +171,23 @@ fn is_placeholder(e164: &str, written: &str) -> bool {
     let digits = written.replace(SEPARATORS, "");
     let code = country(e164).unwrap_or_default();
     // Elsewhere a network's code may begin with the digits of the country's.
-    let without_plus = if code == "+1" && digits.len() == 11 { digits.strip_prefix('1') } else { None };
-    let national = digits.strip_prefix(code).or(without_plus).unwrap_or(digits.trim_start_matches('+'));
+    let without_plus = if code == "+1" && digits.len() == 11 {
+        digits.strip_prefix('1')
+    } else {
+        None
+    };
+    let national = digits
+        .strip_prefix(code)
+        .or(without_plus)
+        .unwrap_or(digits.trim_start_matches('+'));
     !national.is_empty() && national.bytes().all(|digit| digit == b'0')
 }
 
 /// The country code of a number, with its plus.
 fn country(e164: &str) -> Option<&str> {
-    (2..=4).filter_map(|end| e164.get(..end)).find(|prefix| prefix.get(1..).and_then(calling_code).is_some())
+    (2..=4)
+        .filter_map(|end| e164.get(..end))
+        .find(|prefix| prefix.get(1..).and_then(calling_code).is_some())
 }
 
 impl RoutingNumber {
@@ -155,7 +195,8 @@ impl RoutingNumber {
         let plain = |text: &str| text.replace(SEPARATORS, "").to_ascii_uppercase();
         let digits = plain(written);
         let bare = digits.strip_prefix('+').unwrap_or(&digits);
-        let is_valid = (1..=DIGITS_MAX).contains(&bare.len()) && bare.bytes().all(|b| b.is_ascii_hexdigit());
+        let is_valid =
+            (1..=DIGITS_MAX).contains(&bare.len()) && bare.bytes().all(|b| b.is_ascii_hexdigit());
         if !is_valid || context.is_some_and(|it| !crate::outbound::is_parameter(it)) {
             return None;
         }
@@ -171,8 +212,8 @@ impl RoutingNumber {
         };
         let number = global.trim_start_matches('+');
         // Outside +1, a national routing number is a network's code, whatever its length.
-        let is_number =
-            (is_global || country == "+1" || global == e164) && number.bytes().all(|b| b.is_ascii_digit());
+        let is_number = (is_global || country == "+1" || global == e164)
+            && number.bytes().all(|b| b.is_ascii_digit());
         if is_number && global.starts_with(country) && has_possible_length(number, false) {
             return Some(RoutingNumber::Full(global));
         }
@@ -185,10 +226,15 @@ impl RoutingNumber {
 impl fmt::Display for RoutingNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            RoutingNumber::Full(digits) | RoutingNumber::Code { digits, context: None } => {
-                f.write_str(digits)
-            }
-            RoutingNumber::Code { digits, context: Some(context) } => {
+            RoutingNumber::Full(digits)
+            | RoutingNumber::Code {
+                digits,
+                context: None,
+            } => f.write_str(digits),
+            RoutingNumber::Code {
+                digits,
+                context: Some(context),
+            } => {
                 write!(f, "{digits};rn-context={context}")
             }
         }
@@ -207,13 +253,19 @@ fn substituted(expression: &str, number: &str) -> Option<String> {
             other => pattern.push(other),
         }
     }
-    let groups = RegexBuilder::new(&pattern).size_limit(PATTERN_BYTES_MAX).build().ok()?.captures(number)?;
+    let groups = RegexBuilder::new(&pattern)
+        .size_limit(PATTERN_BYTES_MAX)
+        .build()
+        .ok()?
+        .captures(number)?;
     let mut uri = String::new();
     loop {
         match rest.next()? {
             '\\' => match rest.next()? {
                 digit @ '1'..='9' => {
-                    uri += groups.get(digit.to_digit(10)? as usize).map_or("", |it| it.as_str())
+                    uri += groups
+                        .get(digit.to_digit(10)? as usize)
+                        .map_or("", |it| it.as_str())
                 }
                 escaped => uri.push(escaped),
             },
@@ -246,24 +298,49 @@ mod tests {
     fn a_contact_is_read_in_the_forms_that_servers_write() {
         for (uri, expected) in [
             // RFC 4694 §6, examples C and D.
-            ("tel:+1-202-533-1234;npdi;rn=+1-202-544-0000", "+12025440000"),
+            (
+                "tel:+1-202-533-1234;npdi;rn=+1-202-544-0000",
+                "+12025440000",
+            ),
             ("tel:+1-202-533-1234;npdi", "NotPorted"),
-            ("sip:+12025331234;npdi;rn=%2B12025440000@192.0.2.1;user=phone", "+12025440000"),
-            ("sip:12025331234;RN=12025440000;npdi=yes@192.0.2.1", "+12025440000"),
-            ("sip:2025331234@192.0.2.1;npdi;rn=2025440000", "+12025440000"),
-            ("sip:2025331234;rn=2025440000;rn-context=+1@h", "+12025440000"),
+            (
+                "sip:+12025331234;npdi;rn=%2B12025440000@192.0.2.1;user=phone",
+                "+12025440000",
+            ),
+            (
+                "sip:12025331234;RN=12025440000;npdi=yes@192.0.2.1",
+                "+12025440000",
+            ),
+            (
+                "sip:2025331234@192.0.2.1;npdi;rn=2025440000",
+                "+12025440000",
+            ),
+            (
+                "sip:2025331234;rn=2025440000;rn-context=+1@h",
+                "+12025440000",
+            ),
             ("sip:12025331234;npdi;rn=12025331234@h", "NotPorted"),
             ("sip:12025440000@h", "+12025440000"),
             ("sip:2025331234@h", "NotPorted"),
             // Another country's number must not choose the rate.
-            ("tel:+12025331234;npdi;rn=+442079460000", "code +442079460000"),
+            (
+                "tel:+12025331234;npdi;rn=+442079460000",
+                "code +442079460000",
+            ),
             ("tel:+12025331234;npdi;rn=+1202", "code +1202"),
             ("tel:+12025331234;npdi;rn=%0d%0aVia", "unusable"),
-            ("tel:+12025331234;npdi;rn=12;rn-context=%0d%0aVia", "unusable"),
+            (
+                "tel:+12025331234;npdi;rn=12;rn-context=%0d%0aVia",
+                "unusable",
+            ),
             ("sip:voicemail@h", "unusable"),
             ("", "unusable"),
         ] {
-            assert_eq!(shown(Listing::in_uri("+12025331234", uri)), expected, "{uri}");
+            assert_eq!(
+                shown(Listing::in_uri("+12025331234", uri)),
+                expected,
+                "{uri}"
+            );
         }
     }
 
@@ -296,17 +373,33 @@ mod tests {
             ("?npdi=yes&rn=2025440000", "+12025440000"),
         ] {
             let uri = format!("tel:+12025331234{parameters}");
-            assert_eq!(shown(Listing::in_uri("+12025331234", &uri)), expected, "{uri}");
+            assert_eq!(
+                shown(Listing::in_uri("+12025331234", &uri)),
+                expected,
+                "{uri}"
+            );
         }
-        assert_eq!(shown(Listing::in_uri("+12025331234", "sip:0000000000@h")), "Unlisted");
+        assert_eq!(
+            shown(Listing::in_uri("+12025331234", "sip:0000000000@h")),
+            "Unlisted"
+        );
     }
 
     #[test]
     fn a_national_code_keeps_its_context() {
         let read = |uri| shown(Listing::in_uri("+4915112345678", uri));
-        assert_eq!(read("tel:+4915112345678;npdi;rn=d123;rn-context=+49"), "code D123;rn-context=+49");
-        assert_eq!(read("tel:+4915112345678;npdi;rn=3012345678"), "code 3012345678;rn-context=+49");
-        assert_eq!(read("tel:+4915112345678;npdi;rn=4900"), "code 4900;rn-context=+49");
+        assert_eq!(
+            read("tel:+4915112345678;npdi;rn=d123;rn-context=+49"),
+            "code D123;rn-context=+49"
+        );
+        assert_eq!(
+            read("tel:+4915112345678;npdi;rn=3012345678"),
+            "code 3012345678;rn-context=+49"
+        );
+        assert_eq!(
+            read("tel:+4915112345678;npdi;rn=4900"),
+            "code 4900;rn-context=+49"
+        );
         assert_eq!(read("sip:4915112345678@h"), "NotPorted");
     }
 
@@ -321,32 +414,67 @@ mod tests {
                 regexp: regexp.to_owned(),
                 replacement: String::new(),
             };
-            shown(Listing::in_records("+12155550123", &records.iter().map(record).collect::<Vec<_>>()))
+            shown(Listing::in_records(
+                "+12155550123",
+                &records.iter().map(record).collect::<Vec<_>>(),
+            ))
         };
         // RFC 4769 §4.1 and §4.2.
-        let tel = (20, "E2U+pstn:tel", "!^.*$!tel:+1-215-555-0123;npdi;rn=+1-215-555-0199!");
+        let tel = (
+            20,
+            "E2U+pstn:tel",
+            "!^.*$!tel:+1-215-555-0123;npdi;rn=+1-215-555-0199!",
+        );
         let sip = "!^.*$!sip:+1-215-555-0123;npdi;rn=+1-215-555-0188@gw.example.com;user=phone!";
         assert_eq!(read(&[tel]), "+12155550199");
         assert_eq!(read(&[tel, (10, "e2u+pstn:sip", sip)]), "+12155550188");
         assert_eq!(read(&[tel, (10, "E2U+sip", sip)]), "+12155550199");
-        assert_eq!(read(&[tel, (10, "E2U+pstn:tel", r"!^\+44!tel:1;npdi!")]), "+12155550199");
         assert_eq!(
-            read(&[(1, "E2U+pstn:tel", r"/^(\+1215)(.*)$/tel:\1\2\;npdi\;rn=\19990000/i")]),
+            read(&[tel, (10, "E2U+pstn:tel", r"!^\+44!tel:1;npdi!")]),
+            "+12155550199"
+        );
+        assert_eq!(
+            read(&[(
+                1,
+                "E2U+pstn:tel",
+                r"/^(\+1215)(.*)$/tel:\1\2\;npdi\;rn=\19990000/i"
+            )]),
             "+12159990000"
         );
-        assert_eq!(read(&[(1, "E2U+pstn:tel", r"!^(.*)$!tel:\1;npdi!")]), "NotPorted");
-        for service in ["E2U+tel", "E2U+sip", "E2U+pstn", "E2U+voice:tel+sms:tel", "sip+E2U"] {
+        assert_eq!(
+            read(&[(1, "E2U+pstn:tel", r"!^(.*)$!tel:\1;npdi!")]),
+            "NotPorted"
+        );
+        for service in [
+            "E2U+tel",
+            "E2U+sip",
+            "E2U+pstn",
+            "E2U+voice:tel+sms:tel",
+            "sip+E2U",
+        ] {
             assert_eq!(read(&[(1, service, sip)]), "+12155550188", "{service}");
-            assert_eq!(read(&[(1, service, "!^.*$!sip:+12155550188@h!")]), "Unlisted", "{service}");
+            assert_eq!(
+                read(&[(1, service, "!^.*$!sip:+12155550188@h!")]),
+                "Unlisted",
+                "{service}"
+            );
         }
         for service in ["E2U+sms:tel", "E2U+pstndata:cnam", "SIP+D2U", "sip"] {
             assert_eq!(read(&[(1, service, sip)]), "Unlisted", "{service}");
         }
-        assert_eq!(read(&[(1, "E2U+pstn:tel", r"!^(.*)$!tel:\1!"), (2, "E2U+sip", sip)]), "+12155550188");
-        for (parameters, expected) in
-            [("npdi=no", "Unlisted"), ("rn=", "Unlisted"), ("cic=+1-6789", "CarrierCode")]
-        {
-            assert_eq!(read(&[(1, "E2U+pstn:tel", &format!(r"!^(.*)$!tel:\1;{parameters}!"))]), expected);
+        assert_eq!(
+            read(&[(1, "E2U+pstn:tel", r"!^(.*)$!tel:\1!"), (2, "E2U+sip", sip)]),
+            "+12155550188"
+        );
+        for (parameters, expected) in [
+            ("npdi=no", "Unlisted"),
+            ("rn=", "Unlisted"),
+            ("cic=+1-6789", "CarrierCode"),
+        ] {
+            assert_eq!(
+                read(&[(1, "E2U+pstn:tel", &format!(r"!^(.*)$!tel:\1;{parameters}!"))]),
+                expected
+            );
         }
         for regexp in [r"!^(.*)$!tel:\1!", "", "!(!x!", "!.*!tel:1;npdi", r"!\"] {
             assert_eq!(read(&[(1, "E2U+pstn:tel", regexp)]), "Unlisted", "{regexp}");

@@ -67,7 +67,11 @@ impl<'a> Lookups<'a> {
     /// dialled without any prefix.
     pub fn routing_number(self, called: &str) -> Option<&'a str> {
         let number = self.canonical_routing_number(called)?;
-        if called.starts_with(['+', '0']) { Some(number) } else { number.strip_prefix('+') }
+        if called.starts_with(['+', '0']) {
+            Some(number)
+        } else {
+            number.strip_prefix('+')
+        }
     }
 
     /// The same with its plus.
@@ -81,9 +85,11 @@ impl<'a> Lookups<'a> {
     /// Rejects a leg whose look-up has failed, if its service requires an answer.
     pub(crate) fn check(self, called: &str) -> Result<(), Reject> {
         match self.of(called) {
-            Some(LookedUp { result: Err(why), on_failure: OnFailure::Refuse, .. }) => {
-                Err(Reject::LookupFailed { why: why.clone() })
-            }
+            Some(LookedUp {
+                result: Err(why),
+                on_failure: OnFailure::Refuse,
+                ..
+            }) => Err(Reject::LookupFailed { why: why.clone() }),
             _ => Ok(()),
         }
     }
@@ -97,14 +103,28 @@ impl NumberQuery {
 
     /// The name of the number's NAPTR records (RFC 6116 §3.2), if the service is ENUM.
     pub fn enum_name(&self) -> Option<String> {
-        let domain = self.service.enum_domain.as_deref()?.trim_end_matches('.').to_ascii_lowercase();
-        let labels = self.e164.chars().rev().filter(char::is_ascii_digit).flat_map(|digit| [digit, '.']);
+        let domain = self
+            .service
+            .enum_domain
+            .as_deref()?
+            .trim_end_matches('.')
+            .to_ascii_lowercase();
+        let labels = self
+            .e164
+            .chars()
+            .rev()
+            .filter(char::is_ascii_digit)
+            .flat_map(|digit| [digit, '.']);
         Some(labels.chain(domain.chars()).collect())
     }
 
     /// The look-up with this result.
     pub fn ended(&self, result: Result<Listing, String>) -> LookedUp {
-        LookedUp { called: self.called.clone(), result, on_failure: self.service.on_failure }
+        LookedUp {
+            called: self.called.clone(),
+            result,
+            on_failure: self.service.on_failure,
+        }
     }
 }
 
@@ -122,7 +142,14 @@ impl NumberQuery {
         routing: Routing<'_>,
     ) -> Vec<NumberQuery> {
         let wanted = RefCell::default();
-        drop(resources.plan_with(party, called, Routing { lookups: Lookups::Wanted(&wanted), ..routing }));
+        drop(resources.plan_with(
+            party,
+            called,
+            Routing {
+                lookups: Lookups::Wanted(&wanted),
+                ..routing
+            },
+        ));
         wanted.into_inner()
     }
 
@@ -134,22 +161,30 @@ impl NumberQuery {
         routing: Routing<'_>,
         wanted: &mut Vec<NumberQuery>,
     ) {
-        let is_new = wanted.len() < QUERIES_MAX && wanted.iter().all(|it| it.called != called.number);
+        let is_new =
+            wanted.len() < QUERIES_MAX && wanted.iter().all(|it| it.called != called.number);
         let Some(e164) = international(called.canonical()).filter(|_| is_new) else {
             return;
         };
         let covers = |it: &&Portability| {
             it.is_on()
                 && (it.prefixes.is_empty()
-                    || it.prefixes.iter().any(|prefix| e164.starts_with(prefix.as_str())))
+                    || it
+                        .prefixes
+                        .iter()
+                        .any(|prefix| e164.starts_with(prefix.as_str())))
         };
         let service = match via {
             Via::Gateway(gateway, _) => Some(&*gateway.portability).filter(covers),
             Via::Routes => {
                 let mut carriers = resources.gate().carriers(trunk, called, routing);
                 carriers.sort_by_key(|it| (it.gateway.priority, &it.gateway.name));
-                let routes = carriers.iter().filter_map(|it| Some(&*it.route?.portability));
-                routes.chain(carriers.iter().map(|it| &*it.gateway.portability)).find(covers)
+                let routes = carriers
+                    .iter()
+                    .filter_map(|it| Some(&*it.route?.portability));
+                routes
+                    .chain(carriers.iter().map(|it| &*it.gateway.portability))
+                    .find(covers)
             }
         };
         let query = |it: &Portability| NumberQuery {
@@ -164,14 +199,20 @@ impl NumberQuery {
 impl Listing {
     /// Adds `npdi` and `rn` to a target, as far as its gateway takes them.
     pub(crate) fn pass_to(&self, resources: &Resources, target: &mut Target) {
-        let Some(outbound) = resources.gateways.get(target.party.name()).map(|it| &it.outbound) else {
+        let Some(outbound) = resources
+            .gateways
+            .get(target.party.name())
+            .map(|it| &it.outbound)
+        else {
             return;
         };
         let written = match self {
             Listing::Unlisted | Listing::CarrierCode => return,
             Listing::NotPorted => ";npdi".to_owned(),
             // `npdi` alone would tell the carrier that the number is not ported (RFC 4694 §5.1).
-            Listing::Ported(_) if !outbound.number_parameters.contains(&NumberParameter::Rn) => return,
+            Listing::Ported(_) if !outbound.number_parameters.contains(&NumberParameter::Rn) => {
+                return;
+            }
             Listing::Ported(number) => format!(";npdi;rn={number}"),
         };
         outbound.pass_parameters(None, &written, target);
@@ -182,9 +223,15 @@ impl Listing {
 pub fn without_portability(written: &str) -> String {
     let is_portability = |part: &str| {
         let name = part.split('=').next().unwrap_or_default();
-        ["npdi", "rn", "rn-context"].iter().any(|it| it.eq_ignore_ascii_case(name))
+        ["npdi", "rn", "rn-context"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name))
     };
-    written.split(';').filter(|part| !is_portability(part)).collect::<Vec<_>>().join(";")
+    written
+        .split(';')
+        .filter(|part| !is_portability(part))
+        .collect::<Vec<_>>()
+        .join(";")
 }
 
 /// The most numbers that are looked up for one call.

@@ -22,11 +22,17 @@ enum Kind {
     Plain,
 }
 
-const KINDS: [(&str, Kind); 3] =
-    [("a waiting caller", Kind::Waiting), ("a recorded call", Kind::Recorded), ("a plain call", Kind::Plain)];
+const KINDS: [(&str, Kind); 3] = [
+    ("a waiting caller", Kind::Waiting),
+    ("a recorded call", Kind::Recorded),
+    ("a plain call", Kind::Plain),
+];
 
 pub(super) fn run(options: &Options) -> Result<String, BenchError> {
-    let mut table = format!("{:24} {:>8} {:>8} {:>6}\n", "CPU µs a second for", "banyan", "beside", "ratio");
+    let mut table = format!(
+        "{:24} {:>8} {:>8} {:>6}\n",
+        "CPU µs a second for", "banyan", "beside", "ratio"
+    );
     for (name, kind) in KINDS {
         let (mut own, mut other) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
@@ -44,8 +50,16 @@ pub(super) fn run(options: &Options) -> Result<String, BenchError> {
         }
         table.push('\n');
         if kind == Kind::Recorded {
-            let theirs = median((0..options.rounds).map(|_| rtpengine(options)).collect::<Result<_, _>>()?);
-            table += &format!("{:24} {own:8.0} {theirs:8.0} {:6.2}\n", "  beside rtpengine", own / theirs);
+            let theirs = median(
+                (0..options.rounds)
+                    .map(|_| rtpengine(options))
+                    .collect::<Result<_, _>>()?,
+            );
+            table += &format!(
+                "{:24} {own:8.0} {theirs:8.0} {:6.2}\n",
+                "  beside rtpengine",
+                own / theirs
+            );
         }
     }
     Ok(table)
@@ -54,8 +68,15 @@ pub(super) fn run(options: &Options) -> Result<String, BenchError> {
 /// The CPU microseconds for one call that rtpengine records for one second.
 fn rtpengine(options: &Options) -> Result<f64, BenchError> {
     let recordings = recordings_folder()?;
-    rtp::recorded_by_rtpengine(CALLS as usize, Duration::from_secs(options.seconds.into()), recordings.path())
-        .map_err(|error| BenchError::System { what: "rtpengine", error })
+    rtp::recorded_by_rtpengine(
+        CALLS as usize,
+        Duration::from_secs(options.seconds.into()),
+        recordings.path(),
+    )
+    .map_err(|error| BenchError::System {
+        what: "rtpengine",
+        error,
+    })
 }
 
 /// The CPU microseconds for one call in one second.
@@ -63,9 +84,17 @@ fn measure(options: &Options, kind: Kind, program: Option<&str>) -> Result<f64, 
     let recordings = recordings_folder()?;
     let mut node = Node::new();
     system::refuse_memory(node.dir())?;
-    let file = node.default_node_file().replace("[media]\n", "[media]\nkernel = 'off'\n");
+    let file = node
+        .default_node_file()
+        .replace("[media]\n", "[media]\nkernel = 'off'\n");
     node.write_node_file(&(file + &node_file_tables(&recordings)));
-    node.spawn_by(&[system::pin(SUBJECT_CORE, false), program.map(instead).unwrap_or_default()].concat());
+    node.spawn_by(
+        &[
+            system::pin(SUBJECT_CORE, false),
+            program.map(instead).unwrap_or_default(),
+        ]
+        .concat(),
+    );
     node.wait_ready();
     let addresses = Addresses {
         caller: (node.place().address(21), 5080).into(),
@@ -79,7 +108,9 @@ fn measure(options: &Options, kind: Kind, program: Option<&str>) -> Result<f64, 
 
     let ramp = Duration::from_secs(2);
     let measured = Duration::from_secs(options.seconds.into());
-    let schedule: Vec<_> = (0..CALLS).map(|call| ramp * call / CALLS..3 * ramp + measured).collect();
+    let schedule: Vec<_> = (0..CALLS)
+        .map(|call| ramp * call / CALLS..3 * ramp + measured)
+        .collect();
     let calls = ToneCalls::start(addresses, &schedule);
     wait::pass(2 * ramp);
     let processes = system::tree(node.process().map(Process::id).expect("the node runs"));
@@ -89,7 +120,9 @@ fn measure(options: &Options, kind: Kind, program: Option<&str>) -> Result<f64, 
     let talking = calls.talking();
     node.kill();
     if talking < CALLS as usize {
-        return Err(BenchError::Generator(format!("only {talking} of {CALLS} calls are up")));
+        return Err(BenchError::Generator(format!(
+            "only {talking} of {CALLS} calls are up"
+        )));
     }
     Ok(1e6 * spent / measured.as_secs_f64() / f64::from(CALLS))
 }
@@ -98,11 +131,15 @@ fn measure(options: &Options, kind: Kind, program: Option<&str>) -> Result<f64, 
 fn add_queue(node: &Node) -> Result<(), BenchError> {
     let music = node.dir().join("music.wav");
     let samples: Vec<i16> = tone::sine(700.0, 30 * 8_000).collect();
-    std::fs::write(&music, tone::wave_file(&samples))
-        .map_err(|error| BenchError::System { what: "the music", error })?;
+    std::fs::write(&music, tone::wave_file(&samples)).map_err(|error| BenchError::System {
+        what: "the music",
+        error,
+    })?;
     let upload = node.banyan(["prompt".as_ref(), "put".as_ref(), music.as_os_str()]);
     if !upload.status.success() {
-        return Err(BenchError::Generator(String::from_utf8_lossy(&upload.stderr).into_owned()));
+        return Err(BenchError::Generator(
+            String::from_utf8_lossy(&upload.stderr).into_owned(),
+        ));
     }
     node.apply(&format!(
         "[[trunk]]\nname = 'agents'\nlimits.concurrent = 1\n\

@@ -44,17 +44,28 @@ impl Options {
     /// With the usage when it makes no sense.
     pub fn parse(words: &[&str]) -> Result<Options, BenchError> {
         let parts = PARTS.map(|(_, part)| part).to_vec();
-        let mut options = Options { parts, rate: 30, seconds: 10, rounds: 3, beside: None };
+        let mut options = Options {
+            parts,
+            rate: 30,
+            seconds: 10,
+            rounds: 3,
+            beside: None,
+        };
         for pair in words.chunks(2) {
-            options
-                .take(pair)
-                .ok_or_else(|| BenchError::Usage(format!("what does `{}` mean?", pair.join(" "))))?;
+            options.take(pair).ok_or_else(|| {
+                BenchError::Usage(format!("what does `{}` mean?", pair.join(" ")))
+            })?;
         }
         Ok(options)
     }
 
     fn take(&mut self, pair: &[&str]) -> Option<()> {
-        let part = |word| PARTS.iter().find(|(name, _)| *name == word).map(|(_, part)| *part);
+        let part = |word| {
+            PARTS
+                .iter()
+                .find(|(name, _)| *name == word)
+                .map(|(_, part)| *part)
+        };
         let positive = |word: &str| word.parse().ok().filter(|number| *number > 0_u32);
         match pair {
             ["--parts", words] => self.parts = words.split(',').map(part).collect::<Option<_>>()?,
@@ -75,8 +86,15 @@ impl Options {
 /// # Errors
 /// When a directory is in memory, or calls fail.
 pub fn run(options: &Options) -> Result<(), BenchError> {
-    syscall::raise_open_files(20_000).map_err(|error| BenchError::System { what: "open files", error })?;
-    let tables: Vec<String> = options.parts.iter().map(|part| part(options)).collect::<Result<_, _>>()?;
+    syscall::raise_open_files(20_000).map_err(|error| BenchError::System {
+        what: "open files",
+        error,
+    })?;
+    let tables: Vec<String> = options
+        .parts
+        .iter()
+        .map(|part| part(options))
+        .collect::<Result<_, _>>()?;
     println!("\n{}", tables.join("\n"));
     Ok(())
 }
@@ -106,9 +124,22 @@ struct Load {
     is_recorded: bool,
 }
 
-const THREE: Shape<'_> = Shape { name: "three", nodes: 3, shard_size: 0, program: None };
-const NINE: Shape<'_> = Shape { name: "nine", nodes: 9, ..THREE };
-const SHARDS: Shape<'_> = Shape { name: "nine in shards", shard_size: 3, ..NINE };
+const THREE: Shape<'_> = Shape {
+    name: "three",
+    nodes: 3,
+    shard_size: 0,
+    program: None,
+};
+const NINE: Shape<'_> = Shape {
+    name: "nine",
+    nodes: 9,
+    ..THREE
+};
+const SHARDS: Shape<'_> = Shape {
+    name: "nine in shards",
+    shard_size: 3,
+    ..NINE
+};
 
 impl Site {
     fn start(shape: Shape<'_>, load: Load) -> Result<Site, BenchError> {
@@ -136,12 +167,20 @@ impl Site {
         let trio = Trio::start(&setup, |trio| layout(trio).resources());
         system::refuse_memory(trio.node(1).dir())?;
         let centre = Centre::start(layout(&trio));
-        Ok(Site { trio, centre, _recordings: recordings })
+        Ok(Site {
+            trio,
+            centre,
+            _recordings: recordings,
+        })
     }
 
     /// The CPU seconds of all nodes so far.
     fn cpu_s(&self) -> f64 {
-        let nodes = self.trio.running().filter_map(Node::process).map(Process::id);
+        let nodes = self
+            .trio
+            .running()
+            .filter_map(Node::process)
+            .map(Process::id);
         system::cpu_s(&nodes.flat_map(system::tree).collect::<Vec<_>>())
     }
 
@@ -156,7 +195,9 @@ impl Site {
     /// The ids of the callers in the queue, in its order.
     fn waiting(&self) -> Vec<Value> {
         let node = self.trio.running().next().expect("a node runs");
-        let response = http::get(node.http(), "/v1/queues").map(|response| response.body).unwrap_or_default();
+        let response = http::get(node.http(), "/v1/queues")
+            .map(|response| response.body)
+            .unwrap_or_default();
         let queues: Value = serde_json::from_str(&response).unwrap_or_default();
         queues[0]["calls"].as_array().cloned().unwrap_or_default()
     }
@@ -172,20 +213,33 @@ impl Drop for Site {
 }
 
 fn recordings_folder() -> Result<TempDir, BenchError> {
-    TempDir::with_prefix("banyan-bench-")
-        .map_err(|error| BenchError::System { what: "a temporary folder", error })
+    TempDir::with_prefix("banyan-bench-").map_err(|error| BenchError::System {
+        what: "a temporary folder",
+        error,
+    })
 }
 
 fn node_file_tables(recordings: &TempDir) -> String {
-    format!("\n[log]\nfilter = 'warn'\n[recording]\ndirectory = '{}'\n", recordings.path().display())
+    format!(
+        "\n[log]\nfilter = 'warn'\n[recording]\ndirectory = '{}'\n",
+        recordings.path().display()
+    )
 }
 
 /// The CPU for a call of the mix, on each cluster in turn.
 fn nodes(options: &Options) -> Result<String, BenchError> {
     let mut shapes = vec![THREE, NINE, SHARDS];
     if let Some(program) = options.beside.as_deref() {
-        shapes.push(Shape { name: "beside: three", program: Some(program), ..THREE });
-        shapes.push(Shape { name: "beside: shards", program: Some(program), ..SHARDS });
+        shapes.push(Shape {
+            name: "beside: three",
+            program: Some(program),
+            ..THREE
+        });
+        shapes.push(Shape {
+            name: "beside: shards",
+            program: Some(program),
+            ..SHARDS
+        });
     }
     let mut rounds = vec![Vec::new(); shapes.len()];
     for _ in 0..options.rounds {
@@ -194,7 +248,10 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
         }
     }
     let costs: Vec<f64> = rounds.into_iter().map(median).collect();
-    let mut table = format!("the mix at {} calls/s     CPU ms a call  ratio\n", options.rate);
+    let mut table = format!(
+        "the mix at {} calls/s     CPU ms a call  ratio\n",
+        options.rate
+    );
     for (shape, cost) in shapes.iter().zip(&costs) {
         table += &format!("{:24} {cost:15.2} {:6.2}\n", shape.name, cost / costs[0]);
     }
@@ -204,30 +261,49 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
 /// The CPU milliseconds of all nodes for a call. The agents are just too few, so that callers wait.
 fn mix(options: &Options, shape: Shape<'_>) -> Result<f64, BenchError> {
     let agents = options.rate * TALK.as_secs() as u32;
-    let site = Site::start(shape, Load { agents, talk: TALK, transfer_every: 10, is_recorded: true })?;
+    let site = Site::start(
+        shape,
+        Load {
+            agents,
+            talk: TALK,
+            transfer_every: 10,
+            is_recorded: true,
+        },
+    )?;
     // The first calls fill allocators and caches, and bring about the loans of the shards.
     site.centre.place(options.rate, options.rate.into(), None);
     let first = site.centre.await_end(PATIENCE);
     let before = site.cpu_s();
     let calls = options.rate * options.seconds;
     site.centre.place(calls, options.rate.into(), None);
-    let counts = site.centre.await_end(PATIENCE + Duration::from_secs(options.seconds.into()));
+    let counts = site
+        .centre
+        .await_end(PATIENCE + Duration::from_secs(options.seconds.into()));
     // The last recordings are stored a little later, and belong to these calls.
     wait::pass(Duration::from_millis(500));
     let cost = 1_000.0 * (site.cpu_s() - before) / f64::from(calls);
     let transferred = counts.transferred - first.transferred;
-    println!("{}: {calls} calls, {transferred} transferred, {cost:.2} ms each", shape.name);
+    println!(
+        "{}: {calls} calls, {transferred} transferred, {cost:.2} ms each",
+        shape.name
+    );
     let good = counts.ended.min(counts.connected);
     if good < counts.placed || counts.transferred < counts.connected / 10 {
-        return Err(BenchError::Generator(format!("calls were lost: {counts:?}")));
+        return Err(BenchError::Generator(format!(
+            "calls were lost: {counts:?}"
+        )));
     }
     Ok(cost)
 }
 
 /// The CPU for connecting a caller of a short and of a long queue, and the long queue after the death of the leader.
 fn queue(options: &Options) -> Result<String, BenchError> {
-    const LOAD: Load =
-        Load { agents: 30, talk: Duration::from_millis(200), transfer_every: 0, is_recorded: false };
+    const LOAD: Load = Load {
+        agents: 30,
+        talk: Duration::from_millis(200),
+        transfer_every: 0,
+        is_recorded: false,
+    };
     const LENGTHS: [u32; 2] = [500, 5_000];
     let mut rounds = LENGTHS.map(|_| Vec::new());
     let mut kept = Vec::new();
@@ -265,14 +341,19 @@ fn connect(site: &Site, length: u32) -> Result<f64, BenchError> {
         (site.waiting().len() == length as usize).then_some(())
     });
     if is_full.is_none() {
-        return Err(BenchError::Generator(format!("the queue does not fill: {:?}", site.centre.counts())));
+        return Err(BenchError::Generator(format!(
+            "the queue does not fill: {:?}",
+            site.centre.counts()
+        )));
     }
     let idle_cores = site.idle_cores();
     let first = site.centre.counts().connected;
     let before = site.cpu_s();
     let began = wait::now();
     site.centre.hold_agents(false);
-    wait::within(PATIENCE, || (site.centre.counts().connected >= first + CONNECTED).then_some(()));
+    wait::within(PATIENCE, || {
+        (site.centre.counts().connected >= first + CONNECTED).then_some(())
+    });
     site.centre.hold_agents(true);
     wait::pass(Duration::from_secs(1));
     let spent = site.cpu_s() - before - idle_cores * began.elapsed().as_secs_f64();
@@ -286,5 +367,8 @@ fn kill_leader(site: &mut Site) -> (u64, bool) {
     let leader = site.trio.await_leader();
     site.trio.node_mut(leader).kill();
     wait::pass(Duration::from_secs(8));
-    (site.centre.counts().ended - ended, site.waiting() == waiting)
+    (
+        site.centre.counts().ended - ended,
+        site.waiting() == waiting,
+    )
 }

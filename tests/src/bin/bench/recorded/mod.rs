@@ -39,7 +39,11 @@ impl Options {
     /// # Errors
     /// With the usage when it makes no sense.
     pub fn parse(words: &[&str]) -> Result<Options, BenchError> {
-        let mut options = Options { calls: 300, seconds: 180, nodes: 3 };
+        let mut options = Options {
+            calls: 300,
+            seconds: 180,
+            nodes: 3,
+        };
         let wrong = || BenchError::Usage(format!("what does `{}` mean?", words.join(" ")));
         for pair in words.chunks(2) {
             match pair {
@@ -49,7 +53,9 @@ impl Options {
                 _ => return Err(wrong()),
             }
         }
-        if !(10..=1_500).contains(&options.calls) || options.seconds < 9 || !(1..=9).contains(&options.nodes)
+        if !(10..=1_500).contains(&options.calls)
+            || options.seconds < 9
+            || !(1..=9).contains(&options.nodes)
         {
             return Err(BenchError::Usage(
                 "--calls takes 10 to 1500, --seconds at least 9, and --nodes 1 to 9".to_owned(),
@@ -64,18 +70,42 @@ impl Options {
 /// # Errors
 /// When a directory is in memory, a call fails, or a recording is wrong.
 pub fn run(options: &Options) -> Result<(), BenchError> {
-    syscall::raise_open_files(20_000).map_err(|error| BenchError::System { what: "open files", error })?;
-    let Options { calls, seconds, nodes } = *options;
+    syscall::raise_open_files(20_000).map_err(|error| BenchError::System {
+        what: "open files",
+        error,
+    })?;
+    let Options {
+        calls,
+        seconds,
+        nodes,
+    } = *options;
     println!(
         "{nodes} node(s), all calls at one; calls of {seconds} s in PCMA, as WAV; S3 takes {S3_DELAY:?} for each request"
     );
     let length = Duration::from_secs(seconds.into());
     // The two runs for comparison reach their steady state sooner, by shorter first calls.
-    let ramp = (BURST_INTERVAL * calls).max(Duration::from_secs(3)).min(length);
+    let ramp = (BURST_INTERVAL * calls)
+        .max(Duration::from_secs(3))
+        .min(length);
     let runs = [
-        Run { calls, length, ramp: length, is_recorded: true },
-        Run { calls: calls / 10, length, ramp, is_recorded: true },
-        Run { calls, length, ramp, is_recorded: false },
+        Run {
+            calls,
+            length,
+            ramp: length,
+            is_recorded: true,
+        },
+        Run {
+            calls: calls / 10,
+            length,
+            ramp,
+            is_recorded: true,
+        },
+        Run {
+            calls,
+            length,
+            ramp,
+            is_recorded: false,
+        },
     ];
     let (mut columns, mut wrong) = (Vec::new(), 0);
     for run in &runs {
@@ -95,11 +125,17 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
     let names: Vec<String> = runs.iter().map(Run::name).collect();
     println!("\n| | {} |\n| --- | --- | --- | --- |", names.join(" | "));
     for (label, _) in &columns[0] {
-        let cells = columns.iter().map(|rows| rows.iter().find(|(own, _)| own == label));
+        let cells = columns
+            .iter()
+            .map(|rows| rows.iter().find(|(own, _)| own == label));
         let cells: Vec<&str> = cells.map(|row| row.map_or("", |(_, cell)| cell)).collect();
         println!("| {label} | {} |", cells.join(" | "));
     }
-    if wrong > 0 { Err(BenchError::WrongCalls(wrong)) } else { Ok(()) }
+    if wrong > 0 {
+        Err(BenchError::WrongCalls(wrong))
+    } else {
+        Ok(())
+    }
 }
 
 /// One load on a fresh cluster.
@@ -141,7 +177,15 @@ struct SteadyState {
 
 impl Run {
     fn name(&self) -> String {
-        format!("{} {}", self.calls, if self.is_recorded { "recorded" } else { "unrecorded" })
+        format!(
+            "{} {}",
+            self.calls,
+            if self.is_recorded {
+                "recorded"
+            } else {
+                "unrecorded"
+            }
+        )
     }
 
     fn steady(&self) -> Duration {
@@ -202,7 +246,11 @@ impl Run {
         });
         system::refuse_memory(trio.node(1).dir())?;
         wait::pass(WARM_UP);
-        let term = || trio.running().filter_map(|node| node.metric("banyan_raft_term")).fold(0.0, f64::max);
+        let term = || {
+            trio.running()
+                .filter_map(|node| node.metric("banyan_raft_term"))
+                .fold(0.0, f64::max)
+        };
         let first_term = term();
 
         let schedule = self.schedule();
@@ -212,12 +260,19 @@ impl Run {
         let outcomes = calls.await_end(0..schedule.len());
         let ended = wait::now();
         let files = if self.is_recorded {
-            outcomes.iter().filter(|outcome| outcome.setup.is_some()).count()
+            outcomes
+                .iter()
+                .filter(|outcome| outcome.setup.is_some())
+                .count()
         } else {
             0
         };
         let drained_in = wait::for_some(|| {
-            let stored = s3.audio_lengths().into_keys().filter(|key| !key.starts_with("parts/")).count();
+            let stored = s3
+                .audio_lengths()
+                .into_keys()
+                .filter(|key| !key.starts_with("parts/"))
+                .count();
             (stored >= files).then(|| ended.elapsed())
         });
         // A node that still has audio of a call may make further requests for it.
@@ -246,7 +301,11 @@ impl SteadyState {
         let mut state = SteadyState::default();
         while began.elapsed() < duration {
             let pages: Vec<String> = trio.running().map(page).collect();
-            let values = |name: &'static str| pages.iter().filter_map(move |page| metrics::sum(page, name));
+            let values = |name: &'static str| {
+                pages
+                    .iter()
+                    .filter_map(move |page| metrics::sum(page, name))
+            };
             state.backlog.push(values("banyan_recording_backlog").sum());
             state.backlog_age_s_max =
                 values("banyan_recording_backlog_seconds").fold(state.backlog_age_s_max, f64::max);
@@ -281,11 +340,17 @@ impl Measured {
             if let Some(failure) = &outcome.failure {
                 return Some(failure.clone());
             }
-            let Some(record) = outcome.record_in(&self.records) else { return Some("no record".to_owned()) };
-            let objects = self.audio_lengths.iter().filter(|(key, _)| key.contains(record.text("id")));
+            let Some(record) = outcome.record_in(&self.records) else {
+                return Some("no record".to_owned());
+            };
+            let objects = self
+                .audio_lengths
+                .iter()
+                .filter(|(key, _)| key.contains(record.text("id")));
             // A WAV file has a header of 44 bytes, and 32,000 bytes for each second.
-            let seconds: Vec<f64> =
-                objects.map(|(_, length)| length.saturating_sub(44) as f64 / 32_000.0).collect();
+            let seconds: Vec<f64> = objects
+                .map(|(_, length)| length.saturating_sub(44) as f64 / 32_000.0)
+                .collect();
             let expected = outcome.duration.as_secs_f64();
             match seconds[..] {
                 [] if !run.is_recorded => None,
@@ -304,13 +369,27 @@ impl Measured {
     }
 
     fn rows(&self, run: &Run, faults: usize) -> Vec<(&'static str, String)> {
-        let SteadyState { calls, threads, thread_counts, commits, cores, memory_mib, .. } = &self.steady;
-        let setups = self.outcomes.iter().skip(run.calls as usize).filter_map(|outcome| outcome.setup);
+        let SteadyState {
+            calls,
+            threads,
+            thread_counts,
+            commits,
+            cores,
+            memory_mib,
+            ..
+        } = &self.steady;
+        let setups = self
+            .outcomes
+            .iter()
+            .skip(run.calls as usize)
+            .filter_map(|outcome| outcome.setup);
         let setups_ms: Vec<f64> = setups.map(|setup| 1_000.0 * setup.as_secs_f64()).collect();
         let slowest_ms = setups_ms.iter().copied().fold(0.0, f64::max);
         let mut kinds = BTreeMap::<&str, usize>::new();
         for name in threads {
-            *kinds.entry(name.trim_end_matches(|letter: char| !letter.is_alphabetic())).or_default() += 1;
+            *kinds
+                .entry(name.trim_end_matches(|letter: char| !letter.is_alphabetic()))
+                .or_default() += 1;
         }
         println!("  threads: {kinds:?}");
         let mut rows = vec![
@@ -328,9 +407,16 @@ impl Measured {
             ("elections", self.elections.to_string()),
             (
                 "commit, p50 / p99, ms",
-                format!("{:.1} / {:.1}", commits.quantile_ms(0.5), commits.quantile_ms(0.99)),
+                format!(
+                    "{:.1} / {:.1}",
+                    commits.quantile_ms(0.5),
+                    commits.quantile_ms(0.99)
+                ),
             ),
-            ("INVITE to 200, p50 / max, ms", format!("{:.0} / {slowest_ms:.0}", median(setups_ms))),
+            (
+                "INVITE to 200, p50 / max, ms",
+                format!("{:.0} / {slowest_ms:.0}", median(setups_ms)),
+            ),
         ];
         if run.is_recorded {
             rows.extend(self.storage_rows(run));
@@ -342,12 +428,19 @@ impl Measured {
         let [first, second, third] = self.steady.backlog_by_thirds();
         // In the first third the backlog rises to its level. Later it must stay within a tenth of the calls that end in a third.
         let grows = third - second > (f64::from(run.turnover()) / 30.0).max(1.0);
-        let of_call =
-            |outcome: &Outcome| self.requests.of_calls.get(outcome.record_in(&self.records)?.text("id"));
-        let requests: Vec<&Vec<String>> =
-            self.outcomes.iter().take(run.turnover() as usize).filter_map(of_call).collect();
-        let mean =
-            requests.iter().map(|methods| methods.len()).sum::<usize>() as f64 / requests.len().max(1) as f64;
+        let of_call = |outcome: &Outcome| {
+            self.requests
+                .of_calls
+                .get(outcome.record_in(&self.records)?.text("id"))
+        };
+        let requests: Vec<&Vec<String>> = self
+            .outcomes
+            .iter()
+            .take(run.turnover() as usize)
+            .filter_map(of_call)
+            .collect();
+        let mean = requests.iter().map(|methods| methods.len()).sum::<usize>() as f64
+            / requests.len().max(1) as f64;
         let most = requests.iter().max_by_key(|methods| methods.len());
         let mut methods = BTreeMap::<&str, usize>::new();
         for method in most.into_iter().flat_map(|methods| methods.iter()) {
@@ -355,17 +448,28 @@ impl Measured {
         }
         println!("  requests of the call with the most: {methods:?}");
         vec![
-            ("the backlog grows", if grows { "yes" } else { "no" }.to_owned()),
+            (
+                "the backlog grows",
+                if grows { "yes" } else { "no" }.to_owned(),
+            ),
             (
                 "backlog in each third of the steady state, mean",
                 format!("{first:.1}, {second:.1}, {third:.1}"),
             ),
-            ("longest wait in the backlog, s", self.steady.backlog_age_s_max.to_string()),
+            (
+                "longest wait in the backlog, s",
+                self.steady.backlog_age_s_max.to_string(),
+            ),
             (
                 "last file after the last call, s",
-                self.drained_in.map_or("never".to_owned(), |time| format!("{:.1}", time.as_secs_f64())),
+                self.drained_in.map_or("never".to_owned(), |time| {
+                    format!("{:.1}", time.as_secs_f64())
+                }),
             ),
-            ("requests for a call, mean / max", format!("{mean:.1} / {}", methods.values().sum::<usize>())),
+            (
+                "requests for a call, mean / max",
+                format!("{mean:.1} / {}", methods.values().sum::<usize>()),
+            ),
             (
                 "probes / other requests, in all",
                 format!("{} / {}", self.requests.probes, self.requests.others),
@@ -375,7 +479,9 @@ impl Measured {
 }
 
 fn page(node: &Node) -> String {
-    http::get(node.http(), "/metrics").map(|answer| answer.body).unwrap_or_default()
+    http::get(node.http(), "/metrics")
+        .map(|answer| answer.body)
+        .unwrap_or_default()
 }
 
 /// The sum of a metric over the nodes.
@@ -384,8 +490,13 @@ fn total(trio: &Trio, name: &str) -> f64 {
 }
 
 fn thread_names(process: u32) -> Vec<String> {
-    let tasks = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
-    tasks.filter_map(|task| fs::read_to_string(task.path().join("comm")).ok()).collect()
+    let tasks = fs::read_dir(format!("/proc/{process}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    tasks
+        .filter_map(|task| fs::read_to_string(task.path().join("comm")).ok())
+        .collect()
 }
 
 const S3_DELAY: Duration = Duration::from_millis(20);
@@ -403,12 +514,25 @@ mod schedule_tests {
     #[test]
     fn the_steady_state_has_all_calls_and_those_that_end_in_it_have_their_full_length() {
         let length = Duration::from_secs(180);
-        let schedule = Run { calls: 300, length, ramp: length, is_recorded: true }.schedule();
+        let schedule = Run {
+            calls: 300,
+            length,
+            ramp: length,
+            is_recorded: true,
+        }
+        .schedule();
         for second in 180..240 {
             let at = Duration::from_secs(second);
-            assert_eq!(schedule.iter().filter(|times| times.contains(&at)).count(), 300, "{second}");
+            assert_eq!(
+                schedule.iter().filter(|times| times.contains(&at)).count(),
+                300,
+                "{second}"
+            );
         }
-        let ended: Vec<_> = schedule.iter().filter(|times| times.end < Duration::from_secs(240)).collect();
+        let ended: Vec<_> = schedule
+            .iter()
+            .filter(|times| times.end < Duration::from_secs(240))
+            .collect();
         assert_eq!(ended.len(), 100);
         assert!(ended.iter().all(|times| times.end - times.start == length));
     }

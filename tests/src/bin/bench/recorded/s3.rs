@@ -34,7 +34,10 @@ impl MockS3 {
     /// There is no port.
     pub fn start(delay: Duration) -> io::Result<MockS3> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
-        let mock = MockS3 { address: listener.local_addr()?, bucket: Arc::default() };
+        let mock = MockS3 {
+            address: listener.local_addr()?,
+            bucket: Arc::default(),
+        };
         let bucket = mock.bucket.clone();
         thread::spawn(move || {
             // S3 has machines of its own, so its work must not take the nodes' CPU. The threads below inherit this.
@@ -56,7 +59,9 @@ impl MockS3 {
     pub fn audio_lengths(&self) -> BTreeMap<String, u64> {
         let bucket = lock(&self.bucket);
         let audio = bucket.objects.iter().filter(|(key, _)| is_audio(key));
-        audio.map(|(key, object)| (key.clone(), object.length)).collect()
+        audio
+            .map(|(key, object)| (key.clone(), object.length))
+            .collect()
     }
 
     /// The requests so far.
@@ -103,14 +108,25 @@ fn serve(stream: &TcpStream, bucket: &Mutex<Bucket>, delay: Duration) -> io::Res
         let request = Request::read(&mut reader)?;
         let is_head = request.method == "HEAD";
         wait::pass(delay);
-        let Response { status, fields, body } = lock(bucket).respond(request);
+        let Response {
+            status,
+            fields,
+            body,
+        } = lock(bucket).respond(request);
         let head = format!(
             "HTTP/1.1 {status} S3\r\nETag: \"1\"\r\nLast-Modified: Thu, 01 Jan 2026 00:00:00 GMT\r\n{fields}Content-Length: {}\r\n\r\n",
             body.length
         );
         writer.write_all(head.as_bytes())?;
         if !is_head {
-            io::copy(&mut body.content.as_slice().chain(io::repeat(0)).take(body.length), &mut writer)?;
+            io::copy(
+                &mut body
+                    .content
+                    .as_slice()
+                    .chain(io::repeat(0))
+                    .take(body.length),
+                &mut writer,
+            )?;
         }
     }
 }
@@ -123,15 +139,24 @@ impl Request {
         let (Some(method), Some(target)) = (words.next(), words.next()) else {
             return Err(io::ErrorKind::UnexpectedEof.into());
         };
-        let decode = |text: &str| String::from_utf8_lossy(&sip::decode(text.as_bytes())).into_owned();
+        let decode =
+            |text: &str| String::from_utf8_lossy(&sip::decode(text.as_bytes())).into_owned();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let key = decode(path.trim_start_matches("/calls").trim_start_matches('/'));
-        let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let query = pairs.map(|(name, value)| (name.to_owned(), decode(value))).collect();
+        let pairs = query
+            .split('&')
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        let query = pairs
+            .map(|(name, value)| (name.to_owned(), decode(value)))
+            .collect();
         let lines = head.lines().filter_map(|line| line.split_once(": "));
-        let fields: BTreeMap<String, String> =
-            lines.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
-        let length = fields.get("content-length").and_then(|value| value.parse().ok()).unwrap_or(0);
+        let fields: BTreeMap<String, String> = lines
+            .map(|(name, value)| (name.to_lowercase(), value.to_owned()))
+            .collect();
+        let length = fields
+            .get("content-length")
+            .and_then(|value| value.parse().ok())
+            .unwrap_or(0);
         let mut content = Vec::new();
         let received = if is_audio(&key) {
             io::copy(&mut reader.take(length), &mut io::sink())?
@@ -141,7 +166,13 @@ impl Request {
         if received < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        Ok(Request { method: method.to_owned(), key, query, fields, body: Object { length, content } })
+        Ok(Request {
+            method: method.to_owned(),
+            key,
+            query,
+            fields,
+            body: Object { length, content },
+        })
     }
 
     fn parameter(&self, name: &str) -> Option<&str> {
@@ -154,7 +185,10 @@ impl Request {
             return Vec::new();
         }
         let text = String::from_utf8_lossy(&self.body.content);
-        text.split("<Key>").skip(1).filter_map(|rest| Some(rest.split_once('<')?.0.to_owned())).collect()
+        text.split("<Key>")
+            .skip(1)
+            .filter_map(|rest| Some(rest.split_once('<')?.0.to_owned()))
+            .collect()
     }
 }
 
@@ -162,7 +196,10 @@ impl Bucket {
     fn respond(&mut self, request: Request) -> Response {
         self.count(&request);
         let key = request.key.clone();
-        match (request.method.as_str(), request.parameter("uploadId").is_some()) {
+        match (
+            request.method.as_str(),
+            request.parameter("uploadId").is_some(),
+        ) {
             ("GET", _) if key.is_empty() => self.list(
                 request.parameter("prefix").unwrap_or_default(),
                 request.parameter("delimiter").is_some(),
@@ -172,7 +209,8 @@ impl Bucket {
                 None => Response::xml(404, "<Error><Code>NoSuchKey</Code></Error>"),
             },
             ("PUT", false)
-                if request.fields.contains_key("if-none-match") && self.objects.contains_key(&key) =>
+                if request.fields.contains_key("if-none-match")
+                    && self.objects.contains_key(&key) =>
             {
                 Response::xml(412, "<Error><Code>PreconditionFailed</Code></Error>")
             }
@@ -181,8 +219,14 @@ impl Bucket {
                 Response::xml(200, "")
             }
             ("PUT", true) => {
-                let part = request.parameter("partNumber").unwrap_or_default().to_owned();
-                self.uploads.entry(key).or_default().insert(part, request.body.length);
+                let part = request
+                    .parameter("partNumber")
+                    .unwrap_or_default()
+                    .to_owned();
+                self.uploads
+                    .entry(key)
+                    .or_default()
+                    .insert(part, request.body.length);
                 Response::xml(200, "")
             }
             ("POST", false) if key.is_empty() => {
@@ -199,7 +243,13 @@ impl Bucket {
             ),
             ("POST", true) => {
                 let length = self.uploads.remove(&key).unwrap_or_default().values().sum();
-                self.objects.insert(key, Object { length, content: Vec::new() });
+                self.objects.insert(
+                    key,
+                    Object {
+                        length,
+                        content: Vec::new(),
+                    },
+                );
                 Response::xml(
                     200,
                     "<CompleteMultipartUploadResult><ETag>\"1\"</ETag></CompleteMultipartUploadResult>",
@@ -219,12 +269,27 @@ impl Bucket {
 
     fn count(&mut self, request: &Request) {
         let prefix = request.parameter("prefix");
-        let subject =
-            format!("{} {} {}", request.key, prefix.unwrap_or_default(), request.deleted_keys().join(" "));
-        match subject.split(|letter: char| !letter.is_ascii_hexdigit()).find(|word| word.len() == 16) {
+        let subject = format!(
+            "{} {} {}",
+            request.key,
+            prefix.unwrap_or_default(),
+            request.deleted_keys().join(" ")
+        );
+        match subject
+            .split(|letter: char| !letter.is_ascii_hexdigit())
+            .find(|word| word.len() == 16)
+        {
             Some(id) => {
-                let method = if prefix.is_some() { "LIST" } else { &request.method };
-                self.requests.of_calls.entry(id.to_owned()).or_default().push(method.to_owned());
+                let method = if prefix.is_some() {
+                    "LIST"
+                } else {
+                    &request.method
+                };
+                self.requests
+                    .of_calls
+                    .entry(id.to_owned())
+                    .or_default()
+                    .push(method.to_owned());
             }
             None if subject.contains(".banyan") => self.requests.probes += 1,
             None => self.requests.others += 1,
@@ -234,7 +299,9 @@ impl Bucket {
     fn list(&self, prefix: &str, has_delimiter: bool) -> Response {
         let (mut objects, mut folders, mut last_folder) = (String::new(), String::new(), "");
         for (key, object) in self.objects.range(prefix.to_owned()..) {
-            let Some(rest) = key.strip_prefix(prefix) else { break };
+            let Some(rest) = key.strip_prefix(prefix) else {
+                break;
+            };
             match rest.split_once('/') {
                 Some((folder, _)) if has_delimiter => {
                     if folder != last_folder {
@@ -255,25 +322,42 @@ impl Bucket {
                 }
             }
         }
-        Response::xml(200, &format!("<ListBucketResult>{objects}{folders}</ListBucketResult>"))
+        Response::xml(
+            200,
+            &format!("<ListBucketResult>{objects}{folders}</ListBucketResult>"),
+        )
     }
 }
 
 impl Object {
     fn read(&self, range: Option<&String>) -> Response {
         let bounds = range.and_then(|range| range.strip_prefix("bytes=")?.split_once('-'));
-        let Some((first, last)) =
-            bounds.and_then(|(first, last)| Some((first.parse::<u64>().ok()?, last.parse::<u64>().ok()?)))
-        else {
-            let body = Object { length: self.length, content: self.content.clone() };
-            return Response { status: 200, fields: String::new(), body };
+        let Some((first, last)) = bounds.and_then(|(first, last)| {
+            Some((first.parse::<u64>().ok()?, last.parse::<u64>().ok()?))
+        }) else {
+            let body = Object {
+                length: self.length,
+                content: self.content.clone(),
+            };
+            return Response {
+                status: 200,
+                fields: String::new(),
+                body,
+            };
         };
         let last = last.min(self.length.saturating_sub(1));
-        let content = self.content.get(first as usize..).unwrap_or_default().to_vec();
+        let content = self
+            .content
+            .get(first as usize..)
+            .unwrap_or_default()
+            .to_vec();
         Response {
             status: 206,
             fields: format!("Content-Range: bytes {first}-{last}/{}\r\n", self.length),
-            body: Object { length: (last + 1).saturating_sub(first), content },
+            body: Object {
+                length: (last + 1).saturating_sub(first),
+                content,
+            },
         }
     }
 }
@@ -283,7 +367,10 @@ impl Response {
         Response {
             status,
             fields: String::new(),
-            body: Object { length: text.len() as u64, content: text.into() },
+            body: Object {
+                length: text.len() as u64,
+                content: text.into(),
+            },
         }
     }
 }

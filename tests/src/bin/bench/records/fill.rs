@@ -77,7 +77,10 @@ impl Made {
             ("trunk", text(self.trunk())),
             ("from", text(self.from())),
             ("to", text(self.to())),
-            ("started_at", text(WallTime(self.ended_at().0 - 60_000).to_rfc3339())),
+            (
+                "started_at",
+                text(WallTime(self.ended_at().0 - 60_000).to_rfc3339()),
+            ),
             ("ended_at", text(self.ended_at().to_rfc3339())),
             ("sip_status", self.status().to_string()),
         ]
@@ -122,11 +125,17 @@ pub fn fill(directory: &Path, count: u64) -> Result<(), BenchError> {
     let system = |what| move |error| BenchError::System { what, error };
     let first = directory.join(name(1));
     let text = fs::read_to_string(&first).map_err(system("reading the first record"))?;
-    let template = text.split_inclusive('\n').next().and_then(Template::new).ok_or_else(|| {
-        BenchError::System { what: "the first record", error: io::ErrorKind::InvalidData.into() }
-    })?;
+    let template = text
+        .split_inclusive('\n')
+        .next()
+        .and_then(Template::new)
+        .ok_or_else(|| BenchError::System {
+            what: "the first record",
+            error: io::ErrorKind::InvalidData.into(),
+        })?;
     write(directory, &template, count).map_err(system("writing records"))?;
-    let disk = node::disk::FileDisk::open(directory).map_err(system("opening the data directory"))?;
+    let disk =
+        node::disk::FileDisk::open(directory).map_err(system("opening the data directory"))?;
     let projection = cluster::Projection::open(Arc::new(disk), FILE_LEN);
     let projection = settle(projection).map_err(|error| BenchError::System {
         what: "opening the records",
@@ -147,7 +156,10 @@ fn write(directory: &Path, template: &Template, count: u64) -> io::Result<()> {
             if let Some(mut full) = out.take() {
                 full.flush()?;
             }
-            out = Some(BufWriter::with_capacity(1 << 20, File::create(directory.join(name(number)))?));
+            out = Some(BufWriter::with_capacity(
+                1 << 20,
+                File::create(directory.join(name(number)))?,
+            ));
             written = 0;
         }
         line.clear();
@@ -188,12 +200,18 @@ mod tests {
         let line = "{\"seq\":1,\"id\":\"x\",\"linked_id\":null,\"call_id_a\":\"a\",\"call_id_b\":null,\"tenant\":null,\"trunk\":\"t\",\
                     \"from\":\"1\",\"to\":\"2\",\"started_at\":\"s\",\"ended_at\":\"e\",\"sip_status\":200,\"reason\":\"OK\"}\n";
         let mut copy = Vec::new();
-        Template::new(line).unwrap().write(&Made(70), &mut copy).unwrap();
+        Template::new(line)
+            .unwrap()
+            .write(&Made(70), &mut copy)
+            .unwrap();
         let copy: Value = serde_json::from_slice(&copy).unwrap();
         assert_eq!(
             (&copy["seq"], &copy["reason"], &copy["sip_status"]),
             (&70.into(), &"OK".into(), &486.into())
         );
-        assert_eq!((&copy["trunk"], &copy["linked_id"]), (&"office-130".into(), &Value::Null));
+        assert_eq!(
+            (&copy["trunk"], &copy["linked_id"]),
+            (&"office-130".into(), &Value::Null)
+        );
     }
 }

@@ -41,7 +41,12 @@ impl Options {
     /// # Errors
     /// With the usage when it makes no sense.
     pub fn parse(words: &[&str]) -> Result<Options, BenchError> {
-        let mut options = Options { count: 1_000_000, readers: 100, rate: 200.0, seconds: 10.0 };
+        let mut options = Options {
+            count: 1_000_000,
+            readers: 100,
+            rate: 200.0,
+            seconds: 10.0,
+        };
         let wrong = || BenchError::Usage(format!("what does `{}` mean?", words.join(" ")));
         let mut words = words.iter();
         while let Some(option) = words.next() {
@@ -67,20 +72,31 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
     // Readers are threads of this process: they must not take the node's core.
     let mut own = CpuSet::new();
     own.set(system::GENERATOR_CORE as usize);
-    sched_setaffinity(None, &own)
-        .map_err(|error| BenchError::System { what: "keeping to one core", error: error.into() })?;
+    sched_setaffinity(None, &own).map_err(|error| BenchError::System {
+        what: "keeping to one core",
+        error: error.into(),
+    })?;
     let mut subject = Subject::start(Kind::Banyan, false)?;
     // Records are copies of one that is real.
     load::measure(&subject, Load::of(10.0, 0.5), real_time)?;
-    let Subject::Banyan(node) = &mut subject else { return Ok(()) };
+    let Subject::Banyan(node) = &mut subject else {
+        return Ok(());
+    };
     node.settle(1);
     node.stop();
     let began = wait::now();
     fill::fill(&node.data_dir(), options.count)?;
-    println!("{} records made in {:.0} s", options.count, began.elapsed().as_secs_f64());
+    println!(
+        "{} records made in {:.0} s",
+        options.count,
+        began.elapsed().as_secs_f64()
+    );
     let began = wait::now();
     subject::run_banyan(node, false);
-    println!("the node starts with them in {:.2} s", began.elapsed().as_secs_f64());
+    println!(
+        "the node starts with them in {:.2} s",
+        began.elapsed().as_secs_f64()
+    );
     searches(node, options.count)?;
     let http = node.http();
     exports(&subject, http, options, real_time)
@@ -91,14 +107,29 @@ fn searches(node: &Node, count: u64) -> Result<(), BenchError> {
     let wanted = Made(count / 3);
     let rare = "status=6xx".to_owned();
     let cases = [
-        ("a customer's number", format!("number={}", wanted.from().replace('+', "%2B"))),
-        ("a number that nobody called", "number=%2B4989999999".to_owned()),
+        (
+            "a customer's number",
+            format!("number={}", wanted.from().replace('+', "%2B")),
+        ),
+        (
+            "a number that nobody called",
+            "number=%2B4989999999".to_owned(),
+        ),
         ("a Call-ID", format!("call_id={}", wanted.call_id())),
-        ("the newest 1,000 of a trunk", format!("trunk={}", wanted.trunk())),
-        ("the newest 1,000 of a tenant", format!("tenant={}", wanted.tenant())),
+        (
+            "the newest 1,000 of a trunk",
+            format!("trunk={}", wanted.trunk()),
+        ),
+        (
+            "the newest 1,000 of a tenant",
+            format!("tenant={}", wanted.tenant()),
+        ),
         ("the newest 1,000 with 486", "status=486".to_owned()),
         ("all with 6xx", rare.clone()),
-        ("a trunk's with 6xx", format!("{rare}&trunk={}", wanted.trunk())),
+        (
+            "a trunk's with 6xx",
+            format!("{rare}&trunk={}", wanted.trunk()),
+        ),
     ];
     println!(
         "\n| search among {count} | records | from memory, s | from disk, s |\n| --- | --- | --- | --- |"
@@ -108,12 +139,17 @@ fn searches(node: &Node, count: u64) -> Result<(), BenchError> {
         let ask = || {
             let began = wait::now();
             let answer = http::get(node.http(), &path);
-            let answer = answer.map_err(|error| BenchError::System { what: "searching records", error })?;
+            let answer = answer.map_err(|error| BenchError::System {
+                what: "searching records",
+                error,
+            })?;
             Ok::<_, BenchError>((began.elapsed().as_secs_f64(), answer))
         };
         reader::forget(&node.data_dir());
         let (cold, answer) = ask()?;
-        let warm = (0..5).map(|_| Ok(ask()?.0)).collect::<Result<Vec<_>, BenchError>>()?;
+        let warm = (0..5)
+            .map(|_| Ok(ask()?.0))
+            .collect::<Result<Vec<_>, BenchError>>()?;
         let records = answer.body.matches("{\"seq\":").count();
         println!("| {what} | {records} | {:.3} | {cold:.3} |", median(warm));
     }
@@ -157,11 +193,25 @@ fn exports(
             });
             let outcome = load::measure(subject, load, real_time);
             is_over.store(true, Ordering::Relaxed);
-            (outcome, probes.join().unwrap_or_default(), memory.join().unwrap_or_default())
+            (
+                outcome,
+                probes.join().unwrap_or_default(),
+                memory.join().unwrap_or_default(),
+            )
         });
-        let Outcome { pdd_ms, placed, completed, .. } = outcome?;
+        let Outcome {
+            pdd_ms,
+            placed,
+            completed,
+            ..
+        } = outcome?;
         waits.sort_by(f64::total_cmp);
-        let at = |share: f64| waits.get((waits.len() as f64 * share) as usize).copied().unwrap_or_default();
+        let at = |share: f64| {
+            waits
+                .get((waits.len() as f64 * share) as usize)
+                .copied()
+                .unwrap_or_default()
+        };
         println!(
             "| {readers} | {:.0} | {:.0} | {:.1} / {:.1} / {:.1} | {:.2} / {:.2} | {} |",
             bytes.load(Ordering::Relaxed) as f64 / 1e6 / options.seconds,

@@ -16,7 +16,10 @@ use tests::wait;
 /// When the node can't be reached or answers with an error.
 pub fn read(http: SocketAddr, path: &str, is_over: &AtomicBool) -> io::Result<u64> {
     let mut stream = TcpStream::connect(http)?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {http}\r\nConnection: close\r\n\r\n")?;
+    write!(
+        stream,
+        "GET {path} HTTP/1.1\r\nHost: {http}\r\nConnection: close\r\n\r\n"
+    )?;
     let (mut piece, mut bytes) = (vec![0; 64 << 10], 0);
     while !is_over.load(Ordering::Relaxed) {
         let count = stream.read(&mut piece)?;

@@ -56,14 +56,26 @@ pub struct Report {
 
 impl Report {
     fn write(&self) -> String {
-        let Report { sent, received, sent_in_all, p50_us, p99_us } = self;
+        let Report {
+            sent,
+            received,
+            sent_in_all,
+            p50_us,
+            p99_us,
+        } = self;
         format!("{sent} {received} {sent_in_all} {p50_us} {p99_us}")
     }
 
     /// Reads what the generator's process printed.
     pub fn read(text: &str) -> io::Result<Report> {
-        let mut numbers = text.split_whitespace().map_while(|word| word.parse::<u64>().ok());
-        let mut next = || numbers.next().ok_or_else(|| io::Error::other("the generator reported nothing"));
+        let mut numbers = text
+            .split_whitespace()
+            .map_while(|word| word.parse::<u64>().ok());
+        let mut next = || {
+            numbers
+                .next()
+                .ok_or_else(|| io::Error::other("the generator reported nothing"))
+        };
         Ok(Report {
             sent: next()?,
             received: next()?,
@@ -80,7 +92,9 @@ pub fn main(words: &[&str]) -> io::Result<()> {
     let mut text = String::new();
     io::stdin().read_to_string(&mut text)?;
     let sockets = [UdpSocket::bind(INGRESS)?, UdpSocket::bind(EGRESS)?];
-    let codec = words.get(1).and_then(|name| env::AudioCodec::from_name(name));
+    let codec = words
+        .get(1)
+        .and_then(|name| env::AudioCodec::from_name(name));
     let report = Generator::open(sockets, &text, codec)?.run(Duration::from_millis(duration_ms))?;
     println!("{}", report.write());
     Ok(())
@@ -110,7 +124,9 @@ impl Generator {
     ) -> io::Result<Generator> {
         let mut targets = [Vec::new(), Vec::new()];
         for line in text.lines() {
-            let mut ends = line.split(' ').map_while(|end| end.parse::<SocketAddr>().ok());
+            let mut ends = line
+                .split(' ')
+                .map_while(|end| end.parse::<SocketAddr>().ok());
             for target in &mut targets {
                 target.extend(ends.next());
             }
@@ -170,10 +186,18 @@ impl Generator {
     }
 
     /// Packets k to k + count, in both directions.
-    fn send(&mut self, k: u64, count: u64, calls: u64, counted: &std::ops::Range<u64>) -> io::Result<()> {
+    fn send(
+        &mut self,
+        k: u64,
+        count: u64,
+        calls: u64,
+        counted: &std::ops::Range<u64>,
+    ) -> io::Result<()> {
         for (side, socket) in self.sockets.iter().enumerate() {
             let sent_at = now_ns();
-            let Some(targets) = self.targets.get(side) else { continue };
+            let Some(targets) = self.targets.get(side) else {
+                continue;
+            };
             for (i, packet) in (k..k + count).zip(&mut self.packets) {
                 fill(packet, i % calls, i / calls, side as u32, sent_at);
                 if let Some(voice) = self.voices.as_ref().and_then(|it| it.get(side)) {
@@ -181,7 +205,9 @@ impl Generator {
                 }
             }
             let datagrams = (k..k + count).zip(&self.packets).filter_map(|(i, packet)| {
-                targets.get((i % calls) as usize).map(|target| (*target, &packet[..]))
+                targets
+                    .get((i % calls) as usize)
+                    .map(|target| (*target, &packet[..]))
             });
             let taken = syscall::send_batch(socket.as_fd(), datagrams)?;
             if counted.contains(&sent_at) {
@@ -197,7 +223,10 @@ impl Generator {
             while syscall::recv_batch(socket.as_fd(), &mut self.batch).is_ok() {
                 let now = now_ns();
                 for (_, packet) in self.batch.iter() {
-                    let Some(sent_at) = self.voices.as_ref().map_or_else(|| read(packet), |_| Some(now))
+                    let Some(sent_at) = self
+                        .voices
+                        .as_ref()
+                        .map_or_else(|| read(packet), |_| Some(now))
                     else {
                         continue;
                     };
@@ -219,8 +248,14 @@ impl Generator {
     /// Waits for packets, at most so long.
     fn wait(&self, ns: u64) -> io::Result<()> {
         let [ingress, egress] = &self.sockets;
-        let mut fds = [PollFd::new(ingress, PollFlags::IN), PollFd::new(egress, PollFlags::IN)];
-        let timeout = Timespec { tv_sec: 0, tv_nsec: i64::try_from(ns).unwrap_or(0) };
+        let mut fds = [
+            PollFd::new(ingress, PollFlags::IN),
+            PollFd::new(egress, PollFlags::IN),
+        ];
+        let timeout = Timespec {
+            tv_sec: 0,
+            tv_nsec: i64::try_from(ns).unwrap_or(0),
+        };
         poll(&mut fds, Some(&timeout))?;
         Ok(())
     }
@@ -241,12 +276,20 @@ impl Generator {
 /// Writes one G.711 packet; its payload begins with our mark, the call and the time.
 fn fill(packet: &mut Vec<u8>, call: u64, frame: u64, side: u32, sent_at: u64) {
     packet.resize(PACKET, 0);
-    let [b0, b1, s0, s1, rest @ ..] = packet.as_mut_slice() else { return };
+    let [b0, b1, s0, s1, rest @ ..] = packet.as_mut_slice() else {
+        return;
+    };
     let sequence = (frame as u16).to_be_bytes();
     (*b0, *b1, *s0, *s1) = (0x80, 8, sequence[0], sequence[1]);
-    let fields =
-        [(frame as u32).wrapping_mul(160), 0x1000_0000 + (call as u32) * 2 + side, MARK, call as u32];
-    let words = fields.into_iter().chain([(sent_at >> 32) as u32, sent_at as u32]);
+    let fields = [
+        (frame as u32).wrapping_mul(160),
+        0x1000_0000 + (call as u32) * 2 + side,
+        MARK,
+        call as u32,
+    ];
+    let words = fields
+        .into_iter()
+        .chain([(sent_at >> 32) as u32, sent_at as u32]);
     for (slot, word) in rest.chunks_exact_mut(4).zip(words) {
         slot.copy_from_slice(&word.to_be_bytes());
     }

@@ -28,11 +28,15 @@ const SETTLING: Duration = Duration::from_secs(2);
 /// Measures, and prints a comparison for each number of calls.
 pub fn run(options: &Options) -> Result<(), BenchError> {
     if options.srtp || options.transcode.is_some() {
-        return Err(BenchError::Usage("kernel: it forwards only plain RTP".to_owned()));
+        return Err(BenchError::Usage(
+            "kernel: it forwards only plain RTP".to_owned(),
+        ));
     }
     for calls in &options.calls {
-        let comparison =
-            compare(*calls, options).map_err(|error| BenchError::System { what: "kernel", error })?;
+        let comparison = compare(*calls, options).map_err(|error| BenchError::System {
+            what: "kernel",
+            error,
+        })?;
         println!("{comparison}");
     }
     Ok(())
@@ -59,11 +63,16 @@ fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
         ours.push(measure(&net, &targets, options.duration)?);
         let rules = kernel_rules(&net).unwrap_or_default();
         if rules != 2 * calls as u64 {
-            return Err(io::Error::other(format!("the kernel forwards {rules} directions of {calls} calls")));
+            return Err(io::Error::other(format!(
+                "the kernel forwards {rules} directions of {calls} calls"
+            )));
         }
         node.stop();
     }
-    Ok(Comparison { rtpengine: median(theirs)?, banyan: median(ours)? })
+    Ok(Comparison {
+        rtpengine: median(theirs)?,
+        banyan: median(ours)?,
+    })
 }
 
 fn build_net() -> Net {
@@ -93,19 +102,32 @@ fn start_node(net: &Net, dir: &TempDir, calls: usize) -> io::Result<(Party, Stri
     std::fs::write(&resources, NumberedCalls::resources(net, limits))?;
     let program = node::binary();
     let arguments = ["server", "--config", &config.to_string_lossy()];
-    let node = net.on("node", || Party::program(&program.to_string_lossy(), &arguments, SUBJECT_CORE))?;
+    let node = net.on("node", || {
+        Party::program(&program.to_string_lossy(), &arguments, SUBJECT_CORE)
+    })?;
     wait::until("the node is ready", || get(net, "/readyz").is_some());
-    let applied = net.command("node", &program).args(["apply", "-f"]).arg(&resources).output()?;
+    let applied = net
+        .command("node", &program)
+        .args(["apply", "-f"])
+        .arg(&resources)
+        .output()?;
     if !applied.status.success() {
-        return Err(io::Error::other(String::from_utf8_lossy(&applied.stderr).into_owned()));
+        return Err(io::Error::other(
+            String::from_utf8_lossy(&applied.stderr).into_owned(),
+        ));
     }
     let placed = NumberedCalls::place(net, sip, calls);
-    let targets = placed.relay_ports().iter().map(|[ingress, egress]| format!("{ingress} {egress}\n"));
+    let targets = placed
+        .relay_ports()
+        .iter()
+        .map(|[ingress, egress]| format!("{ingress} {egress}\n"));
     Ok((node, targets.collect()))
 }
 
 fn get(net: &Net, path: &str) -> Option<String> {
-    let response = net.on("node", || http::get(([127, 0, 0, 1], 8080).into(), path)).ok()?;
+    let response = net
+        .on("node", || http::get(([127, 0, 0, 1], 8080).into(), path))
+        .ok()?;
     (response.status == 200).then_some(response.body)
 }
 
@@ -118,14 +140,21 @@ fn kernel_rules(net: &Net) -> Option<u64> {
 fn measure(net: &Net, targets: &str, duration: Duration) -> io::Result<Figures> {
     let calls = targets.lines().count();
     let idle = busy_share(Duration::from_secs(1))?;
-    let [callers, callees] = ENDS.map(|host| net.on(host, || UdpSocket::bind(rtp_address(net, host))));
+    let [callers, callees] =
+        ENDS.map(|host| net.on(host, || UdpSocket::bind(rtp_address(net, host))));
     let generator = Generator::open([callers?, callees?], targets, None)?;
     let sending = thread::spawn(move || generator.run(SETTLING + duration));
     wait::pass(SETTLING);
     let busy = busy_share(duration)?;
-    let report = sending.join().map_err(|_| io::Error::other("the generator panicked"))??;
+    let report = sending
+        .join()
+        .map_err(|_| io::Error::other("the generator panicked"))??;
     let packets_per_second = 100.0 * calls as f64;
-    Ok(Figures::new(calls, 1e6 * (busy - idle) / packets_per_second, &report))
+    Ok(Figures::new(
+        calls,
+        1e6 * (busy - idle) / packets_per_second,
+        &report,
+    ))
 }
 
 /// The share of the next `duration` in which the subject's core works, with its interrupts.
@@ -147,7 +176,9 @@ fn busy_share(duration: Duration) -> io::Result<f64> {
         }
         Ok(busy_ns as f64 / duration.as_nanos() as f64)
     };
-    thread::spawn(spin).join().map_err(|_| io::Error::other("the measuring thread panicked"))?
+    thread::spawn(spin)
+        .join()
+        .map_err(|_| io::Error::other("the measuring thread panicked"))?
 }
 
 /// Keeps this thread, and those that it starts, on one core.

@@ -126,7 +126,10 @@ impl Options {
                 continue;
             }
             let value = words.next().copied().unwrap_or_default();
-            let numbers: Vec<usize> = value.split(',').filter_map(|number| number.parse().ok()).collect();
+            let numbers: Vec<usize> = value
+                .split(',')
+                .filter_map(|number| number.parse().ok())
+                .collect();
             match (*word, numbers.as_slice()) {
                 ("--transcode", _) if env::AudioCodec::from_name(value).is_some() => {
                     options.transcode = env::AudioCodec::from_name(value);
@@ -138,7 +141,9 @@ impl Options {
             }
         }
         if options.srtp && options.transcode.is_some() {
-            return Err(BenchError::Usage("rtp: give either --srtp or --transcode".to_owned()));
+            return Err(BenchError::Usage(
+                "rtp: give either --srtp or --transcode".to_owned(),
+            ));
         }
         Ok(options)
     }
@@ -160,7 +165,11 @@ pub fn role(result: io::Result<()>) -> Result<(), BenchError> {
 }
 
 fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
-    let setup = ng::Setup { srtp: options.srtp, codec: options.transcode, ..ng::Setup::default() };
+    let setup = ng::Setup {
+        srtp: options.srtp,
+        codec: options.transcode,
+        ..ng::Setup::default()
+    };
     let (mut theirs, mut ours) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds.max(1) {
         let (engine, ports) = ng::start(calls, &setup)?;
@@ -170,7 +179,10 @@ fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
         ours.push(measure(&relay, calls, &ports, options)?);
         relay.stop();
     }
-    Ok(Comparison { rtpengine: median(theirs)?, banyan: median(ours)? })
+    Ok(Comparison {
+        rtpengine: median(theirs)?,
+        banyan: median(ours)?,
+    })
 }
 
 /// Drives one relay and takes its CPU time meanwhile.
@@ -186,13 +198,31 @@ fn measure(sut: &Party, calls: usize, ports: &str, options: &Options) -> io::Res
     let report = Report::read(&generator.read_all()?)?;
     let cpu = sut.cpu()?.saturating_sub(before);
     let forwards = report.sent_in_all * if options.srtp { 2 } else { 1 };
-    Ok(Figures::new(calls, cpu.as_secs_f64() / forwards as f64 * 1e6, &report))
+    Ok(Figures::new(
+        calls,
+        cpu.as_secs_f64() / forwards as f64 * 1e6,
+        &report,
+    ))
 }
 
 /// The CPU microseconds that rtpengine spends in a second on one call that it records into `folder`.
 pub fn recorded_by_rtpengine(calls: usize, duration: Duration, folder: &Path) -> io::Result<f64> {
-    let (engine, ports) = ng::start(calls, &ng::Setup { recordings: Some(folder), ..ng::Setup::default() })?;
-    let figures = measure(&engine, calls, &ports, &Options { duration, ..Options::default() })?;
+    let (engine, ports) = ng::start(
+        calls,
+        &ng::Setup {
+            recordings: Some(folder),
+            ..ng::Setup::default()
+        },
+    )?;
+    let figures = measure(
+        &engine,
+        calls,
+        &ports,
+        &Options {
+            duration,
+            ..Options::default()
+        },
+    )?;
     if std::fs::read_dir(folder.join("pcaps"))?.count() < calls {
         return Err(io::Error::other("rtpengine has not recorded every call"));
     }
@@ -205,8 +235,17 @@ fn median(mut rounds: Vec<Figures>) -> io::Result<Figures> {
     rounds.sort_by(|a, b| a.cpu_s_per_million.total_cmp(&b.cpu_s_per_million));
     let mut p99: Vec<u32> = rounds.iter().map(|round| round.p99_us).collect();
     p99.sort_unstable();
-    let loss_percent = rounds.iter().map(|round| round.loss_percent).fold(0.0, f64::max);
-    let middle = *rounds.get(rounds.len() / 2).ok_or_else(|| io::Error::other("no round"))?;
+    let loss_percent = rounds
+        .iter()
+        .map(|round| round.loss_percent)
+        .fold(0.0, f64::max);
+    let middle = *rounds
+        .get(rounds.len() / 2)
+        .ok_or_else(|| io::Error::other("no round"))?;
     let p99_us = p99.get(p99.len() / 2).copied().unwrap_or(middle.p99_us);
-    Ok(Figures { loss_percent, p99_us, ..middle })
+    Ok(Figures {
+        loss_percent,
+        p99_us,
+        ..middle
+    })
 }

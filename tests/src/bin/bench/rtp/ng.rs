@@ -29,13 +29,25 @@ pub struct Setup<'a> {
 impl Default for Setup<'_> {
     fn default() -> Self {
         let interface = IpAddr::from([127, 50, 0, 7]);
-        Setup { interface, ends: [INGRESS, EGRESS], srtp: false, codec: None, recordings: None }
+        Setup {
+            interface,
+            ends: [INGRESS, EGRESS],
+            srtp: false,
+            codec: None,
+            recordings: None,
+        }
     }
 }
 
 /// Starts rtpengine with `calls` calls, and returns the generator's targets.
 pub fn start(calls: usize, setup: &Setup<'_>) -> io::Result<(Party, String)> {
-    let Setup { interface, ends: [ingress, egress], srtp, codec, recordings } = *setup;
+    let Setup {
+        interface,
+        ends: [ingress, egress],
+        srtp,
+        codec,
+        recordings,
+    } = *setup;
     syscall::raise_open_files(20_000)?;
     let interface = format!("--interface={interface}");
     let recordings = recordings.map(|folder| format!("--recording-dir={}", folder.display()));
@@ -59,8 +71,10 @@ pub fn start(calls: usize, setup: &Setup<'_>) -> io::Result<(Party, String)> {
     let mut targets = String::new();
     for call in 0..calls {
         let (id, next) = (format!("bench-{call}"), format!("bench-{call}-next"));
-        let (offer, answer) =
-            (sdp_of(ingress, codec.unwrap_or(env::AudioCodec::Pcma)), sdp_of(egress, env::AudioCodec::Pcma));
+        let (offer, answer) = (
+            sdp_of(ingress, codec.unwrap_or(env::AudioCodec::Pcma)),
+            sdp_of(egress, env::AudioCodec::Pcma),
+        );
         // The caller sends to the address in the answer, the callee to the one in the offer.
         let (offered, answered) = if srtp {
             let secured = with_suite(&control.ask(&id, "offer", "RTP/SAVP", &offer)?);
@@ -91,31 +105,55 @@ impl Control {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(CONTROL)?;
         socket.set_read_timeout(Some(Duration::from_millis(200)))?;
-        let mut control = Control { socket, cookie: 0, is_recording };
+        let mut control = Control {
+            socket,
+            cookie: 0,
+            is_recording,
+        };
         for _ in 0..50 {
-            if control.exchange("d7:command4:pinge").is_ok_and(|answer| answer.contains("4:pong")) {
-                control.socket.set_read_timeout(Some(Duration::from_secs(5)))?;
+            if control
+                .exchange("d7:command4:pinge")
+                .is_ok_and(|answer| answer.contains("4:pong"))
+            {
+                control
+                    .socket
+                    .set_read_timeout(Some(Duration::from_secs(5)))?;
                 return Ok(control);
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        Err(io::Error::other("rtpengine does not answer; is it installed?"))
+        Err(io::Error::other(
+            "rtpengine does not answer; is it installed?",
+        ))
     }
 
     /// Sends an offer or an answer, an offer for this profile; gives what rtpengine makes of it for the other side.
     fn ask(&mut self, call: &str, command: &str, profile: &str, sdp: &str) -> io::Result<String> {
         let is_transcoded = command == "offer" && !sdp.contains("PCMA");
-        let codec = if is_transcoded { text("codec-transcode-PCMA") } else { String::new() };
+        let codec = if is_transcoded {
+            text("codec-transcode-PCMA")
+        } else {
+            String::new()
+        };
         // Bencode wants the keys in order.
         let mut fields = vec![
             ("DTLS", text("off")),
             ("ICE", text("remove")),
             ("call-id", text(call)),
             ("command", text(command)),
-            ("flags", format!("l{}{}{codec}e", text("trust-address"), text("asymmetric"))),
+            (
+                "flags",
+                format!("l{}{}{codec}e", text("trust-address"), text("asymmetric")),
+            ),
             ("from-tag", text("f")),
-            ("record-call", text(if self.is_recording { "yes" } else { "no" })),
-            ("replace", format!("l{}{}e", text("origin"), text("session-connection"))),
+            (
+                "record-call",
+                text(if self.is_recording { "yes" } else { "no" }),
+            ),
+            (
+                "replace",
+                format!("l{}{}e", text("origin"), text("session-connection")),
+            ),
             ("sdp", text(sdp)),
         ];
         match command {
@@ -154,8 +192,16 @@ fn text(value: &str) -> String {
 
 /// One codec at this end.
 fn sdp_of(end: SocketAddr, codec: env::AudioCodec) -> String {
-    let (payload, name, rate) = (super::voice::payload_type(codec), codec.name(), codec.clock_rate());
-    let channels = if codec == env::AudioCodec::Opus { "/2" } else { "" };
+    let (payload, name, rate) = (
+        super::voice::payload_type(codec),
+        codec.name(),
+        codec.clock_rate(),
+    );
+    let channels = if codec == env::AudioCodec::Opus {
+        "/2"
+    } else {
+        ""
+    };
     let (ip, port) = (end.ip(), end.port());
     format!(
         "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\n\
@@ -171,14 +217,22 @@ fn sdp_in(answer: &str) -> Option<String> {
 
 /// An offer that is left one suite: the one that is measured.
 fn with_suite(sdp: &str) -> String {
-    let kept = |line: &&str| !line.starts_with("a=crypto:") || line.contains(" AES_CM_128_HMAC_SHA1_80 ");
-    sdp.lines().filter(kept).flat_map(|line| [line, "\r\n"]).collect()
+    let kept =
+        |line: &&str| !line.starts_with("a=crypto:") || line.contains(" AES_CM_128_HMAC_SHA1_80 ");
+    sdp.lines()
+        .filter(kept)
+        .flat_map(|line| [line, "\r\n"])
+        .collect()
 }
 
 /// The address given by the first `c=` and `m=audio` lines of an answer.
 fn media_address(answer: &str) -> Option<SocketAddr> {
     let after = |mark: &str| answer.split_once(mark).map(|(_, rest)| rest);
-    let ip = after("c=IN IP4 ")?.split(['\r', '\n']).next()?.parse().ok()?;
+    let ip = after("c=IN IP4 ")?
+        .split(['\r', '\n'])
+        .next()?
+        .parse()
+        .ok()?;
     let port = after("m=audio ")?.split(' ').next()?.parse().ok()?;
     Some(SocketAddr::new(ip, port))
 }

@@ -16,7 +16,11 @@ impl Party {
     /// This program again, in another role.
     pub fn this(words: &[&str], core: u32) -> io::Result<Party> {
         let program = std::env::current_exe()?;
-        Party::program(program.to_str().ok_or(io::ErrorKind::InvalidInput)?, words, core)
+        Party::program(
+            program.to_str().ok_or(io::ErrorKind::InvalidInput)?,
+            words,
+            core,
+        )
     }
 
     /// A program, pinned to a core.
@@ -27,7 +31,11 @@ impl Party {
     }
 
     fn start(mut command: Command) -> io::Result<Party> {
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        let child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()?;
         Ok(Party { child })
     }
 
@@ -55,8 +63,16 @@ impl Party {
     /// Its whole output, once it has ended.
     pub fn read_all(&mut self) -> io::Result<String> {
         let mut text = String::new();
-        self.child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?.read_to_string(&mut text)?;
-        if self.child.wait()?.success() { Ok(text) } else { Err(io::Error::other("a party failed")) }
+        self.child
+            .stdout
+            .take()
+            .ok_or(io::ErrorKind::BrokenPipe)?
+            .read_to_string(&mut text)?;
+        if self.child.wait()?.success() {
+            Ok(text)
+        } else {
+            Err(io::Error::other("a party failed"))
+        }
     }
 
     /// CPU time of all its threads so far, to the nanosecond, as the scheduler counts it.
@@ -64,7 +80,11 @@ impl Party {
         let mut total = 0;
         for task in fs::read_dir(format!("/proc/{}/task", self.child.id()))? {
             let account = fs::read_to_string(task?.path().join("schedstat"))?;
-            total += account.split(' ').next().and_then(|ns| ns.parse::<u64>().ok()).unwrap_or(0);
+            total += account
+                .split(' ')
+                .next()
+                .and_then(|ns| ns.parse::<u64>().ok())
+                .unwrap_or(0);
         }
         Ok(Duration::from_nanos(total))
     }

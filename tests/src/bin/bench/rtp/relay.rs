@@ -6,7 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use env::{
-    Clock, Relay as _, RelayEntry, RelayId, RelayKind, RelayRemote, SideConfig, SideKeys, SrtpKey, SrtpSuite,
+    Clock, Relay as _, RelayEntry, RelayId, RelayKind, RelayRemote, SideConfig, SideKeys, SrtpKey,
+    SrtpSuite,
 };
 use machine::{Instant, WallTime};
 use node::relay::SocketRelay;
@@ -19,7 +20,11 @@ const ADDRESS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 50, 0, 6));
 const FIRST_PORT: usize = 10_000;
 
 /// Starts the relay with `calls` entries, with `srtp` two in a row for each; gives the generator's targets.
-pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Result<(Party, String)> {
+pub fn start(
+    calls: usize,
+    srtp: bool,
+    codec: Option<env::AudioCodec>,
+) -> io::Result<(Party, String)> {
     let kind = codec.map_or(if srtp { "srtp" } else { "rtp" }, env::AudioCodec::name);
     let mut party = Party::this(&["rtp-relay", &calls.to_string(), kind], SUBJECT_CORE)?;
     let ports = party.read_block()?;
@@ -30,30 +35,58 @@ pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Re
 pub fn main(words: &[&str]) -> io::Result<()> {
     let calls: usize = words.first().and_then(|n| n.parse().ok()).unwrap_or(1);
     let srtp = words.get(1) == Some(&"srtp");
-    let audio = words.get(1).and_then(|it| env::AudioCodec::from_name(it)).map(|codec| {
-        let [ingress, egress] = [codec, env::AudioCodec::Pcma].map(|it| Some(super::voice::format(it)));
-        env::Audio { ingress, egress, is_transcoded: true, seed: 1 }.into()
-    });
+    let audio = words
+        .get(1)
+        .and_then(|it| env::AudioCodec::from_name(it))
+        .map(|codec| {
+            let [ingress, egress] =
+                [codec, env::AudioCodec::Pcma].map(|it| Some(super::voice::format(it)));
+            env::Audio {
+                ingress,
+                egress,
+                is_transcoded: true,
+                seed: 1,
+            }
+            .into()
+        });
     syscall::raise_open_files(calls as u64 * 8 + 100)?;
     let relay = SocketRelay::start(1, Arc::new(Monotonic))?;
     let mut targets = String::new();
     for call in 0..calls {
-        let port =
-            |n: usize| u16::try_from(FIRST_PORT + call * 8 + n).map_err(|_| io::ErrorKind::InvalidInput);
+        let port = |n: usize| {
+            u16::try_from(FIRST_PORT + call * 8 + n).map_err(|_| io::ErrorKind::InvalidInput)
+        };
         let at = |n| Ok::<_, io::Error>(SocketAddr::new(ADDRESS, port(n)?));
         let (ingress, egress) = (at(0)?, at(2)?);
         let id = call as u64 * 2;
         if srtp {
             let (secured, opened) = (at(4)?, at(6)?);
-            let keys = |receive, send| Some(SideKeys { receive: Some(receive), send: Some(send) });
+            let keys = |receive, send| {
+                Some(SideKeys {
+                    receive: Some(receive),
+                    send: Some(send),
+                })
+            };
             let (there, back) = (key(id)?, key(id + 1)?);
-            let first = [side(ingress, INGRESS, None), side(secured, opened, keys(back, there))];
-            let second = [side(opened, secured, keys(there, back)), side(egress, EGRESS, None)];
+            let first = [
+                side(ingress, INGRESS, None),
+                side(secured, opened, keys(back, there)),
+            ];
+            let second = [
+                side(opened, secured, keys(there, back)),
+                side(egress, EGRESS, None),
+            ];
             relay.install(RelayId(id), entry(first))?;
             relay.install(RelayId(id + 1), entry(second))?;
         } else {
             let plain = entry([side(ingress, INGRESS, None), side(egress, EGRESS, None)]);
-            relay.install(RelayId(id), RelayEntry { audio: audio.clone(), ..plain })?;
+            relay.install(
+                RelayId(id),
+                RelayEntry {
+                    audio: audio.clone(),
+                    ..plain
+                },
+            )?;
         }
         // Writing into a string does not fail.
         let _ = writeln!(targets, "{ingress} {egress}");
@@ -65,8 +98,19 @@ pub fn main(words: &[&str]) -> io::Result<()> {
 }
 
 fn side(local: SocketAddr, remote: SocketAddr, keys: Option<SideKeys>) -> SideConfig {
-    let remote = RelayRemote { rtp: remote, rtcp: SocketAddr::new(remote.ip(), remote.port() + 1) };
-    SideConfig { learned: None, local, remote: Some(remote), latch: None, sends: true, receives: true, keys }
+    let remote = RelayRemote {
+        rtp: remote,
+        rtcp: SocketAddr::new(remote.ip(), remote.port() + 1),
+    };
+    SideConfig {
+        learned: None,
+        local,
+        remote: Some(remote),
+        latch: None,
+        sends: true,
+        receives: true,
+        keys,
+    }
 }
 
 fn entry([ingress, egress]: [SideConfig; 2]) -> RelayEntry {
@@ -89,7 +133,8 @@ fn key(number: u64) -> io::Result<SrtpKey> {
     for (slot, byte) in bytes.iter_mut().zip(number.to_be_bytes()) {
         *slot = byte;
     }
-    SrtpKey::new(SrtpSuite::AesCm80, &bytes).ok_or_else(|| io::Error::other("a key of the wrong length"))
+    SrtpKey::new(SrtpSuite::AesCm80, &bytes)
+        .ok_or_else(|| io::Error::other("a key of the wrong length"))
 }
 
 /// The system's monotonic clock.

@@ -44,16 +44,24 @@ impl Voice {
         let sample = |at: u32| {
             let time = f64::from(at) / f64::from(hertz);
             let phase = TAU * 140.0 * time + 8.0 * (TAU * 3.0 * time).sin();
-            let harmonics: f64 = (1..20).map(|it| (phase * f64::from(it)).sin() / f64::from(it)).sum();
+            let harmonics: f64 = (1..20)
+                .map(|it| (phase * f64::from(it)).sin() / f64::from(it))
+                .sum();
             (harmonics * 3_000.0 * (1.2 + (TAU * 4.0 * time).sin())) as i16
         };
-        let (samples, mut encoder) = ((0..hertz).map(sample).collect::<Vec<_>>(), Encoder::new(codec, rate));
+        let (samples, mut encoder) = (
+            (0..hertz).map(sample).collect::<Vec<_>>(),
+            Encoder::new(codec, rate),
+        );
         let encode = |frame: &[i16]| {
             let mut payload = Vec::new();
             encoder.encode(frame, &mut payload);
             payload
         };
-        Voice { codec, frames: samples.chunks(rate.per_ms() * 20).map(encode).collect() }
+        Voice {
+            codec,
+            frames: samples.chunks(rate.per_ms() * 20).map(encode).collect(),
+        }
     }
 
     /// Gives an RTP packet the type, timestamp and payload of a frame.
@@ -62,6 +70,11 @@ impl Voice {
         packet.truncate(12);
         packet.splice(1..2, [payload_type(self.codec)]);
         packet.splice(4..8, timestamp.to_be_bytes());
-        packet.extend(self.frames.get(frame as usize % self.frames.len()).into_iter().flatten());
+        packet.extend(
+            self.frames
+                .get(frame as usize % self.frames.len())
+                .into_iter()
+                .flatten(),
+        );
     }
 }
