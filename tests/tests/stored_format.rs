@@ -46,7 +46,7 @@ fn the_released_format_is_frozen() {
         fs::write(&path, text).expect("the list is writable");
     }
     let released = fs::read_to_string(path).expect("the list of the released format");
-    let released = released.lines().map(str::to_owned).collect();
+    let released = released.lines().map(without_wrapping).collect();
     let found = violations(&released, &current, cluster::APPLY_VERSION);
     assert!(
         found.is_empty(),
@@ -218,11 +218,26 @@ fn items(file: &Source) -> Vec<String> {
             for visibility in ["pub ", "pub(crate) ", "pub(super) "] {
                 item = item.replace(visibility, "");
             }
-            items.push(item);
+            items.push(without_wrapping(&item));
             words.clear();
         }
     }
     items
+}
+
+/// Removes the spaces and commas that rustfmt adds when it wraps a list.
+fn without_wrapping(item: &str) -> String {
+    let mut item = item.to_owned();
+    for (wrapped, plain) in [
+        ("( ", "("),
+        ("[ ", "["),
+        (", )", ")"),
+        (", ]", "]"),
+        (" )", ")"),
+    ] {
+        item = item.replace(wrapped, plain);
+    }
+    item
 }
 
 fn without_modules(word: &str) -> String {
