@@ -58,6 +58,7 @@ impl State {
         Verdict::Applied(outcomes)
     }
 
+    #[expect(clippy::too_many_lines)]
     fn command(&mut self, batch: &Batch, command: &Command, deltas: &mut Vec<Delta>) -> Outcome {
         match command {
             Command::Boot(boot) => self

@@ -136,6 +136,7 @@ struct Head {
 
 impl State {
     /// The chunks of a snapshot of this state, made one by one as they are asked for.
+    #[expect(clippy::too_many_lines)]
     pub fn into_snapshot(
         mut self,
         label: Vec<u8>,
@@ -335,6 +336,7 @@ impl State {
         State::read_snapshot(bytes, &mut || true)
     }
 
+    #[expect(clippy::too_many_lines)]
     pub(super) fn read_snapshot(
         bytes: &[u8],
         has_memory: &mut dyn FnMut() -> bool,

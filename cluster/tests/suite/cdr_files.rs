@@ -360,6 +360,7 @@ fn called(n: u64) -> (MemDisk, Arc<Projection>) {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn an_index_finds_what_reading_everything_finds() {
     let (disk, projection) = called(40);
     let records = disk.list().unwrap().len();

@@ -121,6 +121,7 @@ fn a_rate_in_dialled_form_comes_first_from_version_16_on() {
 
 /// The records of twenty calls, each with its amount as it is worked out by hand.
 #[test]
+#[expect(clippy::too_many_lines)]
 fn ps7_the_amounts_of_twenty_calls_are_those_of_a_table_made_by_hand() {
     let tariff = tariff_in_euros;
     let with = |of: &str| trunk(of, |trunk| trunk.tariff = Some(name(of)));

@@ -464,6 +464,7 @@ impl NodeFile {
             .unwrap_or_else(|| self.node.data_dir.join("prompts"))
     }
 
+    #[expect(clippy::too_many_lines)]
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
         v.table("node", |v| {
             v.needed("id", &mut self.node.id);

@@ -252,6 +252,7 @@ impl Parts {
         );
     }
 
+    #[expect(clippy::too_many_lines)]
     fn write_cluster(&self, out: &mut String) {
         let status = self.site.cluster.cluster().status();
         gauge(

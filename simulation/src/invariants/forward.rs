@@ -145,6 +145,7 @@ mod tests {
     }
 
     #[test]
+    #[expect(clippy::too_many_lines)]
     fn i31_a_record_that_knows_less_than_before_is_found() {
         let answered = Progress {
             answered: true,

@@ -54,6 +54,7 @@ pub(crate) fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] 
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let storage = tempfile::tempdir().expect("a directory");
     let more = format!(

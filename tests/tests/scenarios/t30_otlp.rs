@@ -17,6 +17,7 @@ use tests::webhook::{Manner, Webhook};
 
 /// The first carrier can't be reached: the call goes to the second.
 #[test]
+#[expect(clippy::too_many_lines)]
 fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     let collector = Collector::start();
     let mut node = Node::new();

@@ -249,6 +249,7 @@ fn t30_a_player_that_seeks_is_audited_once() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn t30_rights_are_granted_by_those_who_have_them_and_survive_a_restore() {
     let storage = TempDir::new().expect("a directory");
     let node = start_with_files(&storage);

@@ -75,6 +75,7 @@ fn lose_disk(node: &mut Node) {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() {
     let month = last_month();
     let mut node = node_with_records(&month);

@@ -71,6 +71,7 @@ fn fields(text: &str, key: &str, names: &[&str]) -> Vec<String> {
 
 /// December begins at 18:15 UTC in Kathmandu.
 #[test]
+#[expect(clippy::too_many_lines)]
 fn t60_usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
     let node = node(&[
         record(1, "shop", "18:14", "=<b>NL & co", "1"),

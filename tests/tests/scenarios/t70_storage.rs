@@ -13,6 +13,7 @@ use crate::scenarios::t30_flow::{AGENT_HERTZ, CALLER_HERTZ, assert_two_way_audio
 use crate::scenarios::t70_hook_peers::python;
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let mut node = Node::new();
     let [pbx, carrier, s3] =

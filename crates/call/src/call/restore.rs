@@ -163,6 +163,7 @@ impl Call {
         self.dial(|dialer, cx, media| dialer.resume(cx, media, record, rings));
     }
 
+    #[expect(clippy::too_many_lines)]
     fn restore_answered(
         &mut self,
         record: &CallRecord,

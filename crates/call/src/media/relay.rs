@@ -64,6 +64,7 @@ impl Media {
 
     /// Configures the relay from the current SDP of both peers. `answered`: silence detection starts now.
     /// `flows`: the signalling flow of each side.
+    #[expect(clippy::too_many_lines)]
     pub(super) fn set_relay(
         &mut self,
         cx: &mut Scope,

@@ -159,6 +159,7 @@ fn admit(
     }
 }
 
+#[expect(clippy::too_many_lines)]
 fn examine(
     context: &Context,
     wall: WallTime,

@@ -173,6 +173,7 @@ impl Metrics {
     }
 
     /// Appends the node's own metrics in the Prometheus text format.
+    #[expect(clippy::too_many_lines)]
     pub fn write(&self, out: &mut String) {
         let gauges: [(&str, &str, &AtomicU64); 3] = [
             ("calls", "live calls on this node", &self.calls),

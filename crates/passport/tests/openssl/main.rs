@@ -46,6 +46,7 @@ fn revoking(url: &'static str, cert: &Cert) -> Crl {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn a_trusted_ca_is_checked_like_any_other() {
     let below = |trusted: Cert| {
         Case::of(trusted.signer())
@@ -158,6 +159,7 @@ fn a_trusted_ca_is_checked_like_any_other() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn a_path_is_found_among_the_published_certificates() {
     let lower = ca().ca("/CN=lower");
     let crossed = Cert::root("/CN=other").ca("/CN=ca");
@@ -327,6 +329,7 @@ fn the_signature_algorithms_of_cas_are_verified() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn name_constraints_apply_whether_critical_or_not() {
     const OTHER: &str = "nameConstraints = permitted;dirName:other";
     const DNS: &str = "nameConstraints = permitted;DNS:a.example, excluded;DNS:x.a.example";
@@ -476,6 +479,7 @@ fn name_constraints_apply_whether_critical_or_not() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn a_policy_is_needed_only_where_a_ca_requires_one() {
     const ONE: &str = "certificatePolicies = critical, 1.2.3.1";
     const TWO: &str = "certificatePolicies = 1.2.3.2";
@@ -594,6 +598,7 @@ fn a_policy_is_needed_only_where_a_ca_requires_one() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines)]
 fn a_crl_counts_if_it_is_current_and_of_the_certificates_ca() {
     let signer = ca().signer().with(AT_A);
     let with = |list| Case::of(signer.clone()).with(list);

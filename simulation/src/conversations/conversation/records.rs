@@ -19,6 +19,7 @@ use crate::fault::Kind;
 use crate::invariants::Exception;
 
 /// `records` and `files` are those of the whole world.
+#[expect(clippy::too_many_lines)]
 pub(in crate::conversations) fn judge_records(
     conversation: &mut Conversation,
     cx: &Context<'_>,

@@ -236,6 +236,7 @@ fn access() -> Table {
 }
 
 /// The rest of the table: the methods and extensions that a trunk may use.
+#[expect(clippy::too_many_lines)]
 fn demands() -> Table {
     const AT: &str = "[[trunk]]\nname = 'it'\nmedia.mode = 'direct'\ncaller_ids = ['+31201234567']\n\
         account = [{ username = 'it', password = 'secret' }]\n";

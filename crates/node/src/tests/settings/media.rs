@@ -20,6 +20,7 @@ pub(super) fn tables() -> Vec<Table> {
     vec![audio(), ways(), timers(), waits(), probe(), transfer()]
 }
 
+#[expect(clippy::too_many_lines)]
 fn audio() -> Table {
     let offered = |subject: &Subject| formats(&asked(&mut subject.is_called("")).body());
     Table::new("[trunk.media]")

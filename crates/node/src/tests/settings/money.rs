@@ -213,6 +213,7 @@ fn trunk() -> Table {
         )
 }
 
+#[expect(clippy::too_many_lines)]
 fn deck_rates() -> Table {
     const HEAD: &str = "[[tariff]]\nname = 'nl'\ncurrency = 'EUR'\n";
     const RATE: &str = "prefix = '+31'\nper_minute = '0.60'\n";
