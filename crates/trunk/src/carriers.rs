@@ -96,6 +96,8 @@ pub(crate) struct Carriers {
     open: PstnRoutes,
     /// For tenants with their own gateways or routes.
     own: OrdMap<Name, PstnRoutes>,
+    /// The number of gateways that have each tariff.
+    tariffs: OrdMap<Name, usize>,
     /// The tariffs whose prices depend on the caller ID.
     caller_tariffs: OrdSet<Name>,
     /// The number of routes and gateways that look up ported numbers.
@@ -145,6 +147,9 @@ impl Carriers {
 
     pub(crate) fn add_gateway(&mut self, gateway: &Arc<Gateway>) {
         self.lookups += usize::from(gateway.portability.is_on());
+        if let Some(tariff) = &gateway.tariff {
+            *self.tariffs.entry(tariff.clone()).or_default() += 1;
+        }
         let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
         for prefix in prefixes_of(gateway) {
             gateways.insert(prefix, gateway, |gateway| gateway.name.clone());
@@ -153,11 +158,21 @@ impl Carriers {
 
     pub(crate) fn remove_gateway(&mut self, gateway: &Gateway) {
         self.lookups -= usize::from(gateway.portability.is_on());
+        if let Some(tariff) = &gateway.tariff
+            && let Some(count @ 2..) = self.tariffs.remove(tariff)
+        {
+            self.tariffs.insert(tariff.clone(), count - 1);
+        }
         let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
         for prefix in prefixes_of(gateway) {
             gateways.remove(prefix, |other| other.name == gateway.name);
         }
         self.drop_if_empty(gateway.tenant.as_ref());
+    }
+
+    /// The tariffs of gateways, each with the number of its gateways.
+    pub(crate) const fn tariffs(&self) -> &OrdMap<Name, usize> {
+        &self.tariffs
     }
 
     /// Notes a tariff that is new or has more rates.

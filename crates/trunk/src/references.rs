@@ -259,7 +259,7 @@ impl Resources {
     }
 
     /// Whether the prices of all gateways can be compared.
-    pub(crate) fn check_currencies(&self) -> Result<(), ApplyError> {
+    fn check_currencies(&self) -> Result<(), ApplyError> {
         let mut priced = self
             .gateways
             .values()

@@ -1,4 +1,4 @@
-//! The routes and gateways that may make routing ambiguous, so that a change is checked without reading all others.
+//! The routes, gateways and tariffs that may make routing ambiguous, so that a change is checked without reading all others.
 
 use imbl::OrdSet;
 
@@ -6,7 +6,7 @@ use crate::name::Name;
 use crate::resource::{Kind, Resource};
 use crate::resources::Resources;
 
-/// The routes and gateways that have changed since the last check, or that were stored with a conflict.
+/// The routes, gateways and tariffs that have changed since the last check, or that were stored with a conflict.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RoutingChanges {
     /// Whether a gateway, route or tariff has changed since the last check.
@@ -14,8 +14,8 @@ pub(crate) struct RoutingChanges {
     routes: OrdSet<Name>,
     /// Only those of a tenant, since any route may name the others.
     gateways: OrdSet<Name>,
-    /// Whether the currencies of the gateways' tariffs may differ.
-    has_new_currency: bool,
+    /// The tariffs that are new or have a new gateway. All other tariffs of gateways are in one currency.
+    tariffs: OrdSet<Name>,
 }
 
 impl RoutingChanges {
@@ -28,9 +28,11 @@ impl RoutingChanges {
                 if gateway.tenant.is_some() {
                     self.gateways.insert(gateway.name.clone());
                 }
-                self.has_new_currency |= gateway.tariff.is_some();
+                self.tariffs.extend(gateway.tariff.clone());
             }
-            Resource::Tariff(_) => self.has_new_currency = true,
+            Resource::Tariff(tariff) => {
+                self.tariffs.insert(tariff.name.clone());
+            }
             _ => return,
         }
         self.is_changed = true;
@@ -46,7 +48,9 @@ impl RoutingChanges {
             return false;
         }
         let conflicts = self.conflicts(resources);
-        !conflicts.routes.is_empty() || !conflicts.gateways.is_empty() || conflicts.has_new_currency
+        !conflicts.routes.is_empty()
+            || !conflicts.gateways.is_empty()
+            || !conflicts.tariffs.is_empty()
     }
 
     /// Those of the changes that have a conflict.
@@ -82,7 +86,30 @@ impl RoutingChanges {
             is_changed: false,
             routes: routes.map(|route| route.name.clone()).collect(),
             gateways: gateways.cloned().collect(),
-            has_new_currency: self.has_new_currency && resources.check_currencies().is_err(),
+            tariffs: if self.has_two_currencies(resources) {
+                self.tariffs.clone()
+            } else {
+                OrdSet::new()
+            },
         }
+    }
+
+    /// Compares the changed tariffs of gateways with each other and with one that is unchanged.
+    fn has_two_currencies(&self, resources: &Resources) -> bool {
+        let in_use = resources.index.carriers.tariffs();
+        let currency = |name: &Name| resources.tariffs.get(name).map(|tariff| &tariff.currency);
+        let unchanged = in_use
+            .keys()
+            .filter(|name| !self.tariffs.contains(*name))
+            .find_map(currency);
+        let changed = self
+            .tariffs
+            .iter()
+            .filter(|name| in_use.contains_key(*name))
+            .filter_map(currency);
+        let mut currencies = unchanged.into_iter().chain(changed);
+        currencies
+            .next()
+            .is_some_and(|first| currencies.any(|other| other != first))
     }
 }
