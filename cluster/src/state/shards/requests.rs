@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use machine::museum::planted;
 use record::{CallId, Limited};
 use trunk::Slot;
 
@@ -143,6 +144,9 @@ impl<'a> ShardCall<'a> {
                     let lent = if counts_loans { shards.lent(scope) } else { 0 };
                     lent + calls.queues().ahead(scope, rank, resources)
                 });
+            if planted("shard-caller-takes-a-busy-channel") {
+                return Ok(candidate);
+            }
             let Some((slot, limit)) = full else {
                 return Ok(candidate);
             };

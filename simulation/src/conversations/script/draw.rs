@@ -1,5 +1,6 @@
 //! Draws the tenants, conversations and outages of a plan that has its faults.
 
+use std::cmp::Reverse;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -39,6 +40,11 @@ pub(crate) fn draw(plan: &mut Plan) {
         .flat_map(|tenant| &mut tenant.conversations)
     {
         generator.interrupt_action(script);
+    }
+    if generator.plan.shard_size > 0 && enabled.has(Feature::Queue) {
+        for tenant in &mut tenants {
+            generator.queue_in_shard(tenant);
+        }
     }
     plan.tenants = tenants;
     plan.outages = outages;
@@ -165,6 +171,43 @@ impl Generator<'_> {
         }
     }
 
+    /// May send a tenant's callers to a queue at one address, one soon after the other.
+    ///
+    /// A shard gets tokens only after the main group has admitted a call of its node. So the first caller stays in the main
+    /// group, and the others in the shard. The last keeps its time and address, which may be aimed at a fault.
+    fn queue_in_shard(&mut self, tenant: &mut TenantScript) {
+        let mut callers: Vec<&mut Script> = tenant
+            .conversations
+            .iter_mut()
+            .filter(|script| !script.is_outgoing() && !script.features.has(Feature::Placed))
+            .collect();
+        if callers.len() < 2 {
+            return;
+        }
+        if self.rng.below(2) == 0 {
+            tenant.trunk.0.insert(Feature::OneChannel);
+        }
+        // A call that is prepaid, or that begins with a look-up, needs a token of the trunk too.
+        if tenant.trunk.has(Feature::Prepaid) {
+            tenant.trunk.0.remove(&Feature::TollFree);
+        }
+        callers.sort_by_key(|script| Reverse(script.at));
+        let servers = callers[0].servers;
+        let mut at = callers[0]
+            .at
+            .max(FIRST + CALLER_GAP_MAX * callers.len() as u32);
+        for script in callers {
+            script.at = at;
+            script.servers = servers;
+            script.features.0.remove(&Feature::Lookup);
+            script.features.0.remove(&Feature::LookupFails);
+            if !script.features.has(Feature::Overflow) {
+                script.features.0.insert(Feature::Queue);
+            }
+            at = at - CALLER_GAP_MAX + self.millis(CALLER_GAP_MAX.as_millis() as u64 * 3 / 4);
+        }
+    }
+
     /// Any time, or one just before a node dies. The conversation may then be moved to that node.
     fn time_of_action(&mut self, script: &mut Script, action: Feature) -> Duration {
         let is_near = |fault: &&Fault| {
@@ -276,6 +319,8 @@ impl Generator<'_> {
 const CONVERSATIONS: u8 = 6;
 /// The time within which the actions of a conversation are due.
 const ACTIONS: Duration = Duration::from_secs(16);
+/// The longest time between two callers who are sent to one shard.
+const CALLER_GAP_MAX: Duration = Duration::from_millis(1_600);
 /// The time that the commits of one action take.
 const COMMITS_MS: u64 = 40;
 /// The time that a call without a flow takes to connect, apart from its ringing.
